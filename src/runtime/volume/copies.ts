@@ -32,7 +32,7 @@ import { LocalVolumePoints } from './points.js'
 import type { VolumePoints } from './points-contract.js'
 import { LocalRetiredCopies } from './retired-copies.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
-import { LocalVolumeSnapshots } from './snapshots.js'
+import { type Boot, LocalVolumeSnapshots } from './snapshots.js'
 import type { VolumeSnapshots } from './standby-contract.js'
 import { hasVolumeImage, VolumeImage, type WithWriters } from './volume-image.js'
 
@@ -107,6 +107,7 @@ export interface VolumeCopies {
 
 /** What the copies share with the volume service. */
 export interface VolumeTable extends Pick<RuntimeModules, 'clock' | 'logger'> {
+  readonly boot: Boot
   readonly root: string
   readonly tool: LayerTool
   readonly records: Map<string, VolumeRecord>

@@ -11,7 +11,16 @@ import { ImageSnapshots, type Mark } from './image-snapshots.js'
 import type { IncomingSnapshot, StandbySnapshot, VolumeSnapshots } from './standby-contract.js'
 import { VolumeImage, type WithWriters, withoutWorkSpace } from './volume-image.js'
 
+/** The host's present boot. */
+export interface Boot {
+  id(): string
+  uptimeMs(): number
+}
+
+export const hostBoot: Boot = { id: bootId, uptimeMs: () => uptime() * 1000 }
+
 export interface SnapshotModules extends Pick<RuntimeModules, 'clock' | 'logger'> {
+  readonly boot: Boot
   readonly root: string
   readonly tool: LayerTool
   readonly locks: KeyedMutex
@@ -138,15 +147,16 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
   }
 
   #markOf({ requestedMs, ...snapshot }: StandbySnapshot): Mark {
-    return { ...snapshot, requestedUptimeMs: requestedMs! + this.#uptimeOffsetMs(), bootId: bootId() }
+    return { ...snapshot, requestedUptimeMs: requestedMs! + this.#uptimeOffsetMs(), bootId: this.modules.boot.id() }
   }
 
-  #snapshotOf({ requestedUptimeMs, bootId: markedBootId, ...mark }: Mark): StandbySnapshot {
-    return { ...mark, requestedMs: markedBootId === bootId() ? requestedUptimeMs - this.#uptimeOffsetMs() : null }
+  #snapshotOf({ requestedUptimeMs, bootId, ...mark }: Mark): StandbySnapshot {
+    const isThisBoot = bootId === this.modules.boot.id()
+    return { ...mark, requestedMs: isThisBoot ? requestedUptimeMs - this.#uptimeOffsetMs() : null }
   }
 
   #uptimeOffsetMs(): number {
-    return uptime() * 1000 - this.modules.clock.monotonic()
+    return this.modules.boot.uptimeMs() - this.modules.clock.monotonic()
   }
 
   #ofVolume(name: string): ImageSnapshots {

@@ -33,6 +33,7 @@ import { LayerTool } from '../snapshot/layer-tool.js'
 import { isCopyDirectory, LocalVolumeCopies } from './copies.js'
 import { filesLeft } from './files-left.js'
 import { PluginDriver, type PluginVolume, VOLUME_DRIVER } from './plugin-driver.js'
+import { type Boot, hostBoot } from './snapshots.js'
 import { VolumeSources } from './sources.js'
 import { VolumeImage } from './volume-image.js'
 
@@ -47,6 +48,8 @@ export interface VolumeOptions {
 export interface VolumeModules extends RuntimeModules {
   /** Drivers other than `local`. Without this there are none. */
   readonly plugins?: Plugins
+  /** By default the machine's. */
+  readonly boot?: Boot
 }
 
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/
@@ -114,6 +117,7 @@ class Volumes implements VolumeService {
     })
     this.copies = new LocalVolumeCopies({
       ...{ clock: modules.clock, logger: modules.logger, root: this.#root, tool: this.#tool },
+      boot: modules.boot ?? hostBoot,
       records: this.#records,
       locks: this.#locks,
       users: (name) => this.#usersOfCopy(name),

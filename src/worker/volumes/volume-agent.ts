@@ -35,8 +35,7 @@ export interface VolumeAgentModules extends StandbyImageModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: VolumeCopies
-  /** Absent if the node's volumes have no files, as in a simulation. */
-  readonly sources?: SourceGateModules['sources']
+  readonly sources: SourceGateModules['sources']
   /** For sharing it with another component. */
   readonly state?: VolumeState
   readonly transport: VolumeTransport
@@ -208,7 +207,7 @@ export class VolumeAgent implements NodeVolumes {
   /** Installs the wanted versions of the task's volumes. Call it after the gate has admitted the task. */
   async installSources(task: Task, signal: AbortSignal): Promise<void> {
     const { sources, userOf } = this.modules
-    if (sources) await installSources({ state: this.#state, sources, userOf }, task, signal)
+    await installSources({ state: this.#state, sources, userOf }, task, signal)
   }
 
   dataPath(name: string): string | null {

@@ -1,4 +1,5 @@
 // Restores of groups of volumes, and of their members.
+
 import test from 'ava'
 import { BackupResult, BackupSnapshot, BackupTarget, MovePhase, StartRestoreRequest, VolumeRequest } from '#proto'
 import { newObjectId } from '../../../src/common/index.js'
@@ -7,6 +8,8 @@ import { backupProblems } from '../../../src/manager/backups/problems.js'
 import { planRebuild } from '../../../src/manager/backups/rebuild.js'
 import { listVolumes } from '../../../src/manager/volume-model/listing.js'
 import { findVolume } from '../../../src/manager/volume-model/lookup.js'
+import { dataOf } from '../../simulation/cluster/model/disk.js'
+import { writesIn } from '../../simulation/cluster/model/writes.js'
 import { DB, FILES, GROUP, GROUPED, PLAIN, QUEUE, Shop } from './group-script.js'
 import { type BackupScript, MINUTE, testBackups, withBackups } from './script.js'
 
@@ -23,7 +26,7 @@ testBackups('a group is restored in one switch, and its former copy is retired',
   t.deepEqual(shop.read(), [[1], [2]])
   t.is(groupOn(c).generation, generation + 1)
   for (const name of [DB, FILES]) t.is(c.running(name)[0]!.volumes[0]!.copyId, groupOn(c).copyId)
-  t.deepEqual(c.sim.directories.get(`${retired(c)[0]!.record.mountpoint}/${DB}`), [1, 3])
+  t.deepEqual(writesIn(dataOf(retired(c)[0]!.record, DB)), [1, 3])
 })
 
 testBackups('a member is restored alone, also on another node, and the others keep their last writes', async (t, c) => {

@@ -1,7 +1,10 @@
 // The stack shop on the simulated cluster. Each of its services has one volume of the same name.
+
 import { type BackupSnapshot, MoveVolumeRequest, Placement } from '#proto'
 import { findVolume, volumeObject } from '../../../src/manager/volume-model/lookup.js'
 import { createService, serviceSpec, updateService } from '../../simulation/cluster/commands.js'
+import type { Inode } from '../../simulation/cluster/model/file-system.js'
+import { appendWrite, writesIn } from '../../simulation/cluster/model/writes.js'
 import { type BackupScript, MINUTE } from './script.js'
 
 export const [DB, FILES, QUEUE, GROUP] = ['shop_db', 'shop_files', 'shop_queue', 'shop_data.group']
@@ -73,17 +76,20 @@ export class Shop {
     return (await this.c.backups.list({ volume, target: '' })).listings[0]!.snapshots
   }
 
-  #files(name: string): number[] | undefined {
+  #files(name: string): Inode | null | undefined {
     const { sim } = this.c
     const home = sim.host(findVolume(sim.view(), name)?.homeHostname ?? '')
-    return sim.directories.get(home?.disk.resolve(name)?.mountpoint ?? '')
+    return home?.disk.resolve(name)?.data
   }
 
   write(data: Record<string, number>): void {
-    for (const [name, value] of Object.entries(data)) this.#files(name)!.push(value)
+    for (const [name, value] of Object.entries(data)) appendWrite(this.#files(name), value)
   }
 
-  read = (...names: string[]) => (names.length > 0 ? names : [DB, FILES]).map((name) => this.#files(name))
+  read = (...names: string[]) =>
+    (names.length > 0 ? names : [DB, FILES]).map((name) =>
+      this.#files(name) ? writesIn(this.#files(name)) : undefined,
+    )
   groupOf = (name: string) => volumeObject(this.c.sim.view(), name)?.group
   job = (name: string) => this.c.sim.view().get('backupJob', `volume/${name}`)
 }

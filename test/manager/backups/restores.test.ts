@@ -245,14 +245,14 @@ testBackups('after going back to the retired copy, the volume is backed up again
 })
 
 testBackups('after two failed restores, going back skips the copy that the first one has left', async (t, c) => {
-  const path = (): string => c.host('w1').disk.active.get('db')!.mountpoint
-  const former = path()
+  const inode = (): number => c.host('w1').disk.active.get('db')!.directory.number
+  const former = inode()
   await partlyLoaded(c)
   await c.restore()
   await c.backups.cancelRun({ name: 'db' })
   t.is(c.host('w1').disk.inactive.size, 2)
   await adoptRetired(c)
-  t.is(path(), former)
+  t.is(inode(), former)
 })
 
 testBackups('a volume is not listed as ready while its dump is loaded, nor after that has failed', async (t, c) => {

@@ -65,23 +65,23 @@ export class BackupScript extends ScriptedCluster {
   setBackups(snapshots: readonly BackupSnapshot[], volume = 'db', url = '/mnt/b'): void {
     this.sim.repositories.set(
       `${url}/volumes/${volume}`,
-      snapshots.map((snapshot) => ({ snapshot, volume, contents: [], createdMs: 0 })),
+      snapshots.map((snapshot) => ({ snapshot, volume, createdMs: 0 })),
     )
   }
 
   /** As `shoal volume create` on that host, which joins if it is new. */
   async addVolume(host: string, name: string, labels: Record<string, string> | null = null): Promise<void> {
-    const { disk } = this.sim.host(host) ?? (await this.sim.join(host))
-    disk.active.set(name, { ...disk.create(name), labels })
-    disk.changed.emit()
+    const { daemon } = this.sim.host(host) ?? (await this.sim.join(host))
+    await daemon!.started
+    await daemon!.storage.volumes.create({ name, ...(labels && { labels }) })
     await this.settle()
   }
 
   async removeVolume(host: string, name: string): Promise<void> {
-    const { disk } = this.host(host)
+    const { daemon, disk } = this.host(host)
     await this.features.volumes.remove(VolumeRequest.create({ name }))
-    disk.active.delete(name)
-    disk.changed.emit()
+    const members = Object.keys(disk.active.get(name)?.members ?? {})
+    for (const volume of [...members, name]) await daemon!.storage.volumes.remove(volume, { force: true })
     await this.settle()
   }
 

@@ -77,12 +77,15 @@ testOn(
     })
     await c.createService('pinned', { task: { placement: onlyOn('w2') } })
     await c.createService('files', {
-      task: { ...mounting({ type: MountType.BIND, source: '/srv' }), placement: onlyOn('w3') },
+      task: {
+        ...mounting({ type: MountType.BIND, bindCreateMountpoint: true, source: '/srv' }),
+        placement: onlyOn('w3'),
+      },
     })
     await c.createService('agent', { mode: { global: {} }, task: { placement: onlyOn('w4') } })
     await c.createService('web', {
       replicas: 7,
-      task: mounting({ type: MountType.BIND, source: '/etc/localtime', readonly: true }),
+      task: mounting({ type: MountType.BIND, bindCreateMountpoint: true, source: '/etc/localtime', readonly: true }),
     })
     await c.makeOld('w5')
     const would = (what: string): string => `would stop ${what}: use --allow-downtime to include it`

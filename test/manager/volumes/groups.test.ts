@@ -26,6 +26,7 @@ import {
   updateService,
 } from '../../simulation/cluster/commands.js'
 import { Snapshots } from '../../simulation/cluster/model/snapshots.js'
+import { appendWrite, writesIn } from '../../simulation/cluster/model/writes.js'
 import {
   ALONE,
   GIB,
@@ -46,7 +47,7 @@ import {
 } from './shop.js'
 
 scripted('a deploy that is refused names the cause and changes nothing', async (t, shop) => {
-  for (const host of shop.sim.hosts) host.disk.freeBytes = 10 * GIB
+  for (const host of shop.sim.hosts) host.disk.setFreeBytes(10 * GIB)
   await shop.start('db', SIZED, on('w1'))
   await shop.put('taken', ALONE, { volumes: ['shop_taken.group'] })
   await shop.sim.clock.sleep(60_000)
@@ -151,19 +152,17 @@ scripted('each slot can have a group, and a task mounts both of its members', as
   await untilAvailable(shop.sim, 'shop_db')
   t.deepEqual(shop.groups(), { 'shop_g1.group': ['shop_db1', 'shop_wal1'], 'shop_g2.group': ['shop_db2', 'shop_wal2'] })
   const second = () => shop.sim.containers('shop_db').find(({ task }) => task.slot === 2)!
-  for (const [i, contents] of [...second().mounts.values()].entries()) contents.push(i)
+  for (const [i, directory] of [...second().mounts.values()].entries()) appendWrite(directory, i)
   await shop.untilStandby('shop_wal2')
   const [first, target] = [shop.volume('shop_db1').copyId, shop.volume('shop_wal2').standby!.nodeId]
   await shop.move('shop_wal2', target)
-  t.deepEqual([second().host.name, [...second().mounts.values()]], [target, [[0], [1]]])
+  t.deepEqual([second().host.name, [...second().mounts.values()].map(writesIn)], [target, [[0], [1]]])
   t.is(shop.volume('shop_db1').copyId, first)
 })
 
 scripted('volumes that were created by hand with the label join by a conversion, if they agree', async (t, shop) => {
   const byHand = async (name: string, host: string, labels: Labels) => {
-    const { disk } = shop.host(host)
-    disk.active.set(`shop_${name}`, { ...disk.create(`shop_${name}`), labels })
-    disk.changed.emit()
+    await shop.host(host).daemon!.storage.volumes.create({ name: `shop_${name}`, labels })
     await shop.sim.clock.sleep(10_000)
     await shop.start(name, {})
   }
@@ -224,7 +223,8 @@ scripted('a new volume does not join a group that is being dissolved', async (t,
   await shop.beginMove('shop_db', home)
   await shop.put('files', PLAIN)
   await shop.sim.clock.sleep(5000)
-  const written = shop.data('files')?.push(1) ? [1] : []
+  const written = shop.data('files') ? [1] : []
+  for (const id of written) shop.write('files', id)
   await shop.describe(home, {})
   await shop.untilMoved()
   await untilAvailable(shop.sim, 'shop_files')
@@ -249,11 +249,8 @@ scripted('members are removed one by one, and the group with the last', async (t
   await refuses(t, shop, /remove its members shop_db and shop_files/, () => shop.command('remove', GROUP))
 
   // The home deletes the files when the managers have agreed, which may be before it gets its assignments.
-  const { disk } = shop.host(shop.volume().home)
-  const record = disk.active.get(GROUP)!
-  shop.sim.directories.delete(`${record.mountpoint}/shop_db`)
-  disk.active.set(GROUP, { ...record, members: { shop_files: record.members!.shop_files! } })
-  disk.changed.emit()
+  const { daemon, disk } = shop.host(shop.volume().home)
+  await daemon!.storage.volumes.remove('shop_db', { force: false })
   await shop.settle()
   await shop.command('remove', 'shop_db')
   t.deepEqual([shop.groups(), disk.member('shop_db')], [{ [GROUP]: ['shop_files'] }, null])
@@ -317,7 +314,7 @@ scripted("a member's own copy is adopted if it is newer than the group's", async
   await startOn(shop, 'w1', 'db', PLAIN)
   await shop.put('db', NONE)
   await shop.move('shop_db', 'w1')
-  shop.data('db')!.push(2)
+  shop.write('db', 2)
   await shop.put('db', PLAIN)
   await shop.move('shop_db', 'w3')
   await shop.lose('w3')
@@ -329,7 +326,7 @@ scripted('a member runs on its own group beside an adopted copy that has its ear
   for (const name of ['db', 'files']) await startOn(shop, 'w1', name, PLAIN)
   await shop.put('files', { 'shoal.group': 'other' })
   await shop.move('shop_files', 'w2')
-  shop.data('files')!.push(2)
+  shop.write('files', 2)
   await shop.command('adopt', GROUP, retiredOn('w1'))
   await shop.move('shop_files', 'w1')
   await untilAvailable(shop.sim, 'shop_files')
@@ -362,7 +359,7 @@ scripted('a drain and a reboot move the group to its standby, without a full cop
   for (const leave of [drain, reboot]) {
     await shop.untilStandby()
     const { home, standby } = shop.volume()
-    for (const name of ['db', 'files']) shop.data(name)!.push(2)
+    for (const name of ['db', 'files']) shop.write(name, 2)
     await leave(home)
     const hosts = () => [...shop.hostsOf('shop_db'), ...shop.hostsOf('shop_files')].join()
     await shop.sim.until('both have moved', () => hosts() === `${standby!.nodeId},${standby!.nodeId}`, 120_000)

@@ -12,7 +12,7 @@ scripted('an older retired copy is adopted by its id', async (t, shop) => {
   for (const name of ['db', 'files']) await startOn(shop, 'w1', name, PLAIN)
   for (const host of ['w2', 'w1', 'w2']) {
     await shop.move('shop_db', host)
-    shop.data('db')!.push(2)
+    shop.write('db', 2)
   }
   const copyId = (await listed(shop, GROUP)).formerCopies.at(-1)!.copy.id
   const adopt = (name: string, host: string) => shop.command('adopt', name, { ...retiredOn(host), copyId })
@@ -28,7 +28,7 @@ for (const home of ['w1', 'w2'])
     await startOn(shop, 'w1', 'db', ALONE)
     for (const name of ['db', 'files']) await shop.put(name, PLAIN)
     await shop.move('shop_db', home)
-    shop.data('db')!.push(2)
+    shop.write('db', 2)
     await shop.command('adopt', 'shop_db', retiredOn('w1'))
     const [kept] = (await listed(shop, 'shop_db')).formerCopies
     t.like(kept?.former, { nodeId: home, reason: FormerCopyReason.FORMER_ADOPT })
@@ -41,7 +41,7 @@ scripted('the copy of a group that all members have left is adopted by its id', 
   await startOn(shop, 'w1', 'db', ALONE)
   await shop.put('db', PLAIN)
   await shop.move('shop_db', 'w2')
-  shop.data('db')!.push(2)
+  shop.write('db', 2)
   await shop.command('adopt', 'shop_db', retiredOn('w1'))
   await shop.sim.clock.sleep(15_000)
   const { message } = await t.throwsAsync(shop.command('adopt', 'shop_db', retiredOn('w2')))

@@ -38,7 +38,7 @@ const reserving = (cpus: number) => ({
   resources: ResourceRequirements.create({ reservations: Resources.create({ nanoCpus: cpus * 1e9 }) }),
 })
 const bind = (source: string, readonly = false): Mount =>
-  Mount.create({ type: MountType.BIND, source, target: source, readonly })
+  Mount.create({ type: MountType.BIND, bindCreateMountpoint: true, source, target: source, readonly })
 
 /** Starts the service db, and makes its node the busiest. Returns that node. */
 async function startOnBusiestNode(cluster: ScriptedCluster, mounts: Mount[]): Promise<string> {

@@ -1,4 +1,5 @@
 // A stack with volumes on the simulated cluster, for the tests of groups and copies.
+
 import test, { type ExecutionContext } from 'ava'
 import {
   Mount,
@@ -21,6 +22,7 @@ import {
   updateNode,
   updateService,
 } from '../../simulation/cluster/commands.js'
+import { appendWrite, writesIn } from '../../simulation/cluster/model/writes.js'
 import { runScript, ScriptedCluster } from '../../simulation/cluster/scripted-cluster.js'
 
 export type Labels = Record<string, string>
@@ -59,7 +61,7 @@ export class Shop extends ScriptedCluster {
   async start(...args: Parameters<typeof spec>): Promise<void> {
     await this.put(...args)
     await untilAvailable(this.sim, `shop_${args[0]}`)
-    this.data(args[0])!.push(1)
+    this.write(args[0], 1)
   }
 
   async remove(name: string): Promise<void> {
@@ -69,6 +71,16 @@ export class Shop extends ScriptedCluster {
 
   /** What the service's container sees. */
   data(name: string, service = name): number[] | undefined {
+    const directory = this.#directory(name, service)
+    return directory && writesIn(directory)
+  }
+
+  /** Writes through the container of the volume's service. @throws unless that runs */
+  write(name: string, id: number): void {
+    if (!appendWrite(this.#directory(name, name), id)) throw new Error(`cannot write to ${name}`)
+  }
+
+  #directory(name: string, service: string) {
     return this.sim.containers(`shop_${service}`)[0]?.mounts.get(`shop_${name}`)
   }
 

@@ -118,7 +118,7 @@ for (const [what, before, after] of [
     const saved = save(shop)
     await shop.put('db', after)
     await shop.move('shop_db', 'w2')
-    shop.data('db')!.push(2)
+    shop.write('db', 2)
     await forget(shop, saved)
     for (const name of ['db', 'new']) await shop.put(name, after)
     const problem = await shop.problem('volume_unavailable')

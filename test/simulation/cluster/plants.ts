@@ -174,10 +174,10 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     bug: "a snapshot has one member's earlier state",
     check: 'group-instant',
     steps: ['move group', 'group home power-off'],
-    file: '../test/simulation/cluster/model/snapshots.js',
+    file: '../test/simulation/cluster/model/btrfs.js',
     replace: [
-      'readTree(sim.directories, mountpoint)',
-      "Object.fromEntries(Object.entries($&).map(([path, ids]) => [path, BUG && !sealedBy && path.endsWith('_db') ? ids.slice(0, -1) : ids]))",
+      'snapshot.copyFrom(source)',
+      "$&; if (BUG && !this.file.parent.entries.get('volume.json')?.data.includes('sealedBy')) for (const [path, file] of snapshot.walk()) if (path.endsWith('_db/writes')) file.truncate(file.data.lastIndexOf(10, -2) + 1)",
     ],
   },
 }

@@ -19,6 +19,7 @@ import { findVolume } from '../../../src/manager/volume-model/lookup.js'
 import { pointReport, pointsOf } from '../../../src/manager/volume-model/restore-points.js'
 import { deployStack, imageOf, serviceSpec, updateService, withImage } from './commands.js'
 import { Snapshots } from './model/snapshots.js'
+import { appendWrite, writesIn } from './model/writes.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 
@@ -43,8 +44,8 @@ const release = (image: string, members = ['shop_rows', 'shop_files']): ServiceS
 ]
 
 const volume = (sim: Simulation, name = 'shop_rows'): Volume => findVolume(sim.view(), name)!
-const data = (sim: Simulation, name: string): number[] =>
-  sim.directories.get(sim.host(volume(sim, name).home)!.disk.resolve(name)!.mountpoint)!
+const directory = (sim: Simulation, name: string) => sim.host(volume(sim, name).home)!.disk.resolve(name)!.data
+const data = (sim: Simulation, name: string): number[] => writesIn(directory(sim, name))
 /** The distinct writes in each volume, and the images of the application's containers. */
 const state = (sim: Simulation): string[] => [
   ...VOLUMES.map((name) => [...new Set(data(sim, name))].join()),
@@ -56,9 +57,9 @@ const BAD = ['1,2', '1,2', '1,2', 'web:bad', 'web:bad']
 /** Deploys the good release with the write 1. Each task of the bad release adds the write 2 as it starts. */
 async function setUp(sim: Simulation): Promise<void> {
   await deployStack(sim, 'shop', release('web:good'))
-  for (const name of VOLUMES) data(sim, name).push(1)
+  for (const name of VOLUMES) appendWrite(directory(sim, name), 1)
   sim.containerStarted.on(({ task }) => {
-    if (task.spec!.container!.image === 'web:bad') for (const name of VOLUMES) data(sim, name).push(2)
+    if (task.spec!.container!.image === 'web:bad') for (const name of VOLUMES) appendWrite(directory(sim, name), 2)
   })
 }
 
@@ -81,7 +82,7 @@ test.serial("a client's update is rolled back with the data of two homes, and th
     await updateService(sim, 'shop_web', (spec) => withImage(spec, 'web:bad'))
     await sim.clock.sleep(40_000)
     t.deepEqual(state(sim), BAD)
-    data(sim, 'shop_rows').push(3)
+    appendWrite(directory(sim, 'shop_rows'), 3)
     t.like(await rollBack(sim), { state: DeploymentState.DEPLOYMENT_SUCCEEDED })
     t.deepEqual(state(sim), GOOD)
     await rollBack(sim, 0)
@@ -122,7 +123,7 @@ test.serial('a later member keeps its data, a point is copied into a group, and 
     sim.state(Snapshots).usage.set('shop_data.group', 70)
     await setUp(sim)
     await deployStack(sim, 'shop', release('web:bad', ['shop_rows', 'shop_files', 'shop_new']))
-    data(sim, 'shop_new').push(7)
+    appendWrite(directory(sim, 'shop_new'), 7)
     const { Volumes, RestorePoint: point } = await plan(sim)
     t.regex(Volumes.flatMap(({ Warnings }) => Warnings).join(), /volume shop_new keeps its present data/)
     const restore = (fields: Partial<RestoreFromPointRequest>) =>

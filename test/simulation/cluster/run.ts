@@ -3,7 +3,6 @@ import { seededRng } from '../../../src/common/index.js'
 import { isCommandFailure } from '../../integration/operations/shared/actions.js'
 import type { Action, Scenario, Step, Violation, Workload } from './contract.js'
 import { runEventLoop } from './model/event-loop.js'
-import { type Replace, replaceFs } from './model/node-fs.js'
 import { Simulation, type SimulationOptions } from './simulation.js'
 import { describeEvent } from './trace.js'
 import { ALWAYS, WORKLOADS } from './workloads/index.js'
@@ -115,12 +114,12 @@ async function execute(
   }
   const onCrash = (error: unknown): void => sim.crash(error)
   sim.clock.after(0, () => void main().catch(onCrash))
-  const { time, clock, files, violations } = sim
+  const { time, clock, kernel, violations } = sim
   const rng = seededRng(~sim.options.seed)
   // Most errors are refusals, whose stack traces would take much of the time.
   const { stackTraceLimit } = Error
   if (!hasStacks) Error.stackTraceLimit = 0
-  const replaceIo = (replace: Replace): void => replaceFs(replace, files, { delay: () => null, generate: () => null })
+  const replaceIo = kernel.replaceIo.bind(kernel)
   await runEventLoop({ time, clock, rng, replaceIo, onCrash, isDone: () => isDone || violations.length > 0 })
   Error.stackTraceLimit = stackTraceLimit
   return { violations, digest: digest.digest('hex'), simulatedMs: time.now }

@@ -13,11 +13,11 @@ import type { Violation, Workload } from './contract.js'
 import { AcmeServer } from './model/acme.js'
 import type { StoredBackup } from './model/backup-node.js'
 import { firstIdentity } from './model/certificates.js'
-import type { Directories } from './model/disk.js'
 import type { Behaviour, Container } from './model/executor.js'
 import { FileSystem } from './model/file-system.js'
 import { Grpc } from './model/grpc.js'
 import { Host } from './model/host.js'
+import { Kernel } from './model/kernel.js'
 import { Network, OUTSIDE } from './model/network.js'
 import { ROOT } from './model/node-fs.js'
 import { Process } from './model/process.js'
@@ -55,10 +55,10 @@ export class Simulation {
   readonly hosts: Host[] = []
   /** By reference. Other images have the default behaviour. */
   readonly images = new Map<string, Behaviour>()
-  readonly directories: Directories = new Map()
   /** The directory of the run. Its files are in memory, and node:fs works on them while the run lasts. */
   readonly directory = ROOT
   readonly files = new FileSystem(this.clock)
+  readonly kernel = new Kernel(this)
   readonly transfers = new Transfers(this)
   /** The backups on all targets, by the repository's URL, oldest first. */
   readonly repositories = new Map<string, StoredBackup[]>()

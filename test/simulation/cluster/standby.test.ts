@@ -20,6 +20,7 @@ import {
 } from './commands.js'
 import type { Host } from './model/host.js'
 import { Snapshots } from './model/snapshots.js'
+import { appendWrite, writesIn } from './model/writes.js'
 import { runStep, simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { alerts } from './workloads/alerts.js'
@@ -50,7 +51,10 @@ const onWorkers = (script: (sim: Simulation) => Promise<void>, workers = ['w1', 
   )
 }
 const pair = (sim: Simulation): [Host, Host] => [sim.host(orders(sim).home)!, sim.host(orders(sim).standby!.nodeId)!]
-const contents = (sim: Simulation): number[] => sim.containers(ORDERS)[0]!.mounts.get(ORDERS)!
+const data = (sim: Simulation) => sim.containers(ORDERS)[0]!.mounts.get(ORDERS)!
+const contents = (sim: Simulation): number[] => writesIn(data(sim))
+const snapshotsOn = ({ sim, disk }: Host): number =>
+  sim.files.get('fs/snapshots/standby', true, disk.active.get(ORDERS)!.directory).entries!.size
 const inactive = ({ disk }: Host): string => [...disk.inactive.values()].map((copy) => copy.state).join()
 const runsOn = (sim: Simulation, host: Host) =>
   sim.until(`it runs on ${host.name}`, () => sim.containers(ORDERS)[0]?.host === host, 120_000)
@@ -74,8 +78,8 @@ test.serial('moves, drains and reboots exchange the roles, with the last write a
     const move = () => runStep(sim, { name: 'move to standby' })
     t.true(pair(sim)[1].images.has('orders:1'))
     for (const [i, leave] of [move, drain(UpdateOrder.STOP_FIRST), drain(UpdateOrder.START_FIRST), reboot].entries()) {
-      const [[home, second], data] = [pair(sim), contents(sim)]
-      sim.containers(ORDERS)[0]!.exited.on(() => data.push(i))
+      const [[home, second], directory] = [pair(sim), data(sim)]
+      sim.containers(ORDERS)[0]!.exited.on(() => appendWrite(directory, i))
       await leave(home)
       await runsOn(sim, second)
       await sim.retry(() => updateNode(sim, home, { availability: NodeAvailability.ACTIVE, drainOrder: null }))
@@ -91,9 +95,9 @@ test.serial('a failover is alerted with its bound, and the old home keeps its da
   onWorkers(async (sim) => {
     const [home, second] = pair(sim)
     await t.throwsAsync(failOver(sim), { code: 'volumeAvailable' })
-    contents(sim).push(1)
+    appendWrite(data(sim), 1)
     await sim.clock.sleep(12_000)
-    contents(sim).push(2)
+    appendWrite(data(sim), 2)
     const off = home.powerOff(180_000)
     await causeOf(sim, 'volume_unavailable')
     // The last copy that is left outlasts its label.
@@ -107,7 +111,7 @@ test.serial('a failover is alerted with its bound, and the old home keeps its da
     await off
     await untilStandbyReady(sim)
     t.is(inactive(home), 'retired,standby')
-    t.deepEqual(sim.directories.get([...home.disk.inactive.values()][0]!.record.mountpoint), [1, 2])
+    t.deepEqual(writesIn([...home.disk.inactive.values()][0]!.record.data), [1, 2])
     t.regex(
       sim.receiver.notifications.find((n) => n.kind === 'volume_failed_over')!.cause,
       /writes of at most \d+s are lost/,
@@ -129,7 +133,7 @@ test.serial('a lost standby is replaced after 30 minutes, and labels and removal
       await setStandbyInterval(sim, 'none')
       await sim.clock.sleep(20_000)
       t.deepEqual([inactive(lost), inactive(third), container!.isRunning], ['retired', 'retired', true])
-      t.is(sim.state(Snapshots).at(home.disk.active.get(ORDERS)!.mountpoint).snapshots.size, 0)
+      t.is(snapshotsOn(home), 0)
       await setStandbyInterval(sim, '10s')
       await untilStandbyReady(sim)
       await removeService(sim, ORDERS)
@@ -144,12 +148,11 @@ test.serial('a lost standby is replaced after 30 minutes, and labels and removal
 test.serial('at 90 % the home drops its snapshot, also without the standby, and later sends everything', (t) =>
   onWorkers(async (sim) => {
     const [[home, second], state] = [pair(sim), sim.state(Snapshots)]
-    const { snapshots } = state.at(home.disk.active.get(ORDERS)!.mountpoint)
     void second.killDaemon(30_000)
     for (const percent of [89, 90]) {
       state.usage.set(ORDERS, percent)
       await sim.clock.sleep(12_000)
-      t.is(snapshots.size > 0, percent === 89)
+      t.is(snapshotsOn(home) > 0, percent === 89)
     }
     state.usage.set(ORDERS, 86)
     await sim.clock.sleep(60_000)
@@ -185,7 +188,7 @@ test.serial('a deploy is refused with the cause, and only nodes with space get c
     await sim.clock.sleep(2000)
     await t.throwsAsync(create({}), { message: /needs two nodes .* upgrade it to Shoal 0.3.0/ })
     for (const [i, host] of sim.hosts.entries()) {
-      host.disk.freeBytes = (1 + 2 * i) * GIB
+      host.disk.setFreeBytes((1 + 2 * i) * GIB)
       host.describe({})
     }
     await sim.clock.sleep(2000)

@@ -1,6 +1,7 @@
 import test from 'ava'
 import { MoveVolumeRequest } from '#proto'
 import { createService } from './commands.js'
+import { appendWrite, writesIn } from './model/writes.js'
 import { runStep, simulate } from './run.js'
 import { hungJobs } from './workloads/hung-jobs.js'
 import { replicaBackups } from './workloads/replica-backups.js'
@@ -32,19 +33,19 @@ test.serial('the backups of replicas wait while the host of one is down', (t) =>
 
 test.serial('a conversion on the home outlasts a crash of its daemon, and keeps the old copy', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
-    // A simulated disk makes this a plain volume.
+    const host = sim.host('m1')!
+    await host.daemon!.storage.volumes.create({ name: 'db' })
     await createService(sim, 'db', { volumes: ['db'], volumeLabels: { 'shoal.size': '1G' } })
     await sim.until('it is reported', () => sim.problems().some((p) => p.kind === 'volume_size_mismatch'), 60_000)
-    const host = sim.host('m1')!
     const volume = () => sim.view().byName('volume', 'db')!
-    const contents = () => sim.directories.get(host.disk.active.get('db')!.mountpoint)!
-    contents().push(-1)
+    const data = () => host.disk.active.get('db')!.data
+    appendWrite(data(), -1)
     await sim.call(({ features }) => features.volumes.move(MoveVolumeRequest.create({ name: 'db', nodeId: 'm1' })))
     await sim.until('it is being copied', () => volume().move?.sourcePort, 60_000)
     await host.killDaemon(2000)
     await sim.until('the task runs again', () => !volume().move && sim.containers('db').length === 1, 300_000)
     t.like(volume(), { generation: 2, lastMove: { error: '' } })
-    t.true(contents().includes(-1))
+    t.true(writesIn(data()).includes(-1))
     t.like([...host.disk.inactive.values()], [{ state: 'retired' }])
   }),
 )

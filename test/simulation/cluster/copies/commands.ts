@@ -74,19 +74,18 @@ export const COMMANDS: Record<Verb, (context: CommandContext, command: Command) 
     const volume = findVolume(sim.view(), name)
     if (!volume) throw notFound('volumeWithoutHome', `volume ${name} has no home`)
     const home = sim.host(volume.home)
-    const holder = home?.disk.resolve(name) ? daemonOf(sim, volume.home).host : null
-    await features.volumes.remove(VolumeRequest.create({ name, nodeId: holder?.nodeId ?? '' }))
-    holder?.disk.removeVolume(name)
+    const holder = home?.disk.resolve(name) ? daemonOf(sim, volume.home) : null
+    await features.volumes.remove(VolumeRequest.create({ name, nodeId: holder?.host.nodeId ?? '' }))
+    await holder?.storage.volumes.remove(name, { force: false })
   },
   async 'volume prune'({ sim, features, print }, { flags: { filter } }) {
     const { Deleted, Warnings } = await pruneRetiredCopies(filter ? [String(filter).replace('name=', '')] : [], {
       list: () => features.volumes.list(),
       hostname: (nodeId) => sim.host(nodeId)?.name ?? nodeId,
       async remove(nodeId, copyId) {
-        const { host, volumes } = daemonOf(sim, nodeId)
+        const { storage, volumes } = daemonOf(sim, nodeId)
         if (!volumes.unusedCopies().some(({ id }) => id === copyId)) throw conflict('copyInUse', 'it is in use')
-        host.disk.inactive.delete(copyId)
-        host.disk.changed.emit()
+        await storage.volumes.copies.remove(copyId)
         return { Size: 0 }
       },
     })

@@ -30,7 +30,9 @@ import {
 import type { Sequence } from '../../../integration/copies/sequence.js'
 import { serviceSpec, updateNode } from '../commands.js'
 import { BackupOperations } from '../model/backup-node.js'
+import { dataOf } from '../model/disk.js'
 import { asStream } from '../model/raft.js'
+import { writesIn } from '../model/writes.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
 import { COMMANDS, type CommandContext, deploy, follower } from './commands.js'
@@ -100,8 +102,8 @@ class SimulatedDriver implements Driver {
       const retired = listed.flatMap(({ copy }) => disk.inactive.get(copy.id) ?? [])
       const active = [...disk.active.values()].filter(({ name, members }) => name === volume || members?.[volume])
       for (const { id, record } of [...retired, ...active.map((record) => ({ id: '', record }))]) {
-        const writes = sim.directories.get(record.mountpoint + (record.name === volume ? '' : `/${volume}`))
-        if (writes) copies.push({ id, isRetired: id !== '', host, owner: record.name, writes: [...writes] })
+        const data = dataOf(record, volume)
+        if (data) copies.push({ id, isRetired: id !== '', host, owner: record.name, writes: writesIn(data) })
       }
     }
     return copies

@@ -3,6 +3,7 @@ import { type ClusterVolume, listVolumes } from '../../../../src/manager/index.j
 import { hostnameOf, isRunning, isWanted, millis } from '../../../../src/manager/objects/index.js'
 import type { Contents, RunningTask, StackStatus, VolumeStatus } from '../../../integration/copies/driver.js'
 import type { Container } from '../model/executor.js'
+import { appendWrite, writesIn } from '../model/writes.js'
 import type { Simulation } from '../simulation.js'
 import { servicesOf } from './commands.js'
 
@@ -25,7 +26,8 @@ export function stackStatus(sim: Simulation, stack: string): StackStatus {
 }
 
 /** A copy of what a container has in its volumes. */
-export const contentsOf = ({ mounts }: Container): Contents => structuredClone(Object.fromEntries(mounts))
+export const contentsOf = ({ mounts }: Container): Contents =>
+  Object.fromEntries([...mounts].map(([name, directory]) => [name, writesIn(directory)]))
 
 function runningTask(sim: Simulation, task: Task): RunningTask | null {
   const container = sim.host(task.nodeId)?.containers.get(task.id)
@@ -34,7 +36,7 @@ function runningTask(sim: Simulation, task: Task): RunningTask | null {
   return {
     async write(id) {
       if (!container.isRunning) return null
-      for (const writes of container.mounts.values()) writes.push(id)
+      for (const directory of container.mounts.values()) appendWrite(directory, id)
       return contentsOf(container)
     },
   }

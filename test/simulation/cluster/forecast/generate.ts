@@ -80,7 +80,7 @@ const SHAPES: Readonly<Record<string, Shape>> = {
     volumes: [`${name}a`, `${name}b`],
     volumeLabels: { ...FAILOVER_LABELS, 'shoal.group': name },
   }),
-  bind: () => mounting({ type: MountType.BIND, source: '/srv/data' }),
+  bind: () => mounting({ type: MountType.BIND, bindCreateMountpoint: true, source: '/srv/data' }),
   anonymous: () => mounting({ type: MountType.VOLUME }),
   image: ({ name }) => ({ image: `${name}-${LOCAL_IMAGE}` }),
   domain: ({ name }) => ({

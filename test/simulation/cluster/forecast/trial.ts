@@ -1,4 +1,5 @@
 // Asks for a forecast, switches the hosts off, and compares. What has happened is read from the containers alone.
+
 import { MountType, type Service } from '#proto'
 import { type FailureForecast, type Impact, impactText, survives } from '../../../../src/common/api/forecast.js'
 import { intBetween, type Rng, seededRng } from '../../../../src/common/index.js'
@@ -6,6 +7,7 @@ import { stackOf } from '../../../../src/manager/objects/index.js'
 import { pick, shuffled } from '../../../integration/operations/generator.js'
 import type { Container } from '../model/executor.js'
 import type { Host } from '../model/host.js'
+import { appendWrite, writesIn } from '../model/writes.js'
 import { runScript } from '../scripted-cluster.js'
 import type { Simulation } from '../simulation.js'
 import { FOR_EVER_MS, generateCluster, TOPOLOGIES } from './generate.js'
@@ -28,7 +30,7 @@ export function runTrial(seed: number, trace?: (line: string) => void): Promise<
     await generateCluster(sim, rng)
     const writes = sim.clock.every(SAMPLE_MS, () => {
       for (const { mounts } of sim.containers().filter(answers))
-        for (const contents of mounts.values()) contents.push(sim.time.now)
+        for (const directory of mounts.values()) appendWrite(directory, sim.time.now)
     })
     await sim.clock.sleep(intBetween(rng, 15_000, 25_000))
     const victims = chooseVictims(sim, rng)
@@ -90,7 +92,9 @@ class Client {
     this.name = service.spec!.annotations!.name
     this.#failedMs = sim.time.now
     this.#before = sim.containers(this.name).filter(answers)
-    this.#written = new Map(this.#before.flatMap((c) => [...c.mounts].map(([name, times]) => [name, [...times]])))
+    this.#written = new Map(
+      this.#before.flatMap((c) => [...c.mounts].map(([name, directory]) => [name, writesIn(directory)])),
+    )
     this.#gateways = sim.hosts.filter((host) => sim.view().get('node', host.nodeId)?.description?.gateway)
     this.#wasServing = this.#isServing()
   }
@@ -119,9 +123,12 @@ class Client {
 
   #hasData(container: Container): boolean {
     if (this.#before.includes(container)) return true
-    // The model has no contents for these, which never leave their host.
+    // The clients do not write to these, which never leave their host.
     if (container.task.spec!.container!.mounts.some((m) => m.type === MountType.BIND || m.source === '')) return false
-    return container.task.volumes.length > 0 || [...container.mounts.values()].every((times) => times.length > 0)
+    return (
+      container.task.volumes.length > 0 ||
+      [...container.mounts.values()].every((directory) => writesIn(directory).length > 0)
+    )
   }
 
   /** The age of the oldest write that no running host has in its active copy. Null if a volume has no such copy. */
@@ -130,7 +137,7 @@ class Client {
     for (const [name, written] of this.#written) {
       const copies = this.sim.hosts.flatMap(({ daemon, disk }) => (daemon && disk.resolve(name)) || [])
       if (copies.length === 0) return null
-      const kept = new Set(copies.flatMap(({ mountpoint }) => this.sim.directories.get(mountpoint) ?? []))
+      const kept = new Set(copies.flatMap(({ data }) => writesIn(data)))
       lossMs = Math.max(lossMs, this.#failedMs - (written.find((ms) => !kept.has(ms)) ?? this.#failedMs))
     }
     return lossMs / 1000

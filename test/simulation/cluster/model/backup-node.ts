@@ -11,6 +11,8 @@ import { readMessages, writeMessage } from '../../../../src/common/grpc/messages
 import {
   conflict,
   intBetween,
+  isOutOfSpace,
+  labelledSizeBytes,
   newHexId,
   notFound,
   ShoalError,
@@ -24,14 +26,15 @@ import { repairRepository } from '../../../../src/worker/backups/repair-reposito
 import type { Repository } from '../../../../src/worker/backups/repository.js'
 import { SimulatedRepository } from './backup-repository.js'
 import type { Daemon } from './daemon.js'
+import { Device, type Inode } from './file-system.js'
+import { writesIn } from './writes.js'
 
 export interface StoredBackup {
   snapshot: BackupSnapshot
   /** "" for the swarm's state. */
   readonly volume: string
-  readonly contents: readonly number[]
-  /** Of a group: the contents of its members. */
-  readonly members?: Readonly<Record<string, readonly number[]>>
+  /** A copy of the volume's directory. */
+  readonly files?: Inode | undefined
   /** Of the swarm's state: its file. */
   readonly state?: Uint8Array | undefined
   /** When they were read, in true time. */
@@ -67,7 +70,7 @@ export class BackupOperations {
   }
 }
 
-/** A node's side of backups, without restic and files. The retention is the real one. */
+/** A node's side of backups, without restic. The retention is the real one. */
 export class BackupNode {
   readonly #operations = new Map<
     string,
@@ -112,7 +115,7 @@ export class BackupNode {
     const findings: Findings = new Map()
     const done = this.#answer(request, abort.signal, findings)
       .catch((error: unknown) => {
-        if (!(error instanceof ShoalError)) this.daemon.host.sim.crash(error)
+        if (!(error instanceof ShoalError) && !isOutOfSpace(error)) this.daemon.host.sim.crash(error)
         const { kind, code, message } = ShoalError.from(error)
         return { failure: { kind, code, message } }
       })
@@ -161,19 +164,21 @@ export class BackupNode {
       return { snapshots: [repository.read(request.verify.snapshot!.id).snapshot] }
     } else if (request.stageVolume) {
       const { volume, snapshot, labels, member, members } = request.stageVolume
-      const read = (backup: StoredBackup, name: string): number[] => [
-        ...(name ? backup.members![name]! : backup.contents),
-      ]
-      const copy = await volumes.stage(volume, request.id)
+      const restore = (backup: StoredBackup, name: string, target: Inode): void => {
+        const source = name ? backup.files?.entries?.get(name) : backup.files
+        if (source) target.copyFrom(source)
+      }
+      const copy = await volumes.stage(volume, request.id, labelledSizeBytes(labels) ?? 0)
       try {
         await transfer(20_000)
-        sim.directories.set(copy.path, snapshot ? read(repository.read(snapshot.id), member) : [])
+        const root = sim.files.get(copy.path)
+        if (snapshot) restore(repository.read(snapshot.id), member, root)
         for (const m of members) {
-          const backup = open(m.repository!).read(m.snapshot!.id)
-          sim.directories.set(`${copy.path}/${m.name}`, m.snapshot!.mode === 'command' ? [] : read(backup, m.member))
+          const [backup, directory] = [open(m.repository!).read(m.snapshot!.id), root.create(m.name, 'directory')]
+          if (m.snapshot!.mode !== 'command') restore(backup, m.member, directory)
         }
         await copy.complete(
-          labels,
+          { ...host.disk.resolve(volume)?.labels, ...labels },
           members.map(({ name }) => name),
         )
       } catch (error) {
@@ -192,26 +197,26 @@ export class BackupNode {
     const { host, process } = this.daemon
     const { sim } = host
     const { volume = '', mode = 'swarm', stack = '' } = request.backupVolume ?? {}
-    const path = host.disk.active.get(volume)?.mountpoint
-    if (volume !== '' && !path) throw notFound('noSuchVolume', `this node has no volume ${volume}`)
+    const directory = host.disk.active.get(volume)?.directory
+    if (volume !== '' && !directory) throw notFound('noSuchVolume', `this node has no volume ${volume}`)
     await transfer(8000)
-    const [timeMs, createdMs, contents] = [process.now(), sim.clock.now(), [...(sim.directories.get(path ?? '') ?? [])]]
+    const [timeMs, createdMs, data] = [process.now(), sim.clock.now(), host.disk.active.get(volume)?.data]
+    const files = data ? new Device(sim.files).root.copyFrom(data) : undefined
     const members = Object.fromEntries(
-      (request.backupVolume?.members ?? []).flatMap((name) => {
-        const files = sim.directories.get(`${path}/${name}`)
-        return files ? [[name, [...files]]] : []
-      }),
+      (request.backupVolume?.members ?? []).flatMap((name) =>
+        files?.entries?.has(name) ? [[name, writesIn(files.entries!.get(name))]] : [],
+      ),
     )
     await transfer(1000)
     if (sim.isDown('target space')) throw unavailable('targetFull', 'no space left on the target')
-    if (host.disk.active.get(volume)?.mountpoint !== path)
+    if (host.disk.active.get(volume)?.directory !== directory)
       throw conflict('volumeReplaced', 'the volume was moved or removed during the backup: run it again')
     const commit: Repository['commit'] = async ({ id }, about) => {
       const sequenceMin = sequenceOf(repository.backups.at(-1)?.snapshot) + 1
       const clusterId = volume === '' ? sim.clusterId : ''
       const snapshot = BackupSnapshot.create({ ...about, id, timeMs, sequenceMin, clusterId, hostname: host.name })
-      repository.add({ snapshot, volume, contents, members, createdMs, state: request.backupState?.state })
-      const saved = request.backupVolume?.members.length ? members : volume === '' ? {} : { [volume]: contents }
+      repository.add({ snapshot, volume, files, createdMs, state: request.backupState?.state })
+      const saved = request.backupVolume?.members.length ? members : volume === '' ? {} : { [volume]: writesIn(files) }
       for (const [name, ids] of Object.entries(saved))
         sim.observations.backups.push({ volume: name, id, createdMs, result: { ids, damaged: [] } })
       return snapshot

@@ -4,6 +4,7 @@ import { shortSnapshotId, withReadError } from '../../../../src/common/rules/bac
 import type { Repository } from '../../../../src/worker/backups/repository.js'
 import { repositoryDamaged } from '../../../../src/worker/backups/restic-errors.js'
 import type { StoredBackup } from './backup-node.js'
+import { writesIn } from './writes.js'
 
 const CAUSE = 'ciphertext verification failed'
 
@@ -34,7 +35,7 @@ export class SimulatedRepository {
       prepare: async () => this.backups.at(-1)?.snapshot ?? null,
       checkAfterSave: () => this.checkAndRepair(),
       runDeferredPrune: async () => '',
-      dump: async (id) => Buffer.from(this.read(id).contents),
+      dump: async (id) => Buffer.from(writesIn(this.read(id).files)),
       forget: async (ids) => {
         this.#keep((b) => !ids.includes(b.snapshot.id))
         return ''

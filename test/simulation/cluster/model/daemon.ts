@@ -9,6 +9,7 @@ import {
   type ManagerOptions,
 } from '../../../../src/manager/index.js'
 import { noDrivers } from '../../../../src/manager/secrets/index.js'
+import { volumeUses } from '../../../../src/manager/volume-model/uses.js'
 import { ClusterNode } from '../../../../src/node/index.js'
 import type { NetworkService } from '../../../../src/overlay/index.js'
 import { checkDispatcher, dialDispatcher } from '../../../../src/worker/agent/stream.js'
@@ -29,10 +30,10 @@ import { FIRST_ROOT, firstIdentity } from './certificates.js'
 import { createExecutor } from './executor.js'
 import { memoryDisk } from './files.js'
 import type { Host } from './host.js'
-import { pointsOf } from './points.js'
 import { Process } from './process.js'
 import { Member } from './raft.js'
-import { sizesOf, snapshotsOf, snapshotTransportOf } from './snapshots.js'
+import { snapshotTransportOf } from './snapshots.js'
+import { Storage } from './storage.js'
 
 const NETWORKS: Partial<NetworkService> = {
   clusterJoined: async () => {},
@@ -53,6 +54,7 @@ export class Daemon {
   readonly node: ClusterNode
   readonly started: Promise<void>
   readonly failover: FailoverAgent
+  readonly storage: Storage
   readonly volumes: VolumeAgent
   agent: Agent | null = null
   /** The last one that has started. */
@@ -67,14 +69,8 @@ export class Daemon {
     const clock = new Process(sim.time, host)
     const logger = sim.loggerOf(host)
     this.process = clock
-    const mounts = (name: string): string[] =>
-      host.running().flatMap((c) => (c.mounts.has(name) || c.groups.includes(name) ? c.task.id : []))
-    const copies = {
-      ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
-      sizes: sizesOf(host),
-      points: pointsOf(host, clock),
-      snapshots: snapshotsOf(host, clock),
-    }
+    this.storage = new Storage(host, clock, logger)
+    const { copies, sources } = this.storage.volumes
     const state = new VolumeState(() => nodeId)
     this.failover = new FailoverAgent({
       ...{ clock, logger, state, copies, ...host.leases.modulesOf(clock) },
@@ -87,12 +83,17 @@ export class Daemon {
       clock,
       logger,
       copies,
+      sources,
       state,
       snapshotTransport: snapshotTransportOf(sim, nodeId, clock),
       ensureImage: async (image) => void host.images.add(image),
       transport: sim.transfers.transportOf(clock),
       nodeId: () => nodeId,
-      userOf: (taskId) => ({ name: taskId, taskId, isWriter: true }),
+      userOf: (user, name) => {
+        const task = host.containers.get(user)?.task
+        const isWriter = !!task && volumeUses(task).some((use) => use.name === name && use.isWritable)
+        return task ? { name: user, taskId: user, isWriter } : null
+      },
     })
     this.#maintenance = new MaintenanceAgent(
       { dir: `${sim.directory}/${host.name}/maintenance`, version: host.version },
@@ -106,7 +107,7 @@ export class Daemon {
     )
     const backups = new BackupNode(this)
     const executor = withFailover(
-      withVolumes(withMaintenance(createExecutor(host, clock), this.#maintenance), this.volumes),
+      withVolumes(withMaintenance(createExecutor(this), this.#maintenance), this.volumes),
       this.failover,
     )
     this.node = new ClusterNode(
@@ -161,6 +162,7 @@ export class Daemon {
       },
     )
     this.started = clock.sleep(intBetween(sim.rng, 100, 600)).then(async () => {
+      await this.storage.start()
       await this.failover.load()
       this.failover.start()
       await this.#maintenance.start()

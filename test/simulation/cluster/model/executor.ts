@@ -1,6 +1,16 @@
-import { DiskStatus, GatewayStatus, NodeDescription, type Task, TaskReadiness, TaskUsage, UsageReport } from '#proto'
+import {
+  DiskStatus,
+  GatewayStatus,
+  MountType,
+  NodeDescription,
+  type Task,
+  TaskReadiness,
+  TaskUsage,
+  UsageReport,
+} from '#proto'
 import { Emitter, intBetween, ShoalError, unavailable, unimplemented } from '../../../../src/common/index.js'
 import { FEATURES } from '../../../../src/common/rules/features.js'
+import { expandContainerSpec } from '../../../../src/common/rules/task-template.js'
 import { UNHEALTHY_ERROR } from '../../../../src/common/rules/unhealthy.js'
 import { USAGE_INTERVAL_MS } from '../../../../src/common/rules/usage.js'
 import { secondWriterError, writersOnNode } from '../../../../src/common/rules/volume-writers.js'
@@ -8,8 +18,10 @@ import { volumeName } from '../../../../src/manager/volume-model/lookup.js'
 import { volumeUses } from '../../../../src/manager/volume-model/uses.js'
 import type { FencedContainer } from '../../../../src/worker/failover/contract.js'
 import type { Dependencies, Executor, TaskController, TaskExit } from '../../../../src/worker/index.js'
+import { type ContainerMount, MountedFiles, mountAll } from './container-files.js'
+import type { Daemon } from './daemon.js'
+import type { Inode } from './file-system.js'
 import type { Host } from './host.js'
-import type { Process } from './process.js'
 
 /** What the containers of an image do. By default they run until they are stopped. */
 export interface Behaviour {
@@ -35,10 +47,8 @@ export class Container {
   /** By volume id: until when its packets pass, in the simulation's time. */
   readonly fences = new Map<string, number>()
   exit: TaskExit | null = null
-  /** The contents of its volumes, by name. */
-  mounts = new Map<string, number[]>()
-  /** The groups that these were in when it started. */
-  groups: readonly string[] = []
+  /** Only its image until it starts. */
+  files: MountedFiles
   readonly exited = new Emitter<void>()
   /** Whether its readiness check fails. */
   isUnready = false
@@ -52,8 +62,14 @@ export class Container {
     /** The values of its secrets. */
     readonly secrets: readonly string[],
   ) {
+    this.files = new MountedFiles(host, task.id)
     this.service = task.serviceAnnotations?.name ?? ''
     this.image = task.spec?.container?.image ?? ''
+  }
+
+  /** The directories that it got for its volumes, by name. */
+  get mounts(): ReadonlyMap<string, Inode> {
+    return this.files.volumes
   }
 
   get isFenced(): boolean {
@@ -75,7 +91,7 @@ export class Container {
     const message = isInterrupted ? 'its host or daemon went down' : exitCode ? `task: non-zero exit (${exitCode})` : ''
     Object.assign(this, { isRunning: false, isHealthy: false, exit: { exitCode, message, isInterrupted } })
     this.exited.emit()
-    this.host.daemon?.process.after(0, () => this.host.disk.changed.emit())
+    this.files.unmount()
   }
 }
 
@@ -88,7 +104,8 @@ const FULL_DISK = DiskStatus.create({
 })
 
 /** The engine and the gateway of a host, as one of its daemons sees them. */
-export function createExecutor(host: Host, process: Process): Executor {
+export function createExecutor(daemon: Daemon): Executor {
+  const { host } = daemon
   const { sim, containers } = host
   const nothing = async (): Promise<void> => {}
   let gateway: GatewayStatus | null = null
@@ -112,7 +129,7 @@ export function createExecutor(host: Host, process: Process): Executor {
           .running()
           .map((c) => TaskUsage.create({ taskId: c.task.id, cpus: sim.images.get(c.image)?.cpus ?? 0 })),
       }),
-    controller: (task, dependencies) => controller(host, process, task, dependencies),
+    controller: (task, dependencies) => controller(daemon, task, dependencies),
     knownTasks: async () => [...containers.keys()],
     async removeTask(id) {
       containers.get(id)?.end(137)
@@ -152,9 +169,22 @@ function requireSoleWriter(container: Container, name: string): void {
     throw secondWriterError(name, { id: writer.task.id, name: writer.service })
 }
 
+/** A volume without a name, or with a driver, is an empty directory. */
+function mountsOf(task: Task, volumes: readonly string[]): ContainerMount[] {
+  if (!task.spec?.container?.mounts.length) return []
+  return expandContainerSpec(task, { id: task.nodeId, description: null }).mounts.map((mount) => {
+    const { type, source, target, readonly: isReadOnly } = mount
+    if (type === MountType.BIND)
+      return { type: 'bind', source, target, isReadOnly, createsSource: mount.bindCreateMountpoint }
+    if (type !== MountType.VOLUME || !volumes.includes(source)) return { type: 'tmpfs', target, isReadOnly }
+    return { type: 'volume', name: source, target, isReadOnly, subpath: mount.volumeSubpath }
+  })
+}
+
 /** Like the engine, it creates a volume that is missing, and refuses to mount one that is sealed. */
-function controller(host: Host, process: Process, task: Task, dependencies: Dependencies): TaskController {
-  const { sim, disk, containers } = host
+function controller(daemon: Daemon, task: Task, dependencies: Dependencies): TaskController {
+  const { host, process } = daemon
+  const { sim, containers } = host
   const { image = '', secrets = [] } = task.spec?.container ?? {}
   const { failure, startMs = 500, runMs, exitCode = 0, stopMs = 1500 } = sim.images.get(image) ?? {}
   const volumes = volumeUses(task).map((use) => use.name)
@@ -165,27 +195,22 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
     if (failure === 'pull' || (!host.images.has(image) && !sim.reaches(host, 'registry')))
       throw unavailable('pullFailed', `failed to pull ${image}`, { rejected: true })
     host.images.add(image)
-    for (const name of volumes) if (!disk.resolve(name)) disk.active.set(name, disk.create(name))
+    for (const { name, labels } of volumeUses(task))
+      await daemon.storage.volumes.create({ name, ...(Object.keys(labels).length > 0 && { labels }) })
     const values = secrets.map(({ secretId }) =>
       Buffer.from(dependencies.secret(secretId)?.spec?.data ?? []).toString(),
     )
     containers.set(task.id, new Container(host, task, values))
-    if (volumes.length > 0) disk.changed.emit()
   }
   const run = (container: Container): void => {
-    const records = volumes.map((name) => disk.resolve(name))
     if (failure === 'start') throw new Error('executable file not found')
-    if (records.some((r) => r === null || r.sealedBy !== undefined)) throw new Error('cannot mount a volume')
     for (const name of volumes) requireSoleWriter(container, name)
-    container.mounts = new Map(records.map((r) => [r!.name, sim.directories.get(r!.mountpoint)!]))
-    container.groups = records.flatMap((r) => r!.group ?? [])
     container.isRunning = true
     const timers = [
       sim.clock.after(startMs, () => Object.assign(container, { isHealthy: failure === undefined })),
       ...(runMs === undefined ? [] : [sim.clock.after(startMs + runMs, () => container.end(exitCode))]),
     ]
     container.exited.on(() => timers.map((timer) => timer.cancel()))
-    if (volumes.length > 0) disk.changed.emit()
     sim.containerStarted.emit(container)
   }
   return {
@@ -195,16 +220,21 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
       await upTo(100)
       const container = containers.get(task.id)!
       if (!container.isRunning) {
-        container.fences.clear()
-        container.isStarting = true
-        const fenceNames = volumes.map((name) => host.daemon!.failover.fenceName(name))
-        if (fenceNames.some((name) => host.daemon!.failover.needsFence(name))) {
-          host.leases.events.emit('container start')
-          await process.sleep(1)
-          await host.daemon!.failover.admit(container.forFence, fenceNames)
+        container.files = await mountAll(daemon, task.id, mountsOf(task, volumes))
+        try {
+          container.fences.clear()
+          container.isStarting = true
+          const fenceNames = volumes.map((name) => daemon.failover.fenceName(name))
+          if (fenceNames.some((name) => daemon.failover.needsFence(name))) {
+            host.leases.events.emit('container start')
+            await process.sleep(1)
+            await daemon.failover.admit(container.forFence, fenceNames)
+          }
+          container.isStarting = false
+          run(container)
+        } finally {
+          if (!container.isRunning) container.files.unmount()
         }
-        container.isStarting = false
-        run(container)
       }
       await Promise.all([runs(), process.sleep(startMs, signal)])
       if (failure === 'health check') throw new ShoalError('unavailable', 'unhealthy', UNHEALTHY_ERROR)

@@ -15,14 +15,14 @@ const MESSAGES = {
   EISDIR: 'illegal operation on a directory',
   ELOOP: 'too many symbolic links encountered',
   ENOENT: 'no such file or directory',
-  ENOSPC: 'no space left on device',
+  ENOSPC: 'No space left on device',
   ENOTDIR: 'not a directory',
   ENOTEMPTY: 'directory not empty',
   EROFS: 'read-only file system',
   EXDEV: 'cross-device link not permitted',
 }
 
-/** An error as node:fs throws it. */
+/** The error of a system call. */
 export const errno = (code: keyof typeof MESSAGES, path = ''): NodeJS.ErrnoException =>
   Object.assign(new Error(`${code}: ${MESSAGES[code]}${path && `, '${path}'`}`), { code, path })
 
@@ -162,7 +162,7 @@ export class Inode {
   remove(): void {
     if (this.mounted || this === this.device.root) throw errno('EBUSY', this.name)
     for (const child of [...(this.entries?.values() ?? [])]) child.remove()
-    this.parent?.entries!.delete(this.name)
+    this.parent?.entries?.delete(this.name)
     this.parent?.touch()
     this.parent = null
   }
@@ -173,12 +173,20 @@ export class Inode {
    */
   copyFrom(source: Inode): this {
     if (source.device !== this.device) this.device.allocate(inBlocks(source.data.length))
-    for (const [name, child] of source.entries ?? []) {
-      if (this.entries!.get(name)?.type !== child.type) this.entries!.get(name)?.remove()
-      ;(this.entries!.get(name) ?? this.create(name, child.type)).copyFrom(child)
-    }
-    const { data, holeBytes, mode, uid, gid, mtimeMs, attributes } = source
-    return Object.assign(this, { data, holeBytes, mode, uid, gid, mtimeMs, attributes })
+    for (const [name, child] of source.entries ?? []) this.copyEntry(name, child)
+    this.data = source.data
+    this.holeBytes = source.holeBytes
+    return this.copyMetadata(source)
+  }
+
+  /** Copies an inode into a directory. */
+  copyEntry(name: string, source: Inode): Inode {
+    if (this.entries!.get(name)?.type !== source.type) this.entries!.get(name)?.remove()
+    return (this.entries!.get(name) ?? this.create(name, source.type)).copyFrom(source)
+  }
+
+  copyMetadata({ mode, uid, gid, mtimeMs, attributes }: Inode): this {
+    return Object.assign(this, { mode, uid, gid, mtimeMs, attributes })
   }
 
   /** The entries at any depth, each directory before its own, by their relative paths. Mounts are not followed. */

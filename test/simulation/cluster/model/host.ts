@@ -6,7 +6,7 @@ import type { NodeState } from '../../../../src/node/node-state-store.js'
 import type { JobStatus, MaintenanceHost, PackageJob } from '../../../../src/worker/maintenance/contract.js'
 import type { Simulation } from '../simulation.js'
 import { Daemon } from './daemon.js'
-import { SimulatedDisk } from './disk.js'
+import { Disk } from './disk.js'
 import type { Container } from './executor.js'
 import { Leases } from './leases.js'
 import { LogNode } from './log-node.js'
@@ -36,7 +36,7 @@ export class Host implements MaintenanceHost {
   /** What its gateway reports of the responses of tasks. */
   takeResponses: () => TaskResponses[] = () => []
   readonly raftDisk: RaftDisk = { raftId: 0, saved: null, full: 0, stalled: 0 }
-  readonly disk: SimulatedDisk
+  readonly disk: Disk
   readonly leases: Leases = new Leases(this)
   /** By task id, like `records`. */
   readonly containers = new Map<string, Container>()
@@ -59,7 +59,7 @@ export class Host implements MaintenanceHost {
   ) {
     this.version = sim.options.version ?? '0.3.0'
     sim.files.makeDirectory(this.swarmDir)
-    this.disk = new SimulatedDisk(name, sim.directories)
+    this.disk = new Disk(this)
   }
 
   get managerAddress(): string {
@@ -146,6 +146,7 @@ export class Host implements MaintenanceHost {
     const off = Promise.all([this.isolate(duration), this.killDaemon(duration)])
     this.boots++
     this.leases.kill()
+    this.disk.powerOff()
     this.rebootRequiredSinceMs = 0
     this.#installing = null
     if (this.#job.state === 'running') this.#job = { state: 'lost' }

@@ -1,7 +1,7 @@
-import { intBetween, unavailable } from '../../../../src/common/index.js'
+import { conflict, intBetween, unavailable } from '../../../../src/common/index.js'
 import type { SendJob, VolumeTransport } from '../../../../src/worker/volumes/transport.js'
 import type { Simulation } from '../simulation.js'
-import { copyDirectory, removeDirectory } from './disk.js'
+import type { Inode } from './file-system.js'
 import type { Process } from './process.js'
 
 interface End {
@@ -12,6 +12,8 @@ interface End {
 interface Connection {
   readonly job: SendJob
   readonly source: End
+  /** The directory that is sent. */
+  readonly root: Inode
   target: End | null
   isDone: boolean
 }
@@ -23,14 +25,16 @@ export class Transfers {
   constructor(private readonly sim: Simulation) {}
 
   transportOf(process: Process): VolumeTransport {
-    const { directories, network, rng } = this.sim
+    const { files, network, rng } = this.sim
     const requirePeer = (peer: End | undefined): void => {
       if (!peer || peer.signal.aborted || !network.answers(process, peer.process))
         throw unavailable('connectionLost', 'lost the connection')
     }
     return {
       send: async (job, signal) => {
-        const connection: Connection = { job, source: { process, signal }, target: null, isDone: false }
+        const root = files.find(job.record.mountpoint)
+        if (!root) throw conflict('memberMissing', `volume ${job.record.name} has no directory`)
+        const connection: Connection = { job, root, source: { process, signal }, target: null, isDone: false }
         this.#connections.set(job.volume.move!.copyId, connection)
         job.onListening(1)
         while (!connection.isDone) {
@@ -50,10 +54,9 @@ export class Transfers {
             requirePeer(connection.source)
           } while (!isOver)
         }
-        const path = await job.directory(true)
+        const target = files.get(await job.directory(true))
         const pass = async (maxMs: number): Promise<void> => {
-          copyDirectory(directories, connection.job.record.mountpoint, path)
-          for (const member of connection.job.excludedMembers) removeDirectory(directories, `${path}/${member}`)
+          copyPass(connection, target)
           await during(process.sleep(intBetween(rng, 1, maxMs)))
         }
         await pass(10_000)
@@ -62,8 +65,19 @@ export class Transfers {
         await during(connection.job.seal())
         await pass(3000)
         connection.isDone = true
-        return { labels: connection.job.record.labels, createdMs: 0 }
+        return { labels: connection.job.record.labels, createdMs: connection.job.record.createdMs }
       },
     }
+  }
+}
+
+/** Makes the target's directory equal to the source's. @throws conflict `transferFailed` if the disk is full */
+function copyPass({ root, job }: Connection, target: Inode): void {
+  try {
+    for (const entry of [...target.entries!.values()]) entry.remove()
+    for (const [name, entry] of root.entries!) if (!job.excludedMembers.includes(name)) target.copyEntry(name, entry)
+    target.copyMetadata(root)
+  } catch (error) {
+    throw (error as NodeJS.ErrnoException).code ? conflict('transferFailed', (error as Error).message) : error
   }
 }

@@ -16,6 +16,7 @@ import { VOLUMES } from '../../../integration/operations/observations.js'
 import { annotations, deployStack, SECOND, serviceSpec } from '../commands.js'
 import type { Workload } from '../contract.js'
 import type { Container } from '../model/executor.js'
+import { appendWrite, writesIn } from '../model/writes.js'
 import type { Simulation } from '../simulation.js'
 
 export const STACK = 'shop'
@@ -51,30 +52,30 @@ export class StackFile {
 
 function write(sim: Simulation): void {
   const beganMs = sim.clock.now()
-  const record = (volume: string, contents?: number[]): void => {
+  const record = (volume: string, store: (id: number) => boolean = () => false): void => {
     const id = sim.next('write')
-    contents?.push(id)
     sim.observations.writes.push({
       volume,
       endpoint: volume,
       id,
       beganMs,
       endedMs: beganMs,
-      isAcknowledged: !!contents,
+      isAcknowledged: store(id),
       reply: 'no task',
       serial: '',
     })
   }
   const serving = sim.containers().filter((container) => container.isHealthy && !container.isFenced)
-  for (const { mounts } of serving) for (const [volume, contents] of mounts) record(volume, contents)
+  for (const { mounts } of serving)
+    for (const [volume, directory] of mounts) record(volume, (id) => appendWrite(directory, id))
   for (const volume of VOLUMES) if (!serving.some(({ mounts }) => mounts.has(volume))) record(volume)
-  record(WEB, serving.some(({ service }) => service === WEB) ? [] : undefined)
+  record(WEB, () => serving.some(({ service }) => service === WEB))
 }
 
 function read(sim: Simulation, { mounts }: Container): void {
   const beganMs = sim.clock.now()
-  for (const [volume, ids] of mounts)
-    sim.observations.reads.push({ volume, beganMs, endedMs: beganMs, ids: [...ids], damaged: [] })
+  for (const [volume, directory] of mounts)
+    sim.observations.reads.push({ volume, beganMs, endedMs: beganMs, ids: writesIn(directory), damaged: [] })
 }
 
 export const application: Workload = {

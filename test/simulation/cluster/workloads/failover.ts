@@ -1,4 +1,5 @@
 // A writer whose volume fails over automatically, and the faults of docs/reference/failover.md.
+
 import { MoveVolumeRequest, Placement, ProtectionState, type Volume } from '#proto'
 import { equal, isLostNode } from '../../../../src/manager/objects/index.js'
 import { createService, untilAvailable, updateService } from '../commands.js'
@@ -6,6 +7,7 @@ import type { Check, Workload } from '../contract.js'
 import type { Host } from '../model/host.js'
 import type { LeaseEvent } from '../model/leases.js'
 import { Snapshots } from '../model/snapshots.js'
+import { writesIn } from '../model/writes.js'
 import type { Simulation } from '../simulation.js'
 import { failOver } from './standby.js'
 import { eventCheck } from './tasks.js'
@@ -190,9 +192,8 @@ const fenced: Check = {
 /** The check `data` finds any other loss. */
 const withinBound = eventCheck('failover-loss', function* ({ kind, object, old }, sim) {
   if (kind !== 'volume' || object.id !== carts(sim)?.id || !old || equal(old.lastFailover, object.lastFailover)) return
-  const contents = (path = ''): Set<number> => new Set(sim.directories.get(path))
-  const before = contents(sim.host(old.home)?.disk.active.get(CARTS)?.mountpoint)
-  const after = contents(sim.host(object.home)?.disk.inactive.get(object.copyId)?.record.mountpoint)
+  const before = new Set(writesIn(sim.host(old.home)?.disk.active.get(CARTS)?.data))
+  const after = new Set(writesIn(sim.host(object.home)?.disk.inactive.get(object.copyId)?.record.data))
   const lost = sim.observations.writes.filter(({ id }) => before.has(id) && !after.has(id))
   for (const write of lost) Object.assign(write, { mayBeLost: true })
   const lostMs = (lost.at(-1)?.beganMs ?? 0) - (lost[0]?.beganMs ?? 0)

@@ -8,7 +8,9 @@ const SERVICE = 'uploads'
 export const forecast: Workload = {
   features: ['forecast'],
   async setUp(sim) {
-    const mounts = [Mount.create({ type: MountType.BIND, source: '/srv/uploads', target: '/uploads' })]
+    const mounts = [
+      Mount.create({ type: MountType.BIND, bindCreateMountpoint: true, source: '/srv/uploads', target: '/uploads' }),
+    ]
     await createService(sim, SERVICE, { labels: { 'shoal.survive': 'host' }, container: { mounts } })
     await sim.until('the risk is stored', () => sim.service(SERVICE)?.survivalRisk)
   },

@@ -1,10 +1,13 @@
 // What has to hold for the members of groups. The check `data` finds any loss that these do not allow.
+
 import type { Volume } from '#proto'
 import { equal } from '../../../../src/manager/objects/index.js'
 import { memberNames, volumeName } from '../../../../src/manager/volume-model/lookup.js'
 import { isDurable, type Write } from '../../../integration/operations/observations.js'
 import type { Check } from '../contract.js'
+import { dataOf } from '../model/disk.js'
 import type { Container } from '../model/executor.js'
+import { writesIn } from '../model/writes.js'
 import type { Simulation } from '../simulation.js'
 import { eventCheck } from './tasks.js'
 
@@ -22,9 +25,9 @@ export function discardWrites(sim: Simulation, names: readonly string[], sinceMs
 /** Clients write to all members at the same moments, so a failover has to keep all writes of a moment or none. */
 function* failoverDefects(sim: Simulation, volume: Volume): Iterable<string> {
   const name = volumeName(volume)
-  const root = sim.host(volume.home)?.disk.inactive.get(volume.copyId)?.record.mountpoint
+  const copy = sim.host(volume.home)?.disk.inactive.get(volume.copyId)?.record
   const members = memberNames(sim.view(), volume)
-  const kept = new Set(members.flatMap((m) => sim.directories.get(volume.isGroup ? `${root}/${m}` : `${root}`) ?? []))
+  const kept = new Set(members.flatMap((m) => writesIn(dataOf(copy, m))))
   const writes = durableWrites(sim, members)
   const [lastKept, firstLost] = [writes.findLast(({ id }) => kept.has(id)), writes.find(({ id }) => !kept.has(id))]
   if (!firstLost) return
@@ -39,14 +42,12 @@ function* mountDefects(sim: Simulation, { host, task, mounts, service }: Contain
   for (const { name, copyId, members } of task.volumes) {
     const copy = host.disk.active.get(name)
     for (const member of members)
-      if (
-        copy?.cluster?.copyId !== copyId ||
-        mounts.get(member) !== sim.directories.get(`${copy.mountpoint}/${member}`)
-      )
+      if (copy?.cluster?.copyId !== copyId || mounts.get(member) !== dataOf(copy, member))
         yield `${service} runs on another ${member} than that of ${name}`
   }
-  for (const [name, contents] of mounts)
-    if (contents.length === 0 && durableWrites(sim, [name]).length > 0) yield `${service} starts on an empty ${name}`
+  for (const [name, directory] of mounts)
+    if (writesIn(directory).length === 0 && durableWrites(sim, [name]).length > 0)
+      yield `${service} starts on an empty ${name}`
 }
 
 function* generationDefects(sim: Simulation, started: Container): Iterable<string> {

@@ -1,4 +1,5 @@
 // An application whose volumes join and leave two groups: "safe" fails over automatically, and "plain" has no size.
+
 import { CopyState, MoveVolumeRequest, NodeAvailability, Placement, type Volume, VolumeRequest } from '#proto'
 import { conflict, intBetween, ShoalError } from '../../../../src/common/index.js'
 import { labelledGroup } from '../../../../src/common/rules/volume-group.js'
@@ -9,7 +10,9 @@ import { VolumeIndex } from '../../../../src/manager/volume-model/volume-index.j
 import { pick } from '../../../integration/operations/generator.js'
 import { createService, expectEffect, serviceSpec, untilAvailable, updateNode, updateService } from '../commands.js'
 import type { Action, StepContext, Workload } from '../contract.js'
+import { dataOf } from '../model/disk.js'
 import type { Host } from '../model/host.js'
+import { writesIn } from '../model/writes.js'
 import type { Simulation } from '../simulation.js'
 import { FAILOVER_LABELS } from './failover.js'
 import { discardWrites, GROUP_CHECKS, PREFIX } from './group-checks.js'
@@ -177,7 +180,7 @@ async function adopt(context: StepContext, source: Volume): Promise<void> {
     if (!isAdopted()) return
     stop()
     for (const member of memberNames(sim.view(), volumeObject(sim.view(), name)!)) {
-      const lastId = sim.directories.get(source.isGroup ? `${record.mountpoint}/${member}` : record.mountpoint)?.at(-1)
+      const lastId = writesIn(dataOf(record, member)).at(-1)
       const last = sim.observations.writes.findLast((write) => write.id === lastId)
       if (last || record.members?.[member]) discardWrites(sim, [member], (last?.beganMs ?? 0) + 1)
     }

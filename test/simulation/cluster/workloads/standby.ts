@@ -1,4 +1,5 @@
 // A writer whose volume has a standby: moves, manual failovers, a full volume, and the label's removal.
+
 import { FailoverVolumeRequest, MoveVolumeRequest, type Volume } from '#proto'
 import { conflict } from '../../../../src/common/index.js'
 import { equal, isLostNode } from '../../../../src/manager/objects/index.js'
@@ -7,6 +8,7 @@ import { pick } from '../../../integration/operations/generator.js'
 import { isDurable } from '../../../integration/operations/observations.js'
 import { createService, expectEffect, serviceSpec, untilAvailable, updateService } from '../commands.js'
 import type { Check, StepContext, Workload } from '../contract.js'
+import type { Inode } from '../model/file-system.js'
 import { Snapshots } from '../model/snapshots.js'
 import type { Simulation } from '../simulation.js'
 
@@ -91,17 +93,17 @@ export const lossBound: Check = {
         const writes = sim.observations.writes.filter((w) => w.volume === name && isDurable(w))
         const sinceMs = (writes.at(-1)?.beganMs ?? 0) - (object.lastFailover.maxLossMs ?? Infinity)
         for (const write of writes) if (write.beganMs >= sinceMs) Object.assign(write, { mayBeLost: true })
-        const path = sim.host(old.home)?.disk.active.get(name)?.mountpoint
-        if (path) sim.state(FormerHomes).all.push({ nodeId: old.home, path })
+        const directory = sim.host(old.home)?.disk.active.get(name)?.directory
+        if (directory) sim.state(FormerHomes).all.push({ nodeId: old.home, directory })
       }
     })
   },
   end(sim, fail) {
-    for (const { nodeId, path } of sim.state(FormerHomes).all) {
+    for (const { nodeId, directory } of sim.state(FormerHomes).all) {
       const host = sim.host(nodeId)
       if (
         host?.daemon &&
-        ![...host.disk.inactive.values()].some((c) => c.state === 'retired' && c.record.mountpoint === path)
+        ![...host.disk.inactive.values()].some((c) => c.state === 'retired' && c.record.directory === directory)
       )
         fail(`${host.name} has not retired the copy that it had before a failover`)
     }
@@ -109,7 +111,7 @@ export const lossBound: Check = {
 }
 
 class FormerHomes {
-  readonly all: { nodeId: string; path: string }[] = []
+  readonly all: { nodeId: string; directory: Inode }[] = []
 }
 
 export const standby: Workload = {
