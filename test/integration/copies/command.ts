@@ -52,6 +52,23 @@ export function commandWords({ verb, args, flags }: Command): string[] {
   return [...verb.split(' '), ...options, ...args]
 }
 
+/** The flags that skip a command's question, and its wait for tasks that may need a remedy first. */
+const SCRIPT_FLAGS: Partial<Record<Verb, Command['flags']>> = {
+  'stack rollback': { detach: true },
+  'volume move': { detach: true },
+  'volume adopt': { force: true },
+  'volume abandon': { force: true },
+  'volume failover': { force: true, detach: true },
+  'volume restore': { force: true },
+  'volume prune': { force: true },
+}
+
+/** The arguments with which a driver runs a command. `stack rm` would wait for the tasks of a host that is down. */
+export function scriptWords({ verb, args, flags }: Command, areAllHostsUp: boolean): string[] {
+  const detach = verb === 'stack rm' && !areAllHostsUp
+  return commandWords({ verb, args, flags: { ...flags, ...SCRIPT_FLAGS[verb], ...(detach && { detach }) } })
+}
+
 /** The commands that a message advises, in its order. */
 export function remediesIn(message: string): Remedy[] {
   return message.split(/[;\n]|(?<=[`)]), or /).flatMap((clause) =>

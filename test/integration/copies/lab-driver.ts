@@ -5,7 +5,7 @@ import { setTimeout } from 'node:timers/promises'
 import { createFastRepository } from '../../support/fast-restic-key.js'
 import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
 import { call, clock, type Lab, type LabHost, type NodeJson, nodes, until, webImage } from '../support.js'
-import { type Command, commandWords, type Verb } from './command.js'
+import { type Command, scriptWords } from './command.js'
 import {
   type Contents,
   type Copy,
@@ -26,17 +26,6 @@ const COMMAND_TIMEOUT_MS = 300_000
 const NODE_TIMEOUT_S = 180
 /** Twice the default, so that a daemon that waits for the CPU does not count as down. */
 const HEARTBEAT = '10s'
-
-/** The flags that skip a command's question, and its wait for tasks that may need a remedy first. */
-const SCRIPT_FLAGS: Partial<Record<Verb, Command['flags']>> = {
-  'stack rollback': { detach: true },
-  'volume move': { detach: true },
-  'volume adopt': { force: true },
-  'volume abandon': { force: true },
-  'volume failover': { force: true, detach: true },
-  'volume restore': { force: true },
-  'volume prune': { force: true },
-}
 
 /** Real daemons on a lab. Changes are made with the `shoal` command, and reads use the API. */
 export class LabDriver implements Driver {
@@ -67,15 +56,12 @@ export class LabDriver implements Driver {
   }
 
   async run(command: Command): Promise<Outcome> {
-    const { verb, args, flags } = command
+    const { verb, args } = command
     if (verb === 'backup run') {
       const volume = await this.#get<{ Group: string | null }>(`/shoal/volumes/${args[0]}`)
       if (volume) await this.#createRepository(`volumes/${volume.Group ?? args[0]}`)
     }
-    const detach = verb === 'stack rm' && !this.lab.plan.hosts.every((host) => this.lab.isUp(host))
-    return this.#shoal(
-      commandWords({ verb, args, flags: { ...flags, ...SCRIPT_FLAGS[verb], ...(detach && { detach }) } }),
-    )
+    return this.#shoal(scriptWords(command, this.lab.plan.hosts.every((host) => this.lab.isUp(host))))
   }
 
   status(stack: string): Promise<StackStatus> {

@@ -90,7 +90,8 @@ function actionNamed(name: string): Action {
 
 const withNeeds = (workload: Workload): Workload[] => [...(workload.needs ?? []).flatMap(withNeeds), workload]
 
-async function execute(
+/** The same as `simulate`, with the result in place of an error. */
+export async function execute(
   { hasStacks = true, ...options }: RunOptions & { readonly hasStacks?: boolean },
   script: (sim: Simulation) => Promise<void>,
 ): Promise<Omit<Result, 'succeeded'>> {

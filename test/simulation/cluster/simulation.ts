@@ -13,7 +13,10 @@ import type { Violation, Workload } from './contract.js'
 import { AcmeServer } from './model/acme.js'
 import type { StoredBackup } from './model/backup-node.js'
 import { firstIdentity } from './model/certificates.js'
-import type { Behaviour, Container } from './model/executor.js'
+import type { Behaviour, Container } from './model/container.js'
+import { Registry } from './model/engine/registry.js'
+import { SimulatedLaptop } from './model/laptop/laptop.js'
+import type { Laptop } from './operator/contract.js'
 import { FileSystem } from './model/file-system.js'
 import { Grpc } from './model/grpc.js'
 import { Host } from './model/host.js'
@@ -53,8 +56,11 @@ export class Simulation {
   readonly grpc: Grpc
   readonly raft: RaftGroup
   readonly hosts: Host[] = []
-  /** By reference. Other images have the default behaviour. */
+  readonly registry = new Registry(this)
+  /** The behaviour of images without contents, by reference. Others have the default. */
   readonly images = new Map<string, Behaviour>()
+  /** Called at each start of a container, with its files mounted. What they return overrides the behaviour of its image. */
+  readonly programs: ((container: Container) => Behaviour | undefined)[] = []
   /** The directory of the run. Its files are in memory, and node:fs works on them while the run lasts. */
   readonly directory = ROOT
   readonly files = new FileSystem(this.clock)
@@ -75,6 +81,7 @@ export class Simulation {
   readonly violations: Violation[] = []
   readonly #committed = createStore({ clock: this.clock })
   readonly #states = new Map<unknown, unknown>()
+  readonly #laptops = new Map<string, Laptop>()
   readonly #down: Dependency[] = []
 
   constructor(readonly options: SimulationOptions) {
@@ -167,6 +174,12 @@ export class Simulation {
     return this.hosts.find((host) => host.name === reference || host.nodeId === reference)
   }
 
+  /** The same one for each name. */
+  laptop(name: string): Laptop {
+    if (!this.#laptops.has(name)) this.#laptops.set(name, new SimulatedLaptop(this, name))
+    return this.#laptops.get(name)!
+  }
+
   leader(): Host | undefined {
     return this.host(this.raft.leader?.process.host.name)
   }
@@ -175,12 +188,17 @@ export class Simulation {
     return this.view().byName('service', name)
   }
 
-  /** The containers that really run, whatever the managers know. */
+  /** The containers of tasks that really run, whatever the managers know. */
   containers(service?: string): Container[] {
     const found: Container[] = []
     for (const host of this.hosts)
-      for (const c of host.containers.values()) if (c.isRunning && c.service === (service ?? c.service)) found.push(c)
+      for (const c of host.containers.values()) if (c.isRunning && c.isTask && c.service === (service ?? c.service)) found.push(c)
     return found
+  }
+
+  /** The running containers of `run` and `compose`. */
+  standaloneContainers(): Container[] {
+    return this.hosts.flatMap((host) => host.running().filter(({ isTask }) => !isTask))
   }
 
   /** What `shoal status` shows on the leader. */

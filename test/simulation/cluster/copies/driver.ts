@@ -1,22 +1,12 @@
-import {
-  BackupTarget,
-  Mount,
-  MountType,
-  NodeRole,
-  NodeState,
-  ObjectKind,
-  Placement,
-  RemoveRequest,
-  type ServiceSpec,
-} from '#proto'
+import { BackupTarget, NodeRole, NodeState, ObjectKind, RemoveRequest } from '#proto'
 import { followRuns } from '../../../../src/api/backup-progress.js'
 import { retiredCopies } from '../../../../src/api/routes/volume-files.js'
 import { type Clock, newObjectId, ShoalError } from '../../../../src/common/index.js'
-import { STACK_LABEL } from '../../../../src/common/rules/stack-label.js'
 import { listVolumes, prepareRebuild } from '../../../../src/manager/index.js'
 import { isLostNode } from '../../../../src/manager/objects/index.js'
+import type { ProgressMessage } from '../../../../src/runtime/index.js'
 import { Batch, type BatchObserver, type Failure } from '../../../integration/copies/batch.js'
-import { type Command, parseCommand } from '../../../integration/copies/command.js'
+import { type Command, parseCommand, scriptWords } from '../../../integration/copies/command.js'
 import {
   type Contents,
   type Copy,
@@ -28,14 +18,14 @@ import {
   type StackStatus,
 } from '../../../integration/copies/driver.js'
 import type { Sequence } from '../../../integration/copies/sequence.js'
-import { serviceSpec, updateNode } from '../commands.js'
+import { updateNode } from '../commands.js'
 import { BackupOperations } from '../model/backup-node.js'
 import { dataOf } from '../model/disk.js'
 import { asStream } from '../model/raft.js'
 import { writesIn } from '../model/writes.js'
+import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
-import { COMMANDS, type CommandContext, deploy, follower } from './commands.js'
 import { formNewSwarm, restoreSwarm } from './lost-state.js'
 import { contentsOf, stackStatus } from './status.js'
 
@@ -59,12 +49,14 @@ export async function simulateBatch(
 class SimulatedDriver implements Driver {
   readonly clock: Clock
   readonly #starts: { readonly service: string; readonly contents: Contents }[] = []
+  readonly #checkout: Checkout
   #targetKey = ''
   #savedState: Uint8Array[] = []
   #endOutage = (): void => {}
 
   private constructor(private readonly sim: Simulation) {
     this.clock = sim.clock
+    this.#checkout = new Checkout(sim, 'stacks')
     sim.state(BackupOperations).transferMaxMs = 2000
     sim.containerStarted.on((container) => {
       this.#starts.push({ service: container.service, contents: contentsOf(container) })
@@ -78,11 +70,13 @@ class SimulatedDriver implements Driver {
   }
 
   deploy(stack: string, release: Release): Promise<Outcome> {
-    return this.#command((context) => deploy(context, stack, serviceSpecs(stack, release)))
+    this.#checkout.write({ 'stack.yaml': stackFile(release) })
+    return this.#shoal(`stack deploy --detach --progress=plain --resolve-image=never -c stack.yaml ${stack}`)
   }
 
   run(command: Command): Promise<Outcome> {
-    return this.#command((context) => COMMANDS[command.verb](context, command))
+    const areAllHostsUp = this.sim.hosts.every(({ daemon }) => daemon)
+    return this.#shoal(scriptWords(command, areAllHostsUp).join(' '))
   }
 
   async status(stack: string): Promise<StackStatus> {
@@ -160,9 +154,7 @@ class SimulatedDriver implements Driver {
     })
     await restoreSwarm(sim.host(MANAGER)!, plan.file)
     await this.#untilReady()
-    const outcome = await this.#command((context) =>
-      followRuns(follower(context), plan.restores, (run) => run.nodeId === ''),
-    )
+    const outcome = await this.#followRestores(plan.restores)
     await this.#removeFormerManager()
     return outcome
   }
@@ -192,13 +184,21 @@ class SimulatedDriver implements Driver {
     return sim.until('all nodes are ready', areReady, TIMEOUT_MS)
   }
 
-  async #command(run: (context: CommandContext) => Promise<unknown>): Promise<Outcome> {
-    const { sim } = this
+  async #shoal(line: string): Promise<Outcome> {
+    const { status, stdout, stderr } = await this.#checkout.run(line)
+    return { ok: status === 0, output: stdout + stderr }
+  }
+
+  /** The end of `backup rebuild`, whose `swarm restore` the simulation lacks. */
+  async #followRestores(runs: Parameters<typeof followRuns>[1]): Promise<Outcome> {
     const lines: string[] = []
-    const print = (line: string): void => void lines.push(line)
     const signal = AbortSignal.timeout(TIMEOUT_MS)
+    const follower = {
+      ...{ clock: this.clock, signal },
+      onProgress: ({ id, status }: ProgressMessage) => void lines.push(id ? `${id}: ${status}` : `${status}`),
+    }
     try {
-      await sim.call(({ features }) => run({ sim, features, signal, print }))
+      await this.sim.call(({ features: { backups } }) => followRuns({ ...follower, backups }, runs, (run) => run.nodeId === ''))
       return { ok: true, output: lines.join('\n') }
     } catch (error) {
       if (!(error instanceof ShoalError) && !signal.aborted) throw error
@@ -207,19 +207,15 @@ class SimulatedDriver implements Driver {
   }
 }
 
-function serviceSpecs(stack: string, { version, needsWorker, services, volumes }: Release): ServiceSpec[] {
-  const placement = Placement.create({ constraints: needsWorker ? ['node.role==worker'] : [] })
-  const mount = (volume: string): Mount =>
-    Mount.create({
-      type: MountType.VOLUME,
-      source: `${stack}_${volume}`,
-      target: `/${volume}`,
-      volumeLabels: { [STACK_LABEL]: stack, ...volumes[volume] },
-    })
-  return Object.entries(services).map(([name, mounted]) =>
-    serviceSpec(`${stack}_${name}`, {
-      task: { placement },
-      container: { env: [`VERSION=${version}`], mounts: mounted.map(mount) },
-    }),
-  )
+function stackFile({ version, needsWorker, services, volumes }: Release): string {
+  const service = (mounted: readonly string[]): object => ({
+    image: 'app:1',
+    environment: { VERSION: String(version) },
+    volumes: mounted.map((volume) => `${volume}:/${volume}`),
+    deploy: { placement: { constraints: needsWorker ? ['node.role==worker'] : [] } },
+  })
+  return JSON.stringify({
+    services: Object.fromEntries(Object.entries(services).map(([name, mounted]) => [name, service(mounted)])),
+    volumes: Object.fromEntries(Object.entries(volumes).map(([name, labels]) => [name, { labels }])),
+  })
 }

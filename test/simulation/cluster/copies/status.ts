@@ -5,13 +5,12 @@ import type { Contents, RunningTask, StackStatus, VolumeStatus } from '../../../
 import type { Container } from '../model/executor.js'
 import { appendWrite, writesIn } from '../model/writes.js'
 import type { Simulation } from '../simulation.js'
-import { servicesOf } from './commands.js'
 
 /** What the manager says about a stack. */
 export function stackStatus(sim: Simulation, stack: string): StackStatus {
   const view = sim.view()
   const isOwn = ({ name }: { readonly name: string }): boolean => name.startsWith(`${stack}_`)
-  const tasks = servicesOf(sim, stack).map((name) => view.tasksOfService(sim.service(name)!.id).find(isWanted))
+  const tasks = view.list('service').filter(({ spec }) => isOwn(spec!.annotations!)).map(({ id }) => view.tasksOfService(id).find(isWanted))
   const ready = view.list('node').filter(({ status }) => status?.state === NodeState.NODE_READY)
   const problems = sim.problems().filter(({ subject }) => isOwn(subject))
   return {

@@ -1,6 +1,7 @@
-import { type Alert, ImageAnswer, type Task, TunnelEndpoint } from '#proto'
+import { type Alert, ImageAnswer, type ImageQuery, type Task, TunnelEndpoint } from '#proto'
 import type { DialGrpc } from '../../../../src/common/grpc/index.js'
 import { intBetween } from '../../../../src/common/index.js'
+import { ProjectFilesReplicator } from '../../../../src/daemon/project-files-replicator.js'
 import {
   createCaClient,
   createManager,
@@ -18,6 +19,7 @@ import {
   createAgent,
   FailoverAgent,
   MaintenanceAgent,
+  type SwarmContext,
   type TaskRecords,
   VolumeAgent,
   VolumeState,
@@ -25,8 +27,10 @@ import {
   withMaintenance,
   withVolumes,
 } from '../../../../src/worker/index.js'
+import { LazyApi } from './api.js'
 import { BackupNode } from './backup-node.js'
 import { FIRST_ROOT, firstIdentity } from './certificates.js'
+import { SimulatedEngine } from './engine/engine.js'
 import { createExecutor } from './executor.js'
 import { memoryDisk } from './files.js'
 import type { Host } from './host.js'
@@ -56,7 +60,10 @@ export class Daemon {
   readonly failover: FailoverAgent
   readonly storage: Storage
   readonly volumes: VolumeAgent
+  readonly api = new LazyApi(this)
   agent: Agent | null = null
+  #engine: SimulatedEngine | undefined
+  #hasStarted = false
   /** The last one that has started. */
   #manager: Manager | null = null
   readonly #maintenance: MaintenanceAgent
@@ -86,13 +93,15 @@ export class Daemon {
       sources,
       state,
       snapshotTransport: snapshotTransportOf(sim, nodeId, clock),
-      ensureImage: async (image) => void host.images.add(image),
+      ensureImage: async (image, signal) =>
+        sim.registry.hasContents(image) ? this.engine.ensureImage(image, signal) : void host.images.add(image),
       transport: sim.transfers.transportOf(clock),
       nodeId: () => nodeId,
       userOf: (user, name) => {
-        const task = host.containers.get(user)?.task
-        const isWriter = !!task && volumeUses(task).some((use) => use.name === name && use.isWritable)
-        return task ? { name: user, taskId: user, isWriter } : null
+        const container = host.containers.get(user)
+        if (!container) return null
+        const isWriter = volumeUses(container.task).some((use) => use.name === name && use.isWritable)
+        return container.isTask ? { name: user, taskId: user, isWriter } : { name: container.name, taskId: null, isWriter }
       },
     })
     this.#maintenance = new MaintenanceAgent(
@@ -120,8 +129,8 @@ export class Daemon {
           return this.#maintenance.leave()
         },
         images: {
-          has: async (image) => host.images.has(image),
-          fetch: () => Promise.reject(new Error('not simulated')),
+          has: async (image, digest) => host.images.has(image) || this.engine.distribution.has(image, digest),
+          fetch: (...args) => this.engine.distribution.fetch(...args),
         },
         executor: {
           ...executor,
@@ -150,14 +159,10 @@ export class Daemon {
           accept: (endpoint, connection) => {
             if (endpoint === TunnelEndpoint.ENDPOINT_BACKUPS) backups.accept(connection)
             else if (endpoint === TunnelEndpoint.ENDPOINT_LOGS) void host.logs.serve(connection)
-            else connection.destroy()
+            else if (endpoint === TunnelEndpoint.ENDPOINT_IMAGES) connection.destroy()
+            else this.api.serveTunnel(connection)
           },
-          image: async ({ query, reference }) =>
-            ImageAnswer.create({
-              query,
-              isWhole: host.images.has(reference),
-              digest: (host.images.has(reference) && sim.images.get(reference)?.digest) || '',
-            }),
+          image: (query) => this.#answerImageQuery(query),
         },
       },
     )
@@ -166,12 +171,32 @@ export class Daemon {
       await this.failover.load()
       this.failover.start()
       await this.#maintenance.start()
+      if ([...host.containers.values()].some(({ isTask }) => !isTask)) await this.engine.start()
       await this.node.start()
+      this.#hasStarted = true
+      new ProjectFilesReplicator({ clock, logger, cluster: this.node })
     })
   }
 
   get manager(): Manager | null {
     return this.#manager?.monitoring === this.node.monitoring() ? this.#manager : null
+  }
+
+  /** Most runs need none, so it is created for its first use. */
+  get engine(): SimulatedEngine {
+    this.#engine ??= new SimulatedEngine(this)
+    return this.#engine
+  }
+
+  /** Whether its socket accepts connections. */
+  get isListening(): boolean {
+    return this.#hasStarted && !this.isStopping
+  }
+
+  /** The node in its swarm, with simulated connections to the managers. */
+  swarm(): SwarmContext | null {
+    const place = this.node.place()
+    return place && { ...place, dial: this.#dial }
   }
 
   get isStopping(): boolean {
@@ -190,6 +215,14 @@ export class Daemon {
       })
     })
     return this.#stopping
+  }
+
+  async #answerImageQuery(query: ImageQuery): Promise<ImageAnswer> {
+    const { sim, images } = this.host
+    const { reference } = query
+    if (sim.registry.isUsed && !images.has(reference)) return this.engine.distribution.handleQuery(query)
+    const digest = (images.has(reference) && sim.images.get(reference)?.digest) || ''
+    return ImageAnswer.create({ query: query.query, isWhole: images.has(reference), digest })
   }
 
   #createManager(options: ManagerOptions, modules: ManagerModules): Manager {

@@ -1,99 +1,15 @@
-import {
-  DiskStatus,
-  GatewayStatus,
-  MountType,
-  NodeDescription,
-  type Task,
-  TaskReadiness,
-  TaskUsage,
-  UsageReport,
-} from '#proto'
-import { Emitter, intBetween, ShoalError, unavailable, unimplemented } from '../../../../src/common/index.js'
+import { DiskStatus, GatewayStatus, NodeDescription, type Task, TaskReadiness, TaskUsage, UsageReport } from '#proto'
+import { intBetween, isKind, notFound, ShoalError, unavailable, unimplemented } from '../../../../src/common/index.js'
 import { FEATURES } from '../../../../src/common/rules/features.js'
-import { expandContainerSpec } from '../../../../src/common/rules/task-template.js'
+import { imagesOfTask } from '../../../../src/common/rules/task-images.js'
 import { UNHEALTHY_ERROR } from '../../../../src/common/rules/unhealthy.js'
 import { USAGE_INTERVAL_MS } from '../../../../src/common/rules/usage.js'
-import { secondWriterError, writersOnNode } from '../../../../src/common/rules/volume-writers.js'
-import { volumeName } from '../../../../src/manager/volume-model/lookup.js'
 import { volumeUses } from '../../../../src/manager/volume-model/uses.js'
-import type { FencedContainer } from '../../../../src/worker/failover/contract.js'
-import type { Dependencies, Executor, TaskController, TaskExit } from '../../../../src/worker/index.js'
-import { type ContainerMount, MountedFiles, mountAll } from './container-files.js'
+import type { Dependencies, Executor, TaskController } from '../../../../src/worker/index.js'
+import { Container, DEFAULT_START_MS, startContainer, stopContainer } from './container.js'
 import type { Daemon } from './daemon.js'
-import type { Inode } from './file-system.js'
-import type { Host } from './host.js'
 
-/** What the containers of an image do. By default they run until they are stopped. */
-export interface Behaviour {
-  readonly failure?: 'pull' | 'start' | 'health check'
-  /** Until it is healthy. */
-  readonly startMs?: number
-  /** From then until it exits. */
-  readonly runMs?: number
-  readonly exitCode?: number
-  readonly stopMs?: number
-  readonly cpus?: number
-  /** The engine starts no second one on its volume. */
-  readonly isDatabase?: boolean
-  /** What the nodes that have the image report for it. */
-  readonly digest?: string
-}
-
-/** It outlives the daemon, but does not run after a reboot. */
-export class Container {
-  isRunning = false
-  isHealthy = false
-  isStarting = false
-  /** By volume id: until when its packets pass, in the simulation's time. */
-  readonly fences = new Map<string, number>()
-  exit: TaskExit | null = null
-  /** Only its image until it starts. */
-  files: MountedFiles
-  readonly exited = new Emitter<void>()
-  /** Whether its readiness check fails. */
-  isUnready = false
-  readonly readinessChanged = new Emitter<void>()
-  readonly service: string
-  readonly image: string
-
-  constructor(
-    readonly host: Host,
-    readonly task: Task,
-    /** The values of its secrets. */
-    readonly secrets: readonly string[],
-  ) {
-    this.files = new MountedFiles(host, task.id)
-    this.service = task.serviceAnnotations?.name ?? ''
-    this.image = task.spec?.container?.image ?? ''
-  }
-
-  /** The directories that it got for its volumes, by name. */
-  get mounts(): ReadonlyMap<string, Inode> {
-    return this.files.volumes
-  }
-
-  get isFenced(): boolean {
-    for (const untilMs of this.fences.values()) if (untilMs <= this.host.sim.time.now) return true
-    return false
-  }
-
-  get forFence(): FencedContainer {
-    return { name: this.service, netns: this.task.id, obstacle: '' }
-  }
-
-  setReady(isReady: boolean): void {
-    this.isUnready = !isReady
-    this.readinessChanged.emit()
-  }
-
-  end(exitCode: number, isInterrupted = false): void {
-    if (!this.isRunning) return
-    const message = isInterrupted ? 'its host or daemon went down' : exitCode ? `task: non-zero exit (${exitCode})` : ''
-    Object.assign(this, { isRunning: false, isHealthy: false, exit: { exitCode, message, isInterrupted } })
-    this.exited.emit()
-    this.files.unmount()
-  }
-}
+export type { Behaviour, Container } from './container.js'
 
 const FULL_DISK = DiskStatus.create({
   path: '/',
@@ -127,14 +43,12 @@ export function createExecutor(daemon: Daemon): Executor {
         responses: host.takeResponses(),
         tasks: host
           .running()
-          .map((c) => TaskUsage.create({ taskId: c.task.id, cpus: sim.images.get(c.image)?.cpus ?? 0 })),
+          .filter(({ isTask }) => isTask)
+          .map((c) => TaskUsage.create({ taskId: c.task.id, cpus: (sim.images.get(c.image) ?? c.behaviour).cpus ?? 0 })),
       }),
     controller: (task, dependencies) => controller(daemon, task, dependencies),
-    knownTasks: async () => [...containers.keys()],
-    async removeTask(id) {
-      containers.get(id)?.end(137)
-      containers.delete(id)
-    },
+    knownTasks: async () => [...containers.values()].flatMap(({ isTask, id }) => (isTask ? id : [])),
+    removeTask: (id) => removeTask(daemon, id),
     applyGatewayUpdate({ assignment, domains }, onChange) {
       const domainsVersion = Math.max(gateway?.domainsVersion ?? 0, ...domains.map((d) => d.version))
       gateway = assignment && GatewayStatus.create({ revision: assignment.revision, domainsVersion })
@@ -149,99 +63,53 @@ export function createExecutor(daemon: Daemon): Executor {
   }
 }
 
-function requireSoleWriter(container: Container, name: string): void {
-  const { containers, disk, daemon, sim } = container.host
-  const useOf = ({ task }: Container) => volumeUses(task).find((use) => use.name === name)
-  const users = [...containers.values()].filter(useOf)
-  const writer = users.find((c) => c.isRunning && useOf(c)!.isWritable)
-  if (!writer || !useOf(container)!.isWritable) return
-  const writers = writersOnNode(
-    users.map((c) => ({
-      labels: useOf(c)!.labels,
-      serviceId: c.task.serviceId,
-      isActive: c.isRunning || c === container,
-    })),
-    daemon!.volumes.volumes().find((volume) => volumeName(volume) === name)?.spec?.annotations?.labels,
-    disk.active.get(name)?.labels,
-  )
-  const areDatabases = [container, writer].every(({ image }) => sim.images.get(image)?.isDatabase)
-  if (writers === 'one' || (writers === null && areDatabases))
-    throw secondWriterError(name, { id: writer.task.id, name: writer.service })
-}
-
-/** A volume without a name, or with a driver, is an empty directory. */
-function mountsOf(task: Task, volumes: readonly string[]): ContainerMount[] {
-  if (!task.spec?.container?.mounts.length) return []
-  return expandContainerSpec(task, { id: task.nodeId, description: null }).mounts.map((mount) => {
-    const { type, source, target, readonly: isReadOnly } = mount
-    if (type === MountType.BIND)
-      return { type: 'bind', source, target, isReadOnly, createsSource: mount.bindCreateMountpoint }
-    if (type !== MountType.VOLUME || !volumes.includes(source)) return { type: 'tmpfs', target, isReadOnly }
-    return { type: 'volume', name: source, target, isReadOnly, subpath: mount.volumeSubpath }
+async function removeTask(daemon: Daemon, id: string): Promise<void> {
+  const container = daemon.host.containers.get(id)
+  if (!container?.imageId) return container?.remove()
+  await daemon.engine.containers.remove(id, { force: true, volumes: true, link: false }).catch((error: unknown) => {
+    if (!isKind(error, 'notFound')) throw error
   })
 }
 
-/** Like the engine, it creates a volume that is missing, and refuses to mount one that is sealed. */
+/** Runs a task. If its images have contents, the real controller gets them and creates the container. */
 function controller(daemon: Daemon, task: Task, dependencies: Dependencies): TaskController {
   const { host, process } = daemon
   const { sim, containers } = host
   const { image = '', secrets = [] } = task.spec?.container ?? {}
-  const { failure, startMs = 500, runMs, exitCode = 0, stopMs = 1500 } = sim.images.get(image) ?? {}
-  const volumes = volumeUses(task).map((use) => use.name)
+  const behaviour = sim.images.get(image) ?? {}
   const upTo = (ms: number, signal?: AbortSignal): Promise<void> => process.sleep(intBetween(sim.rng, 1, ms), signal)
+  const requireContainer = (): Container => {
+    if (!containers.has(task.id)) throw notFound('taskContainerGone', `the container of task ${task.id} is gone`)
+    return containers.get(task.id)!
+  }
+  const values = (): string[] =>
+    secrets.map(({ secretId }) => Buffer.from(dependencies.secret(secretId)?.spec?.data ?? []).toString())
   const prepare = async (signal: AbortSignal): Promise<void> => {
     if (containers.has(task.id)) return
+    if (sim.registry.isUsed && imagesOfTask(task.spec).some((name) => sim.registry.hasContents(name)))
+      return daemon.engine.prepareTask(task, values, dependencies, signal)
     await upTo(host.images.has(image) ? 200 : 2000, signal)
-    if (failure === 'pull' || (!host.images.has(image) && !sim.reaches(host, 'registry')))
+    if (behaviour.failure === 'pull' || (!host.images.has(image) && !sim.reaches(host, 'registry')))
       throw unavailable('pullFailed', `failed to pull ${image}`, { rejected: true })
     host.images.add(image)
     for (const { name, labels } of volumeUses(task))
       await daemon.storage.volumes.create({ name, ...(Object.keys(labels).length > 0 && { labels }) })
-    const values = secrets.map(({ secretId }) =>
-      Buffer.from(dependencies.secret(secretId)?.spec?.data ?? []).toString(),
-    )
-    containers.set(task.id, new Container(host, task, values))
-  }
-  const run = (container: Container): void => {
-    if (failure === 'start') throw new Error('executable file not found')
-    for (const name of volumes) requireSoleWriter(container, name)
-    container.isRunning = true
-    const timers = [
-      sim.clock.after(startMs, () => Object.assign(container, { isHealthy: failure === undefined })),
-      ...(runMs === undefined ? [] : [sim.clock.after(startMs + runMs, () => container.end(exitCode))]),
-    ]
-    container.exited.on(() => timers.map((timer) => timer.cancel()))
-    sim.containerStarted.emit(container)
+    containers.set(task.id, new Container(host, task, values()))
   }
   return {
     prepare,
     async start(signal, runs) {
       await prepare(signal)
       await upTo(100)
-      const container = containers.get(task.id)!
-      if (!container.isRunning) {
-        container.files = await mountAll(daemon, task.id, mountsOf(task, volumes))
-        try {
-          container.fences.clear()
-          container.isStarting = true
-          const fenceNames = volumes.map((name) => daemon.failover.fenceName(name))
-          if (fenceNames.some((name) => daemon.failover.needsFence(name))) {
-            host.leases.events.emit('container start')
-            await process.sleep(1)
-            await daemon.failover.admit(container.forFence, fenceNames)
-          }
-          container.isStarting = false
-          run(container)
-        } finally {
-          if (!container.isRunning) container.files.unmount()
-        }
-      }
+      const container = requireContainer()
+      if (!container.isRunning) await startContainer(container, daemon, behaviour)
+      const { failure, startMs = DEFAULT_START_MS } = container.behaviour
       await Promise.all([runs(), process.sleep(startMs, signal)])
       if (failure === 'health check') throw new ShoalError('unavailable', 'unhealthy', UNHEALTHY_ERROR)
       return container.isRunning
     },
     async wait(signal, onReadiness) {
-      const container = containers.get(task.id)!
+      const container = requireContainer()
       const report = (): void => {
         if (signal.aborted || !container.isRunning) return
         if (container.isUnready) onReadiness?.(TaskReadiness.READINESS_UNHEALTHY, 'not ready: health check failed')
@@ -260,13 +128,9 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
       return container.exit ?? { exitCode: 255, message: 'its host or daemon went down', isInterrupted: true }
     },
     async shutdown() {
-      if (containers.get(task.id)?.isRunning) await upTo(stopMs)
-      containers.get(task.id)?.end(0)
+      if (containers.has(task.id)) await stopContainer(containers.get(task.id)!, daemon)
     },
-    async remove() {
-      containers.get(task.id)?.end(137)
-      containers.delete(task.id)
-    },
+    remove: () => removeTask(daemon, task.id),
     update: async () => {},
     async status() {
       const container = containers.get(task.id)

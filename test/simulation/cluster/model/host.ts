@@ -3,11 +3,13 @@ import { intBetween, parseWithChecksum, unavailable } from '../../../../src/comm
 import type { NodeAddresses } from '../../../../src/node/addresses.js'
 import type { ClusterNode } from '../../../../src/node/index.js'
 import type { NodeState } from '../../../../src/node/node-state-store.js'
+import type { NetworkRecord } from '../../../../src/overlay/index.js'
 import type { JobStatus, MaintenanceHost, PackageJob } from '../../../../src/worker/maintenance/contract.js'
 import type { Simulation } from '../simulation.js'
+import type { Container } from './container.js'
 import { Daemon } from './daemon.js'
 import { Disk } from './disk.js'
-import type { Container } from './executor.js'
+import { ImageDisk } from './engine/images.js'
 import { Leases } from './leases.js'
 import { LogNode } from './log-node.js'
 import type { RaftDisk } from './raft.js'
@@ -38,12 +40,16 @@ export class Host implements MaintenanceHost {
   readonly raftDisk: RaftDisk = { raftId: 0, saved: null, full: 0, stalled: 0 }
   readonly disk: Disk
   readonly leases: Leases = new Leases(this)
-  /** By task id, like `records`. */
+  /** By id. That of a task's container is the task's, which is also the key of `records`. */
   readonly containers = new Map<string, Container>()
   readonly records = new Map<string, Task>()
   /** What its manager has written through `ManagerIo.disk`, by path. */
   readonly files = new Map<string, Uint8Array>()
+  /** The names of its images without contents. */
   readonly images = new Set<string>()
+  readonly imageDisk = new ImageDisk()
+  /** Its local networks, by id. */
+  readonly networks = new Map<string, NetworkRecord>()
   /** How many reasons there are for the daemon not to run. */
   #holds = 0
   #reconnect: (() => void) | null = null

@@ -3,6 +3,8 @@ import { dirname } from 'node:path'
 import type { Simulation } from '../simulation.js'
 import type { CommandOptions, CommandResult, RunningCommand } from './contract.js'
 
+const TIMEOUT_MS = 300_000
+
 /** A directory on a laptop, in which a script writes files and types commands. By default they go to m1. */
 export class Checkout {
   readonly directory: string
@@ -31,8 +33,11 @@ export class Checkout {
     return this.laptop.start(line.split(' '), { cwd: this.directory, host: this.sim.hosts[0]!.name, ...options })
   }
 
+  /** Kills a command that takes too long. */
   run(line: string, options?: Partial<CommandOptions>): Promise<CommandResult> {
-    return this.start(line, options).ended
+    const command = this.start(line, options)
+    const timeout = this.sim.clock.after(TIMEOUT_MS, () => command.kill())
+    return command.ended.finally(() => timeout.cancel())
   }
 
   /** Returns what the command has printed. @throws unless its status is 0 */

@@ -96,7 +96,7 @@ function* differences(sim: Simulation): Iterable<string> {
     if (node?.status?.state !== NodeState.NODE_READY || node.status.unresponsive) yield `${host.name} is not ready`
     if (node?.role !== node?.spec?.desiredRole) yield `${host.name} does not have its desired role`
     for (const { name, sealedBy } of host.disk.active.values()) if (sealedBy) yield `${name} is sealed on ${host.name}`
-    for (const { task, service } of host.containers.values())
+    for (const { task, service } of [...host.containers.values()].filter(({ isTask }) => isTask))
       if (!view.get('task', task.id)) yield `a container of ${service} is left on ${host.name}`
   }
   for (const service of view.list('service')) yield* serviceDifferences(sim, service)

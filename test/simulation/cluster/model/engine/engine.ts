@@ -56,7 +56,7 @@ export class SimulatedEngine implements Engine {
   }
 
   /** Has the real controller get a task's images, and create its container. */
-  prepareTask(task: Task, secrets: readonly string[], dependencies: Dependencies, signal: AbortSignal): Promise<void> {
+  prepareTask(task: Task, secrets: () => string[], dependencies: Dependencies, signal: AbortSignal): Promise<void> {
     const { host, process } = this.daemon
     const { sim } = host
     const files = new Map<string, Inode>()
@@ -67,7 +67,7 @@ export class SimulatedEngine implements Engine {
         return path
       })
     const create: ContainerService['create'] = (body, options) =>
-      this.#containers.create(body, options, { task, secrets, files })
+      this.#containers.create(body, options, { task, secrets: secrets(), files })
     const engine = partialModel<Engine>(sim, "the agent's engine", {
       ...{ images: this.images, volumes: this.volumes, devices: this.devices },
       containers: partialModel<ContainerService>(sim, "the agent's containers", { create, list: () => [] }),

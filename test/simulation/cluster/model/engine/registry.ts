@@ -43,6 +43,11 @@ export class Registry {
 
   constructor(private readonly sim: Simulation) {}
 
+  /** Whether any image has contents. */
+  get isUsed(): boolean {
+    return this.#repositories.size + this.#local.size > 0
+  }
+
   /** Pushes a new image, and returns its digest. An image that had the tag keeps its digest. */
   publish(name: string, { files = {}, volumes = [], behaviour, config }: PublishedImage = {}): Digest {
     const store = (mediaType: string, data: Buffer) => {
@@ -75,7 +80,7 @@ export class Registry {
    * files, which every node can pull, and whose behaviour is in `Simulation.images`.
    */
   hasContents(name: string): boolean {
-    if (this.#repositories.size + this.#local.size === 0) return false
+    if (!this.isUsed) return false
     if (name.startsWith('sha256:')) return true
     const repository = repositoryOf(parseReference(name))
     return this.#repositories.has(repository) || this.#local.has(repository)
