@@ -305,6 +305,8 @@ export class Simulation {
       if (this.options.trace) this.log(`  ${host.name}: ${message} ${JSON.stringify(fields)}`)
       if (/TypeError|RangeError|Cannot read prop|is not a function/.test(String(fields.error)))
         this.fail('no-crash', `${host.name}: ${message}: ${fields.error}`)
+      const kernelFile = /ENOENT.*'(\/(proc|sys)\/.*)'/.exec(String(fields.error))?.[1]
+      if (kernelFile && message === 'request failed') this.fail('not-simulated', `${kernelFile} is not simulated`)
     }
     const logger: Logger = { debug() {}, info: write, warn: write, error: write, child: () => logger }
     return logger

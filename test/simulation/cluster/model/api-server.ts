@@ -1,5 +1,6 @@
 // Connects the real routes to a simulated daemon, as src/daemon does for a real one. Import it by `loadApi`.
 import { type Api, type ApiModules, type ClusterBackend, createApi, type SystemInfo } from '../../../../src/api/index.js'
+import { CLIENT_VERSION } from '../../../../src/cli/version.js'
 import { serviceImages } from '../../../../src/daemon/service-images.js'
 import { listServiceImages, removeVolumeHome } from '../../../../src/worker/index.js'
 import type { Daemon } from './daemon.js'
@@ -54,7 +55,8 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
 function factsOf({ host, process, storage }: Daemon): SystemInfo {
   const limits = ['memoryLimit', 'swapLimit', 'oomKillDisable', 'cpuQuota', 'cpuShares', 'cpuset', 'pidsLimit'] as const
   return {
-    ...{ id: host.name, name: host.name, version: host.version, gitCommit: '', buildTime: '' },
+    // `host.version` is only that of its package, for upgrades. The code that answers is always today's.
+    ...{ id: host.name, name: host.name, version: CLIENT_VERSION, gitCommit: '', buildTime: '' },
     ...{ dataRoot: storage.path('/'), startedMs: process.now() - process.monotonic() },
     resources: { nanoCpus: 8e9, memoryBytes: 2 ** 34 },
     ...{ labels: [], debug: false, experimental: false, liveRestore: true, noNewPrivileges: false, usernsRemap: false },

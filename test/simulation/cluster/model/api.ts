@@ -25,6 +25,10 @@ export class LazyApi {
     this.#created ??= loadApi()
       .then(({ createApiOf }) => createApiOf(this.daemon))
       .then((api) => ({ api, socket: api.listener() }))
-    void this.#created.then((created) => this.daemon.process.after(0, () => serve(created)))
+    const { process, host } = this.daemon
+    this.#created.then(
+      (created) => process.after(0, () => serve(created)),
+      (error: unknown) => host.sim.crash(error),
+    )
   }
 }

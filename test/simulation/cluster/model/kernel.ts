@@ -75,6 +75,7 @@ export class Kernel implements FileHooks {
   }
 
   generate(path: string): string | null {
+    if (path === '/proc/sys/kernel/random/boot_id') return 'simulated'
     if (path !== '/proc/self/mountinfo') return null
     let table = ''
     for (const [root, { loopMounts }] of this.#running)

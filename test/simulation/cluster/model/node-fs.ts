@@ -267,6 +267,8 @@ export function replaceFs(replace: Replace, files: FileSystem, hooks: FileHooks)
       const routed = (...args: unknown[]): unknown => {
         const [first, ...rest] = name === 'symlink' ? [args[1], args[0], ...args.slice(2)] : args
         if (typeof first === 'number') return first >= FIRST_FD ? simulated(args) : real(...args)
+        const { fd = 0 } = (first ?? {}) as { fd?: number }
+        if (fd >= FIRST_FD) return simulated([fd, ...rest])
         const path = pathOf(first)
         return SIMULATED.test(path) ? simulated([path, ...rest]) : real(...args)
       }

@@ -17,6 +17,7 @@ import {
 } from '../../../../../src/runtime/index.js'
 import type { Host } from '../host.js'
 import type { Process } from '../process.js'
+import { PLATFORM } from './registry.js'
 import { partialModel, unmodelled } from '../unmodelled.js'
 import { unpackedLayer } from './images.js'
 import { readTar, type TarEntry, writeTar } from './layers.js'
@@ -45,7 +46,7 @@ export function createBuilder(host: Host, process: Process, images: LocalImageSe
     }
     const reference = withDefaultTag(parseReference(name))
     const source = sim.registry.open(host, process, reference)
-    const { manifest } = await chooseManifest(store, source, reference, undefined, signal)
+    const { manifest } = await chooseManifest(store, source, reference, PLATFORM, signal)
     const layers = await Promise.all(manifest.layers.map(async (layer) => buffer(await source.blob(layer, 0))))
     return { config: parseConfig(await source.smallBlob(manifest.config)).config, layers }
   }
@@ -79,7 +80,7 @@ export function createBuilder(host: Host, process: Process, images: LocalImageSe
       for (const layer of layers) await store.blobs.put(layer)
       return installCreated(store, lease, {
         config: {
-          ...{ architecture: 'amd64', os: 'linux', created: imageDisk.buildCache.get(key)! },
+          ...{ ...PLATFORM, created: imageDisk.buildCache.get(key)! },
           config: { ...config, Labels: { ...config?.Labels, ...request.labels } },
           rootfs: { type: 'layers', diff_ids: layers.map((layer) => unpackedLayer(layer).result.diffId) },
         },

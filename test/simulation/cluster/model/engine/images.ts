@@ -4,6 +4,7 @@ import { digestOf, notFound } from '../../../../../src/common/index.js'
 import { STACK_IMAGE_DOMAIN } from '../../../../../src/common/rules/stack-image.js'
 import type { Change, ImageDatabase } from '../../../../../src/runtime/content/database.js'
 import { parseConfig } from '../../../../../src/runtime/image/config.js'
+import { importImage } from '../../../../../src/runtime/image/create.js'
 import { openTransport } from '../../../../../src/runtime/image/endpoints.js'
 import { installImage } from '../../../../../src/runtime/image/install.js'
 import { chooseManifest } from '../../../../../src/runtime/image/pull.js'
@@ -25,6 +26,7 @@ import {
 import { Device, type Inode } from '../file-system.js'
 import type { Host } from '../host.js'
 import type { Process } from '../process.js'
+import { PLATFORM } from './registry.js'
 import { partialModel, unmodelled } from '../unmodelled.js'
 import { applyLayer, readTar, uncompressed } from './layers.js'
 
@@ -74,12 +76,13 @@ export function createImages(host: Host, process: Process): LocalImageService {
     // It throws the daemon's refusal.
     if (reference.domain === STACK_IMAGE_DOMAIN) openTransport(store, reference.domain, undefined)
     const source = sim.registry.open(host, process, reference)
-    const { top, manifest } = await chooseManifest(store, source, reference, undefined, signal)
+    const { top, manifest } = await chooseManifest(store, source, reference, PLATFORM, signal)
     const config = parseConfig(await source.smallBlob(manifest.config, signal))
     return { source, config, id: manifest.config.digest, descriptor: top.descriptor }
   }
   const modelled: Partial<LocalImageService> = {
     pull: async (name, options) => pullFrom(store, (await inRegistry(name, options.signal)).source, name, options),
+    import: (tar, options) => importImage(store, tar, { platform: PLATFORM, ...options }),
     pullFrom: (source, name, options) => pullFrom(store, source, name, options),
     async resolveRemote(name, { signal }) {
       const { descriptor, config } = await inRegistry(name, signal)
@@ -137,7 +140,7 @@ function storageOf({ sim, imageDisk: { tables, blobs } }: Host, process: Process
 async function pullFrom(store: ImageStore, source: ImageSource, name: string, options: PullOptions): Promise<Image> {
   const { signal, onProgress } = options
   const reference = withDefaultTag(parseReference(name))
-  const { top, manifest } = await chooseManifest(store, source, reference, options.platform, signal)
+  const { top, manifest } = await chooseManifest(store, source, reference, options.platform ?? PLATFORM, signal)
   const id = manifest.config.digest
   const digests = manifest.layers.map(({ digest }) => digest)
   onProgress?.({ status: `Pulling from ${reference.path}`, id: reference.digest ?? reference.tag! })

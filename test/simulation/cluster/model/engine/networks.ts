@@ -59,6 +59,7 @@ export function createNetworks(host: Host, process: Process): NetworkService {
     ensureSwarmNetwork: async (network) => attachable.set(network.id, swarmNetworkRecord(network)).get(network.id)!,
     requireDriver: async () => {},
     subnetConflicts: () => [],
+    dataPath: () => null,
     hostAddresses: async () => [],
     fastPathStatus: () => 'off',
   })

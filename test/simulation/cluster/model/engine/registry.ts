@@ -22,6 +22,9 @@ import { tarOfFiles } from './layers.js'
 /** The file of an image that has the `Behaviour` of its containers, as JSON. */
 export const BEHAVIOUR_FILE = '/behaviour.json'
 
+/** Of all hosts and images. */
+export const PLATFORM = { architecture: 'amd64', os: 'linux' }
+
 export interface PublishedImage {
   /** By absolute path. */
   readonly files?: Readonly<Record<string, string>>
@@ -58,7 +61,7 @@ export class Registry {
     const layer = store(MEDIA.dockerLayer, tarOfFiles(all, volumes))
     if (behaviour?.failure === 'pull') this.#missingLayers.add(layer.digest)
     const image: ImageConfig = {
-      ...{ architecture: 'amd64', os: 'linux', created: rfc3339(this.sim.clock.now()) },
+      ...{ ...PLATFORM, created: rfc3339(this.sim.clock.now()) },
       config: { Cmd: ['serve'], Volumes: Object.fromEntries(volumes.map((path) => [path, {}])), ...config },
       rootfs: { type: 'layers', diff_ids: [layer.digest] },
     }
