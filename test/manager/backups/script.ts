@@ -69,10 +69,11 @@ export class BackupScript extends ScriptedCluster {
     )
   }
 
-  /** As `shoal volume create` on that host, which joins if it is new. */
+  /** As `shoal volume create` on that host, which joins if it is new. With labels, it replaces a volume of that name. */
   async addVolume(host: string, name: string, labels: Record<string, string> | null = null): Promise<void> {
     const { daemon } = this.sim.host(host) ?? (await this.sim.join(host))
     await daemon!.started
+    if (labels) await daemon!.storage.volumes.remove(name, { force: true })
     await daemon!.storage.volumes.create({ name, ...(labels && { labels }) })
     await this.settle()
   }

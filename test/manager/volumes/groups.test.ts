@@ -89,6 +89,7 @@ scripted('an older manager or node gets no group', async (t, shop) => {
   )
   await shop.start('db', STANDBY)
   t.like(shop.volume(), { home: 'w3', standby: null })
+  await shop.sim.until('it is stable', () => shop.sim.service('shop_db')!.stableSpec)
   await refuses(t, shop, /w1 runs a Shoal without volume groups/, () => shop.move('shop_db', 'w1'))
   await shop.start('files', ALONE, on('w2'))
   await shop.put('files', STANDBY)

@@ -25,7 +25,7 @@ export class Storage {
       { root: this.path(VOLUME_ROOT), layerTool: this.path(LAYER_TOOL) },
       { clock, logger, rng: sim.rng, boot: { id: () => `boot${boots}`, uptimeMs: () => sim.time.now } },
     )
-    // Only a process's first call reads them, which must not change the order of a snapshot's steps.
+    // The result is cached for the whole process. Read later, it would make a snapshot take more steps in the first run.
     void cgroupMounts()
   }
 
