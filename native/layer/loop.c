@@ -53,8 +53,12 @@ static int control(unsigned long request, int number)
 	return result;
 }
 
-/* The /dev of a container gets no nodes for new devices. */
-static int open_device(int number)
+/*
+ * Opens a device, and creates its node if that is missing, as in a container's /dev. A kernel without
+ * CONFIG_BLK_DEV_WRITE_MOUNTED neither mounts a device that is open for writing nor opens a mounted one so. Only
+ * LOOP_CONFIGURE needs O_RDWR: the other requests accept CAP_SYS_ADMIN instead.
+ */
+static int open_device(int number, int access_mode)
 {
 	struct path node = path_of("/dev", number, ""), numbers = path_of("/sys/block", number, "/dev");
 	int fd = access(node.text, F_OK) == 0 ? -1 : open(numbers.text, O_RDONLY | O_CLOEXEC);
@@ -66,7 +70,7 @@ static int open_device(int number)
 		}
 		close(fd);
 	}
-	return open(node.text, O_RDWR | O_CLOEXEC);
+	return open(node.text, access_mode | O_CLOEXEC);
 }
 
 /* The kernel refuses this while the device is open or attached, which lasts a moment after an unmount. */
@@ -90,7 +94,7 @@ static int find_device(int image, int *number)
 	int found = -1;
 	for (const struct dirent *entry = readdir(devices); entry && found < 0; entry = readdir(devices)) {
 		*number = number_of(entry->d_name);
-		int fd = *number < 0 ? -1 : open_device(*number);
+		int fd = *number < 0 ? -1 : open_device(*number, O_RDONLY);
 		if (fd < 0)
 			continue;
 		struct loop_info64 info = { 0 };
@@ -133,11 +137,15 @@ static int attach(int image, int *number)
 				continue;
 			break;
 		}
-		int fd = open_device(*number);
+		int fd = open_device(*number, O_RDWR);
 		if (fd >= 0 && ioctl(fd, LOOP_CONFIGURE, &config) == 0) {
 			/* Where the host's file system lacks direct I/O, data is cached twice. Flushes reach the disk either way. */
 			(void)ioctl(fd, LOOP_SET_DIRECT_IO, 1UL);
-			return fd;
+			int reader = open_device(*number, O_RDONLY);
+			if (reader >= 0) {
+				close(fd);
+				return reader;
+			}
 		}
 		int saved = errno;
 		if (fd >= 0)
