@@ -5,17 +5,18 @@ import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeF
 import { join, relative } from 'node:path'
 import { FORMAT, ROLLBACK_MIN } from '../../build/src/daemon/data-root-format.js'
 import { toDebianVersion } from '../version.mjs'
+import { libraryPackages } from './libraries.mjs'
 import { DEBIAN_ARCHITECTURES, NODE_DEPENDENCY } from './runtime.mjs'
 
 // No Recommends: apt would have to fetch them, and the package installs on hosts without a network.
-const control = ({ version, architecture, kib, usesSystemNode }) => `Package: shoal
+const control = ({ version, architecture, kib, libraries, usesSystemNode }) => `Package: shoal
 Version: ${version}
 Architecture: ${architecture}
 Maintainer: ${process.env.DEBFULLNAME ?? 'Shoal maintainers'} <${process.env.DEBEMAIL ?? 'root@localhost'}>
 Installed-Size: ${kib}
 Section: admin
 Priority: optional
-Depends: init-system-helpers (>= 1.54~), libc6 (>= 2.31), passwd${usesSystemNode ? `, ${NODE_DEPENDENCY}` : ''}
+Depends: ${['init-system-helpers (>= 1.54~)', ...libraries, 'passwd', ...(usesSystemNode ? [NODE_DEPENDENCY] : [])].join(', ')}
 Suggests: apparmor, btrfs-progs, docker-cli, git, haproxy (>= 2.6), lego, restic
 Shoal-Data-Format: ${FORMAT}
 Shoal-Rollback-Min: ${toDebianVersion(ROLLBACK_MIN)}
@@ -41,7 +42,10 @@ export function deb({ tree, arch, version: semanticVersion, out, level, compress
   const dir = join(root, 'DEBIAN')
   mkdirSync(dir)
   const kib = execFileSync('du', ['-sk', '--apparent-size', tree], { encoding: 'utf8' }).split('\t')[0]
-  writeFileSync(join(dir, 'control'), control({ version, architecture, kib, usesSystemNode }))
+  writeFileSync(
+    join(dir, 'control'),
+    control({ version, architecture, kib, libraries: libraryPackages(tree), usesSystemNode }),
+  )
   writeFileSync(
     join(dir, 'conffiles'),
     filesOf(tree)

@@ -13,6 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
+import { neededLibraries } from './libraries.mjs'
 
 const { node: VERSION } = JSON.parse(readFileSync(new URL('../../packaging/runtime.json', import.meta.url), 'utf8'))
 /** The installation path. OpenSSL reads its configuration below it, so only root may write there. */
@@ -83,14 +84,8 @@ export function chooseRuntime({ hasConda, isCrossBuild, running }) {
   return hasConda ? {} : { release, warning: `the packages bring Node.js ${version}; for production, ${remedy}` }
 }
 
-/** Names of the shared libraries that a program or library asks for. */
-function needs(file) {
-  const table = execFileSync('readelf', ['-d', file], { encoding: 'utf8' })
-  return [...table.matchAll(/\(NEEDED\).*\[(.+)\]/g)].map((m) => m[1])
-}
-
 /**
- * Copies `bin/node` and those libraries of `from` that it needs; the rest are the C library's, which every host has.
+ * Copies `bin/node` and those libraries of `from` that it needs; the package depends on the rest.
  * Returns the copied paths.
  */
 function copyProgram(from, to, strip) {
@@ -103,7 +98,7 @@ function copyProgram(from, to, strip) {
     mkdirSync(dirname(target), { recursive: true })
     execFileSync(strip, ['--strip-unneeded', '-o', target, join(from, file)])
     chmodSync(target, /\.so[.\d]*$/.test(target) ? 0o644 : 0o755)
-    for (const name of needs(target)) if (existsSync(join(from, 'lib', name))) waiting.push(join('lib', name))
+    for (const name of neededLibraries(target)) if (existsSync(join(from, 'lib', name))) waiting.push(join('lib', name))
   }
   symlinkSync('bin/node', join(to, 'node'))
   return done

@@ -176,3 +176,25 @@ test('manual pages say what --help says', async (t) => {
   const requests = new Set(read('man1/shoal.1.gz').match(/^\.\S+/gm))
   t.deepEqual([...requests].sort(), ['.SH', '.TH', '.TP'])
 })
+
+test('the package depends on the libraries that its programs need and it does not bring', async (t) => {
+  const tree = join(dir, 'libraries')
+  mkdirSync(tree)
+  const link = (name: string, ...flags: string[]): void =>
+    void execFileSync('gcc', [
+      '-shared',
+      '-xc',
+      '/dev/null',
+      '-o',
+      join(tree, name),
+      `-L${tree}`,
+      '-Wl,--no-as-needed',
+      ...flags,
+    ])
+  link('libown.so')
+  link('node', '-lown', '-latomic', '-lstdc++')
+  const { libraryPackages } = await script<{ libraryPackages(tree: string): string[] }>('libraries.mjs')
+  t.deepEqual(libraryPackages(tree), ['libatomic1', 'libc6 (>= 2.31)', 'libstdc++6'])
+  rmSync(join(tree, 'libown.so'))
+  t.throws(() => libraryPackages(tree), { message: /^node needs libown\.so, whose Debian package is unknown/ })
+})
