@@ -90,7 +90,7 @@ fetch() {
     finish "failed to download $2: $(errors)"
   fi
   file=$(package_of "$1")
-  logged mv "$work"/download/shoal_*.deb "$file.tmp" && logged sync "$file.tmp" && logged mv "$file.tmp" "$file" || {
+  logged mv "$work"/download/shoal_*.deb "$file.tmp" && logged sync -f "$file.tmp" && logged mv "$file.tmp" "$file" || {
     rm -f "$file.tmp"
     finish "failed to store $2: $(errors)"
   }
@@ -109,7 +109,7 @@ use_upload() {
     finish "the uploaded package of $version is missing or damaged: run the same command again"
   file=$(package_of "$version")
   rm -f "$file"
-  logged ln "$upload" "$file" && logged sync "$packages" || finish "failed to store version $version: $(errors)"
+  logged ln "$upload" "$file" && logged sync -f "$packages" || finish "failed to store version $version: $(errors)"
 }
 
 # Copies the files and the control data of the installed package to $work/tree.
@@ -142,7 +142,7 @@ repack_installed() {
   require_space "$packages" $((${size:-0} * 2))
   work=$packages/repack
   logged copy_installed && logged env TMPDIR="$work" dpkg-deb -Zgzip -z1 --build "$work/tree" "$work/shoal.deb" &&
-    logged sync "$work/shoal.deb" && logged mv "$work/shoal.deb" "$(package_of "$installed")" && logged sync "$packages" ||
+    logged sync -f "$work/shoal.deb" && logged mv "$work/shoal.deb" "$(package_of "$installed")" && logged sync -f "$packages" ||
     finish "failed to save the installed version $installed, which a rollback needs: $(errors); correct that, or use --no-rollback"
   rm -rf "$work"
 }

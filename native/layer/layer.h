@@ -270,6 +270,8 @@ int command_digest(struct copy_options *o, const char *known);
 
 /* Like usage, but the space that the files take on disk, so without holes. */
 int command_allocated(char **roots, int count);
+/* Reads paths from stdin, and prints "BYTES INODES PATH" as soon as each is measured. Paths and records end with a zero byte. */
+int command_disk_usage(void);
 int command_send(const char *root, char *const *excluded);
 int command_receive(const char *root, bool resumes);
 

@@ -193,6 +193,8 @@ static int run(int argc, char **argv)
 		return command_usage(argv + optind, argc - optind);
 	if (strcmp(command, "allocated") == 0)
 		return command_allocated(argv + optind, argc - optind);
+	if (strcmp(command, "disk-usage") == 0)
+		return command_disk_usage();
 	if (strcmp(command, "send") == 0)
 		return command_send(need(apply.root, "root"), argv + optind);
 	if (strcmp(command, "receive") == 0)

@@ -27,10 +27,11 @@ enum measure {
 	BY_SIZE,
 	BY_NAMES, /* divide a file's size by its link count */
 	BY_BLOCKS,
+	BY_FILE_SYSTEM, /* blocks and inodes of all types, on the root's file system only */
 };
 struct usage {
 	enum measure by;
-	uint64_t bytes;
+	uint64_t bytes, inodes;
 	bool any_seen;
 	struct inode *seen[INODE_BUCKETS];
 	struct level *levels;
@@ -55,8 +56,9 @@ static void count(struct usage *u, const struct stat *st)
 		*bucket = i;
 		u->any_seen = true;
 	}
-	if (S_ISREG(st->st_mode))
-		u->bytes += u->by == BY_BLOCKS ? (uint64_t)st->st_blocks * 512 : (uint64_t)st->st_size;
+	u->inodes++;
+	if (S_ISREG(st->st_mode) || u->by == BY_FILE_SYSTEM)
+		u->bytes += u->by == BY_SIZE ? (uint64_t)st->st_size : (uint64_t)st->st_blocks * 512;
 }
 
 /* Counts what is in the directory, and notes its directories as a level of their own. */
@@ -71,12 +73,19 @@ static void scan_directory(struct usage *u, int fd, const char *root)
 	if (!d || fstat(fd, &st) != 0)
 		report_fail(errno, root, "cannot read a directory");
 	*l = (struct level){ .dev = st.st_dev, .ino = st.st_ino };
+	if (u->by == BY_FILE_SYSTEM) {
+		u->inodes++;
+		u->bytes += (uint64_t)st.st_blocks * 512;
+	}
 	for (struct dirent *e; (e = next_entry(d)) != NULL;) {
 		if (fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
 			if (errno == ENOENT)
 				continue;
 			report_fail(errno, root, "cannot stat %s", e->d_name);
 		}
+		/* In a mounted overlay, only directories have the device of the mount. */
+		if (u->by == BY_FILE_SYSTEM && S_ISDIR(st.st_mode) && st.st_dev != l->dev)
+			continue;
 		if (!S_ISDIR(st.st_mode)) {
 			count(u, &st);
 			continue;
@@ -151,6 +160,29 @@ static int measure(char **roots, int roots_count, enum measure by)
 	}
 	fprintf(stderr, "]}\n");
 	return 0;
+}
+
+int command_disk_usage(void)
+{
+	struct usage *u = xmalloc(sizeof *u);
+	memset(u, 0, sizeof *u);
+	u->by = BY_FILE_SYSTEM;
+	char *root = NULL;
+	for (size_t capacity = 0; getdelim(&root, &capacity, '\0', stdin) > 0; u->bytes = u->inodes = 0) {
+		struct stat st;
+		if (lstat(root, &st) != 0)
+			continue;
+		if (S_ISDIR(st.st_mode))
+			tree_usage(u, root);
+		else
+			count(u, &st);
+		if (dprintf(STDOUT_FILENO, "%llu %llu %s%c", (unsigned long long)u->bytes, (unsigned long long)u->inodes, root, '\0') < 0)
+			report_fail(errno, root, "cannot write the result");
+	}
+	free(root);
+	free(u->levels);
+	free(u);
+	return fputs("{}\n", stderr) < 0;
 }
 
 int command_usage(char **roots, int count)

@@ -323,7 +323,13 @@ export class Daemon {
       threshold: () => diskOptions.warningThreshold,
       findConsumers: (fs, signal) =>
         findConsumers(
-          { dataRoot: o.dataRoot, engine, buildCache: () => buildkit.usage(), serviceImages: protectedImages },
+          {
+            dataRoot: o.dataRoot,
+            layerTool: join(nativeDir, 'shoal-layer'),
+            engine,
+            buildCache: () => buildkit.usage(),
+            serviceImages: protectedImages,
+          },
           fs,
           signal,
         ),

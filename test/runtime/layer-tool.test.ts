@@ -467,6 +467,18 @@ test('a tree that is deeper than there are descriptors is counted, also while it
   mover.kill('SIGKILL')
 })
 
+test('disk-usage counts blocks and inodes as du does, and leaves out a path that is gone', (t) => {
+  const dir = temporaryDirectory(t)
+  const [tree, file] = [join(dir, 'a tree\nwith a line'), join(dir, 'file')]
+  mkdirSync(join(tree, 'below'), { recursive: true })
+  for (const path of [file, join(tree, 'below/data')]) writeFileSync(path, Buffer.alloc(50_000, 1))
+  spawnSync('sh', ['-c', 'ln below/data link && ln -s /usr outside && truncate -s 1G sparse'], { cwd: tree })
+  const bytes = (path: string): number => 1024 * Number.parseInt(spawnSync('du', ['-sk', path]).stdout.toString(), 10)
+  const input = [tree, join(dir, 'gone'), file].join('\0')
+  const { stdout } = spawnSync(LAYER_TOOL, ['disk-usage'], { input, encoding: 'utf8' })
+  t.is(stdout, `${bytes(tree)} 5 ${tree}\0${bytes(file)} 1 ${file}\0`)
+})
+
 test('a tool that is not there is reported as such', async (t) => {
   const e = await t.throwsAsync(new LayerTool('/nonexistent/shoal-layer').run('sync', ['--root', '/tmp']), {
     instanceOf: ShoalError,

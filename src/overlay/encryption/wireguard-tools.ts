@@ -27,18 +27,23 @@ export class WireGuardConfigurator {
   async configure(name: string, config: string): Promise<void> {
     const { fallbackDir = APPARMOR_DIR } = this.options
     try {
-      await this.#syncconf(name, config)
+      await this.#syncconf(this.#dir, { name, config })
     } catch (caught) {
-      if (this.#dir === fallbackDir || !(caught as Error).message.includes('Permission denied')) throw caught
-      mkdirSync(fallbackDir, { recursive: true, mode: 0o700 })
+      // The exit status of wg does not say why it has failed.
+      if (this.#dir === fallbackDir) throw caught
+      try {
+        mkdirSync(fallbackDir, { recursive: true, mode: 0o700 })
+      } catch {
+        throw caught
+      }
+      await this.#syncconf(fallbackDir, { name, config })
       this.#dir = fallbackDir
-      await this.#syncconf(name, config)
     }
   }
 
-  async #syncconf(name: string, config: string): Promise<void> {
+  async #syncconf(dir: string, { name, config }: { name: string; config: string }): Promise<void> {
     // Not NAME.conf, which wg-quick would take for an interface of its own.
-    const file = join(this.#dir, `.${name}.tmp`)
+    const file = join(dir, `.${name}.tmp`)
     rmSync(file, { force: true })
     try {
       writeFileSync(file, config, { mode: 0o600 })

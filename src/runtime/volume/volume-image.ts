@@ -174,7 +174,8 @@ export class VolumeImage {
     requireSpace({ sizeBytes, missingBytes, freeBytes: bavail * bsize })
     if (!canPreallocate(this.file)) return
     await run('fallocate', '--keep-size', '--length', String((await stat(this.file)).size), this.file)
-    await run('sync', this.file)
+    const file = await open(this.file, 'r')
+    await file.sync().finally(() => file.close())
   }
 
   /** The space that it takes on the host. */

@@ -74,7 +74,7 @@ async function copySparsely(
   }
   const copyTo = (path: string): Promise<string> =>
     run('cp', '--archive', '--sparse=always', '--reflink=never', '--no-target-directory', source, path)
-  const allocatedBytes = Number.parseInt(await run('du', '--summarize', '--block-size=1', source), 10)
+  const allocatedBytes = 1024 * Number.parseInt(await run('du', '-sk', source), 10)
   // Many small files need the usual share of metadata, and large ones may need that space for data.
   for (const dataBytes of [0, allocatedBytes]) {
     const copy = await fillImage(await volumes.stage(volume, copyId, sizeBytes, dataBytes), copyTo)

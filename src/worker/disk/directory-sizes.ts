@@ -1,11 +1,13 @@
 import { execFile } from 'node:child_process'
 
-/** How long one run of `du` may take, in ms. The next one continues after the directory at which it was stopped. */
+/** How long one run of shoal-layer may take, in ms. The next one continues after the directory at which it was stopped. */
 const RUN_TIMEOUT_MS = 10_000
 const RUNS_MAX = 3
 
 export interface SizeOptions {
   readonly unit: 'bytes' | 'inodes'
+  /** The path of shoal-layer. */
+  readonly layerTool: string
   readonly signal: AbortSignal
 }
 
@@ -13,25 +15,24 @@ export interface SizeOptions {
 export async function directorySizes(
   paths: readonly string[],
   options: SizeOptions,
-  run = runDu,
+  run = runDiskUsage,
 ): Promise<Map<string, number>> {
   const sizes = new Map<string, number>()
   let remaining = paths
   for (let runs = 0; runs < RUNS_MAX && remaining.length > 0; runs++) {
     options.signal.throwIfAborted()
-    for (const line of (await run(remaining, options)).split('\0').slice(0, -1))
-      sizes.set(line.slice(line.indexOf('\t') + 1), Number.parseInt(line, 10))
+    for (const [, bytes, inodes, path] of (await run(remaining, options)).matchAll(/(\d+) (\d+) ([^\0]*)\0/g))
+      sizes.set(path!, Number(options.unit === 'bytes' ? bytes : inodes))
     remaining = remaining.slice(remaining.findLastIndex((path) => sizes.has(path)) + 2)
   }
   return sizes
 }
 
-/** Resolves with its output so far. It also fails if a file is removed meanwhile, so its exit status is ignored. */
-function runDu(paths: readonly string[], { unit, signal }: SizeOptions): Promise<string> {
-  const args = ['-s', '-x', '--null', '--files0-from=-', unit === 'bytes' ? '--block-size=1' : '--inodes']
+/** Resolves with the records that were printed before the program ended, failed or was killed. */
+function runDiskUsage(paths: readonly string[], { layerTool, signal }: SizeOptions): Promise<string> {
   const limits = { signal, timeout: RUN_TIMEOUT_MS, maxBuffer: 64 << 20 }
   return new Promise((resolve) => {
-    const { stdin } = execFile('du', args, limits, (_, stdout) => resolve(stdout))
+    const { stdin } = execFile(layerTool, ['disk-usage'], limits, (_, stdout) => resolve(stdout))
     stdin?.on('error', () => {}).end(paths.join('\0'))
   })
 }

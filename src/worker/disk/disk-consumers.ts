@@ -4,6 +4,7 @@ import { DiskConsumer, DiskConsumerKind as Kind } from '#proto'
 import { inodesUsedPercent, usedPercent } from '../../common/disk-usage.js'
 import { listIfPresent } from '../../common/index.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
+import { defaultLayerTool } from '../../runtime/index.js'
 import { SERVICE_LABEL } from '../task-label.js'
 import { directorySizes } from './directory-sizes.js'
 import { deviceOf, type FileSystem } from './file-systems.js'
@@ -29,6 +30,8 @@ const STATE_DIRECTORIES = [
 
 export interface ConsumerSources {
   readonly dataRoot: string
+  /** The path of shoal-layer. By default, the one that is built with this package. */
+  readonly layerTool?: string
   readonly engine: Pick<Engine, 'containers' | 'volumes' | 'images'>
   readonly buildCache: () => Promise<readonly { sizeBytes: number; isShared: boolean; isInUse: boolean }[]>
   /** The ids of the images that no prune removes. */
@@ -50,7 +53,7 @@ export async function findConsumers(
   const candidates = await listCandidates(sources)
   const paths = new Set<string>()
   for (const path of candidates.flatMap((c) => c.paths)) if ((await deviceOf(path)) === device) paths.add(path)
-  const sizes = await directorySizes([...paths], { unit, signal })
+  const sizes = await directorySizes([...paths], { unit, signal, layerTool: sources.layerTool ?? defaultLayerTool() })
   const consumers: DiskConsumer[] = []
   for (const { paths: all, ...fields } of candidates) {
     const own = all.filter((path) => paths.has(path))

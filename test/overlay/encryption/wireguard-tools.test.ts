@@ -10,7 +10,7 @@ test('a wg that may read only one directory gets its configuration there, and no
   const [runDir, fallbackDir, program] = [join(dir, 'run'), join(dir, 'wireguard'), join(dir, 'wg')]
   mkdirSync(runDir)
   const script = `#!/bin/sh
-case $3 in ${fallbackDir}/*) ;; *) echo denied >>${dir}/calls; echo 'fopen: Permission denied' >&2; exit 1; esac
+case $3 in ${fallbackDir}/*) ;; *) echo denied >>${dir}/calls; echo 'fopen: Keine Berechtigung' >&2; exit 1; esac
 [ "$2" != bad ] || { echo 'No such device' >&2; exit 1; }
 echo "$2 $(stat -c %a "$3") $(cat "$3")" >>${dir}/calls`
   writeFileSync(program, script, { mode: 0o755 })

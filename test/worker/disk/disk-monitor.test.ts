@@ -102,9 +102,9 @@ test('a directory that takes too long to measure is skipped, at most three times
         0,
         paths.findIndex((path) => path.startsWith('/slow')),
       )
-      .map((path) => `7\t${path}\0`)
+      .map((path) => `7 1 ${path}\0`)
       .join('')
   const paths = ['/a', '/slow1', '/slow2', '/b', '/slow3', '/c', '/slow4']
-  const sizes = await directorySizes(paths, { unit: 'bytes', signal: new AbortController().signal }, du)
+  const sizes = await directorySizes(paths, { unit: 'bytes', layerTool: '', signal: new AbortController().signal }, du)
   t.deepEqual(Object.fromEntries(sizes), { '/a': 7, '/b': 7 })
 })
