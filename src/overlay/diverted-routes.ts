@@ -43,7 +43,7 @@ export const divertedRoutesProblem = (name: string): NetworkProblem => ({
 })
 
 /** The source address that the kernel chooses for the destination, after all policy rules; "" if it has no route. */
-async function sourceFor(destination: string): Promise<string> {
+export async function sourceFor(destination: string): Promise<string> {
   const socket = createSocket('udp4')
   try {
     socket.connect(DISCARD_PORT, destination)

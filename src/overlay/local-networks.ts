@@ -5,7 +5,7 @@ import { BRIDGE_OPTION, bridgeName, bridgeState } from './bridge-options.js'
 import type { OverlayContext } from './context.js'
 import type { IpamPool, LocalNetworkSpec, NetworkRecord } from './contract.js'
 import { DefaultNetwork } from './default-network.js'
-import { BridgeDriver } from './drivers/bridge.js'
+import { BridgeDriver, type HostInterfaces } from './drivers/bridge.js'
 import type { Attachment, NetworkDriver } from './drivers/driver.js'
 import { parentOf, SUB_INTERFACES, SubInterfaceDriver } from './drivers/macvlan-ipvlan.js'
 import { RemoteDriver } from './drivers/remote.js'
@@ -51,6 +51,8 @@ export class LocalNetworks {
   readonly #ipam: RemoteIpam
   readonly #default: DefaultNetwork
   readonly #conflicts: BridgeConflicts
+  /** As of the last `restoreBridges`, with the `netAddressVersion` of that time. */
+  #interfaces: (HostInterfaces & { readonly version: number }) | null = null
   readonly addresses: AddressAllocator
   readonly bridge: BridgeDriver
   readonly subInterface: SubInterfaceDriver
@@ -98,6 +100,29 @@ export class LocalNetworks {
   /** Checks whether another program has taken something of ours since. */
   checkSubnetConflicts(): Promise<void> {
     return this.#conflicts.logConflicts(this.list())
+  }
+
+  /** Restores what other programs have changed of the bridges. One that fails does not keep the others from it. */
+  restoreBridges(attachmentsOf: (id: string) => readonly Attachment[]): Promise<void> {
+    return this.#locked(async () => {
+      const bridges = this.list().filter((n) => n.driver === 'bridge' && !n.configOnly)
+      if (bridges.length === 0) return
+      const host = await this.#hostInterfaces()
+      const errors: unknown[] = []
+      for (const n of bridges)
+        await this.bridge.restore(n, attachmentsOf(n.id), host).catch((e: unknown) => errors.push(e))
+      if (errors.length > 0) throw errors[0]
+    })
+  }
+
+  /** They are listed again only after a change, since each container adds one. */
+  async #hostInterfaces(): Promise<HostInterfaces> {
+    const { native } = this.ctx
+    const version = native.netAddressVersion()
+    if (this.#interfaces?.version === version) return this.#interfaces
+    const [links, addresses] = await Promise.all([native.netLinks(null), native.netAddresses(null)])
+    this.#interfaces = { version, addresses, links: new Map(links.map((link) => [link.name, link])) }
+    return this.#interfaces
   }
 
   #bridges(): string[] {

@@ -81,6 +81,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
 
   const hostReconciler = new HostReconciler(ctx, {
     'IP forwarding': () => forwarding.restore(),
+    bridges: () => local.restoreBridges((id) => sandboxes.attachmentsOf(id)),
     'link to the routing mesh': () => cluster.restoreIngressLink(),
     'overlay networks': () => cluster.retrySetup(),
   })

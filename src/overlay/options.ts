@@ -39,7 +39,7 @@ export interface OverlayOptions {
   readonly masquerade: boolean
   /** Whether forwarding is switched on at the start. */
   readonly forwarding: boolean
-  /** How often IP forwarding and the host's link to the routing mesh are checked and restored, in ms. */
+  /** How often IP forwarding, the bridges and the host's link to the routing mesh are checked and restored, in ms. */
   readonly hostCheckIntervalMs: number
   /** Whether to write the host table: published ports, masquerading and isolation of local networks. */
   readonly packetRules: boolean

@@ -53,6 +53,8 @@ export class Tunnels {
   #keys: readonly Key[] = []
   #backend: WireGuardBackend | null | undefined
   #appliedConfig = ''
+  /** The host's routes for that configuration. */
+  #routes: readonly LinkOperation[] = []
   #timer: Timer | null = null
   #checkTimer: Timer | null = null
   /** What `ensure` was last called with; null once the tunnels are stopped. */
@@ -135,30 +137,41 @@ export class Tunnels {
     const there = new Set((await this.ctx.native.netLinks(null)).map((l) => l.name))
     this.#isUp = true // from here on there is something to remove
     this.#appliedConfig = ''
-    await this.ctx.native.netLink(null, [{ op: 'routeReplace', ...BLACKHOLE }])
+    const routes: LinkOperation[] = [{ op: 'routeReplace', ...BLACKHOLE }]
+    await this.ctx.native.netLink(null, routes)
     for (const slot of SLOTS) {
       const name = this.#link(slot)
       if (!there.has(name)) await this.#createLink(name)
       await this.#configurator.configure(name, configs[slot]!)
       const address = tunnelAddress(self.ingressIndex, slot)
+      const route = {
+        op: 'routeReplace',
+        to: tunnelNet(slot),
+        dev: name,
+        source: address,
+        metric: OWN_ROUTE_METRIC,
+      } as const
+      routes.push(route)
       await this.ctx.native.netLink(null, [
         { op: 'linkSet', name, mtu: u.mtu, up: true, alias: linkAlias(this.ctx, 'tunnel') },
         { op: 'addrAdd', dev: name, address, prefix: 32, tolerate: ['EEXIST'] },
-        { op: 'routeReplace', to: tunnelNet(slot), dev: name, source: address, metric: OWN_ROUTE_METRIC },
+        route,
       ])
     }
+    this.#routes = routes
     this.#appliedConfig = wanted
     if (this.#wanted && !this.isSlotFixed()) this.#scheduleSlotChange()
   }
 
-  /** Creates the tunnels again if an interface is gone, or the last attempt has failed. */
+  /** Creates the tunnels again if an interface or its address is gone, or the last attempt has failed. */
   #check(): Promise<void> {
     return this.ctx.locks.run('tunnels', async () => {
       if (!this.#wanted) return
       try {
         const links = await this.ctx.native.netLinks(null)
         const missing = this.links().filter((name) => !links.some((l) => l.name === name && l.up))
-        if (!this.#wanted || (missing.length === 0 && this.#appliedConfig !== '')) return
+        const isIntact = missing.length === 0 && this.#appliedConfig !== '' && (await this.#restoreRoutes())
+        if (!this.#wanted || isIntact) return
         this.#appliedConfig = ''
         await this.#ensure(this.#wanted)
         this.ctx.log.warn('restored the WireGuard tunnels', { missing })
@@ -169,6 +182,17 @@ export class Tunnels {
         this.#lastError = error
       }
     })
+  }
+
+  /**
+   * Writes the routes again, which changes nothing if they exist. systemd-networkd removes the blackhole when it starts.
+   * Resolves to false if the kernel refuses one, as it does when an interface has lost its address.
+   */
+  #restoreRoutes(): Promise<boolean> {
+    return this.ctx.native.netLink(null, this.#routes).then(
+      () => true,
+      () => false,
+    )
   }
 
   /** To be called when no encrypted network is left here. */

@@ -11,6 +11,7 @@ import type { HostFirewall } from '../firewall/host-firewall.js'
 import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
 import { deleteTable } from '../firewall/table-model.js'
 import { TableWriter } from '../firewall/table-writer.js'
+import { restoreSysctls, type Sysctls } from '../host-sysctls.js'
 import { meshLink } from '../interface-name.js'
 import { addressAt, parseCidr } from '../ip.js'
 import { MESH_LINK } from '../ipam/subnet-allocator.js'
@@ -140,14 +141,19 @@ export class IngressMesh {
     ])
     const subnets = sandbox.layout.segments.map((s) => s.subnet)
     await this.#routes.ensure({ netns: sandbox.netns, link: this.link, via: inner, subnets })
-    // This serves 127.0.0.1:PORT on this host. The guard in the table closes 127.0.0.0/8 to the outside.
-    await native.netSysctl(null, { [`net.ipv4.conf.${this.link}.route_localnet`]: '1' })
+    await native.netSysctl(null, this.#sysctls)
   }
 
-  /** Restores the host's link and routes into the sandbox, if a network manager or an operator has removed them. */
+  /** These serve 127.0.0.1:PORT on this host. The guard in the table closes 127.0.0.0/8 to the outside. */
+  get #sysctls(): Sysctls {
+    return { [`net.ipv4.conf.${this.link}.route_localnet`]: '1' }
+  }
+
+  /** Restores the host's link, sysctls and routes into the sandbox, if a network manager or an operator has removed them. */
   async restoreLink(sandbox: OverlaySandbox, g: Gateways): Promise<void> {
     try {
       await this.#routes.restore()
+      await restoreSysctls(this.ctx, this.#sysctls)
     } catch (error) {
       await this.ensure(sandbox, g)
       this.ctx.log.warn('restored the link to the routing mesh, which another program changed', {

@@ -17,6 +17,7 @@ import type { IngressMesh } from '../../../src/overlay/ingress/mesh.js'
 import type { LinkOperation } from '../../../src/overlay/native.js'
 import { overlayOptions } from '../../../src/overlay/options.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
+import { until } from '../../support/until.js'
 import { temporaryDir } from '../../worker/support.js'
 import { fullUpdate, overlayNetwork } from '../support/cluster.js'
 
@@ -39,6 +40,9 @@ class TestNode {
   destination = ''
   /** The host's interfaces, with their MTUs. */
   readonly links = new Map<string, number>()
+  /** The destinations of the host's routes. */
+  readonly routes = new Set<string>()
+  readonly addresses = new Set<string>()
   readonly #locks = new KeyedMutex()
 
   constructor(
@@ -59,6 +63,10 @@ class TestNode {
         if (o.op === 'fdbReplace') this.destination = o.dst ?? ''
         if (netns === null && o.op === 'linkSet' && o.mtu) this.links.set(o.name, o.mtu)
         if (netns === null && o.op === 'linkDel') this.links.delete(o.name)
+        if (netns === null && o.op === 'addrAdd') this.addresses.add(o.address)
+        if (netns !== null || o.op !== 'routeReplace') continue
+        if (o.source && !this.addresses.has(o.source)) throw new Error('EINVAL')
+        this.routes.add(o.to)
       }
     }
     const netLinks = async (netns: string | null): Promise<object[]> =>
@@ -241,4 +249,16 @@ run('tunnels that have disappeared are created again, and those of a node that h
   await a.networks.clusterLeft()
   await nextHour()
   t.deepEqual([a.links.size, a.networks.dataPath], [0, null])
+})
+
+run('routes and addresses of the tunnels that another program has removed are restored', async (t) => {
+  const { a, clock } = await cluster(t)
+  const before = { routes: [...a.routes], addresses: [...a.addresses] }
+  t.true(before.routes.includes('198.18.0.0/15'))
+  for (const removed of [[a.routes], [a.routes, a.addresses]]) {
+    for (const set of removed) set.clear()
+    await clock.advance(5000)
+    await until('the routes are back', () => a.routes.size === before.routes.length)
+    t.deepEqual({ routes: [...a.routes], addresses: [...a.addresses] }, before)
+  }
 })
