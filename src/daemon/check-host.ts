@@ -1,11 +1,11 @@
 import { realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { systemClock } from '../common/index.js'
+import { type Logger, systemClock } from '../common/index.js'
 import type { ContainerView } from '../engine/index.js'
 import { checkHost, type Finding, findingLines, type RequiredPort, type SocketMount } from '../host-check/index.js'
 import { createCaClient, type ManagerTime } from '../manager/index.js'
 import { NodeStateStore, splitHostPort } from '../node/index.js'
-import { defaultBridge } from '../overlay/index.js'
+import { defaultBridge, missingNftablesFeatures } from '../overlay/index.js'
 import type { DaemonOptions } from './options.js'
 import { knownNetworkName } from './state-dir.js'
 import { buildInfo } from './system-info.js'
@@ -48,6 +48,7 @@ export async function checkThisHost(
     nowMs: systemClock.now(),
     builtMs: Date.parse(buildInfo(top).buildTime),
     managerTime: () => firstManagerTime(managers),
+    missingNftablesFeatures,
   })
 }
 
@@ -115,4 +116,14 @@ export async function printCheck(o: DaemonOptions, top: string, { json, verbose 
   const all = await checkThisHost(o, top)
   process.stdout.write(json ? `${JSON.stringify(all)}\n` : findingLines(all, verbose))
   return all.some((f) => f.severity === 'fault') ? 1 : 0
+}
+
+/** Logs what the check finds wrong. It never rejects. */
+export async function logCheck(o: DaemonOptions, top: string, logger: Logger): Promise<void> {
+  try {
+    for (const { check, severity, message } of await checkThisHost(o, top))
+      if (severity !== 'ok') logger[severity === 'fault' ? 'error' : 'warn']('host check', { check, finding: message })
+  } catch (error) {
+    logger.warn('failed to check the host', { error: String(error) })
+  }
 }

@@ -5,14 +5,14 @@ import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
 import { EXIT_SOFTWARE, keepProcessAlive, redactSecrets, runToEnd, ShoalError, systemClock } from '../common/index.js'
 import { createLogger, type LogFormat, type Logger } from '../common/log.js'
-import { printCheck } from './check-host.js'
+import { logCheck, printCheck } from './check-host.js'
 import { Daemon } from './daemon.js'
 import { migrateDataRoot } from './data-root-format.js'
 import { checkInstallation } from './installation.js'
 import { acquireInstanceLocks } from './instance-lock.js'
 import { type DaemonOptions, parseOptions } from './options.js'
 import { repairDataRoot } from './repair/index.js'
-import { notifySystemd, withExtendedTimeout } from './sd-notify.js'
+import { isSystemdService, notifySystemd, withExtendedTimeout } from './sd-notify.js'
 import { buildInfo } from './system-info.js'
 import { tearDown } from './teardown.js'
 
@@ -100,6 +100,7 @@ async function main(): Promise<void> {
   daemon = await withExtendedTimeout(Daemon.start(options, top, logger))
   notifySystemd('READY=1\nSTATUS=Serving the Engine API')
   logger.info('Shoal is ready', { ms: Math.round(performance.now() - begun) })
+  if (isSystemdService) void logCheck(options, top, logger)
   await stopRequested
   notifySystemd('STOPPING=1\nSTATUS=Stopping')
   try {

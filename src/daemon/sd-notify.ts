@@ -8,6 +8,9 @@ import { native } from '../runtime/index.js'
 const { NOTIFY_SOCKET } = process.env
 delete process.env.NOTIFY_SOCKET
 
+/** Whether a service manager has started this daemon. */
+export const isSystemdService = Boolean(NOTIFY_SOCKET)
+
 /** How often the daemon asks systemd for more time, and how much time it asks for. */
 const EXTEND_EVERY_MS = 10_000
 const EXTEND_BY_US = 60_000_000

@@ -11,6 +11,7 @@ import { checkFirewall, readFirewall } from './rules/firewall.js'
 import { checkHaproxy, readHaproxy } from './rules/haproxy.js'
 import { checkKernel, readKernel } from './rules/kernel.js'
 import { checkMtu, readUplink } from './rules/mtu.js'
+import { checkNftables, type MissingFeature } from './rules/nftables.js'
 import { checkPorts, type RequiredPort, readPorts } from './rules/ports.js'
 import { checkRestic, readRestic } from './rules/restic.js'
 import { checkSockets, readStaleSockets, type SocketMount } from './rules/sockets.js'
@@ -33,6 +34,8 @@ export interface CheckOptions {
   readonly builtMs: number
   /** See `ClockFacts.manager`. */
   readonly managerTime: () => Promise<ClockFacts['manager']>
+  /** Tries the features of nftables; null if it may not. Without this function they are not checked. */
+  readonly missingNftablesFeatures?: () => Promise<readonly MissingFeature[] | null>
 }
 
 /**
@@ -42,6 +45,7 @@ export interface CheckOptions {
 export async function checkHost(o: CheckOptions, reader: HostReader = createHostReader()): Promise<Finding[]> {
   const rules: Readonly<Record<string, () => Promise<Finding[]>>> = {
     kernel: async () => checkKernel(readKernel(reader)),
+    nftables: async () => checkNftables((await o.missingNftablesFeatures?.()) ?? null),
     cgroups: async () => checkCgroups(await readCgroups(reader)),
     disk: async () => checkDisk(await readDisk(reader, o.dataRoot)),
     firewall: async () => {

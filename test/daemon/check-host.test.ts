@@ -23,6 +23,7 @@ test('--check names what is in the way, and ends with status 1 only then', async
   )
   const free = await check('--verbose')
   t.regex(free.stdout, /^ok: ports: /m)
+  t.is(/^ok: nftables: /m.test(free.stdout), process.getuid!() === 0, free.stdout)
   t.is(free.status, /^fault: /m.test(free.stdout) ? 1 : 0)
 })
 

@@ -1,5 +1,5 @@
 import type { NetNative } from '../native.js'
-import { tableBatch } from './table-batch.js'
+import { commandLines, tableBatch } from './table-batch.js'
 import type { SetSpecs } from './table-model.js'
 
 /** The most namespaces that one thread of the addon changes. */
@@ -37,11 +37,15 @@ export async function sendCommands(
   if (!batch) return void (await native.netNft(netns, commands, sets))
   await new Promise<void>((resolve, reject) => {
     listeners.push({ netns, resolve, reject })
-    if (listeners.length === 1) setImmediate(() => send(native, listeners.splice(0), batch))
+    if (listeners.length === 1) setImmediate(() => send(native, listeners.splice(0), { batch, commands }))
   })
 }
 
-function send(native: Native, listeners: readonly BatchTarget[], batch: Buffer): void {
+function send(
+  native: Native,
+  listeners: readonly BatchTarget[],
+  { batch, commands }: { batch: Buffer; commands: string },
+): void {
   for (let i = 0; i < listeners.length; i += NAMESPACES_PER_CALL) {
     const share = listeners.slice(i, i + NAMESPACES_PER_CALL)
     native.netBatch!(
@@ -54,7 +58,7 @@ function send(native: Native, listeners: readonly BatchTarget[], batch: Buffer):
           if (code === '') resolve()
           else
             reject(
-              Object.assign(new Error(`failed to apply nftables batch: ${code}`), {
+              Object.assign(new Error(batchFailure(commands, code)), {
                 code,
                 syscall: 'nft',
                 path: netns,
@@ -67,4 +71,13 @@ function send(native: Native, listeners: readonly BatchTarget[], batch: Buffer):
       },
     )
   }
+}
+
+/** The message for a refused transaction. The kernel answers ENOENT also for an expression that it lacks. */
+function batchFailure(commands: string, code: string): string {
+  const tables = new Set(commandLines(commands).map((line) => line.split(' ', 4).slice(2).join(' ')))
+  const remedy = ['ENOENT', 'EOPNOTSUPP', 'ENOTSUP'].includes(code)
+    ? '; `shoal system check` names features that the kernel lacks'
+    : ''
+  return `failed to apply nftables batch to table ${[...tables].join(', ')}: ${code}${remedy}`
 }
