@@ -97,7 +97,10 @@ if (onlySanitizers) {
 } else {
   // The compiler takes the place of the unit tests until it is done.
   const sanitizedBuild = isCi && isFull ? buildSanitized() : Promise.resolve(false)
-  await Promise.all([sanitizedBuild.then(runUnitTests), runSystemTests(sanitizedBuild)])
+  await Promise.all([
+    sanitizedBuild.then(runUnitTests).then(() => printPhase('unit tests')),
+    runSystemTests(sanitizedBuild),
+  ])
   // Both wait most of the time.
   await Promise.all([
     run.run({ files: systemFiles.filter((file) => EXCLUSIVE.test(file)), concurrency: 1 }),
@@ -187,7 +190,14 @@ async function runUnitTests() {
 
 async function runSystemTests(sanitizedBuild) {
   await run.run({ files: systemFiles.filter((file) => !EXCLUSIVE.test(file)), concurrency: SYSTEM_CONCURRENCY })
-  if (await sanitizedBuild) await runUnderSanitizers()
+  printPhase('system tests')
+  if (!(await sanitizedBuild)) return
+  await runUnderSanitizers()
+  printPhase('sanitizers')
+}
+
+function printPhase(name) {
+  if (isCi) print(`phase ${name}: done after ${elapsed()}`)
 }
 
 /** Programs that tests start by the dozen, each as one file like the daemon. Returns their folder. */
