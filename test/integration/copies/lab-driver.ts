@@ -61,7 +61,12 @@ export class LabDriver implements Driver {
       const volume = await this.#get<{ Group: string | null }>(`/shoal/volumes/${args[0]}`)
       if (volume) await this.#createRepository(`volumes/${volume.Group ?? args[0]}`)
     }
-    return this.#shoal(scriptWords(command, this.lab.plan.hosts.every((host) => this.lab.isUp(host))))
+    return this.#shoal(
+      scriptWords(
+        command,
+        this.lab.plan.hosts.every((host) => this.lab.isUp(host)),
+      ),
+    )
   }
 
   status(stack: string): Promise<StackStatus> {

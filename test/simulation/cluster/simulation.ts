@@ -15,18 +15,18 @@ import type { StoredBackup } from './model/backup-node.js'
 import { firstIdentity } from './model/certificates.js'
 import type { Behaviour, Container } from './model/container.js'
 import { Registry } from './model/engine/registry.js'
-import { SimulatedLaptop } from './model/laptop/laptop.js'
-import type { Laptop } from './operator/contract.js'
 import { FileSystem } from './model/file-system.js'
 import { Grpc } from './model/grpc.js'
 import { Host } from './model/host.js'
 import { Kernel } from './model/kernel.js'
+import { SimulatedLaptop } from './model/laptop/laptop.js'
 import { Network, OUTSIDE } from './model/network.js'
 import { ROOT } from './model/node-fs.js'
 import { Process } from './model/process.js'
 import { RaftGroup } from './model/raft.js'
 import { Receiver } from './model/receiver.js'
 import { Transfers } from './model/transfers.js'
+import type { Laptop } from './operator/contract.js'
 
 export interface SimulationOptions {
   readonly seed: number
@@ -192,7 +192,8 @@ export class Simulation {
   containers(service?: string): Container[] {
     const found: Container[] = []
     for (const host of this.hosts)
-      for (const c of host.containers.values()) if (c.isRunning && c.isTask && c.service === (service ?? c.service)) found.push(c)
+      for (const c of host.containers.values())
+        if (c.isRunning && c.isTask && c.service === (service ?? c.service)) found.push(c)
     return found
   }
 

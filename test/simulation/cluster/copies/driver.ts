@@ -198,7 +198,9 @@ class SimulatedDriver implements Driver {
       onProgress: ({ id, status }: ProgressMessage) => void lines.push(id ? `${id}: ${status}` : `${status}`),
     }
     try {
-      await this.sim.call(({ features: { backups } }) => followRuns({ ...follower, backups }, runs, (run) => run.nodeId === ''))
+      await this.sim.call(({ features: { backups } }) =>
+        followRuns({ ...follower, backups }, runs, (run) => run.nodeId === ''),
+      )
       return { ok: true, output: lines.join('\n') }
     } catch (error) {
       if (!(error instanceof ShoalError) && !signal.aborted) throw error

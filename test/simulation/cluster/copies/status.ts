@@ -10,7 +10,10 @@ import type { Simulation } from '../simulation.js'
 export function stackStatus(sim: Simulation, stack: string): StackStatus {
   const view = sim.view()
   const isOwn = ({ name }: { readonly name: string }): boolean => name.startsWith(`${stack}_`)
-  const tasks = view.list('service').filter(({ spec }) => isOwn(spec!.annotations!)).map(({ id }) => view.tasksOfService(id).find(isWanted))
+  const tasks = view
+    .list('service')
+    .filter(({ spec }) => isOwn(spec!.annotations!))
+    .map(({ id }) => view.tasksOfService(id).find(isWanted))
   const ready = view.list('node').filter(({ status }) => status?.state === NodeState.NODE_READY)
   const problems = sim.problems().filter(({ subject }) => isOwn(subject))
   return {

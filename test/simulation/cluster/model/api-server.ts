@@ -1,5 +1,11 @@
 // Connects the real routes to a simulated daemon, as src/daemon does for a real one. Import it by `loadApi`.
-import { type Api, type ApiModules, type ClusterBackend, createApi, type SystemInfo } from '../../../../src/api/index.js'
+import {
+  type Api,
+  type ApiModules,
+  type ClusterBackend,
+  createApi,
+  type SystemInfo,
+} from '../../../../src/api/index.js'
 import { CLIENT_VERSION } from '../../../../src/cli/version.js'
 import { serviceImages } from '../../../../src/daemon/service-images.js'
 import { listServiceImages, removeVolumeHome } from '../../../../src/worker/index.js'
@@ -12,11 +18,15 @@ export { bindUser } from '../../../../src/cli/system/bind-user.js'
 export function createApiOf(daemon: Daemon): Promise<Api> {
   const { host, process, node, volumes, failover, engine } = daemon
   const { sim } = host
+  // `/info` counts its entries.
+  sim.files.makeDirectory('/proc/self/fd')
   const logger = sim.loggerOf(host)
   const absent = <T extends object>(name: string): T => partialModel<T>(sim, name, {})
   // A worker would ask the managers over real connections.
   const attachments: ClusterBackend['attachments'] = () =>
-    node.state().controlAvailable ? node.attachments() : unmodelled(sim, "a worker's container on a network of the swarm")
+    node.state().controlAvailable
+      ? node.attachments()
+      : unmodelled(sim, "a worker's container on a network of the swarm")
   const replaced = { attachments, restore: () => unmodelled(sim, 'swarm restore') }
   const cluster: ClusterBackend = new Proxy(node, {
     get: (_, name) => Reflect.get(replaced, name) ?? Reflect.get(node, name).bind(node),

@@ -181,7 +181,8 @@ export async function startContainer(container: Container, daemon: Daemon, behav
 
 /** Sends the stop signal, and waits for the exit. */
 export async function stopContainer(container: Container, { host, process }: Daemon): Promise<void> {
-  if (container.isRunning) await process.sleep(intBetween(host.sim.rng, 1, container.behaviour.stopMs ?? DEFAULT_STOP_MS))
+  if (container.isRunning)
+    await process.sleep(intBetween(host.sim.rng, 1, container.behaviour.stopMs ?? DEFAULT_STOP_MS))
   container.end(0)
 }
 

@@ -101,7 +101,9 @@ export class Daemon {
         const container = host.containers.get(user)
         if (!container) return null
         const isWriter = volumeUses(container.task).some((use) => use.name === name && use.isWritable)
-        return container.isTask ? { name: user, taskId: user, isWriter } : { name: container.name, taskId: null, isWriter }
+        return container.isTask
+          ? { name: user, taskId: user, isWriter }
+          : { name: container.name, taskId: null, isWriter }
       },
     })
     this.#maintenance = new MaintenanceAgent(

@@ -44,7 +44,9 @@ export function createExecutor(daemon: Daemon): Executor {
         tasks: host
           .running()
           .filter(({ isTask }) => isTask)
-          .map((c) => TaskUsage.create({ taskId: c.task.id, cpus: (sim.images.get(c.image) ?? c.behaviour).cpus ?? 0 })),
+          .map((c) =>
+            TaskUsage.create({ taskId: c.task.id, cpus: (sim.images.get(c.image) ?? c.behaviour).cpus ?? 0 }),
+          ),
       }),
     controller: (task, dependencies) => controller(daemon, task, dependencies),
     knownTasks: async () => [...containers.values()].flatMap(({ isTask, id }) => (isTask ? id : [])),

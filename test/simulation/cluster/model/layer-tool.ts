@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util'
 import { gunzipSync } from 'node:zlib'
 import { extract } from 'tar-stream'
 import { Btrfs } from './btrfs.js'
+import { writeTar } from './engine/layers.js'
 import { errno, type Inode } from './file-system.js'
 import type { Invocation } from './kernel.js'
 
@@ -34,6 +35,14 @@ const nothing = (): void => {}
 /** Each returns its result, if it has one. */
 const COMMANDS: Readonly<Record<string, (command: Command) => unknown>> = {
   ...{ 'loop-grow': nothing, 'loop-nodiscard': nothing, 'loop-remove': nothing, 'set-received': nothing, apply },
+  pack({ files, options, stdout }) {
+    const top = files.get(options.path ?? '', false, files.get(options.root))
+    const entries = [['', top] as const, ...top.walk()].map(([path, { type, data, mode, uid, gid }]) => ({
+      ...{ name: posix.join('/', options.name ?? '', path), type, mode, uid, gid },
+      ...(type === 'symlink' ? { linkname: data.toString(), data: Buffer.alloc(0) } : { data }),
+    }))
+    stdout.write(writeTar(entries))
+  },
   sync: ({ files, options }) => void files.get(options.root),
   nocow: () => ({ isCopyOnWrite: false }),
   usage: ({ files, paths }) => ({ bytes: paths.map((path) => sum(files.find(path), (file) => file.sizeBytes)) }),

@@ -11,6 +11,8 @@ export const ROOT = '/simulated'
 const SIMULATED = /^\/(simulated|proc|sys|dev\/(btrfs|loop)-control|usr\/local\/sbin)(\/|$)/
 /** Above any descriptor of the process. */
 const FIRST_FD = 2 ** 30
+/** The link to an open file in /proc. */
+const OWN_DESCRIPTOR = /^\/proc\/\d+\/fd\/(\d+)/
 
 /** Replaces a function of a module for the time of a run. */
 export type Replace = (object: object, name: string, wrap: (real: AnyFunction) => AnyFunction) => void
@@ -269,7 +271,7 @@ export function replaceFs(replace: Replace, files: FileSystem, hooks: FileHooks)
         if (typeof first === 'number') return first >= FIRST_FD ? simulated(args) : real(...args)
         const { fd = 0 } = (first ?? {}) as { fd?: number }
         if (fd >= FIRST_FD) return simulated([fd, ...rest])
-        const path = pathOf(first)
+        const path = pathOf(first).replace(OWN_DESCRIPTOR, (link, number) => open.get(Number(number))?.path ?? link)
         return SIMULATED.test(path) ? simulated([path, ...rest]) : real(...args)
       }
       return Object.assign(routed, name === 'realpath' && { native: routed })

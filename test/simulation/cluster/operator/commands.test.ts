@@ -62,7 +62,7 @@ test.serial('a tag that has moved is deployed, and a bad release is rolled back'
     project.write({ 'conf/app.conf': 'bad' })
     t.like(await project.run('deploy'), { status: 1 })
     t.is(web(sim).files.read('/conf/app.conf'), 'one')
-    t.regex(await project.succeed('stack history shop'), /rolled back/)
+    t.regex(await project.succeed('stack history shop'), /^2 .* web: Image/m)
     await project.succeed('stack rollback shop 1')
     t.is(web(sim).files.read('/version'), '1')
   }),
@@ -70,7 +70,11 @@ test.serial('a tag that has moved is deployed, and a bad release is rolled back'
 
 test.serial('a build gives the same image only on a host with the cache, and other nodes fetch it', (t) =>
   simulate({}, async (sim) => {
-    const project = shop(sim, { image: undefined, build: 'src', deploy: { placement: { constraints: ['node.hostname==w1'] } } })
+    const project = shop(sim, {
+      image: undefined,
+      build: 'src',
+      deploy: { placement: { constraints: ['node.hostname==w1'] } },
+    })
     project.write({ 'src/Dockerfile': `FROM ${APP}\nCOPY . /app\nVOLUME /cache\n`, 'src/main.js': 'one' })
     await project.succeed('deploy')
     const first = web(sim)
@@ -116,7 +120,7 @@ test.serial('protect adds restore points, which can be read, restored and rolled
     await project.succeed(`backup run ${group}`)
 
     await project.succeed('stack rm shop')
-    await project.succeed(`volume rm ${volume}`)
+    await project.succeed(`volume rm --cluster ${volume}`)
     t.notRegex(await project.succeed('volume ls --cluster'), new RegExp(`^${volume} `, 'm'))
   }),
 )

@@ -17,7 +17,7 @@ export interface CommandOptions {
   readonly host: string
   /** The name of a user from `shoal user create`. By default the requests are those of root, on the host's socket. */
   readonly user?: string
-  /** The version of an older client, such as "1.41". Fields that it does not know are missing from what it reads and sends. */
+  /** The version of an older client, from "1.41" on. Fields that it does not know are missing from what it reads and sends. */
   readonly apiVersion?: string
   readonly env?: Readonly<Record<string, string>>
   /** Called before each request is sent, such as "POST /services/create". It may interrupt or kill the command. */

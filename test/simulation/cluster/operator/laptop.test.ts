@@ -15,7 +15,10 @@ test.serial('a seed gives the same commits and the same output again', async (t)
     let output = ''
     const { digest, violations } = await execute({ seed }, async (sim) => {
       const project = shop(sim)
-      const [deployed, listed] = await Promise.all([project.succeed('deploy'), project.succeed('node ls', { host: 'm2' })])
+      const [deployed, listed] = await Promise.all([
+        project.succeed('deploy'),
+        project.succeed('node ls', { host: 'm2' }),
+      ])
       output = deployed + listed
       for (const line of ['deploy --replace ./data', 'service inspect shop_web', 'stack history shop', 'stack rm shop'])
         output += await project.succeed(line)
@@ -41,7 +44,7 @@ test.serial('SIGINT ends a command, or runs its handler', (t) =>
     deploy.interrupt()
     const { status, stderr } = await deploy.ended
     t.is(status, 130)
-    t.regex(stderr, /cancel/)
+    t.regex(stderr, /Cancelled the deploy of stack shop/)
   }),
 )
 
@@ -78,6 +81,6 @@ test.serial('a daemon that is down refuses a connection, and a lost host lets it
 )
 
 test.serial('a call that the engine lacks fails the run by its name', async (t) => {
-  const run = simulate({ hosts: ['m1'] }, async (sim) => void (await shop(sim).run('search app')))
-  await t.throwsAsync(run, { message: 'not-simulated: images.search is not simulated' })
+  const run = simulate({ hosts: ['m1'] }, async (sim) => void (await shop(sim).run('push app:1')))
+  await t.throwsAsync(run, { message: 'not-simulated: images.push is not simulated' })
 })

@@ -17,10 +17,10 @@ import {
 } from '../../../../../src/runtime/index.js'
 import type { Host } from '../host.js'
 import type { Process } from '../process.js'
-import { PLATFORM } from './registry.js'
 import { partialModel, unmodelled } from '../unmodelled.js'
 import { unpackedLayer } from './images.js'
 import { readTar, type TarEntry, writeTar } from './layers.js'
+import { PLATFORM } from './registry.js'
 
 /** How long a build takes without the cache. */
 const BUILD_MS = 3000

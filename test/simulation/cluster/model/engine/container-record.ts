@@ -61,7 +61,10 @@ export function taskOfRecord(id: string, { config, mounts }: ContainerRecord): T
     .map(({ source, destination, rw, labels }) =>
       Mount.create({ type: MountType.VOLUME, source, target: destination, readonly: !rw, volumeLabels: labels }),
     )
-  return Task.create({ id, spec: TaskSpec.create({ container: ContainerSpec.create({ image: config.Image, mounts: volumes }) }) })
+  return Task.create({
+    id,
+    spec: TaskSpec.create({ container: ContainerSpec.create({ image: config.Image, mounts: volumes }) }),
+  })
 }
 
 /**

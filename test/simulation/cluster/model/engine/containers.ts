@@ -258,7 +258,8 @@ export class Containers implements Partial<ContainerService> {
       mounts: record.mounts.map(({ type, source, destination, mode, rw, propagation, imageId }) => ({
         ...{ type, destination, mode, rw, propagation, driver: type === 'volume' ? 'local' : '' },
         name: type === 'volume' || type === 'image' ? source : '',
-        source: (type === 'volume' && (copies.get(source) ?? copies.groups.member(source))?.mountpoint) || imageId || source,
+        source:
+          (type === 'volume' && (copies.get(source) ?? copies.groups.member(source))?.mountpoint) || imageId || source,
       })),
       endpoints: new Map(Object.entries(record.endpoints).map(([key, settings]) => [key, { settings, record: null }])),
       ...{ hasBeenStartedBefore: startedMs > 0, hasBeenManuallyStopped: container.isStopRequested },

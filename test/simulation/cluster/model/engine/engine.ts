@@ -71,7 +71,9 @@ export class SimulatedEngine implements Engine {
     const engine = partialModel<Engine>(sim, "the agent's engine", {
       ...{ images: this.images, volumes: this.volumes, devices: this.devices },
       containers: partialModel<ContainerService>(sim, "the agent's containers", { create, list: () => [] }),
-      networks: partialModel<NetworkService>(sim, "the agent's networks", { ensureSwarmNetwork: async () => null as never }),
+      networks: partialModel<NetworkService>(sim, "the agent's networks", {
+        ensureSwarmNetwork: async () => null as never,
+      }),
     })
     return new ContainerController(task, {
       ...{ engine, dependencies, clock: process, logger: sim.loggerOf(host), preferLocalImages: false },

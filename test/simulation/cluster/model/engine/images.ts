@@ -26,9 +26,9 @@ import {
 import { Device, type Inode } from '../file-system.js'
 import type { Host } from '../host.js'
 import type { Process } from '../process.js'
-import { PLATFORM } from './registry.js'
 import { partialModel, unmodelled } from '../unmodelled.js'
 import { applyLayer, readTar, uncompressed } from './layers.js'
+import { PLATFORM } from './registry.js'
 
 /** By table of the database: the name of its map, and the field that is the key of its records. */
 const TABLES = {
@@ -60,14 +60,18 @@ export function unpackedLayer(blob: Buffer): UnpackedLayer {
 export async function unpackImage({ sim, imageDisk }: Host, id: Digest): Promise<Inode> {
   const { blobs: layers } = (imageDisk.tables as unknown as ImageDatabase).images.get(id)!
   const { root } = new Device(sim.files)
-  for (const blob of layers.map(({ digest }) => imageDisk.blobs.get(digest)!)) applyLayer(sim.files, root, await readTar(blob))
+  for (const blob of layers.map(({ digest }) => imageDisk.blobs.get(digest)!))
+    applyLayer(sim.files, root, await readTar(blob))
   return root
 }
 
 export function createImages(host: Host, process: Process): LocalImageService {
   const { sim } = host
   const root = `${sim.directory}/${host.name}/image`
-  const images = createImageService({ root, scratchDir: root }, { clock: process, rng: sim.rng, logger: sim.loggerOf(host) })
+  const images = createImageService(
+    { root, scratchDir: root },
+    { clock: process, rng: sim.rng, logger: sim.loggerOf(host) },
+  )
   const { store } = images
   Object.assign(store, storageOf(host, process))
 
@@ -149,7 +153,8 @@ async function pullFrom(store: ImageStore, source: ImageSource, name: string, op
     const rawConfig = await source.smallBlob(manifest.config, signal)
     for (const data of [top.data, rawConfig]) await store.blobs.put(data)
     for (const layer of manifest.layers)
-      if (!(await store.blobs.has(layer.digest))) await store.blobs.put(await buffer(await source.blob(layer, 0, signal)))
+      if (!(await store.blobs.has(layer.digest)))
+        await store.blobs.put(await buffer(await source.blob(layer, 0, signal)))
     await installImage(store, lease, {
       ...{ id, config: parseConfig(rawConfig), manifest: top.descriptor, blobs: manifest.layers },
       unpack: async (i) => unpackedLayer(Buffer.from(await store.blobs.read(digests[i]!))),

@@ -17,7 +17,8 @@ export interface TarEntry extends Partial<Header> {
   readonly data: Buffer
 }
 
-export const uncompressed = (bytes: Buffer): Buffer => (bytes[0] === 0x1f && bytes[1] === 0x8b ? gunzipSync(bytes) : bytes)
+export const uncompressed = (bytes: Buffer): Buffer =>
+  bytes[0] === 0x1f && bytes[1] === 0x8b ? gunzipSync(bytes) : bytes
 
 /** The entries of an archive. Their names are absolute. */
 export async function readTar(bytes: Buffer): Promise<TarEntry[]> {
@@ -31,7 +32,7 @@ export async function readTar(bytes: Buffer): Promise<TarEntry[]> {
 /** Packs entries whose data is at hand. All times are 0. */
 export function writeTar(entries: readonly TarEntry[]): Buffer {
   const blocks = entries.flatMap(({ data, name, type = 'file', mode = 0o644, uid = 0, gid = 0, linkname }) => [
-    encodeHeader({ name: `.${name}`, type, mode, uid, gid, linkname, size: data.length, mtime: new Date(0) }),
+    encodeHeader({ name: name.slice(1) || '.', type, mode, uid, gid, linkname, size: data.length, mtime: new Date(0) }),
     data,
     Buffer.alloc(-data.length & (BLOCK_BYTES - 1)),
   ])

@@ -90,14 +90,18 @@ async function establish(command: Process, host: Host, user: string | undefined,
   const isReachable = (): boolean => network.connects(OUTSIDE, host.name)
   const { bindUser } = await loadApi()
   await command.sleep(network.delayMs(OUTSIDE, host.name))
-  for (const deadlineMs = command.monotonic() + CONNECT_TIMEOUT_MS; !isReachable(); await command.sleep(SYN_INTERVAL_MS))
+  for (
+    const deadlineMs = command.monotonic() + CONNECT_TIMEOUT_MS;
+    !isReachable();
+    await command.sleep(SYN_INTERVAL_MS)
+  )
     if (command.monotonic() >= deadlineMs) throw socketError('ETIMEDOUT', 'connect')
   const { daemon } = host
   if (!daemon?.isListening) throw socketError('ECONNREFUSED', 'connect')
   if (socket.destroyed) return
 
   const [up, down] = [new Pipe(network, command, daemon.process), new Pipe(network, daemon.process, command)]
-  const served = new SimulatedSocket({ allowHalfOpen: true })
+  const served = new SimulatedSocket({ allowHalfOpen: true }).setMaxListeners(0)
   let client = user === undefined ? socket : new SimulatedSocket()
   let silence: Timer | null = null
   const stops = [

@@ -20,7 +20,13 @@ const UNCHANGED = /^(buffer|crypto|events|readline|stream(\/.*)?|string_decoder|
 const READS =
   /^(access|close|createReadStream|exists|[fl]?stat(fs)?|opendir|read(dir|File|link)?|realpath|native)(Sync)?$/
 /** The positions of the paths among a function's arguments, unless that is only the first. */
-const PATH_ARGUMENTS: Record<string, number[]> = { copyFile: [0, 1], cp: [0, 1], link: [0, 1], rename: [0, 1], symlink: [1] }
+const PATH_ARGUMENTS: Record<string, number[]> = {
+  copyFile: [0, 1],
+  cp: [0, 1],
+  link: [0, 1],
+  rename: [0, 1],
+  symlink: [1],
+}
 
 /** The command's `require`. */
 export function requireFor(command: Command): (name: string) => unknown {
@@ -51,7 +57,9 @@ function load(command: Command, name: string): unknown {
     case 'timers':
       return changed({ ...command.timers })
     case 'timers/promises':
-      return changed({ setTimeout: (ms: number, value: unknown, o: { signal?: AbortSignal } = {}) => sleep(ms, value, o) })
+      return changed({
+        setTimeout: (ms: number, value: unknown, o: { signal?: AbortSignal } = {}) => sleep(ms, value, o),
+      })
     case 'net':
       return changed({ connect, createConnection: connect, createServer: () => unmodelled(sim, 'net.createServer') })
     case 'http':
@@ -102,7 +110,10 @@ function laptopFs(command: Command, module: Module): Module {
       const value = module[name]
       if (name === 'promises') return laptopFs(command, value as Module)
       if (typeof value !== 'function' || /^[A-Z]/.test(name)) return value
-      wrapped[name] ??= Object.assign(wrap(module, name), 'native' in value && { native: wrap(value as never, 'native') })
+      wrapped[name] ??= Object.assign(
+        wrap(module, name),
+        'native' in value && { native: wrap(value as never, 'native') },
+      )
       return wrapped[name]
     },
   })
@@ -115,7 +126,8 @@ function requestFor({ options: { onRequest, apiVersion }, process, laptop }: Com
     const route = `${options.method ?? 'GET'} ${options.path!.replace(/^\/v[\d.]+|\?.*/g, '')}`
     if (process.isAlive) onRequest?.(route)
     const filters = apiVersion ? olderClientFilters(route, apiVersion) : {}
-    const filtered = (json: string, filter: (json: unknown) => unknown): string => stringifyJson(filter(parseJson(json)))
+    const filtered = (json: string, filter: (json: unknown) => unknown): string =>
+      stringifyJson(filter(parseJson(json)))
     const request: ClientRequest = nodeRequire('http').request(options, (response: IncomingMessage) => {
       const { statusCode, headers } = response
       if (!filters.response || statusCode !== 200) return onResponse?.(response)
