@@ -70,8 +70,8 @@ class SimulatedDriver implements Driver {
   }
 
   deploy(stack: string, release: Release): Promise<Outcome> {
-    this.#checkout.write({ 'stack.yaml': stackFile(release) })
-    return this.#shoal(`stack deploy --detach --progress=plain --resolve-image=never -c stack.yaml ${stack}`)
+    this.#checkout.write({ [`${stack}.yaml`]: stackFile(release) })
+    return this.#shoal(`stack deploy --detach --progress=plain --resolve-image=never -c ${stack}.yaml ${stack}`)
   }
 
   run(command: Command): Promise<Outcome> {

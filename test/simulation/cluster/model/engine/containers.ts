@@ -167,6 +167,13 @@ export class Containers implements Partial<ContainerService> {
     return this.#all().map((container) => this.#view(container))
   }
 
+  async size(reference: string) {
+    const { files, record } = this.#find(reference)
+    const bytesOf = (root?: Inode): number =>
+      [...(root?.walk() ?? [])].reduce((sum, [, { data }]) => sum + data.length, 0)
+    return { rw: Math.max(0, bytesOf(files.root) - bytesOf(record.root)), rootFs: bytesOf(files.root) }
+  }
+
   userOfImage(id: string) {
     const users = this.#all().filter(({ record }) => [record, ...record.mounts].some(({ imageId }) => imageId === id))
     const user = users.find(({ isRunning }) => isRunning) ?? users[0]

@@ -70,7 +70,7 @@ export class Command implements RunningCommand {
   }
 
   #createNodeProcess(args: readonly string[]): EventEmitter {
-    const { cwd, host, apiVersion, env } = this.options
+    const { cwd, host, env } = this.options
     const outputTo = (chunks: Buffer[]): Writable =>
       new Writable({
         write(chunk: Buffer, _, done) {
@@ -85,7 +85,6 @@ export class Command implements RunningCommand {
         SHOAL_HOST: `tcp://${host}:2375`,
         // The sessions of BuildKit need HTTP/2, which the simulation lacks.
         DOCKER_BUILDKIT: '0',
-        ...(apiVersion && { SHOAL_API_VERSION: apiVersion }),
         ...env,
       },
       // On Linux, the command would look for the containers of a local engine in /proc.

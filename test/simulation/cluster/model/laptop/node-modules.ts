@@ -128,7 +128,9 @@ function requestFor({ options: { onRequest, apiVersion }, process, laptop }: Com
     const filters = apiVersion ? olderClientFilters(route, apiVersion) : {}
     const filtered = (json: string, filter: (json: unknown) => unknown): string =>
       stringifyJson(filter(parseJson(json)))
-    const request: ClientRequest = nodeRequire('http').request(options, (response: IncomingMessage) => {
+    // With SHOAL_API_VERSION, the command would refuse values of later versions, which an older client passes on.
+    const path = apiVersion ? options.path!.replace(/^\/v[\d.]+/, `/v${apiVersion}`) : options.path
+    const request: ClientRequest = nodeRequire('http').request({ ...options, path }, (response: IncomingMessage) => {
       const { statusCode, headers } = response
       if (!filters.response || statusCode !== 200) return onResponse?.(response)
       const body = async function* () {
