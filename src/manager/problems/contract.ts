@@ -1,6 +1,7 @@
 import type { Incident, Node, Service, ServiceStatus, TaskState, Timestamp } from '#proto'
 import type { IncidentOf } from '../../common/rules/incidents.js'
 import type { ProblemKind, Severity, SubjectType } from '../../common/rules/problem-kinds.js'
+import type { Remedy } from '../../common/rules/remedy.js'
 import type { ReadView } from '../store/index.js'
 
 /** What a problem is about. */
@@ -13,13 +14,11 @@ export interface Subject {
 }
 
 /** Something that needs an operator's attention. Kind and subject identify it for as long as it lasts. */
-export interface Problem {
+export interface Problem extends Remedy {
   readonly kind: ProblemKind
   readonly subject: Subject
   /** What is wrong, as one line that follows the subject: "is down: heartbeat failure". */
   readonly cause: string
-  /** What to do, with the command if there is one. */
-  readonly remedy: string
   /** Set if it only states the effect of another problem of its subject. It then gets the remedy of that cause. */
   readonly inheritsRemedy?: boolean
   /** Whether the `criticalIf` of its kind holds. */

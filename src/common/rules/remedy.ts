@@ -1,0 +1,71 @@
+// Remedies as data: the steps that an operator can take, each with its command and the data that it would discard.
+import { shellWord } from '../shell-word.js'
+
+/** One thing that an operator can do. */
+export interface RemedyStep {
+  /** The whole clause, with its command. */
+  readonly text: string
+  /** The arguments of `shoal`. */
+  readonly command?: readonly string[]
+  /** Set if the command has a word such as PATH, which the operator has to replace. */
+  readonly hasPlaceholder?: true
+  /** The host to run the command on. Absent if any client of the cluster can. */
+  readonly host?: string
+  /** What is lost by it: data, a published port, or a domain of another stack. */
+  readonly discards?: string
+}
+
+/** A step that loses nothing. A string is a step without a command. */
+export type SafeStep = string | (RemedyStep & { readonly discards?: undefined })
+
+/** The fields of a problem that say what to do. */
+export interface Remedy {
+  /** The steps as one line. */
+  readonly remedy: string
+  /** Absent if the text comes from another node or from the store. */
+  readonly remedySteps?: readonly RemedyStep[] | undefined
+}
+
+/** Joins steps to a remedy, and leaves out those that are false or empty. The first step cannot discard anything. */
+export function remedy(
+  first: SafeStep,
+  ...others: readonly (RemedyStep | string | false | null | undefined)[]
+): Remedy {
+  const steps = [first, ...others].flatMap((s) => (!s ? [] : typeof s === 'string' ? { text: s } : s))
+  const separator = (i: number): string =>
+    /^(or|then) /.test(steps[i]!.text) && !/[,:]/.test(steps[i - 1]!.text) ? ', ' : '; '
+  return { remedy: steps.map(({ text }, i) => (i > 0 ? separator(i) : '') + text).join(''), remedySteps: steps }
+}
+
+/**
+ * The tag of a step with one command: step`see shoal service logs ${name}`. The command is in backquotes, or ends the
+ * step. In a command, a string is one argument or a part of one, and an array is any number of arguments. A value never
+ * begins or ends a command.
+ */
+export function step(
+  literals: TemplateStringsArray,
+  ...values: readonly (string | number | readonly string[])[]
+): Exclude<SafeStep, string> {
+  const template = literals.map((literal, i) => (i > 0 ? `{${i - 1}}` : '') + literal).join('')
+  const filled = (text: string): string => text.replace(/\{(\d+)\}/g, (_, i) => String(values[i]))
+  const [, before, words, after] = /^(.*?\bshoal )([^`]+)(.*)$/s.exec(template) ?? []
+  if (words === undefined) return { text: filled(template) }
+  const command = words.split(' ').flatMap((word) => {
+    const value = values[Number(/^\{(\d+)\}$/.exec(word)?.[1])]
+    return typeof value === 'object' ? value : filled(word)
+  })
+  return {
+    text: `${filled(before!)}${command.map(shellWord).join(' ')}${filled(after!)}`,
+    command,
+    ...(/\b[A-Z]{2,}\b/.test(words) && { hasPlaceholder: true }),
+  }
+}
+
+/** Marks a step that loses something, and adds that to its text: ", which discards the writes since the backup". */
+export function discarding(what: string, action: RemedyStep | string): RemedyStep {
+  const base = typeof action === 'string' ? { text: action } : action
+  return { ...base, text: `${base.text}, which discards ${what}`, discards: what }
+}
+
+/** Marks a step whose command has to run on this host. Its text has to say so itself. */
+export const onHost = <T extends RemedyStep>(host: string, action: T): T => ({ ...action, host })
