@@ -61,7 +61,9 @@ export async function followRepairs(
     }
     const left = await damage()
     for (const entry of left)
-      errors.push(`${entry.isImages ? 'images' : nameOf(jobId)}: ${damageText(entry)}; ${repairRemedy(jobId, entry)}`)
+      errors.push(
+        `${entry.isImages ? 'images' : nameOf(jobId)}: ${damageText(entry)}; ${repairRemedy(jobId, entry).remedy}`,
+      )
     if (run.warning !== '') errors.push(`${nameOf(jobId)}: earlier backups on ${target} are lost`)
     else if (left.length === 0)
       onProgress({ status: `${nameOf(jobId)}: ${needsNewBackup(run) ? 'Repaired' : 'No damage found'} on ${target}` })

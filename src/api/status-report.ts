@@ -1,7 +1,8 @@
-import type { ProblemJson, StatusJson, StatusVolumeJson } from '../common/api/status.js'
+import type { ProblemJson, RemedyStepJson, StatusJson, StatusVolumeJson } from '../common/api/status.js'
 import { isOutOfSpace, rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
 import { isExpectedToRecover } from '../common/rules/incidents.js'
 import { severityOf } from '../common/rules/problem-kinds.js'
+import { discarding, onHost, type RemedyStep, remedy, type SafeStep, step } from '../common/rules/remedy.js'
 import type { ContainerView } from '../engine/index.js'
 import {
   type ActiveProblem,
@@ -67,7 +68,15 @@ export function clusterProblemsJson(all: readonly ActiveProblem[], listed: reado
       .filter(isExpectedToRecover)
       .flatMap((incident) => incident.problems),
   )
-  return listed.map((problem) => ({ ...problemJson(problem), ...(recovering.has(problem) && { Recovering: true }) }))
+  const incidentKeys = new Map(all.map(({ key, incidentKey }) => [key, incidentKey]))
+  return listed.map((problem) => {
+    const [FollowsIncident] = (problem.remedies ?? []).flatMap((key) => incidentKeys.get(key) ?? [])
+    return {
+      ...problemJson(problem),
+      ...(recovering.has(problem) && { Recovering: true }),
+      ...(FollowsIncident && { FollowsIncident }),
+    }
+  })
 }
 
 /**
@@ -89,21 +98,21 @@ export function hostReport(m: ApiModules, since: (cause: string) => number): Omi
     if (addressProblems.length > 0)
       return { Name, Swarm: 'unavailable', Problems: addressProblems.map(problemJson), ...EMPTY }
     const managers = remoteManagers.map((r) => r.address).join(', ')
-    const remedy = isDisconnected
+    const advice = isDisconnected
       ? `. ${Name} has no session with a manager. If they have moved or were replaced, run here: shoal node update --manager ADDRESS self`
       : ''
-    throw unavailable('notManager', `${Name} is a worker; run this on a manager: ${managers}${remedy}`)
+    throw unavailable('notManager', `${Name} is a worker; run this on a manager: ${managers}${advice}`)
   }
   const cause = error || `this node is ${localNodeState}`
   const isLocked = localNodeState === 'locked'
   const sinceMs = since(localNodeState)
   const disk = hostDiskProblems(m, () => sinceMs)
-  const remedy = isOutOfSpace(new Error(cause)) ? 'free space on this host' : 'see the log of shoald on this host'
+  const advice = isOutOfSpace(new Error(cause)) ? 'free space on this host' : 'see the log of shoald on this host'
   const problem: Problem = {
     kind: isLocked ? 'swarm_locked' : 'swarm_unavailable',
     subject: { type: 'swarm', name: '' },
     cause,
-    remedy: isLocked ? 'run shoal swarm unlock' : remedy,
+    ...remedy(isLocked ? onHost(Name, step`run shoal swarm unlock`) : advice),
     sinceMs,
   }
   return { Name, Swarm: 'unavailable', Problems: [problem, ...addressProblems, ...disk].map(problemJson), ...EMPTY }
@@ -133,17 +142,23 @@ const hostVolumeProblems = ({ engine, facts }: ApiModules): Problem[] =>
 function containerProblem(c: ContainerView, nowMs: number): Problem | null {
   const { status, health, error, startedAtMs, finishedAtMs } = c.state
   const name = c.name.replace(/^\//, '')
-  const problem = (kind: Problem['kind'], remedy: string, sinceMs: number): Problem => ({
+  const problem = (kind: Problem['kind'], first: SafeStep | string, sinceMs: number, second?: RemedyStep): Problem => ({
     kind,
     subject: { type: 'container', name },
     cause: statusText(c, nowMs) + (error ? `: ${error}` : ''),
-    remedy,
+    ...remedy(first, second),
     sinceMs: sinceMs || c.createdMs,
   })
-  if (status === 'restarting') return problem('container_restarting', `see shoal logs ${name}`, finishedAtMs)
-  if (status === 'dead') return problem('container_dead', `remove it: shoal rm --force ${name}`, finishedAtMs)
+  if (status === 'restarting') return problem('container_restarting', step`see shoal logs ${name}`, finishedAtMs)
+  if (status === 'dead')
+    return problem(
+      'container_dead',
+      'copy out the files that you need',
+      finishedAtMs,
+      discarding('its files', step`then remove it: shoal rm --force ${name}`),
+    )
   if (status !== 'running' || health?.status !== 'unhealthy') return null
-  return problem('container_unhealthy', `see State.Health in shoal inspect ${name}`, startedAtMs)
+  return problem('container_unhealthy', step`see State.Health in shoal inspect ${name}`, startedAtMs)
 }
 
 /** Whether the problem is about one of these services, a volume that one mounts, or a domain in one's labels. */
@@ -162,17 +177,32 @@ function concerns({ subject: { type, name } }: Problem, services: readonly Servi
 }
 
 export function problemJson(problem: Problem & Partial<ActiveProblem>): ProblemJson {
-  const { kind, subject, sinceMs = 0, cause, remedy, taskId, incidentKey, silencedUntilMs } = problem
+  const { kind, subject, sinceMs = 0, cause, taskId, incidentKey, silencedUntilMs, work } = problem
   return {
     Kind: kind,
-    Subject: { Type: subject.type, Name: subject.name, ...(subject.id && { ID: subject.id }) },
+    Subject: {
+      Type: subject.type,
+      Name: subject.name,
+      ...(subject.id && { ID: subject.id }),
+      ...(subject.title && { Title: subject.title }),
+    },
     Since: rfc3339(sinceMs),
     Cause: cause,
-    Remedy: remedy,
+    Remedy: problem.remedy,
+    RemedySteps: (problem.remedySteps ?? [{ text: problem.remedy }]).map(stepJson),
     Severity: severityOf(problem),
     Incident: incidentKey ?? problemKey(problem),
     ...(problem.needsOperator && { NeedsOperator: true }),
+    ...(work && { HandledBy: { Kind: work.kind, Message: work.message } }),
     ...(silencedUntilMs && { SilencedUntil: rfc3339(silencedUntilMs) }),
     ...(taskId && { TaskID: taskId }),
   }
 }
+
+const stepJson = ({ text, command, hasPlaceholder, host, discards }: RemedyStep): RemedyStepJson => ({
+  Text: text,
+  ...(command && { Command: ['shoal', ...command] }),
+  ...(hasPlaceholder && { HasPlaceholder: true }),
+  ...(host && { Host: host }),
+  ...(discards && { Discards: discards }),
+})

@@ -16,7 +16,7 @@ export { loadProject, type Project, type ProjectOptions, projectName, withoutUnu
 export type { ContainerRef, Containers } from './references.js'
 export { projectJson, projectYaml } from './render.js'
 export { selectServices, withDependents } from './select.js'
-export type { FileReference, Mount } from './service-fields.js'
+export type { FileReference, Mount, Port } from './service-fields.js'
 export {
   type Container,
   containerName,

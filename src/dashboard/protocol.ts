@@ -159,9 +159,12 @@ export interface TaskView {
 export interface ProblemView {
   readonly id: string
   readonly kind: string
-  readonly subject: { readonly type: string; readonly name: string }
+  /** `title` is what the page calls a project's data. */
+  readonly subject: { readonly type: string; readonly name: string; readonly title?: string }
   readonly cause: string
   readonly remedy: string
+  /** Set while an operation is about to end it. The remedy names that. */
+  readonly isHandled?: boolean
   readonly sinceMs: number
   /** Absent, as the next, with an older engine. */
   readonly severity?: 'warning' | 'critical'

@@ -184,7 +184,8 @@ export function problems(list: readonly ProblemFields[], scope: Scope): ProblemF
 
 function withoutOtherStacks(problem: ProblemFields): ProblemFields {
   const Cause = problem.Cause && problem.Subject.Type === 'node' ? withoutDiskConsumers(problem.Cause) : problem.Cause
-  return Cause === problem.Cause ? problem : { ...problem, Cause, Remedy: 'ask an administrator to free space' }
+  const Remedy = 'ask an administrator to free space'
+  return Cause === problem.Cause ? problem : { ...problem, Cause, Remedy, RemedySteps: [{ Text: Remedy }] }
 }
 
 export const status = (json: StatusFields, scope: Scope): object => ({

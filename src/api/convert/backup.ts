@@ -87,7 +87,7 @@ function suspensionOf(job: BackupJob): string | undefined {
 
 /** All that a user should know of a run that succeeded. */
 export function warningsOf({ shrinkage, dataWarnings, warning }: BackupRun, volume: string): string[] {
-  const shrunk = shrinkage ? `the backup ${shrinkageText(shrinkage)}; ${shrinkageRemedy(shrinkage, volume)}` : ''
+  const shrunk = shrinkage ? `the backup ${shrinkageText(shrinkage)}; ${shrinkageRemedy(shrinkage, volume).remedy}` : ''
   return [shrunk, ...dataWarnings, warning].filter((text) => text !== '')
 }
 

@@ -5,15 +5,14 @@ import type { MountPoint } from '../../common/directory-tree.js'
 import { AUTOSCALE_LABEL } from '../../common/rules/autoscale.js'
 import { isSocketPath, isSystemPath, isWithin, overlap } from '../../common/rules/mount-paths.js'
 import { projectFilesRepository } from '../../common/rules/project-files.js'
+import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'
 import { GROUP_LABEL, isSharedLabel } from '../../common/rules/volume-group.js'
 import { type Mount, type Project, type Service, scaleOf, type Volume } from '../../compose/index.js'
 import { mapServices } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { DataSource } from './contract.js'
-import { isLocalSource, LocalPaths, PATH_LABEL, type PathFacts, type PathVolume, stableName } from './local-paths.js'
+import { isLocalSource, LocalPaths, type PathFacts, type PathVolume, stableName } from './local-paths.js'
 
-/** The value of `shoal.group` for a project's data. */
-export const DATA_GROUP = 'data'
 export const HOME_LABEL = 'shoal.home'
 /** The directory of an image of project files that has the source. An image's root does not keep its owner and mode. */
 export const FILES_ROOT = 'files'

@@ -8,6 +8,7 @@ import {
   type Reason,
   survives,
 } from '../../common/api/forecast.js'
+import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { addManagerCommand } from '../add-manager-command.js'
@@ -21,6 +22,8 @@ import { BACKUP_LABEL, protectionLabels } from './protection.js'
 
 /** How long the command waits for a standby that is not copying, in ms. Arming takes about 10 s. */
 const STANDBY_TIMEOUT_MS = 45_000
+/** The same while the leader reports that it arms the volume, which a busy host delays. */
+const ARMING_TIMEOUT_MS = 180_000
 /** The same if the leader reports an obstacle, which may be from before the deploy. */
 const OBSTACLE_TIMEOUT_MS = 15_000
 
@@ -44,7 +47,7 @@ export async function printForecast(
   const lacksStandby = volumes.some(isProjectData) && !standbyIntervalMs(protectionLabels(project))
   const isFailoverDeferred =
     failoverMaxLossMs(protectionLabels(project)) > 0 && !volumes.some(({ labels }) => failoverMaxLossMs(labels))
-  // The managers advise labels on a volume, which would take it out of the project's group.
+  // Older managers advise labels on a volume, which would take it out of the project's group.
   const remedyOf = ({ Kind, Cause, Remedy }: Reason): string => {
     if (Kind !== 'volume' || !Cause.includes(dataGroupName(project))) return Remedy
     if (lacksStandby) return 'run `shoal protect --standby`, and deploy again'
@@ -66,7 +69,8 @@ function waitForStandbys(poller: Poller, project: Project, print: (line: string)
     const { Group, Name, Standby, Protection } = waiting
     const name = Group ?? Name
     const isCopying = Standby?.State === 'copying' && Standby.Error === ''
-    const timeoutMs = Protection?.Lost && Standby?.State !== 'ready' ? OBSTACLE_TIMEOUT_MS : STANDBY_TIMEOUT_MS
+    const usualMs = Protection?.Reason === BEING_ARMED ? ARMING_TIMEOUT_MS : STANDBY_TIMEOUT_MS
+    const timeoutMs = Protection?.Lost && Standby?.State !== 'ready' ? OBSTACLE_TIMEOUT_MS : usualMs
     if (stopwatch.elapsedMs(isCopying ? '' : name, nowMs) >= timeoutMs)
       return { state: 'completed', message: `${name} is not protected: ${Protection?.Reason ?? 'see `shoal status`'}` }
     return { state: 'running', message: `Waiting for the standby of ${name}; Ctrl-C ends only the waiting` }

@@ -1,11 +1,11 @@
 // Decides which local paths of a project are volumes, and how each is named. Pure.
+
 import { createHash } from 'node:crypto'
 import { dirname, relative, resolve } from 'node:path'
 import { isWithin, overlap } from '../../common/rules/mount-paths.js'
+import { PATH_LABEL } from '../../common/rules/project-labels.js'
 import type { Project } from '../../compose/index.js'
 
-/** The volume label with the local path, such as `./app.conf`. That of a directory ends with a slash. */
-export const PATH_LABEL = 'shoal.path'
 const SLUG_LENGTH_MAX = 40
 
 /** What the classification knows of the client's machine and the cluster. */

@@ -1,8 +1,8 @@
 import { resolve } from 'node:path'
+import { PATH_LABEL } from '../../common/rules/project-labels.js'
 import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { anonymousVolumeKey, type Classification } from './classify-mounts.js'
 import type { DeployedStack } from './deployed-stack.js'
-import { PATH_LABEL } from './local-paths.js'
 
 /**
  * Warns of data that a deploy leaves behind. On one host it would have moved with a renamed directory, so the Compose file

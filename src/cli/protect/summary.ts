@@ -12,7 +12,7 @@ import {
   standbyMaxIntervalMs,
 } from '../../common/rules/volume-standby.js'
 import { binarySize } from '../../common/size.js'
-import type { Project } from '../../compose/index.js'
+import type { Port, Project } from '../../compose/index.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { SHOAL_FILE } from '../deploy/load.js'
@@ -81,17 +81,34 @@ function portWarnings(project: Project, routes: Protection['routes']): string[] 
   if ([...routes.values()].flat().length === 0) return []
   return Object.entries(project.services).flatMap(([name, service]) => {
     const routed = (routes.get(name) ?? []).map((route) => parseRoute(route).port)
-    const remedy = `give the service \`ports: !reset []\` in ${SHOAL_FILE}`
-    return (service.ports ?? []).flatMap(({ published = '', target, host_ip = '', protocol = 'tcp' }) => {
-      if (protocol !== 'tcp' || published === '') return []
-      if (GATEWAY_PORTS.includes(String(published)))
-        return `${name} publishes port ${published}, which the gateway needs: ${remedy}`
+    const ports = service.ports ?? []
+    const isPublic = ({ target, host_ip = '' }: Port): boolean =>
+      routed.includes(Number(target)) && !/^(127\.|::1$)/.test(host_ip)
+    const kept = ports.filter((port) => !isPublishedTcp(port) || !(isGatewayPort(port) || isPublic(port)))
+    const value = kept.length > 0 ? `!override [${kept.map(portText).join(', ')}]` : '!reset []'
+    const remedy = `give the service \`ports: ${value}\` in ${SHOAL_FILE}`
+    return ports.filter(isPublishedTcp).flatMap((port) => {
+      const { published, target } = port
+      if (isGatewayPort(port)) return `${name} publishes port ${published}, which the gateway needs: ${remedy}`
       if (routed.includes(Number(published)) && !containerPorts(service).includes(Number(published)))
         return `${published} is a published port of ${name}, but a domain needs the container's: use ${target}`
-      const isPublic = routed.includes(Number(target)) && !/^(127\.|::1$)/.test(host_ip)
-      return isPublic ? `${name} is also reachable without HTTPS, on port ${published}: to close that, ${remedy}` : []
+      return isPublic(port)
+        ? `${name} is also reachable without HTTPS, on port ${published}: to close that, ${remedy}`
+        : []
     })
   })
+}
+
+const isPublishedTcp = ({ published = '', protocol = 'tcp' }: Port): boolean => protocol === 'tcp' && published !== ''
+const isGatewayPort = ({ published }: Port): boolean => GATEWAY_PORTS.includes(String(published))
+
+/** Formats a port for a Compose file, in the short syntax if that can express it. */
+function portText(port: Port): string {
+  const { published = '', target, host_ip = '', protocol = 'tcp', mode = 'ingress', name, app_protocol } = port
+  if (mode !== 'ingress' || name || app_protocol) return JSON.stringify(port)
+  const address = host_ip.includes(':') ? `[${host_ip}]` : host_ip
+  const host = address ? `${address}:${published}:` : published === '' ? '' : `${published}:`
+  return JSON.stringify(`${host}${target}${protocol === 'tcp' ? '' : `/${protocol}`}`)
 }
 
 function unprotectedData({ project, mounts }: Classification): string[] {

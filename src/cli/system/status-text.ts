@@ -5,7 +5,9 @@ import {
   type IncidentItem,
   type IncidentOf,
   NO_ACTION_NEEDED,
+  needsAdvice,
   problemsByAdvice,
+  problemText,
   subjectText,
 } from '../../common/rules/incidents.js'
 import { formatList } from '../format/table.js'
@@ -93,13 +95,13 @@ function summary({ Name, Swarm, Containers, Nodes, Services, RunningTasks }: Sta
 type Member = ReportedProblem & IncidentItem
 
 function memberOf(problem: ReportedProblem): Member {
-  const { Kind, Subject, Cause, Severity = 'warning', Incident } = problem
+  const { Kind, Subject, Cause, Severity = 'warning', Incident, FollowsIncident } = problem
   const key = `${Kind}/${Subject.Type}/${Subject.ID ?? Subject.Name}`
-  const subject = { type: Subject.Type, name: Subject.Name }
+  const subject = { type: Subject.Type, name: Subject.Name, title: Subject.Title }
   return {
     ...problem,
     key,
-    incidentKey: Incident ?? key,
+    incidentKey: FollowsIncident ?? Incident ?? key,
     kind: Kind,
     severity: Severity,
     subject,
@@ -120,12 +122,14 @@ function actionsText(incidents: readonly IncidentOf<Member>[], showAll: boolean)
 function incidentText(incident: IncidentOf<Member>, nowMs: number, showAll: boolean): string {
   const { summary, severity, root, problems, actions } = incident
   const isRecovering = problems.some((p) => p.Recovering)
-  const advice = isRecovering ? NO_ACTION_NEEDED : (actions[0] ?? root).Remedy
+  const advice = isRecovering && !root.HandledBy ? NO_ACTION_NEEDED : (actions[0] ?? root).Remedy
   // The root cause needs an entry of its own only for a remedy that the summary lacks.
   const listed = problemsByAdvice(incident, isRecovering).filter((p) => p !== root || p.Remedy !== advice)
   const lines = cut(listed, showAll).flatMap((p) => [
-    `    - ${printable(`${subjectText(p)}: ${p.cause}`)}`,
-    ...details(p === root ? { ...p, Log: [] } : p, nowMs).map((line) => `    ${line}`),
+    `    - ${printable(problemText(p))}`,
+    ...(needsAdvice(p, incident) ? details(p === root ? { ...p, Log: [] } : p, nowMs) : quotedLog(p.Log)).map(
+      (line) => `    ${line}`,
+    ),
   ])
   const head = [`  ${printable(summary)}`, ...details({ ...root, severity, Remedy: advice }, nowMs)]
   return [...head, ...lines].join('\n') + more(listed, showAll)

@@ -82,7 +82,8 @@ export interface GatewayFields {
   readonly Spec: WithOtherFields<GatewaySpecFields>
 }
 
-export type ProblemFields = Pick<ProblemJson, 'Kind' | 'Subject'> & Partial<Pick<ProblemJson, 'Cause' | 'Remedy'>>
+export type ProblemFields = Pick<ProblemJson, 'Kind' | 'Subject'> &
+  Partial<Pick<ProblemJson, 'Cause' | 'Remedy' | 'RemedySteps'>>
 
 /** A line of `GET /shoal/stats`. */
 export interface StatsFields {

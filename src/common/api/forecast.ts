@@ -92,11 +92,11 @@ export interface Forecast {
   readonly Failures: readonly FailureForecast[]
 }
 
-/** "returns after about 1m15s; the writes of at most 2m0s are lost" */
+/** "returns after about 1m15s; up to 2m0s of writes are lost" */
 export function impactText({ Outcome, DowntimeSeconds, MaxLossSeconds }: Impact): string {
   const outcome = Outcome === 'returns' ? `returns after about ${goDuration(DowntimeSeconds! * 1e9)}` : Outcome
   if (MaxLossSeconds === null) return `${outcome}; data stays on the failed host`
-  if (MaxLossSeconds > 0) return `${outcome}; the writes of at most ${goDuration(MaxLossSeconds * 1e9)} are lost`
+  if (MaxLossSeconds > 0) return `${outcome}; up to ${goDuration(MaxLossSeconds * 1e9)} of writes are lost`
   return Outcome === 'returns' ? `${outcome}; no data is lost` : outcome
 }
 

@@ -28,16 +28,32 @@ export interface StatusVolumeJson extends Required<Pick<ClusterVolumeJson, 'Name
 /** A problem of `GET /shoal/status` and `GET /shoal/changes`. */
 export interface ProblemJson {
   readonly Kind: string
-  readonly Subject: { readonly Type: string; readonly Name: string; readonly ID?: string }
+  /** `Title` is what messages call a project's data. */
+  readonly Subject: { readonly Type: string; readonly Name: string; readonly ID?: string; readonly Title?: string }
   readonly Since: string
   readonly Cause: string
   readonly Remedy: string
-  /** Absent, as the next, from an older daemon. */
+  /** Absent, as the next two, from an older daemon. */
+  readonly RemedySteps?: readonly RemedyStepJson[]
   readonly Severity?: Severity
   readonly Incident?: string
+  /** Of a failover: the incident that has led to it, while that lasts. */
+  readonly FollowsIncident?: string
   readonly NeedsOperator?: boolean
+  /** The operation that is about to end the problem. */
+  readonly HandledBy?: { readonly Kind: string; readonly Message: string }
   /** Whether the outage of its incident should end without an operator. */
   readonly Recovering?: boolean
   readonly SilencedUntil?: string
   readonly TaskID?: string
+}
+
+/** One step of `Remedy`. */
+export interface RemedyStepJson {
+  readonly Text: string
+  /** The program `shoal` and its arguments. */
+  readonly Command?: readonly string[]
+  readonly HasPlaceholder?: boolean
+  readonly Host?: string
+  readonly Discards?: string
 }

@@ -6,13 +6,28 @@ const NAMES_MAX = 3
 /** From what clients see to what it depends on. Other types follow. */
 const SUBJECT_ORDER = ['domain', 'service', 'volume']
 
+/** The kinds of problems that the failure of a host causes, and that end when it is back or replaced. */
+const HOST_EFFECTS = [
+  'tasks_missing',
+  'domain_failing',
+  'manager_unreachable',
+  'protection_lost',
+  'standby_missing',
+  'standby_behind',
+  'failover_unarmed',
+  'would_not_survive',
+]
+/** Causes and events that continue the sentence which their subject begins. Others follow a colon. */
+const PREDICATE =
+  /^(?:is|was|has|does|would|cannot|still|gets|keeps|reports|runs|ran|stays|waits|answers|fails|serves|accepts|routes|stalls|grew|expire[sd]|became|joined|scaled) /
+
 /** A problem or an alert. Its kind may be one of a later version. */
 export interface IncidentItem {
   readonly key: string
   readonly incidentKey: string
   readonly kind: string
   readonly severity: Severity
-  readonly subject: { readonly type: string; readonly name: string }
+  readonly subject: { readonly type: string; readonly name: string; readonly title?: string | undefined }
   readonly cause: string
   readonly needsOperator?: boolean | null | undefined
 }
@@ -22,7 +37,7 @@ export interface IncidentOf<T> {
   readonly key: string
   /** The highest of its problems. */
   readonly severity: Severity
-  /** One line that names first what is down: "service db is down; node w1: is down: heartbeat failure". */
+  /** One line that names first what is down: "service db is down because node w1 is not responding". */
   readonly summary: string
   /** The root cause or, after its end, the first problem. The summary has its cause. */
   readonly root: T
@@ -38,8 +53,18 @@ const bySeverity = (a: { readonly severity: Severity }, b: { readonly severity: 
   Number(b.severity === 'critical') - Number(a.severity === 'critical')
 
 /** "service db". */
-export const subjectText = ({ subject: { type, name } }: Pick<IncidentItem, 'subject'>): string =>
-  name ? `${type} ${name}` : type
+export const subjectText = ({ subject: { type, name, title } }: Pick<IncidentItem, 'subject'>): string =>
+  title || (name ? `${type} ${name}` : type)
+
+/** What comes between a subject and this text about it. */
+export const separatorFor = (text: string): string => (PREDICATE.test(text) ? ' ' : ': ')
+
+/** "node w1 is not responding", "service db: 0 of 1 tasks run". */
+export const problemText = (problem: Pick<IncidentItem, 'subject' | 'cause'>): string =>
+  subjectText(problem) + separatorFor(problem.cause) + problem.cause
+
+/** Whether the key is that of the failure of one host, or of all. */
+export const isHostFailure = (key: string): boolean => /^(node_down|manager_unreachable|power_failure)\//.test(key)
 
 /** Critical incidents come first, of those the ones that need an operator, and past failovers last. Otherwise they are in the order of their first problems. */
 export function groupIntoIncidents<T extends IncidentItem>(all: readonly T[]): IncidentOf<T>[] {
@@ -90,13 +115,27 @@ export const isExpectedToRecover = ({ problems, actions }: IncidentOf<IncidentIt
  */
 export function problemsByAdvice<T extends IncidentItem>(incident: IncidentOf<T>, isRecovering: boolean): T[] {
   const { root, problems, actions } = incident
-  const effects = problems.filter((p) => p !== root)
+  // A manager that is down is unreachable too.
+  const isImplied = (p: T): boolean =>
+    root.kind === 'node_down' && p.kind === 'manager_unreachable' && p.subject.name === root.subject.name
+  const effects = problems.filter((p) => p !== root && !isImplied(p))
   const awaited = isRecovering ? problems.filter((p) => p.kind === 'volume_unavailable') : actions
   const ordered = isRecovering || actions.length > 0 ? [...awaited, ...effects, root] : [root, ...effects]
   const byReason = new Map<string, T>()
   for (const problem of ordered) if (!byReason.has(reasonKey(problem))) byReason.set(reasonKey(problem), problem)
   return [...byReason.values()]
 }
+
+/**
+ * Whether the problem is listed with its remedy. Most consequences of a host's failure end with that, and need none. What
+ * is about a volume's data keeps it.
+ */
+export const needsAdvice = <T extends IncidentItem>(problem: T, { root }: IncidentOf<T>): boolean =>
+  !isHostFailure(root.key) ||
+  problem === root ||
+  problem.needsOperator === true ||
+  isPast(problem) ||
+  !HOST_EFFECTS.includes(problem.kind)
 
 /** Identifies what a problem tells an operator. A lost protection repeats the reason of another problem of its volume. */
 const reasonKey = ({ key, subject, cause }: IncidentItem): string =>
@@ -129,5 +168,11 @@ export function outageText({ root, problems }: Pick<IncidentOf<IncidentItem>, 'r
   return down.length > 0 ? `${listText(down)} ${down.length > 1 ? 'are' : 'is'} down` : ''
 }
 
-const summaryOf = (root: IncidentItem, problems: readonly IncidentItem[]): string =>
-  [outageText({ root, problems }), `${subjectText(root)}: ${root.cause}`].filter(Boolean).join('; ')
+function summaryOf(root: IncidentItem, problems: readonly IncidentItem[]): string {
+  const outage = outageText({ root, problems })
+  if (outage === '') return problemText(root)
+  // After the end of the root cause, the first problem need not explain the others.
+  if (root.key !== root.incidentKey) return `${outage}; ${problemText(root)}`
+  if (separatorFor(root.cause) === ' ') return `${outage} because ${problemText(root)}`
+  return `${outage} because ${root.subject.name ? `of ${problemText(root)}` : root.cause}`
+}

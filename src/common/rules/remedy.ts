@@ -1,6 +1,10 @@
 // Remedies as data: the steps that an operator can take, each with its command and the data that it would discard.
 import { shellWord } from '../shell-word.js'
 
+const COMMAND = /^(.*?\bshoal )([^`]+)(.*)$/s
+/** The words that stand for a value which only the operator knows. */
+const PLACEHOLDER = /\b(ADDRESS|DEST|FILE|KEY|LOCATION|N|NAME|NODE|PATH|PORT|SERVICE|SIZE|SUBNET|VOLUME)\b/
+
 /** One thing that an operator can do. */
 export interface RemedyStep {
   /** The whole clause, with its command. */
@@ -15,25 +19,28 @@ export interface RemedyStep {
   readonly discards?: string
 }
 
-/** A step that loses nothing. A string is a step without a command. */
-export type SafeStep = string | (RemedyStep & { readonly discards?: undefined })
+/** A step that loses nothing. */
+export type SafeStep = RemedyStep & { readonly discards?: undefined }
 
 /** The fields of a problem that say what to do. */
 export interface Remedy {
   /** The steps as one line. */
   readonly remedy: string
-  /** Absent if the text comes from another node or from the store. */
+  /** Absent if it is one step without a command. */
   readonly remedySteps?: readonly RemedyStep[] | undefined
 }
 
-/** Joins steps to a remedy, and leaves out those that are false or empty. The first step cannot discard anything. */
+/**
+ * Joins steps to a remedy. A string is a step without a command, and what is false or empty is left out. The first step
+ * cannot discard anything.
+ */
 export function remedy(
-  first: SafeStep,
+  first: SafeStep | string,
   ...others: readonly (RemedyStep | string | false | null | undefined)[]
 ): Remedy {
   const steps = [first, ...others].flatMap((s) => (!s ? [] : typeof s === 'string' ? { text: s } : s))
   const separator = (i: number): string =>
-    /^(or|then) /.test(steps[i]!.text) && !/[,:]/.test(steps[i - 1]!.text) ? ', ' : '; '
+    /^(or|and|then)\b/.test(steps[i]!.text) && !/[,:]/.test(steps[i - 1]!.text) ? ', ' : '; '
   return { remedy: steps.map(({ text }, i) => (i > 0 ? separator(i) : '') + text).join(''), remedySteps: steps }
 }
 
@@ -45,20 +52,33 @@ export function remedy(
 export function step(
   literals: TemplateStringsArray,
   ...values: readonly (string | number | readonly string[])[]
-): Exclude<SafeStep, string> {
+): SafeStep {
   const template = literals.map((literal, i) => (i > 0 ? `{${i - 1}}` : '') + literal).join('')
   const filled = (text: string): string => text.replace(/\{(\d+)\}/g, (_, i) => String(values[i]))
-  const [, before, words, after] = /^(.*?\bshoal )([^`]+)(.*)$/s.exec(template) ?? []
+  const [, before, words, after] = COMMAND.exec(template) ?? []
   if (words === undefined) return { text: filled(template) }
   const command = words.split(' ').flatMap((word) => {
     const value = values[Number(/^\{(\d+)\}$/.exec(word)?.[1])]
     return typeof value === 'object' ? value : filled(word)
   })
   return {
-    text: `${filled(before!)}${command.map(shellWord).join(' ')}${filled(after!)}`,
+    text: `${filled(before!)}${command.map(asArgument).join(' ')}${filled(after!)}`,
     command,
-    ...(/\b[A-Z]{2,}\b/.test(words) && { hasPlaceholder: true }),
+    ...(PLACEHOLDER.test(command.join(' ')) && { hasPlaceholder: true }),
   }
+}
+
+/** A shell gives no meaning to the `=` and `,` of a flag's value. */
+const asArgument = (word: string): string => (/^\w[\w./:@=,-]*$/.test(word) ? word : shellWord(word))
+
+/** Returns the steps of a remedy that the store has as text. No argument may have a space, and no command may lose data. */
+export function storedRemedy(text: string): Remedy {
+  const remedySteps = text.split(/; |, (?=or )/).map((clause): RemedyStep => {
+    const words = COMMAND.exec(clause)?.[2]
+    if (words === undefined) return { text: clause }
+    return { text: clause, command: words.split(' '), ...(PLACEHOLDER.test(words) && { hasPlaceholder: true }) }
+  })
+  return { remedy: text, remedySteps }
 }
 
 /** Marks a step that loses something, and adds that to its text: ", which discards the writes since the backup". */

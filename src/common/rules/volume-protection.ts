@@ -9,6 +9,9 @@ export type ProtectionCondition =
   | 'failing over'
   | 'needs an operator'
 
+/** The `Reason` of a volume that lacks only the last step to its automatic failover. */
+export const BEING_ARMED = 'it is being armed'
+
 /** `Protection` of a volume in `GET /shoal/volumes` and `GET /shoal/status`. */
 export interface ProtectionJson {
   readonly Condition: ProtectionCondition

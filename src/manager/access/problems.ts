@@ -1,5 +1,6 @@
 import { type AccessListener, type AccessState, type Node, NodeRole, type User } from '#proto'
 import { timeText } from '../../common/index.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { hostnameOf } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
@@ -18,7 +19,7 @@ export const accessProblems: ProblemRule = (view, nowMs) => {
             kind: 'access_listener_failed',
             subject: { type: 'node', name: hostnameOf(node), id: node.id },
             cause: `does not accept users: ${listener.error}`,
-            remedy: 'free the port, or choose another: shoal access enable --port PORT',
+            ...remedy('free the port', step`or choose another: shoal access enable --port PORT`),
           },
         ]
       : [],
@@ -46,7 +47,7 @@ function userProblem({ name, expiresMs, isDisabled, isRestored }: User, nowMs: n
       kind: 'user_disabled',
       subject,
       cause: 'is disabled, because the cluster was restored from a backup',
-      remedy: `shoal user update ${name} --enable, or shoal user rm ${name}`,
+      ...remedy(step`shoal user update ${name} --enable`, step`or shoal user rm ${name}`),
     }
   if (isDisabled || expiresMs === 0 || nowMs < expiresMs - EXPIRY_WARNING_MS) return null
   // The problem lasts beyond the expiry. Otherwise its alert would be resolved when the user is locked out.
@@ -54,6 +55,6 @@ function userProblem({ name, expiresMs, isDisabled, isRestored }: User, nowMs: n
     kind: 'user_expiring',
     subject,
     cause: `${nowMs < expiresMs ? 'expires' : 'expired'} at ${timeText(expiresMs)}`,
-    remedy: `shoal user update ${name} --expires 90d, or shoal user rm ${name}`,
+    ...remedy(step`shoal user update ${name} --expires 90d`, step`or shoal user rm ${name}`),
   }
 }

@@ -11,7 +11,7 @@ import {
 } from '../../common/rules/incidents.js'
 import { isDown, summaryLines } from '../problems/index.js'
 import { type AnnouncedIncident, actionText, beginningText, indented, recoveryText } from './incident-text.js'
-import { eventText } from './message.js'
+import { eventText, subjectOf } from './message.js'
 import { EVENT_BYTES_MAX, ROOT_CAUSE_LENGTH_MAX } from './options.js'
 
 const REMINDER_PREFIX = 'Still down: '
@@ -159,7 +159,7 @@ function recovery(incident: AnnouncedIncident, stored: Incident | undefined, res
   const open = problemsByAdvice({ ...incident, problems: problems.filter(isOpen) }, false).filter(isOpen)
   const summary = summaryLines(stored)
   if (open.length === 0 || summary.length === 0) return null
-  return textEvent({ alert: { ...root.alert, severity }, resolvedAt }, recoveryText(summary, open))
+  return textEvent({ alert: { ...root.alert, severity }, resolvedAt }, recoveryText(summary, open, incident))
 }
 
 /** A failover or an end must not read as the recovery of something else that waits for an operator. */
@@ -191,6 +191,6 @@ const incidentsOf = (alerts: readonly Alert[]): AnnouncedIncident[] =>
         ...alert,
         alert,
         severity: isCritical(alert) ? ('critical' as const) : ('warning' as const),
-        subject: { type: alert.subjectType, name: alert.subjectName },
+        subject: subjectOf(alert),
       })),
   )

@@ -7,8 +7,9 @@ import {
   isExpectedToRecover,
   isOutage,
   NO_ACTION_NEEDED,
+  needsAdvice,
   problemsByAdvice,
-  subjectText,
+  problemText,
 } from '../../common/rules/incidents.js'
 import { RECOVERY_MAX_MS } from '../problems/index.js'
 import { INCIDENT_BYTES_MAX } from './options.js'
@@ -21,7 +22,7 @@ export type AnnouncedIncident = IncidentOf<Announced>
 
 export const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${line}`)
 
-export const actionText = (p: Announced): string => `${p.alert.remedy} (${subjectText(p)}: ${p.cause})`
+export const actionText = (p: Announced): string => `${p.alert.remedy} (${problemText(p)})`
 
 /**
  * @param past the summary of what is over already
@@ -32,34 +33,36 @@ export function beginningText(incident: AnnouncedIncident, past: readonly string
   const listed = problemsByAdvice(incident, isExpectedToRecover(incident))
   const [action] = actions
   if (!problems.some(isOutage)) {
-    const advice =
-      action && action !== root
-        ? `Action needed: ${subjectText(action)}: ${action.cause}; ${action.alert.remedy}`
-        : null
+    const advice = action && action !== root ? `Action needed: ${problemText(action)}; ${action.alert.remedy}` : null
     const earlier = past.length > 0 ? ['The outage is over:', ...indented(past)] : []
     const lines = [advice ?? [], root.alert.remedy, earlier].flat()
     return withProblems(
       [summary, ...indented(lines)],
       listed.filter((p) => p !== action && p !== root),
+      incident,
     )
   }
   if (action) {
     const lead = `Action needed: ${action === root ? root.alert.remedy : actionText(action)}`
     const [first, second] = isOutageKnown ? [lead, summary] : [summary, lead]
     const others = listed.filter((p) => p !== action || (isOutage(p) && p !== root))
-    return withProblems([first, `  ${second}`], others)
+    return withProblems([first, `  ${second}`], others, incident)
   }
   const outlook = `${NO_ACTION_NEEDED} A message follows when it has, or if it has not after ${RECOVERY_MAX_MS / 60_000} minutes.`
-  return withProblems([summary, `  ${outlook}`], listed)
+  return withProblems([summary, `  ${outlook}`], listed, incident)
 }
 
-export const recoveryText = (summary: readonly string[], open: readonly Announced[]): string =>
-  withProblems([`Outage over: ${summary[0]}`, ...indented(summary.slice(1)), 'Still open:'], open)
+export const recoveryText = (
+  summary: readonly string[],
+  open: readonly Announced[],
+  incident: AnnouncedIncident,
+): string => withProblems([`Outage over: ${summary[0]}`, ...indented(summary.slice(1)), 'Still open:'], open, incident)
 
-function withProblems(head: readonly string[], problems: readonly Announced[]): string {
+function withProblems(head: readonly string[], problems: readonly Announced[], incident: AnnouncedIncident): string {
   const lines = [...head]
   for (const [i, p] of problems.entries()) {
-    const line = `- ${subjectText(p)}: ${shortCause(p.cause)}\n    ${p.alert.remedy}`
+    const advice = needsAdvice(p, incident) ? `\n    ${p.alert.remedy}` : ''
+    const line = `- ${problemText({ ...p, cause: shortCause(p.cause) })}${advice}`
     const fits = Buffer.byteLength([...lines, line].join('\n')) <= INCIDENT_BYTES_MAX
     lines.push(fits ? line : `- and ${problems.length - i} more: see shoal status`)
     if (!fits) break

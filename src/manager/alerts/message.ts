@@ -1,6 +1,7 @@
-import { type AlertEvent, AlertFormat, type AlertReceiver, type EmailSettings } from '#proto'
+import { type Alert, type AlertEvent, AlertFormat, type AlertReceiver, type EmailSettings } from '#proto'
 import { humanDuration, timeText } from '../../common/index.js'
 import { printable, truncated } from '../../common/printable.js'
+import { type IncidentItem, problemText } from '../../common/rules/incidents.js'
 import { millis } from '../objects/index.js'
 
 /** The size of a message's text in bytes. ntfy turns a body of more than 4096 into an attachment. */
@@ -212,10 +213,16 @@ function eventLines(events: readonly NotifiedEvent[], format: TextFormat): strin
   return lines
 }
 
+export const subjectOf = ({ subjectType, subjectName, subjectTitle }: Alert): IncidentItem['subject'] => ({
+  type: subjectType,
+  name: subjectName,
+  title: subjectTitle,
+})
+
 export function eventText({ alert, resolvedAt, text, isDowngrade }: NotifiedEvent): string {
   if (text) return text
-  const { subjectType, subjectName, cause, remedy, since } = alert!
-  const problem = `${subjectType}${subjectName ? ` ${subjectName}` : ''}: ${cause}`
+  const { cause, remedy, since } = alert!
+  const problem = problemText({ subject: subjectOf(alert!), cause })
   if (!resolvedAt) return `${problem}\n  ${remedy}`
   return `${isDowngrade ? 'No longer critical' : 'Resolved'} after ${humanDuration(Math.max(0, millis(resolvedAt) - millis(since))).toLowerCase()}: ${problem}`
 }

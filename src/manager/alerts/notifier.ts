@@ -118,7 +118,10 @@ export class AlertNotifier {
     if (currentMs >= FIRING_DELAY_MS + INCIDENT_WAIT_MAX_MS || !receivers.some(getsMessages)) return false
     return problems.some(
       (p) =>
-        (isCritical(p) || p.kind === 'node_down') && !p.silencedUntilMs && !firing.some(({ key }) => key === p.key),
+        (isCritical(p) || p.kind === 'node_down') &&
+        !p.silencedUntilMs &&
+        !p.work &&
+        !firing.some(({ key }) => key === p.key),
     )
   }
 

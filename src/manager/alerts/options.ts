@@ -38,6 +38,7 @@ export const REMEDY_BYTES_MAX = 800
 /** In characters. */
 export const CAUSE_LENGTH_MAX = 360
 export const NAME_LENGTH_MAX = 80
+export const TITLE_LENGTH_MAX = 120
 /** What is kept of an incident's root cause for the message about its end. */
 export const ROOT_CAUSE_LENGTH_MAX = 80
 /** The text of an incident, which has to fit into one chat message. */

@@ -1,3 +1,4 @@
+import { remedy, step } from '../../common/rules/remedy.js'
 import type { ProblemRule } from '../problems/contract.js'
 import { alertState, destinationOf } from './state.js'
 import { hostOf } from './webhook.js'
@@ -10,5 +11,9 @@ export const receiverProblems: ProblemRule = (view) =>
       kind: 'alert_delivery_failed',
       subject: { type: 'swarm', name: '', id: receiver.id },
       cause: `alerts are not delivered to the receiver ${receiver.name} at ${hostOf(destinationOf(receiver))}: ${receiver.error}`,
-      remedy: `check it with shoal alert test ${receiver.name}; to replace it: shoal alert rm ${receiver.name}, then shoal alert add`,
+      ...remedy(
+        step`check it with shoal alert test ${receiver.name}`,
+        step`to replace it: shoal alert rm ${receiver.name}`,
+        'then add it again',
+      ),
     }))

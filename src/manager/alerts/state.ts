@@ -14,7 +14,14 @@ import { timestamp } from '../objects/index.js'
 import type { ActiveProblem } from '../problems/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { eventsBetween, isCritical } from './events.js'
-import { CAUSE_LENGTH_MAX, FIRING_MAX, NAME_LENGTH_MAX, QUEUE_MAX, REMEDY_BYTES_MAX } from './options.js'
+import {
+  CAUSE_LENGTH_MAX,
+  FIRING_MAX,
+  NAME_LENGTH_MAX,
+  QUEUE_MAX,
+  REMEDY_BYTES_MAX,
+  TITLE_LENGTH_MAX,
+} from './options.js'
 
 const ID = 'alerts'
 
@@ -46,6 +53,7 @@ export const alertOf = (p: ActiveProblem): Alert =>
     kind: p.kind,
     subjectType: p.subject.type,
     subjectName: printable(p.subject.name, NAME_LENGTH_MAX),
+    subjectTitle: printable(p.subject.title ?? '', TITLE_LENGTH_MAX),
     cause: printable(p.cause, CAUSE_LENGTH_MAX),
     remedy: truncatedToBytes(printable(p.remedy), REMEDY_BYTES_MAX),
     since: timestamp(p.sinceMs),

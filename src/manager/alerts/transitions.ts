@@ -44,7 +44,7 @@ export function dueTransitions(
     return nowMs - Math.max(sinceMs, problem.progressMs ?? 0)
   }
   const open = new Set(firing.map((alert) => alert.incidentKey))
-  const candidates = problems.filter((p) => !announced.has(p.key) && !isInhibited(p) && !p.silencedUntilMs)
+  const candidates = problems.filter((p) => !announced.has(p.key) && !isInhibited(p) && !p.silencedUntilMs && !p.work)
   const beginnings = incidentsOf(candidates).flatMap(({ key, root, problems: all }) => {
     const ordered = [root, ...all.filter((p) => p !== root)]
     if (!open.has(key)) return beginTogether(ordered, ageMsOf)
@@ -79,7 +79,8 @@ export function dueTransitions(
 /** A change of the severity takes as long as a beginning or an end. What an older leader has not stored is taken over at once. */
 function withDueChanges(problem: ActiveProblem, alert: Alert, member: IncidentMember, nowMs: number): ActiveProblem {
   const delayMs = isCritical(problem) ? FIRING_DELAY_MS : RESOLVE_DELAY_MS
-  if (alert.severity !== '' && alert.severity !== problem.severity && nowMs - member.severitySinceMs < delayMs)
+  const isEarly = nowMs - member.severitySinceMs < delayMs || (problem.work !== undefined && isCritical(problem))
+  if (alert.severity !== '' && alert.severity !== problem.severity && isEarly)
     return { ...problem, severity: isCritical(alert) ? 'critical' : 'warning', needsOperator: !!alert.needsOperator }
   const isDue = alert.needsOperator !== false || nowMs - member.needsOperatorSinceMs >= EFFECT_DELAY_MS
   return { ...problem, needsOperator: problem.needsOperator === true && isDue }
@@ -89,7 +90,7 @@ function withDueChanges(problem: ActiveProblem, alert: Alert, member: IncidentMe
 function beginTogether(problems: readonly ActiveProblem[], ageMsOf: (problem: ActiveProblem) => number): Beginning[] {
   const firstMs = problems.reduce((ms, p) => Math.min(ms, FIRING_DELAY_MS - ageMsOf(p)), Infinity)
   const knownInMs = (p: ActiveProblem): number => {
-    // It is expected for some more time, as during a reboot.
+    // It is expected for some more time.
     if (ageMsOf(p) < 0) return -Infinity
     return p.isUndecided ? Infinity : isCritical(p) ? EFFECT_DELAY_MS - ageMsOf(p) : -Infinity
   }

@@ -1,3 +1,4 @@
+import { remedy, step } from '../../common/rules/remedy.js'
 import { autoscalePolicy, millis } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 
@@ -13,7 +14,10 @@ export const autoscaleProblems: ProblemRule = (view) =>
       kind: 'autoscale_at_maximum',
       subject: { type: 'service', name },
       cause: `is at its autoscaling maximum of ${max}, and its CPU usage stays above the target of ${cpuPercent}%`,
-      remedy: `see shoal service explain ${name}; to allow more: shoal service update --autoscale min=${min},max=${2 * max},cpu=${cpuPercent} ${name}`,
+      ...remedy(
+        step`see shoal service explain ${name}`,
+        step`to allow more: shoal service update --autoscale min=${min},max=${2 * max},cpu=${cpuPercent} ${name}`,
+      ),
       sinceMs: millis(since),
     }
   })

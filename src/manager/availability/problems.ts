@@ -1,5 +1,6 @@
 import { type BlockedStop, type Service, TaskReadiness } from '#proto'
 import { usesReadiness } from '../../common/rules/readiness.js'
+import { remedy, step, storedRemedy } from '../../common/rules/remedy.js'
 import {
   clusterMs,
   hasMinAvailable,
@@ -26,7 +27,7 @@ export const blockedStopProblems: ProblemRule = (view, nowMs, clusterNowMs = now
             kind: 'stop_blocked',
             subject,
             cause: stop.cause,
-            remedy: stop.remedy,
+            ...storedRemedy(stop.remedy),
             sinceMs: millis(stop.since),
             causedBy,
           },
@@ -61,7 +62,10 @@ export const readinessProblems: ProblemRule = (view) =>
         kind: 'task_not_ready',
         subject,
         cause: `${ready} of ${running.length} running tasks get requests: ${name} is ${task.status?.err}`,
-        remedy: `see shoal service logs ${subject.name}; to replace the task: shoal service restart ${name}`,
+        ...remedy(
+          step`see shoal service logs ${subject.name}`,
+          step`to replace the task: shoal service restart ${name}`,
+        ),
         isCritical: ready === 0,
         aliases: ready === 0 ? [serviceOutage(subject.name)] : [],
         likelyCausedBy: dependencyOutage(service),

@@ -1,6 +1,8 @@
 // When a backup is sent to its node: one replica of a service at a time, and never below shoal.min-available. Pure.
+
 import type { BackupRun, Task } from '#proto'
 import { ShoalError } from '../../common/index.js'
+import { type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import { hasMinAvailable, hostnameOf, managersSupport, millis, stopRefusal, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { serviceFailure } from '../problems/problem-key.js'
@@ -52,7 +54,7 @@ export function admit(tx: Transaction, catalog: VolumeCatalog, { volume, run }: 
   const tasks = disruptedTasks(tx, catalog, { volume, run: { ...run, ...place } }, nowMs)
   const other = otherReplicaInBackup(tx, catalog, volume)
   const refusal = other || run.isForced ? null : stopRefusal(tx, tasks)
-  const waitingFor = other ? `${other} is being backed up` : refusal ? `${refusal.cause}; ${override(volume)}` : ''
+  const waitingFor = other ? `${other} is being backed up` : refusal ? `${refusal.cause}; ${override(volume).text}` : ''
   updateRun(tx, jobId, run.id, {
     ...place,
     waitingFor,
@@ -70,7 +72,7 @@ function recheck(tx: Transaction, catalog: VolumeCatalog, backup: Backup, nowMs:
   else updateRun(tx, volumeJobId(volume), run.id, { disruptedTaskIds: tasks.map((task) => task.id) })
 }
 
-const override = (volume: string): string => `to back up anyway: shoal backup run --force ${volume}`
+const override = (volume: string): RemedyStep => step`to back up anyway: shoal backup run --force ${volume}`
 
 /** The tasks with a minimum availability that the backup pauses or stops. */
 function disruptedTasks(view: ReadView, catalog: VolumeCatalog, { volume, run }: Backup, nowMs: number): Task[] {
@@ -119,7 +121,7 @@ export const blockedBackupProblems: ProblemRule = (view, nowMs) => {
           .flatMap(({ service }) => serviceFailure(service.spec?.annotations?.name ?? '')),
         subject: { type: 'volume', name: volume },
         cause: `is not backed up: during the pause, ${refusal.cause}`,
-        remedy: `repair the other replicas, or use shoal.backup.command; ${override(volume)}`,
+        ...remedy('repair the other replicas, or use shoal.backup.command', override(volume)),
       },
     ]
   })

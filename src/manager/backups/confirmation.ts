@@ -1,7 +1,9 @@
 // A backup gives its node the target's credentials and the volume's password. So the labels of a volume that was created
 // by hand on a worker count only after a manager has confirmed them.
+
 import { type BackupJob, ConfirmedLabels, CopyState, type Node } from '#proto'
 import { listOf } from '../../common/list-of.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { equal, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
@@ -73,5 +75,7 @@ const unconfirmedProblem = (node: Node, names: readonly string[]): Problem => ({
   kind: 'backup_unconfirmed',
   subject: { type: 'node', name: hostnameOf(node), id: node.id },
   cause: `has a backup schedule on volume ${listOf(names)} that no manager has confirmed, so it is not followed`,
-  remedy: `if you have set it, confirm it with a first backup, which gives the node the target's credentials: shoal backup run --node ${node.id} ${names.length === 1 ? names[0] : 'VOLUME'}`,
+  ...remedy(
+    step`if you have set it, confirm it with a first backup, which gives the node the target's credentials: shoal backup run --node ${node.id} ${names.length === 1 ? names : 'VOLUME'}`,
+  ),
 })

@@ -1,9 +1,11 @@
 // Damage to repositories, as the store has it. Pure.
+
 import { BackupDamage, type BackupJob, type BackupRun, type RepositoryFinding } from '#proto'
 import { conflict } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { backupStatus, damageText, withReadError } from '../../common/rules/backup-damage.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { discarding, type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { hasFeature, managersSupport, millis, timestamp, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -63,11 +65,17 @@ function damageAfter(known: BackupDamage | null, { damage, hasReadData }: Reposi
 }
 
 /** The command that ends the damage, or finds its extent. */
-export function repairRemedy(jobId: string, { target, needsCheck }: BackupDamage): string {
-  const subject = `--target ${target} ${volumeOfJob(jobId) ?? '--state'}`
-  return needsCheck
-    ? `check the target's storage, then: shoal backup repair ${subject}`
-    : `to remove the backups that cannot be repaired, unless they are pinned: shoal backup repair --remove-damaged ${subject}`
+export function repairRemedy(jobId: string, { target, needsCheck }: BackupDamage): Remedy {
+  const subject = ['--target', target, volumeOfJob(jobId) ?? '--state']
+  return remedy(
+    "check the target's storage",
+    needsCheck
+      ? step`then: shoal backup repair ${subject}`
+      : discarding(
+          'the backups that cannot be repaired, unless they are pinned',
+          step`then: shoal backup repair --remove-damaged ${subject}`,
+        ),
+  )
 }
 
 /** An older node would reuse damaged data, and apply the retention. @throws conflict `nodeTooOld` */
@@ -76,7 +84,7 @@ export function requireSafeBackup(view: ReadView, jobId: string, { nodeId, hostn
   if (damage && node && !hasFeature(node, BACKUP_REPAIR))
     throw conflict(
       'nodeTooOld',
-      `the repository is damaged: upgrade ${hostname} to ${versionNeededFor(BACKUP_REPAIR)}; or ${repairRemedy(jobId, damage)}`,
+      `the repository is damaged: upgrade ${hostname} to ${versionNeededFor(BACKUP_REPAIR)}; or ${repairRemedy(jobId, damage).remedy}`,
     )
 }
 
@@ -97,9 +105,12 @@ export const damageProblems: ProblemRule = (view) =>
         sinceMs: millis(damage.found),
         isCritical: last !== null && backupStatus(damage, last) !== 'ok',
         cause: `has damaged backups${isImages ? ' of images' : ''} on ${target} (${damage.cause}): ${damageText(damage)}`,
-        remedy: view.get('backupTarget', target)?.isReadOnly
-          ? `run "shoal backup repair" in the cluster that writes to it; then remove target ${target} here, and add it again`
-          : repairRemedy(job.id, damage),
+        ...(view.get('backupTarget', target)?.isReadOnly
+          ? remedy(
+              step`in the cluster that writes to it, run \`shoal backup repair\``,
+              `then remove target ${target} here, and add it again`,
+            )
+          : repairRemedy(job.id, damage)),
       }
     }),
   )

@@ -1,5 +1,6 @@
 import { type Task, TaskReadiness } from '#proto'
 import { humanDuration, isKind } from '../../common/index.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { isLostNode, isReady, isRunning, statusMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, serviceOutage } from '../problems/problem-key.js'
@@ -37,9 +38,11 @@ export const downtimeProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs)
       kind: 'backup_downtime',
       subject: { type: 'service', name },
       cause: `a task gets no requests since the backup of volume ${volume}, which should take ${humanDuration(limitMs).toLowerCase()} at most`,
-      remedy: isActive
-        ? `to resume it now: shoal backup cancel ${volume}`
-        : `the backup has ended: see shoal service logs ${name}`,
+      ...remedy(
+        isActive
+          ? step`to resume it now: shoal backup cancel ${volume}`
+          : step`the backup has ended: see shoal service logs ${name}`,
+      ),
       isCritical,
       causedBy: nodeFailure(task.nodeId),
       aliases: isCritical ? [serviceOutage(name)] : [],

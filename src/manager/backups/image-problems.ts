@@ -1,3 +1,4 @@
+import { remedy, step } from '../../common/rules/remedy.js'
 import { millis } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 
@@ -15,7 +16,7 @@ export const imageBackupProblems: ProblemRule = (view) =>
         subject: { type: 'swarm', name: '', id: target },
         sinceMs: millis(ended),
         cause: `has images that are not backed up to ${target}: ${[...imageErrors.slice(0, ERRORS_SHOWN), ...more].join('; ')}`,
-        remedy: `fix the cause, then: shoal backup run --target ${target}`,
+        ...remedy('fix the cause', step`then: shoal backup run --target ${target}`),
       },
     ]
   })

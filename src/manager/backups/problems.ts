@@ -1,5 +1,6 @@
 import { type BackupJob, type BackupRun, JobResult } from '#proto'
 import { timeText } from '../../common/index.js'
+import { discarding, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import { lastBackupOf, millis, restorableBackupOf } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { nodeFailure, serviceOutage } from '../problems/problem-key.js'
@@ -81,63 +82,73 @@ function dataProblems({ id, shrinkage, lastBackup, schedule }: BackupJob, nowMs:
       subject,
       sinceMs: shrinkage.timeMs,
       cause: `has a backup that ${shrinkageText(shrinkage)}`,
-      remedy: shrinkageRemedy(shrinkage, name),
+      ...shrinkageRemedy(shrinkage, name),
     })
   if (lastBackup?.dataWarnings.length && (schedule || nowMs - millis(lastBackup.ended) < FAILURE_SHOWN_MS))
     problems.push({
       kind: 'backup_unreliable',
       subject,
       cause: `was backed up, but ${lastBackup.dataWarnings.join('; ')}`,
-      remedy: `fix the cause, then: shoal backup run ${name}`,
+      ...remedy('fix the cause', step`then: shoal backup run ${name}`),
     })
   return problems
 }
 
 /** Without the flag, a second attempt would restore the latest backup, which may be the one that the operator has avoided. */
-const snapshotFlag = (restore: BackupRun | undefined): string =>
-  restore?.snapshot ? `--snapshot ${shortId(restore.snapshot)} ` : ''
+const snapshotFlag = (restore: BackupRun | undefined): string[] =>
+  restore?.snapshot ? ['--snapshot', shortId(restore.snapshot)] : []
 
-function restoreArguments(run: BackupRun | undefined, name: string): string {
-  if (run && isCombined(run, name)) return name
+function restoreArguments(run: BackupRun | undefined, name: string): string[] {
+  if (run && isCombined(run, name)) return [name]
   const { volume = name, mayReplace = false, members = [] } = run?.restore ?? {}
   if (volume !== name && run?.snapshot?.group === volume && members.length > 0)
-    return `${snapshotFlag(run)}${volume} --into ${name}${mayReplace ? '' : ' --create'}`
+    return [...snapshotFlag(run), volume, '--into', name, ...(mayReplace ? [] : ['--create'])]
   const destination = volume === name ? name : (members[0]?.name ?? name)
-  return `${snapshotFlag(run)}${volume}${volume === destination ? '' : ` ${mayReplace ? '--into' : '--as'} ${destination}`}`
+  return [
+    ...snapshotFlag(run),
+    volume,
+    ...(volume === destination ? [] : [mayReplace ? '--into' : '--as', destination]),
+  ]
+}
+
+/** The step that repeats a restore. One that creates a volume discards nothing. */
+function restoreStep(lead: string, run: BackupRun | undefined, name: string): RemedyStep {
+  const words = restoreArguments(run, name)
+  const restore = step`${lead}: shoal volume restore ${words}`
+  return words.includes('--as') || words.includes('--create') ? restore : discarding('the present data', restore)
 }
 
 /** Proposes the same restore again, unless its backup is still damaged after a repair, and only the repair's own restores. */
-function restoreRemedy(job: BackupJob, run: BackupRun, name: string): string {
+function restoreRemedy(job: BackupJob, run: BackupRun, name: string): [string, RemedyStep] {
   const damage = job.damage.find(({ target }) => target === run.target)
   const saved = job.restorable.find(
     ({ target, snapshot, lostMs }) => target === run.target && snapshot?.isForRepair && lostMs === 0,
   )?.snapshot
   const isDamaged = (snapshot: BackupRun['snapshot']): boolean =>
     snapshot !== null && (damage?.backupIds.includes(shortId(snapshot)) ?? false)
-  if (!saved || isDamaged(saved) || !isDamaged(run.snapshot))
-    return `fix the cause, then: shoal volume restore ${restoreArguments(run, name)}`
-  return `that backup is damaged; for the data as the repair found it: shoal volume restore ${restoreArguments({ ...run, snapshot: saved }, name)}`
+  if (!saved || isDamaged(saved) || !isDamaged(run.snapshot)) return ['fix the cause', restoreStep('then', run, name)]
+  return [
+    'that backup is damaged',
+    restoreStep('for the data as the repair found it', { ...run, snapshot: saved }, name),
+  ]
 }
 
-const restoreFailed = (job: BackupJob, run: BackupRun, name: string): Problem => ({
+const restoreFailed = (job: BackupJob, run: BackupRun, name: string, alternative?: RemedyStep): Problem => ({
   kind: 'restore_failed',
   subject: { type: 'volume', name },
   sinceMs: millis(run.ended),
   cause: `was not restored${run.hostname && ` on ${run.hostname}`}: ${run.error}`,
-  remedy: restoreRemedy(job, run, name),
+  ...remedy(...restoreRemedy(job, run, name), alternative),
 })
 
 /** A failed restore that later runs have not made up for. */
-function outstandingProblem(job: BackupJob, run: BackupRun, name: string): Problem {
-  const problem = restoreFailed(job, run, name)
-  return { ...problem, remedy: `${problem.remedy}; or keep the present data: shoal backup cancel ${name}` }
-}
+const outstandingProblem = (job: BackupJob, run: BackupRun, name: string): Problem =>
+  restoreFailed(job, run, name, step`or keep the present data: shoal backup cancel ${name}`)
 
 /** The most urgent problem of a job's runs. `isLost`: none of its backups is known to restore. */
 function problemOf(job: BackupJob, nowMs: number, isLost: boolean): Problem | null {
   const volume = volumeOfJob(job.id)
   const subject: Subject = volume === null ? { type: 'swarm', name: '' } : { type: 'volume', name: volume }
-  const rerun = `shoal backup run${volume === null ? '' : ` ${volume}`}`
   const lastBackup = job.lastBackup
     ? `last backup: ${timeText(millis(job.lastBackup.ended))}${isLost ? ', lost or damaged' : ''}`
     : 'it has no backup'
@@ -148,13 +159,16 @@ function problemOf(job: BackupJob, nowMs: number, isLost: boolean): Problem | nu
     return {
       ...{ kind: 'restore_waiting', subject, sinceMs: millis(active.started) },
       cause: 'is not restored yet: no node meets the placement of its services',
-      remedy: `join or label a node, or choose one: shoal volume restore --force --node NODE ${volume}`,
+      ...remedy(
+        'join or label a node',
+        discarding('the present data', step`or choose one: shoal volume restore --force --node NODE ${subject.name}`),
+      ),
     }
   if (active?.restore?.isEmptied && nowMs - millis(active.started) > SLOW_LOAD_MS)
     return {
       ...{ kind: 'restore_waiting', subject, sinceMs: millis(active.started) },
       cause: 'is not restored yet: its tasks get no traffic until the restore command has finished',
-      remedy: `wait, or if the command hangs: shoal backup cancel ${volume}`,
+      ...remedy('wait', step`or if the command hangs: shoal backup cancel ${subject.name}`),
     }
   if (isPartlyLoaded(job) && !active?.restore) {
     const restore = job.runs.findLast((run) => run.restore)
@@ -163,7 +177,11 @@ function problemOf(job: BackupJob, nowMs: number, isLost: boolean): Problem | nu
       subject,
       sinceMs: millis((restore ?? job.runs[0])?.ended ?? null),
       cause: `was not restored${restore ? ` on ${restore.hostname}: ${restore.error}` : ''}; its tasks get no traffic, and its backups are suspended`,
-      remedy: `fix the cause, then: shoal volume restore ${restoreArguments(restore, subject.name)}; or repair the data, then: shoal backup run --resume ${volume}`,
+      ...remedy(
+        'fix the cause',
+        restoreStep('then', restore, subject.name),
+        step`or repair the data, then: shoal backup run --resume ${subject.name}`,
+      ),
     }
   }
   if (job.error !== '')
@@ -177,7 +195,7 @@ function problemOf(job: BackupJob, nowMs: number, isLost: boolean): Problem | nu
     return {
       ...{ kind: 'backup_overdue', subject, sinceMs: millis(job.next) },
       cause: `has a backup overdue since ${timeText(millis(job.next))} (${lastBackup})`,
-      remedy: 'a backup, restore or move is still in progress: shoal backup runs',
+      ...remedy(step`a backup, restore or move is still in progress: shoal backup runs`),
     }
   if (!last) return null
 
@@ -192,9 +210,15 @@ function problemOf(job: BackupJob, nowMs: number, isLost: boolean): Problem | nu
   const sinceMs = millis(failed.ended)
   const where = failed.hostname && ` on ${failed.hostname}`
   if (failed.restore) return restoreFailed(job, failed, subject.name)
-  const remedy = `fix the cause, then: ${rerun}`
+  const rerun = remedy('fix the cause', step`then: shoal backup run ${volume ?? []}`)
   if (failed.warning !== '')
-    return { kind: 'backup_retention_failed', subject, sinceMs, remedy, cause: `was backed up, but ${failed.warning}` }
+    return {
+      kind: 'backup_retention_failed',
+      subject,
+      sinceMs,
+      ...rerun,
+      cause: `was backed up, but ${failed.warning}`,
+    }
   const cause = `was not backed up to ${failed.target}${where}: ${failed.error} (${lastBackup})`
-  return { kind: 'backup_failed', subject, sinceMs, remedy, cause }
+  return { kind: 'backup_failed', subject, sinceMs, ...rerun, cause }
 }

@@ -132,7 +132,9 @@ export function planRebuild(
         },
       })
     if (job.shrinkage)
-      warnings.push(`${name}: the backup ${shrinkageText(job.shrinkage)}; ${shrinkageRemedy(job.shrinkage, name)}`)
+      warnings.push(
+        `${name}: the backup ${shrinkageText(job.shrinkage)}; ${shrinkageRemedy(job.shrinkage, name).remedy}`,
+      )
     const restore = RestoreSource.create({ volume: name, atMs: options.atMs })
     const run = BackupRun.create({
       id: options.newId(),

@@ -1,7 +1,9 @@
 // Keeps `BackupJob.restorable` in line with what repositories have (docs/internals/volume-backups.md).
+
 import type { BackupJob, BackupSnapshot, RestorableBackup } from '#proto'
 import { ShoalError, timeText } from '../../common/index.js'
 import { isDamaged } from '../../common/rules/backup-damage.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { equal, lastBackupOf, managersSupport, restorableEntries, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
@@ -88,7 +90,10 @@ export const lostBackupProblems: ProblemRule = (view) =>
         subject: { type: 'volume', name },
         sinceMs: entry.lostMs,
         cause: `has no backup left on ${entry.target} (the last was of ${timeText(entry.snapshot!.timeMs)})`,
-        remedy: `if you have a copy of the lost files, put them back, then: shoal backup repair ${name}; otherwise: shoal backup run --target ${entry.target} ${name}`,
+        ...remedy(
+          step`if you have a copy of the lost files, put them back, then: shoal backup repair ${name}`,
+          step`otherwise: shoal backup run --target ${entry.target} ${name}`,
+        ),
       },
     ]
   })

@@ -1,5 +1,6 @@
 import type { BackupJob } from '#proto'
 import { timeText } from '../../common/index.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { millis } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure } from '../problems/problem-key.js'
@@ -25,6 +26,6 @@ function problemOf(job: BackupJob, nowMs: number): Problem | null {
     causedBy: nodeFailure(failed.nodeId),
     sinceMs: millis(failed.ended),
     cause: `has a backup on ${failed.target} that failed verification on ${failed.hostname}: ${failed.error} (${before})`,
-    remedy: `fix the cause, then: shoal backup verify${volume === null ? '' : ` ${volume}`}`,
+    ...remedy('fix the cause', step`then: shoal backup verify ${volume ?? []}`),
   }
 }

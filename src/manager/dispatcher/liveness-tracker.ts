@@ -27,6 +27,7 @@ import {
   clusterMs,
   ENFORCED_MESSAGE,
   equal,
+  HEARTBEAT_FAILURE,
   isDaemonRestarting,
   isDrained,
   isStable,
@@ -91,7 +92,6 @@ const hasMissedHeartbeat = (p: Liveness, now: number): boolean => silenceMs(p, n
 /** What the age of a node's last heartbeat means. */
 type Health = 'responsive' | 'unresponsive' | 'down'
 
-const HEARTBEAT_FAILURE = 'heartbeat failure'
 const NEW_LEADER = 'Node moved to "unknown" state due to leadership change in cluster'
 
 /**

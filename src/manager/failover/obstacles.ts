@@ -38,7 +38,7 @@ function managersObstacle(view: ReadView, reaction: 'failover' | 'disarm', lost:
   if (obstacle === null) return ''
   switch (obstacle.type) {
     case 'noQuorum':
-      return `the managers would lose their quorum with ${hostnameOf(lost)}`
+      return `the managers would lose their quorum without ${hostnameOf(lost)}`
     case 'diskFull':
       return `the managers could not commit a ${reaction}: without ${hostnameOf(lost)}, ${fullQuorumText(obstacle.managers)}`
   }

@@ -1,12 +1,16 @@
 import type { Volume } from '#proto'
 import { FAILOVER_AFTER, FAILOVER_AFTER_LABEL, failoverAfterMs, MAX_LOSS_LABEL } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { remedy } from '../../common/rules/remedy.js'
 import { LEASE_PORT } from '../../common/rules/volume-failover.js'
 import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure } from '../problems/problem-key.js'
+import { isProjectData } from '../problems/projects.js'
 import type { ReadView } from '../store/contract.js'
+import { hostnames } from '../volume-model/homes.js'
 import { volumeName } from '../volume-model/lookup.js'
+import { failoverStep } from '../volume-model/remedies.js'
 import { standbyStatus } from '../volume-model/standby-state.js'
 import { wantsFailover } from './obstacles.js'
 import { fullDiskCauses, unreachableManagers } from './quorum.js'
@@ -28,7 +32,7 @@ function refused(view: ReadView, volume: Volume): Problem | null {
     kind: 'failover_refused',
     subject: { type: 'volume', name },
     cause: `does not fail over from ${homeHostname}: ${refusal}`,
-    remedy: `bring ${homeHostname} back, or accept the loss with \`shoal volume failover ${name}\``,
+    ...remedy(`bring ${homeHostname} back`, failoverStep('or use its standby with', name)),
     causedBy: nodeFailure(home),
     needsOperator: true,
   }
@@ -43,13 +47,19 @@ function unarmed(view: ReadView, volume: Volume): Problem | null {
     kind: 'failover_unarmed',
     subject: { type: 'volume', name: volumeName(volume) },
     cause: `would not fail over automatically: ${obstacle}`,
-    remedy: standby!.failingSince
-      ? 'correct that, or wait until the standby is replaced'
-      : `it needs a quorum that survives the loss of either copy's node and has free disk space, port ${LEASE_PORT}/udp open between them, and containers that can be fenced; or remove the label ${MAX_LOSS_LABEL}`,
+    remedy: armingRemedy(view, volume),
     causedBy: [standby!.nodeId, ...unreachableManagers(view).map((node) => node.id)]
       .flatMap(nodeFailure)
       .concat(fullDiskCauses(view, volume)),
   }
+}
+
+function armingRemedy(view: ReadView, volume: Volume): string {
+  const missing = hostnames(unreachableManagers(view))
+  if (missing) return `bring ${missing} back, or add a manager in its place`
+  if (volume.standby!.failingSince) return 'correct that, or wait until the standby is replaced'
+  const place = isProjectData(view, volumeName(volume)) ? ' from compose.shoal.yaml, and deploy again' : ''
+  return `it needs a quorum that survives the loss of either copy's node and has free disk space, port ${LEASE_PORT}/udp open between them, and containers that can be fenced; or remove the label ${MAX_LOSS_LABEL}${place}`
 }
 
 /** The volume stays armed, since a later failover is better than none. */

@@ -49,7 +49,9 @@ export function* clientImpact(
   if (jobs.length === 0) return null
   if (failure.commitObstacle) return notFollowing(quorumReason(failure, 'the address job does not run'))
   if (left.every((node) => publicAddresses(node).length === 0))
-    return notFollowing(reason('address_job', 'no other gateway has a known public address', addressRemedy('NODE')))
+    return notFollowing(
+      reason('address_job', 'no other gateway has a known public address', addressRemedy('NODE').remedy),
+    )
   for (const run of yield* dryRuns()) {
     const [obstacle] = jobs.flatMap((job) => obstacleTo(failure, images, run, job) ?? [])
     if (obstacle) return notFollowing(obstacle)

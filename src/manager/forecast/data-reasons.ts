@@ -1,4 +1,5 @@
 // What becomes of volumes and bind mounts.
+
 import { type Mount, MountType, type Node, type Task, type Volume } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
 import {
@@ -9,10 +10,12 @@ import {
   secondsText,
   timeText,
 } from '../../common/index.js'
+import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { wantsFailover } from '../failover/obstacles.js'
 import { unreachableManagers } from '../failover/quorum.js'
 import { hostnameOf, isRunning, lastBackupMs, stackOf } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
+import { isProjectData, volumeText } from '../problems/projects.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import { HOME_LABEL } from '../volume-model/contract.js'
 import { hostnames } from '../volume-model/homes.js'
@@ -42,7 +45,7 @@ export function failoverReason(failure: Failure, volume: Volume): Reason {
   const standby = hostnameOf(failure.view.get('node', volume.standby!.nodeId)!)
   return reason(
     'failover',
-    `volume ${volumeName(volume)} fails over to ${standby} after ${secondsText(failoverWaitMs(failure, volume))}`,
+    `${volumeText(failure.view, volumeName(volume))} fails over to ${standby} after ${secondsText(failoverWaitMs(failure, volume))}`,
     `nothing to do; the label ${FAILOVER_AFTER_LABEL} sets the wait, and ${MAX_LOSS_LABEL} limits the loss`,
   )
 }
@@ -52,10 +55,15 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
   const { view, index, lost } = failure
   const name = volumeName(volume)
   const because = (cause: string, remedy: string): Reason =>
-    reason('volume', `volume ${name} is on ${volume.homeHostname}, and ${cause}`, remedy)
+    reason('volume', `${volumeText(view, name)} is on ${volume.homeHostname}, and ${cause}`, remedy)
+  const isOfProject = isProjectData(view, name)
   const backupMs = lastBackupMs(view, name)
   const backup = backupMs === null ? 'it has no backup' : `its last backup is from ${timeText(backupMs)}`
-  if (!wantsStandby(volume)) return because(`has no standby; ${backup}`, `give the volume ${FAILOVER_LABELS}`)
+  if (!wantsStandby(volume))
+    return because(
+      `has no standby; ${backup}`,
+      isOfProject ? 'run `shoal protect --standby`, and deploy again' : `give the volume ${FAILOVER_LABELS}`,
+    )
   const standby = lost.get(volume.standby?.nodeId ?? '')
   if (standby)
     return because(
@@ -63,7 +71,12 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
       `keep the two on hosts that do not fail together: \`shoal volume move ${name} NODE\``,
     )
   if (!wantsFailover(volume))
-    return because(`would wait for \`shoal volume failover ${name}\``, `give the volume the label ${MAX_LOSS_LABEL}`)
+    return because(
+      `would wait for \`shoal volume failover ${name}\``,
+      isOfProject
+        ? `run three managers, and deploy again with ${MAX_LOSS_LABEL} in compose.shoal.yaml`
+        : `give the volume the label ${MAX_LOSS_LABEL}`,
+    )
   if (!run) return because('does not fail over without a quorum that accepts changes', quorumRemedy(failure))
   // The details can name any service that mounts the volume.
   const isShared = new Set(index.services(name).map(({ service }) => stackOf(service.spec))).size > 1
@@ -74,9 +87,10 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
       `other tasks may take the room on its standby first${details(refusal)}`,
       "lower the reservations, or keep other services off the standby's node with a constraint",
     )
+  const obstacle = protectionOf(protectionContext(failure), volume).reason
   return because(
-    `would not fail over${details(protectionOf(protectionContext(failure), volume).reason)}`,
-    'correct that; `shoal volume ls --cluster` shows when it is protected',
+    `would not fail over${details(obstacle)}`,
+    `${obstacle === BEING_ARMED ? 'wait' : 'correct that'}; \`shoal volume ls --cluster\` shows when it is protected`,
   )
 }
 

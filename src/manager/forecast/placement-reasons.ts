@@ -53,6 +53,6 @@ export const addressReasons = ({ view }: DryRun, task: Task): Reason[] =>
     return reason(
       'addresses',
       `network ${nameOf(network)} has too few free addresses for the new tasks`,
-      remedyFor(view, network),
+      remedyFor(view, network).remedy,
     )
   })

@@ -1,4 +1,5 @@
 import type { Service } from '#proto'
+import { storedRemedy } from '../../common/rules/remedy.js'
 import { mustSurviveHost } from '../../common/rules/survive-label.js'
 import { millis } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
@@ -20,7 +21,7 @@ export const survivalProblems: ProblemRule = (view) =>
         kind: 'would_not_survive',
         subject: { type: 'service', name: serviceName(service) },
         cause,
-        remedy,
+        ...storedRemedy(remedy),
         sinceMs: millis(since),
         causedBy: homeUses(view, sampleTask(service)).map(({ name }) =>
           problemKey({ kind: 'protection_lost', subject: { type: 'volume', name } }),

@@ -1,4 +1,5 @@
 // Validates the labels of address jobs and of gateway nodes.
+
 import { type Node, RestartCondition } from '#proto'
 import { conflict, invalid } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
@@ -10,6 +11,7 @@ import {
   PUBLIC_ADDRESSES_MAX,
   parsePublicAddresses,
 } from '../../common/rules/address-job.js'
+import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import type { ServiceChange } from '../feature/index.js'
 import { isAddressJob, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -42,7 +44,7 @@ export function admitAddressJob(view: ReadView, { old, next, isRollback }: Servi
   if (names.length > 0)
     throw conflict(
       'noPublicAddress',
-      `no public address is known for gateway ${printable(names.sort().join(', '), 200)}: ${addressRemedy('NODE')}`,
+      `no public address is known for gateway ${printable(names.sort().join(', '), 200)}: ${addressRemedy('NODE').remedy}`,
     )
 }
 
@@ -62,5 +64,5 @@ export function admitPublicAddress(old: Node, next: Node): void {
 export const gatewaysWithoutAddress = (view: ReadView): Node[] =>
   selectedNodes(view).filter((node) => node.description && !isLostNode(node) && publicAddresses(node).length === 0)
 
-export const addressRemedy = (node: string): string =>
-  `set the address that clients use: shoal node update --label-add ${PUBLIC_ADDRESS_LABEL}=ADDRESS ${node}`
+export const addressRemedy = (node: string): Remedy =>
+  remedy(step`set the address that clients use: shoal node update --label-add ${PUBLIC_ADDRESS_LABEL}=ADDRESS ${node}`)

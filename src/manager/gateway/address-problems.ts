@@ -1,4 +1,5 @@
 import type { Service } from '#proto'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { activeAddressJobs, byCreation, hasFailedByItself, isAddressJob } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
@@ -14,7 +15,7 @@ export const addressProblems: ProblemRule = (view) => {
       kind: 'gateway_address_missing',
       subject: { type: 'node', name: nodeName(node), id: node.id },
       cause: 'is a gateway without a known public address, so the address job does not publish it',
-      remedy: addressRemedy(nodeName(node)),
+      ...addressRemedy(nodeName(node)),
     }),
   )
   return [...view.list('service').flatMap((service) => jobProblems(view, service)), ...missing]
@@ -34,7 +35,7 @@ function jobProblems(view: ReadView, service: Service): Problem[] {
       isCritical: outdated.length > 0,
       subject: { type: 'service', name },
       cause: `has failed to ${action}: ${error}`,
-      remedy: `see shoal service logs ${name}; it is retried until it succeeds`,
+      ...remedy(step`see shoal service logs ${name}`, 'it is retried until it succeeds'),
       ...(hasLog && { taskId: failed.id }),
     },
   ]

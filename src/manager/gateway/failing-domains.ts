@@ -1,7 +1,8 @@
 import { type DomainRoute, type FailingRoute, type Node, NodeState, type Service, TaskReadiness } from '#proto'
 import { printable } from '../../common/printable.js'
+import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { desiredReplicas, isRunning } from '../objects/index.js'
-import type { Problem, ProblemRule } from '../problems/contract.js'
+import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
 import { dependencyOutage, nodeFailure, problemKey, serviceOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
 import { nodeName, selectedNodes } from './gateway-nodes.js'
@@ -41,13 +42,13 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
     ? 'fails its check'
     : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
   const errors = `${what}${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
-  const { cause, remedy } = diagnose(failure, name, route)
+  const { cause, ...advice } = diagnose(failure, name, route)
   const [onlyGateway, ...otherGateways] = selectedNodes(view)
   return {
     kind: 'domain_failing',
     subject: { type: 'domain', name: domain, ...(path && { id: domain + path }) },
     cause: `${errors}: ${cause}`,
-    remedy: lostTasksRemedy(view, service, name) ?? replacedTasksRemedy(view, service, failure) ?? remedy,
+    ...(lostTasksRemedy(view, service, name) ?? replacedTasksRemedy(view, service, failure) ?? advice),
     ...(otherGateways.length === 0 && { reportedBy: onlyGateway!.id }),
     causedBy: [
       serviceOutage(name),
@@ -59,47 +60,55 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
 }
 
 /** Null unless the failure of a host explains the errors. The application's settings are not their cause then. */
-function lostTasksRemedy(view: ReadView, service: Service, name: string): string | null {
+function lostTasksRemedy(view: ReadView, service: Service, name: string): Remedy | null {
   const tasks = view.tasksOfService(service.id)
   const running = tasks.filter(isRunning)
   const [node] = (running.length > 0 ? running : tasks)
     .flatMap((task) => view.get('node', task.nodeId) ?? [])
     .filter(missesHeartbeats)
   if (node)
-    return `check node ${nodeName(node)}, which had a task of the service and does not respond; see shoal service ps ${name}`
-  return running.length === 0 && tasks.length > 0 ? `no task of the service runs: see shoal service ps ${name}` : null
+    return remedy(
+      `check node ${nodeName(node)}, which had a task of the service and does not respond`,
+      step`see shoal service ps ${name}`,
+    )
+  return running.length === 0 && tasks.length > 0
+    ? remedy(step`no task of the service runs: see shoal service ps ${name}`)
+    : null
 }
 
 /** Returns the remedy for connection errors that may date from before a lost task was replaced; otherwise null. */
-function replacedTasksRemedy(view: ReadView, service: Service, failure: FailingRoute): string | null {
+function replacedTasksRemedy(view: ReadView, service: Service, failure: FailingRoute): Remedy | null {
   const node = view
     .tasksOfService(service.id)
     .flatMap((task) => view.get('node', task.nodeId) ?? [])
     .find(missesHeartbeats)
   if (!node || !failure.hasConnectErrors) return null
-  return `errors from the failure of node ${nodeName(node)} end by themselves; if they go on, see shoal domain explain ${failure.domain}`
+  return remedy(
+    `errors from the failure of node ${nodeName(node)} end by themselves`,
+    step`if they go on, see shoal domain explain ${failure.domain}`,
+  )
 }
 
-function diagnose(
-  failure: FailingRoute,
-  service: string,
-  { port, checkPath }: DomainRoute,
-): Pick<Problem, 'cause' | 'remedy'> {
+function diagnose(failure: FailingRoute, service: string, { port, checkPath }: DomainRoute): Finding {
   if (failure.hasConnectErrors)
     return {
       cause: `the gateway cannot connect to port ${port} of service ${service}`,
-      remedy: `check that the service listens on 0.0.0.0:${port}; see shoal domain explain ${failure.domain}`,
+      ...remedy(`check that the service listens on 0.0.0.0:${port}`, step`see shoal domain explain ${failure.domain}`),
     }
   if (failure.hasResponseErrors)
     return {
       cause: `port ${port} of service ${service} sends invalid HTTP, or no response`,
-      remedy: `check that it speaks HTTP without TLS, and sends no malformed header or second Transfer-Encoding; see shoal gateway logs, and shoal service logs ${service}`,
+      ...remedy(
+        'check that it speaks HTTP without TLS, and sends no malformed header or second Transfer-Encoding',
+        step`see shoal gateway logs`,
+        step`and shoal service logs ${service}`,
+      ),
     }
   return {
     cause: failure.checkError
       ? `GET ${checkPath} of service ${service}: ${printable(failure.checkError, 100)}`
       : `requests for service ${service} get a status 5xx`,
-    remedy: `see shoal service ps ${service}, and shoal service logs ${service}`,
+    ...remedy(step`see shoal service ps ${service}`, step`and shoal service logs ${service}`),
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Domain, Node } from '#proto'
 import { timeText } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import {
   activeAddressJobs,
   clusterMs,
@@ -9,11 +10,11 @@ import {
   isLostNode,
   isManager,
   joinsGateway,
-  maintenanceDeadlineMs,
   usesGateway,
 } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure } from '../problems/problem-key.js'
+import { inProject, projectOf } from '../problems/projects.js'
 import type { ReadView } from '../store/index.js'
 import { constraintsOf, unboundNodes } from './binding.js'
 import {
@@ -43,7 +44,9 @@ export const gatewayProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
       isCritical: domains.length > 0,
       subject: { type: 'swarm', name: '' },
       cause: `serves no domains: ${isEnabled ? "no node meets the gateway's constraints" : 'the gateway is not enabled'}`,
-      remedy: isEnabled ? 'see the constraints: shoal gateway inspect' : 'shoal gateway enable --email ADDRESS',
+      ...remedy(
+        isEnabled ? step`see the constraints: shoal gateway inspect` : step`shoal gateway enable --email ADDRESS`,
+      ),
     })
   if (!isEnabled) return problems
   return [
@@ -71,21 +74,23 @@ function labelProblems(view: ReadView): Problem[] {
       cause: errors.has(id)
         ? `has a domain that is not served: ${errors.get(id)}`
         : `has an error page that is not used: ${pageErrors.get(id)}`,
-      remedy: `correct its labels: shoal service update --label-add KEY=VALUE ${name}`,
+      ...(projectOf(view.get('service', id))
+        ? inProject(step`correct its domain with \`shoal protect --domain SERVICE=NAME\``)
+        : remedy(step`correct its labels: shoal service update --label-add KEY=VALUE ${name}`)),
     }
   })
 }
 
 function unboundProblems(view: ReadView): Problem[] {
   const gateway = view.cluster()!.gateway!
-  const flags = constraintsOf(gateway).map((constraint) => `--constraint '${constraint}'`)
+  const flags = constraintsOf(gateway).flatMap((constraint) => ['--constraint', constraint])
   return unboundNodes(view, gateway)
     .filter((node) => !isLostNode(node))
     .map((node) => ({
       kind: 'gateway_node_unconfirmed',
       subject: { type: 'node', name: nodeName(node), id: node.id },
       cause: `is no gateway: node ${node.id} meets the gateway's constraints by its own report, but did not when they were set`,
-      remedy: `if it is meant to get the domains' private keys: shoal gateway enable ${flags.join(' ')}`,
+      ...remedy(step`if it is meant to get the domains' private keys: shoal gateway enable ${flags}`),
     }))
 }
 
@@ -110,7 +115,10 @@ function credentialsProblems(view: ReadView): Problem[] {
       kind: 'dns_credentials_failed',
       subject: { type: 'swarm', name: '' },
       cause: `cannot renew certificates by DNS-01: ${dnsCredentialsCheck.error}`,
-      remedy: `correct the secret, or return to its last version: shoal secret rollback ${spec.dns.credentialsSecret}`,
+      ...remedy(
+        'correct the secret',
+        step`or return to its last version: shoal secret rollback ${spec.dns.credentialsSecret}`,
+      ),
     },
   ]
 }
@@ -146,15 +154,13 @@ function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
   const error = gatewayError(view, node) ?? (nowMs > changedMs + START_OVERDUE_MS ? 'it has not finished starting' : '')
   if (!error) return []
   const alternative = activeAddressJobs(view).length > 0 ? '' : ', or take its address out of DNS'
-  const progressMs = maintenanceDeadlineMs(node)
   return [
     {
       kind: 'gateway_not_serving',
       causedBy: nodeFailure(node.id),
       subject: { type: 'node', name: nodeName(node) },
       cause: `does not serve as a gateway: ${error}`,
-      remedy: `correct that${alternative}; see: shoal gateway ls`,
-      ...(progressMs === undefined ? {} : { progressMs }),
+      ...remedy(`correct that${alternative}`, step`see: shoal gateway ls`),
     },
   ]
 }
@@ -168,7 +174,7 @@ function failureProblems(view: ReadView, domain: Domain, nodes: readonly Node[])
       isCritical: !domain.certificate,
       subject: { type: 'domain', name: domain.id },
       cause: `${domain.certificate ? 'gets no new certificate' : 'has no certificate'}: ${error}`,
-      remedy: `shoal domain explain ${domain.id}`,
+      ...remedy(step`shoal domain explain ${domain.id}`),
       ...(domain.failure ? { sinceMs: domain.failure.sinceMs } : {}),
     },
   ]
@@ -187,7 +193,7 @@ function expiryProblems({ id, tls, certificate, wildcard }: Domain, nowMs: numbe
       isCritical: nowMs >= notAfterMs,
       subject: { type: 'domain', name: id },
       cause: `has a certificate that ${nowMs < notAfterMs ? 'expires' : 'expired'} at ${timeText(notAfterMs)}`,
-      remedy: secret ? `replace it: shoal secret update ${secret} FILE` : `shoal domain explain ${id}`,
+      ...remedy(secret ? step`replace it: shoal secret update ${secret} FILE` : step`shoal domain explain ${id}`),
       sinceMs,
     },
   ]

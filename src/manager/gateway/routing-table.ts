@@ -99,7 +99,7 @@ export class RoutingTable {
 
   #inUse(route: string, ownerId: string): string {
     const owner = serviceName(this.view.get('service', ownerId))
-    return `domain ${route} is already in use by service ${owner}: remove it there first, or choose another name or path`
+    return `domain ${route} is already in use by service ${owner}: choose another name or path, or remove it there first, which takes the domain away from that service`
   }
 
   /** Where the service's labels say that the name's certificate comes from. */

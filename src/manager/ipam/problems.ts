@@ -1,5 +1,6 @@
 import type { Network } from '#proto'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
 import { freeIngressSubnet, nodesWithoutResize } from './ingress-resize.js'
@@ -26,16 +27,18 @@ function nearlyFull(view: ReadView, network: Network): Problem[] {
       kind: 'network_nearly_full',
       subject: { type: 'network', name: nameOf(network) },
       cause: `${used} of ${capacity} addresses are in use: ${effect}`,
-      remedy: remedyFor(view, network),
+      ...remedyFor(view, network),
     },
   ]
 }
 
-export function remedyFor(view: ReadView, network: Network): string {
-  const resize = `shoal network resize ${nameOf(network)}`
-  if (network.spec?.gateway) return 'run fewer tasks with domains, or create the gateway network again'
-  if (network.spec?.ingress) return `add a subnet: ${resize} ${freeIngressSubnet(view, network) ?? 'SUBNET'}`
-  return `give it a subnet that contains the current one: ${resize} SUBNET`
+export function remedyFor(view: ReadView, network: Network): Remedy {
+  const name = nameOf(network)
+  if (network.spec?.gateway) return remedy('run fewer tasks with domains, or create the gateway network again')
+  if (!network.spec?.ingress)
+    return remedy(step`give it a subnet that contains the current one: shoal network resize ${name} SUBNET`)
+  const subnet = freeIngressSubnet(view, network) ?? 'SUBNET'
+  return remedy(step`add a subnet: shoal network resize ${name} ${subnet}`)
 }
 
 /** Resizing is refused while there are such nodes, but they can join later. */

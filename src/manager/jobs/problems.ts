@@ -1,5 +1,6 @@
 import { JobResult, type JobStatus, Overlap, type Schedule } from '#proto'
 import { timeText } from '../../common/index.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { activeRun, JOB_TIMEOUT_LABEL, millis, nextDue } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 
@@ -15,8 +16,12 @@ export const blockedJobProblems: ProblemRule = (view, nowMs) =>
     const cause = blockingRun(spec.schedule, jobStatus, nowMs) ?? replacedRuns(jobStatus)
     if (cause === null) return []
     const name = spec.annotations?.name ?? ''
-    const remedy = `see shoal service logs ${name}; to replace the run: shoal service restart ${name}; the label ${JOB_TIMEOUT_LABEL} limits each run`
-    return [{ kind: 'job_blocked', subject: { type: 'service', name }, cause, remedy }]
+    const advice = remedy(
+      step`see shoal service logs ${name}`,
+      step`to replace the run: shoal service restart ${name}`,
+      `the label ${JOB_TIMEOUT_LABEL} limits each run`,
+    )
+    return [{ kind: 'job_blocked', subject: { type: 'service', name }, cause, ...advice }]
   })
 
 function blockingRun(schedule: Schedule, status: JobStatus, nowMs: number): string | null {

@@ -1,5 +1,6 @@
 import type { Service } from '#proto'
 import { type IgnoredLabel, ignoredLabels } from '../../common/rules/known-labels.js'
+import { storedRemedy } from '../../common/rules/remedy.js'
 import { ignoredLabelsOf, isJob, isJobTimeoutIgnored, JOB_TIMEOUT_LABEL } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 
@@ -32,6 +33,11 @@ function problemOf(type: Subject['type'], name: string | undefined, labels: read
   const more =
     others.length > 0 ? `, nor ${others.length === 1 ? 'has one other' : `have ${others.length} others`}` : ''
   return [
-    { kind: 'label_ignored', subject: { type, name: name ?? '' }, cause: first.cause + more, remedy: first.remedy },
+    {
+      kind: 'label_ignored',
+      subject: { type, name: name ?? '' },
+      cause: first.cause + more,
+      ...storedRemedy(first.remedy),
+    },
   ]
 }

@@ -1,4 +1,5 @@
 import type { Node, RejectedReport } from '#proto'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
@@ -25,7 +26,10 @@ function renameProblem(view: ReadView, node: Node, { hostname }: RejectedReport)
   return {
     kind: 'node_rename_unconfirmed',
     cause: `reports the new host name ${hostname}, which needs confirmation${objection ? `: ${objection}` : ''}`,
-    remedy: `if you renamed the host: shoal node update --label-add ${HOSTNAME_LABEL}=${name} ${node.id}; otherwise it may be compromised`,
+    ...remedy(
+      step`if you renamed the host: shoal node update --label-add ${HOSTNAME_LABEL}=${name} ${node.id}`,
+      'otherwise it may be compromised',
+    ),
   }
 }
 
@@ -35,8 +39,11 @@ function fieldsProblem({ conflictingFields, oversizedFields }: RejectedReport): 
     return {
       kind,
       cause: `reports the ${conflictingFields.join(' and ')} of another node, so its earlier value stays in use`,
-      remedy:
-        'if that node is gone, remove it with shoal node rm, then restart shoald on this one; otherwise this one may be compromised',
+      ...remedy(
+        step`if that node is gone, remove it with shoal node rm NODE`,
+        'then restart shoald on this one',
+        'otherwise this one may be compromised',
+      ),
     }
   if (oversizedFields.length === 0) return null
   return {

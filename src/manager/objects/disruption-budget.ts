@@ -160,7 +160,7 @@ export class DisruptionBudget {
     if (changesNothing || available >= this.#minimum) return null
     const name = this.service.spec?.annotations?.name
     const cause = `service ${name} would have ${available} available ${available === 1 ? 'task' : 'tasks'}, and ${MIN_AVAILABLE_LABEL} requires ${this.#minimum}`
-    const remedy = `see shoal service ps ${name} for the others, or override with shoal service update --label-add ${MIN_AVAILABLE_LABEL}=${available} ${name}`
+    const remedy = `for the others, see shoal service ps ${name}, or override with shoal service update --label-add ${MIN_AVAILABLE_LABEL}=${available} ${name}`
     const isTransient = ready >= this.#minimum || keepsSlots
     return { serviceId: this.service.id, cause, remedy, message: `${cause}: ${remedy}`, isTransient }
   }

@@ -61,6 +61,9 @@ export function maintenanceDeadlineMs({ maintenanceRequest: request }: Node): nu
 /** Whether the node's daemon has announced a restart, during which its tasks keep running. */
 export const isDaemonRestarting = (node: Pick<Node, 'description'>): boolean => !!node.description?.restartingInstanceId
 
+/** The status message of a node that is down since its heartbeats have stopped. Docker has the same. */
+export const HEARTBEAT_FAILURE = 'heartbeat failure'
+
 /** Whether the node has the manager role. A manager has all of the cluster's keys, so its reports are trusted. */
 export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER
 

@@ -1,6 +1,7 @@
 import { isIP } from 'node:net'
 import { AddressUse, type MissingAddress, type Node, NodeState } from '#proto'
 import { printable } from '../../common/printable.js'
+import { onHost, remedy, step } from '../../common/rules/remedy.js'
 import { millis } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from './contract.js'
 import { nodeNames } from './node-names.js'
@@ -32,12 +33,15 @@ export function missingAddressProblem(subject: Subject, missing: MissingAddress)
   // One of them goes into a command.
   const current = missing.currentAddresses.filter((address) => isIP(address) !== 0)
   const has = current.length > 0 ? `now has ${current.join(', ')}` : 'is gone or has no address'
-  const next = current.length === 1 ? current[0] : 'ADDRESS'
+  const next = current.length === 1 ? current[0]! : 'ADDRESS'
   return {
     kind: 'address_missing',
     subject,
     cause: printable(`its ${name} ${missing.address} is on no interface; ${missing.interfaceName} ${has}`),
-    remedy: `restore the address, or run on ${subject.name}: shoal node update ${flag} ${next} self`,
+    ...remedy(
+      'restore the address',
+      onHost(subject.name, step`or run on ${subject.name}: shoal node update ${flag} ${next} self`),
+    ),
   }
 }
 
@@ -57,7 +61,7 @@ function lostWorkers(subject: Subject, manager: Node, nodes: readonly Node[]): P
       kind: 'manager_address_changed',
       subject,
       cause: `has the new address ${address}, and these workers know only the old one: ${nodeNames(lost)}`,
-      remedy: `run on each of them: shoal node update --manager ${address} self`,
+      ...remedy(onHost(nodeName(lost[0]!), step`run on each of them: shoal node update --manager ${address} self`)),
       sinceMs: changedMs,
     },
   ]

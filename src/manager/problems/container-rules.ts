@@ -1,5 +1,6 @@
 import { ContainerCondition, type FailingContainer, type Node, NodeState, TaskState } from '#proto'
 import { printable } from '../../common/printable.js'
+import { onHost, remedy, step } from '../../common/rules/remedy.js'
 import { isWanted, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { Problem, ProblemRule } from './contract.js'
@@ -32,7 +33,10 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
         subject,
         causedBy: nodeFailure(node.id),
         cause: error ? `cannot start on ${host}: ${error}` : `keeps restarting on ${host}`,
-        remedy: `on ${host}, ${error ? 'correct that cause' : `see shoal logs ${name}`}; to end the restarts: shoal stop ${name}`,
+        ...remedy(
+          error ? `on ${host}, correct that cause` : onHost(host, step`on ${host}, see shoal logs ${name}`),
+          onHost(host, step`to end the restarts: shoal stop ${name}`),
+        ),
       }
     }
     case ContainerCondition.CONTAINER_UNHEALTHY:
@@ -42,7 +46,7 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
         subject,
         causedBy: nodeFailure(node.id),
         cause: `is unhealthy on ${host}`,
-        remedy: `on ${host}, see State.Health in shoal inspect ${name}`,
+        ...remedy(onHost(host, step`on ${host}, see State.Health in shoal inspect ${name}`)),
       }
     case ContainerCondition.CONTAINER_PAUSED: {
       const task = view.get('task', container.taskId)
@@ -51,7 +55,7 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
         kind: 'task_paused',
         subject: { type: 'service', name: task.serviceAnnotations?.name ?? task.serviceId, id: task.id },
         cause: `a task is paused on ${host}, so it answers no requests`,
-        remedy: `on ${host}: shoal unpause ${name}`,
+        ...remedy(onHost(host, step`on ${host}: shoal unpause ${name}`)),
       }
     }
     default:

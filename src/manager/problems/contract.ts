@@ -11,13 +11,15 @@ export interface Subject {
   readonly name: string
   /** Set where several objects can have one name, as nodes can. */
   readonly id?: string
+  /** What messages call it, if not by its type and name (volume-titles.ts). */
+  readonly title?: string
 }
 
 /** Something that needs an operator's attention. Kind and subject identify it for as long as it lasts. */
 export interface Problem extends Remedy {
   readonly kind: ProblemKind
   readonly subject: Subject
-  /** What is wrong, as one line that follows the subject: "is down: heartbeat failure". */
+  /** What is wrong, as one line that follows the subject: "is not responding". */
   readonly cause: string
   /** Set if it only states the effect of another problem of its subject. It then gets the remedy of that cause. */
   readonly inheritsRemedy?: boolean
@@ -55,6 +57,16 @@ export interface Problem extends Remedy {
   readonly shortage?: 'starting' | 'restarting'
 }
 
+/** The cause and the remedy of a problem. */
+export type Finding = Pick<Problem, 'cause' | 'needsOperator'> & Remedy
+
+/** An operation that is about to end a problem (work.ts). */
+export interface Work {
+  readonly kind: 'deploy' | 'conversion' | 'move' | 'arming' | 'restore' | 'rebuild' | 'reboot' | 'upgrade'
+  /** "stack shop is being deployed". */
+  readonly message: string
+}
+
 /**
  * Finds one component's problems in the store. Pure; its cost must not grow with the task history. `nowMs` is the wall
  * time, and the default of `clusterNowMs`.
@@ -71,6 +83,8 @@ export interface ActiveProblem extends Problem {
   readonly severity: Severity
   /** The key of its root cause, which may have ended. Its own key if it has had no other cause. */
   readonly incidentKey: string
+  /** Set while it asks for nothing and is not alerted, since an operation is about to end it. */
+  readonly work?: Work
   /** When the last silence that covers it expires, in ms since the epoch; absent if there is none. */
   readonly silencedUntilMs?: number
 }

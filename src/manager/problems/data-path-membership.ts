@@ -1,20 +1,15 @@
 // Finds the nodes that take no part in the data path. Probes cannot: nobody probes such a node.
+
 import type { Cluster, Node } from '#proto'
 import { isV6 } from '../../common/ip.js'
 import { printable } from '../../common/printable.js'
-import {
-  addressFamily,
-  CHANGE_DATA_PATH_ADDRESS,
-  INSTALL_WIREGUARD,
-  isDataPathAddress,
-} from '../../common/rules/data-path.js'
+import { addressFamily, INSTALL_WIREGUARD, isDataPathAddress } from '../../common/rules/data-path.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { onHost, remedy, step } from '../../common/rules/remedy.js'
 import { dataPathAddressOf, dataPathKeysOf, IPV6_DATA_PATH, millis, usesWireGuard } from '../objects/index.js'
-import type { Problem } from './contract.js'
+import type { Finding, Problem } from './contract.js'
 import { nodeNames } from './node-names.js'
 import { nodeName } from './node-rules.js'
-
-type Reason = Pick<Problem, 'cause' | 'remedy'>
 
 /** The nodes whose address family counts as the swarm's. */
 interface Majority {
@@ -46,17 +41,20 @@ function majorityOf(all: readonly Node[]): Majority | null {
   return nodes[0] ? { family: addressFamily(reportedAddress(nodes[0])), nodes } : null
 }
 
-function addressReason(node: Node, majority: Majority | null): Reason | null {
+function addressReason(node: Node, majority: Majority | null): Finding | null {
   const address = reportedAddress(node)
   const its = `is outside the data path: its address ${printable(address, 64)}`
-  const change = `run on ${nodeName(node)}, with an ${majority?.family ?? 'IP'} address that the other nodes reach: ${CHANGE_DATA_PATH_ADDRESS}`
+  const change = onHost(
+    nodeName(node),
+    step`run on ${nodeName(node)}, with an ${majority?.family ?? 'IP'} address that the other nodes reach: shoal node update --data-path-addr ADDRESS self`,
+  )
   if (!isDataPathAddress(address) || (majority && isLoopback(address)))
-    return { cause: `${its} cannot carry overlay traffic between hosts`, remedy: change }
+    return { cause: `${its} cannot carry overlay traffic between hosts`, ...remedy(change) }
   const family = addressFamily(address)
   if (majority && family !== majority.family)
     return {
       cause: `${its} is ${family}, and ${majority.family} is used by ${nodeNames(majority.nodes)}`,
-      remedy: `${change}; if it has none, change the others to ${family}`,
+      ...remedy(change, `if it has none, change the others to ${family}`),
     }
   if (dataPathAddressOf(node) !== '') return null
   return {
@@ -65,7 +63,7 @@ function addressReason(node: Node, majority: Majority | null): Reason | null {
   }
 }
 
-function hostReason(node: Node, cluster: Cluster | null): Reason | null {
+function hostReason(node: Node, cluster: Cluster | null): Finding | null {
   if (usesWireGuard(cluster) && dataPathKeysOf(node).length === 0)
     return {
       cause: 'is outside the data path: it has no WireGuard keys',
@@ -73,5 +71,8 @@ function hostReason(node: Node, cluster: Cluster | null): Reason | null {
     }
   const error = node.description?.networkStatus?.dataPathError
   if (!error) return null
-  return { cause: error, remedy: `correct that on ${nodeName(node)}, which keeps retrying; see shoal network doctor` }
+  return {
+    cause: error,
+    ...remedy(`correct that on ${nodeName(node)}, which keeps retrying`, step`see shoal network doctor`),
+  }
 }

@@ -1,7 +1,8 @@
 import { isIPv4 } from 'node:net'
 import { type Node, NodeState } from '#proto'
 import { udpPortsText } from '../../common/rules/data-path-probes.js'
-import type { Problem, ProblemRule } from './contract.js'
+import { remedy, step } from '../../common/rules/remedy.js'
+import type { Finding, Problem, ProblemRule } from './contract.js'
 import { nodesOutsideDataPath } from './data-path-membership.js'
 import { nodeNames } from './node-names.js'
 import { nodeName } from './node-rules.js'
@@ -10,7 +11,6 @@ const KIND = 'data_path_broken'
 const DEFAULT_DATA_PATH_PORT = 4789
 /** If more nodes than this would have the problem, it is one of the swarm. */
 const NODE_PROBLEMS_MAX = 3
-const DOCTOR = 'see shoal network doctor'
 
 /** Two ready nodes that have reported each other as unreachable. */
 interface BrokenPair {
@@ -43,8 +43,8 @@ function brokenPaths(nodes: readonly Node[], port: number): Problem[] {
   if (groups) return groups.map((group) => nodeProblem(group.node, group.pairs, port))
   const among = `${affected.length} nodes (${nodeNames(affected)})`
   const what = isTotal ? `no overlay traffic passes between ${among}` : `overlay traffic fails between some of ${among}`
-  const { cause, remedy } = explain(pairs, port)
-  return [{ kind: KIND, subject: { type: 'swarm', name: '' }, cause: `${what}${cause}${natHint(affected)}`, remedy }]
+  const { cause, ...advice } = explain(pairs, port)
+  return [{ kind: KIND, subject: { type: 'swarm', name: '' }, cause: `${what}${cause}${natHint(affected)}`, ...advice }]
 }
 
 const reachesNoPeer = (node: Node): boolean => node.description?.networkStatus?.reachesNoPeer ?? false
@@ -88,17 +88,17 @@ function groupByNode(pairs: readonly BrokenPair[]): { node: Node; pairs: BrokenP
 function nodeProblem(node: Node, pairs: readonly BrokenPair[], port: number): Problem {
   const peers = [...new Set(pairs.flatMap((pair) => pair.nodes))].filter((peer) => peer !== node)
   const whom = reachesNoPeer(node) && peers.length > 1 ? `any other node (${nodeNames(peers)})` : nodeNames(peers)
-  const { cause, remedy } = explain(pairs, port)
+  const { cause, ...advice } = explain(pairs, port)
   return {
     kind: KIND,
     subject: { type: 'node', name: nodeName(node), id: node.id },
     cause: `cannot exchange overlay traffic with ${whom}${cause}${natHint([node, ...peers])}`,
-    remedy,
+    ...advice,
   }
 }
 
 /** The end of the cause, and the remedy. */
-function explain(pairs: readonly BrokenPair[], port: number): { cause: string; remedy: string } {
+function explain(pairs: readonly BrokenPair[], port: number): Finding {
   const blocked = pairs.filter((pair) => !isBetweenNats(pair))
   if (blocked.length === 0)
     return {
@@ -112,9 +112,12 @@ function explain(pairs: readonly BrokenPair[], port: number): { cause: string; r
   ])
   return {
     cause: ` on ${ports}${blocked.length < pairs.length ? ', and some are behind different NATs' : ''}`,
-    remedy: blocked.some(({ nodes: [a, b] }) => isBehindNat(a) !== isBehindNat(b))
-      ? `open ${ports} for any source address on the nodes that are not behind NAT, and let the others send to them; ${DOCTOR}`
-      : `open ${ports} between the nodes, in both directions; ${DOCTOR}`,
+    ...remedy(
+      blocked.some(({ nodes: [a, b] }) => isBehindNat(a) !== isBehindNat(b))
+        ? `open ${ports} for any source address on the nodes that are not behind NAT, and let the others send to them`
+        : `open ${ports} between the nodes, in both directions`,
+      step`see shoal network doctor`,
+    ),
   }
 }
 

@@ -1,6 +1,16 @@
 // Says what takes the space of a node's disk, and what would free some. Pure.
+
 import { type DiskConsumer, type DiskStatus, DiskConsumerKind as Kind } from '#proto'
 import { printable } from '../../common/printable.js'
+import {
+  discarding,
+  onHost,
+  type Remedy,
+  type RemedyStep,
+  remedy,
+  type SafeStep,
+  step,
+} from '../../common/rules/remedy.js'
 import { isGroupName } from '../../common/rules/volume-group.js'
 import { humanSize } from '../../common/size.js'
 
@@ -52,55 +62,73 @@ function subjectOf({ kind, volume, container, service }: DiskConsumer): string {
   }
 }
 
-/** Prunes come first, since they lose no current data. */
-export function spaceRemedy(nodeName: string, disk: DiskStatus, hasQuorum: boolean): string {
-  if (disk.consumers.length === 0) return `free space there: on ${nodeName}, see shoal system df --verbose`
-  const remedies = consumersOf(disk)
+/** Returns the ways to free space. Prunes come first, and what discards data comes last. */
+export function spaceRemedy(host: string, disk: DiskStatus, hasQuorum: boolean): Remedy {
+  if (disk.consumers.length === 0)
+    return remedy(onHost(host, step`free space there: on ${host}, see shoal system df --verbose`))
+  const all = consumersOf(disk)
     .sort((a, b) => b.reclaimableBytes - a.reclaimableBytes)
-    .flatMap((c) => (hasQuorum ? remedyOf(c, disk) : remedyWithoutQuorum(c, disk)) ?? [])
-  return `on ${nodeName}, ${[...new Set(remedies), 'enlarge the disk'].join('; or ')}`
+    .flatMap((c) => (hasQuorum ? optionsOf(c, disk) : optionsWithoutQuorum(c, disk)))
+  const options = [...new Map(all.map((option) => [option.at(-1)!.text, option])).values()]
+  const discards = (option: Option): boolean => option.some((s) => s.discards)
+  const [first, ...others] = [
+    ...options.filter((option) => !discards(option)),
+    [{ text: 'enlarge the disk' }],
+    ...options.filter(discards),
+  ].flatMap((option: Option, i) =>
+    option.map((s, j) => onHost(host, { ...s, text: (j > 0 ? '' : i > 0 ? 'or ' : `on ${host}, `) + s.text })),
+  )
+  return remedy(first as SafeStep, ...others)
 }
+
+/** The steps of one way to free space. */
+type Option = readonly RemedyStep[]
 
 /** Only the managers can remove services, volumes with a home and retired copies. */
-function remedyWithoutQuorum(consumer: DiskConsumer, disk: DiskStatus): string | null {
+function optionsWithoutQuorum(consumer: DiskConsumer, disk: DiskStatus): Option[] {
   const { kind, volume, container } = consumer
-  if (kind === Kind.CONSUMER_SIZED_VOLUME || kind === Kind.CONSUMER_RETIRED_COPIES) return null
-  if (kind !== Kind.CONSUMER_VOLUME) return remedyOf(consumer, disk)
-  const stop = container ? `run shoal stop ${container} and ` : ''
-  return `${stop}delete files in volume ${volume} (volumes/${volume}/_data in the data root)`
+  if (kind === Kind.CONSUMER_SIZED_VOLUME || kind === Kind.CONSUMER_RETIRED_COPIES) return []
+  if (kind !== Kind.CONSUMER_VOLUME) return optionsOf(consumer, disk)
+  const text = `delete files in volume ${volume} (volumes/${volume}/_data in the data root)`
+  return [container ? [step`run shoal stop ${container}`, { text: `then ${text}` }] : [{ text }]]
 }
 
-function remedyOf(
-  { kind, volume, container, service, reclaimableBytes }: DiskConsumer,
-  disk: DiskStatus,
-): string | null {
-  const removeUser = service ? `shoal service rm ${service}` : `shoal rm --force ${container}`
-  const removeVolume = `with its data: ${container ? `${removeUser}, then ` : ''}shoal volume rm ${volume}`
-  const prune = (noun: string): string | null =>
-    reclaimableBytes > 0 ? `free ${humanSize(reclaimableBytes, 3)} with shoal ${noun} prune --all` : null
-  const stop = service ? ` (shoal service stop ${service} ends its writes)` : ''
+function optionsOf({ kind, volume, container, service, reclaimableBytes }: DiskConsumer, disk: DiskStatus): Option[] {
+  const lead = `remove volume ${volume}`
+  const removeVolume = [
+    ...(container
+      ? [service ? step`${lead}: shoal service rm ${service}` : step`${lead}: shoal rm --force ${container}`]
+      : []),
+    discarding('its data', step`${container ? 'then' : `${lead}:`} shoal volume rm ${volume}`),
+  ]
+  const prune = (noun: string): Option[] =>
+    reclaimableBytes > 0 ? [[step`free ${humanSize(reclaimableBytes, 3)} with shoal ${noun} prune --all`]] : []
   // Its members have services of their own, and are removed one by one.
   if (isGroupName(volume))
     return kind === Kind.CONSUMER_VOLUME
-      ? `delete files in the members of ${volume}, which shoal volume ls --cluster lists`
-      : null
+      ? [[step`delete files in the members of ${volume}, which \`shoal volume ls --cluster\` lists`]]
+      : []
   switch (kind) {
-    case Kind.CONSUMER_VOLUME:
-      return `delete files in volume ${volume}${stop}, or remove it ${removeVolume}`
+    case Kind.CONSUMER_VOLUME: {
+      const text = `delete files in volume ${volume}`
+      return [[service ? step`${text} (\`shoal service stop ${service}\` ends its writes)` : { text }], removeVolume]
+    }
     case Kind.CONSUMER_SIZED_VOLUME:
-      return `remove volume ${volume} ${removeVolume}`
+      return [removeVolume]
     case Kind.CONSUMER_RETIRED_COPIES:
-      return 'delete the retired copies: shoal volume prune --retired'
+      return [
+        [discarding('any writes that only they have', step`delete the retired copies: shoal volume prune --retired`)],
+      ]
     case Kind.CONSUMER_LOG:
     case Kind.CONSUMER_CONTAINER:
-      return `remove the container with its logs and files: shoal rm --force ${container}`
+      return [[discarding('its logs and files', step`remove the container: shoal rm --force ${container}`)]]
     case Kind.CONSUMER_IMAGES:
       return prune('image')
     case Kind.CONSUMER_BUILD_CACHE:
       return prune('builder')
     case Kind.CONSUMER_OTHER:
-      return `delete other files on the file system of ${printable(disk.path, 200)}, which du -x finds`
+      return [[{ text: `delete other files on the file system of ${printable(disk.path, 200)}, which du -x finds` }]]
     default:
-      return null
+      return []
   }
 }

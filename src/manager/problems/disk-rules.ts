@@ -1,5 +1,6 @@
 import type { DiskStatus } from '#proto'
 import { printable } from '../../common/printable.js'
+import { remedy } from '../../common/rules/remedy.js'
 import type { Problem, Subject } from './contract.js'
 import { describeConsumers, spaceRemedy } from './disk-consumers.js'
 import { problemKey } from './problem-key.js'
@@ -16,15 +17,20 @@ export function diskProblems(subject: Subject, disk: DiskStatus | null, { hasQuo
   const inodes = disk.inodesUsedPercent > disk.usedPercent ? ` and ${disk.inodesUsedPercent} % of its inodes` : ''
   const consumers = disk.consumers.length > 0 ? `${CONSUMERS_PREFIX}${describeConsumers(disk)}` : ''
   const usage = `${disk.usedPercent} % of its space${inodes} in use${consumers}`
-  const remedy = spaceRemedy(subject.name, disk, hasQuorum)
-  const nearlyFull: Problem = { kind: 'disk_nearly_full', subject, cause: `the disk of ${path} has ${usage}`, remedy }
+  const advice = spaceRemedy(subject.name, disk, hasQuorum)
+  const nearlyFull: Problem = {
+    kind: 'disk_nearly_full',
+    subject,
+    cause: `the disk of ${path} has ${usage}`,
+    ...advice,
+  }
   if (!disk.isFull) return [nearlyFull]
   const state = disk.isReadOnly ? 'read-only' : `full${consumers}`
   const unwritable: Problem = {
     kind: 'disk_unwritable',
     subject,
     cause: `gets no new tasks, since the disk of ${path} is ${state}`,
-    remedy: disk.isReadOnly ? "see the host's kernel log, repair the file system and mount it read-write" : remedy,
+    ...(disk.isReadOnly ? remedy("see the host's kernel log, repair the file system and mount it read-write") : advice),
   }
   return disk.isReadOnly ? [unwritable] : [{ ...nearlyFull, causedBy: [problemKey(unwritable)] }, unwritable]
 }

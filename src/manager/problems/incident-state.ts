@@ -1,14 +1,17 @@
 // How incidents follow from their last state and the present problems (docs/internals/manager.md, "Problems and alerts"). Pure.
-import { type Alert, Incident, IncidentMember, NodeState, OperationState, type Timestamp } from '#proto'
+
+import { type Alert, Incident, IncidentMember, NodeState, type Timestamp } from '#proto'
 import { printable } from '../../common/printable.js'
+import { isHostFailure } from '../../common/rules/incidents.js'
 import { PROBLEMS, severityOf } from '../../common/rules/problem-kinds.js'
 import { clusterMs, millis } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import type { Problem } from './contract.js'
+import type { Problem, Work } from './contract.js'
 import { hasSummary, isDown, recordActions, recordOutages } from './incident-summary.js'
 import { causesOf } from './incidents.js'
 import { POWER_FAILURE_KEY, type PowerFailure, powerFailureProblem } from './power-failure.js'
-import { isHostFailure, problemKey } from './problem-key.js'
+import { problemKey } from './problem-key.js'
+import { findWork, RECOVERY_MAX_MS } from './work.js'
 
 /** How long a problem has to be absent to have ended, in ms, so that one that flaps is one alert. */
 export const RESOLVE_DELAY_MS = 10_000
@@ -21,8 +24,6 @@ const INDEPENDENT_MS = 2 * 60_000
 const LIKELY_CAUSE_MS = 5 * 60_000
 /** A power failure explains the problems that begin within this time after the managers' return, in ms. */
 const POWER_ON_MS = 2 * 60_000
-/** An outage that has lasted this long, in ms, is no longer expected to end by itself. */
-export const RECOVERY_MAX_MS = 10 * 60_000
 /** How long an incident with a summary is kept after its end, in ms, so that the next leader can still record it. */
 const ENDED_KEPT_MS = 5 * 60_000
 const TEXT_LENGTH_MAX = 200
@@ -59,7 +60,7 @@ export const membersOf = (incidents: readonly Incident[]): Map<string, IncidentA
 export function nextIncidents(
   before: readonly Incident[],
   evaluation: Evaluation,
-): { incidents: Incident[]; present: ReadonlyMap<string, Present> } {
+): { incidents: Incident[]; present: ReadonlyMap<string, Present>; work: ReadonlyMap<string, Work> } {
   const { view, now } = evaluation
   const nowMs = clusterMs(now)
   const firing = new Map(view.list('alertState').flatMap((state) => state.firing.map((a) => [a.key, a] as const)))
@@ -71,7 +72,8 @@ export function nextIncidents(
   const problems = [...lastingPowerFailure(open, firing, evaluation), ...evaluation.problems]
   const present = withCauses(problems, last, evaluation)
   measureShortages(present, last, nowMs)
-  decideWhoActs(present, view, nowMs)
+  const work = findWork(present, view, now)
+  decideWhoActs(present, work, nowMs)
   const absent = absentMembers(last, present, evaluation).filter(
     ({ member: { key, ended } }) => !ended || nowMs - clusterMs(ended) <= RESOLVE_DELAY_MS || firing.has(key),
   )
@@ -83,6 +85,7 @@ export function nextIncidents(
   return {
     incidents: all.filter((i) => !i.ended || (hasSummary(i) && nowMs - clusterMs(i.ended) < ENDED_KEPT_MS)),
     present,
+    work,
   }
 }
 
@@ -211,12 +214,10 @@ function measureShortages(present: ReadonlyMap<string, Present>, last: Members, 
 }
 
 /** Marks the problems that do not end unless an operator acts. */
-function decideWhoActs(present: ReadonlyMap<string, Present>, view: ReadView, nowMs: number): void {
-  const isInMaintenance = view.cluster()?.maintenance?.operation?.state === OperationState.OPERATION_RUNNING
+function decideWhoActs(present: ReadonlyMap<string, Present>, work: ReadonlyMap<string, Work>, nowMs: number): void {
   const needsOperator = ({ problem, member, incidentKey }: Present): boolean => {
     const { isOutage, isPast } = PROBLEMS[problem.kind]
-    // A reboot or an upgrade brings its nodes back, or pauses.
-    if (isInMaintenance && problem.kind === 'tasks_missing') return false
+    if (work.has(member.key)) return false
     if (problem.needsOperator !== undefined) return problem.needsOperator
     if (member.severity !== 'critical' || isPast || isHostFailure(incidentKey)) return false
     return !isOutage || (['crash_loop', 'domain_failing'].includes(problem.kind) && incidentKey === member.key)
@@ -225,6 +226,7 @@ function decideWhoActs(present: ReadonlyMap<string, Present>, view: ReadView, no
   for (const entry of present.values()) {
     const { problem, member, incidentKey } = entry
     const isOverdue =
+      !work.has(member.key) &&
       member.severity === 'critical' &&
       PROBLEMS[problem.kind].isOutage &&
       nowMs - Math.max(member.expectedSinceMs, member.severitySinceMs, problem.progressMs ?? 0) >= RECOVERY_MAX_MS

@@ -1,15 +1,17 @@
 // What an incident has cost: what was down, from when until when, and what became of the data. Pure.
+
 import { FormerCopyReason, type Incident, IncidentOutage, type Volume } from '#proto'
 import { secondsText, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { listText, subjectText } from '../../common/rules/incidents.js'
+import { isHostFailure, listText, problemText, subjectText } from '../../common/rules/incidents.js'
 import { PROBLEMS } from '../../common/rules/problem-kinds.js'
 import { clusterMs, isLostNode, isRunning, millis, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { Evaluation, IncidentAssignment, Present } from './incident-state.js'
 import { nodeName } from './node-rules.js'
 import { POWER_FAILURE_KEY } from './power-failure.js'
-import { isHostFailure, nodeFailure, problemKey } from './problem-key.js'
+import { nodeFailure, problemKey } from './problem-key.js'
+import { volumeText } from './projects.js'
 
 /** What is down again within this time, in ms, has had one outage. */
 const SAME_OUTAGE_MS = 30_000
@@ -113,13 +115,17 @@ export function recordActions(
     const [remedied] = (problem.remedies ?? []).flatMap((key) => present.get(key) ?? last.get(key) ?? [])
     const incident = incidents.get(remedied?.incidentKey ?? '')
     if (incident && member.sinceWallMs >= incident.beganMs && !last.has(member.key))
-      note(incident, member.key, `${subjectText(problem)} ${problem.cause}`)
+      note(incident, member.key, problemText(problem))
   }
   for (const incident of incidents.values())
     for (const volume of isHostFailure(incident.key) ? view.list('volume') : []) {
       if (!wasReplacedDuring(volume, incident)) continue
       const name = volume.spec?.annotations?.name ?? ''
-      note(incident, problemKey({ kind: 'volume_unavailable', subject: { type: 'volume', name } }), replacedText(name))
+      note(
+        incident,
+        problemKey({ kind: 'volume_unavailable', subject: { type: 'volume', name } }),
+        replacedText(view, name),
+      )
     }
   for (const incident of incidents.values())
     for (const { key, copyId, ended } of isHostFailure(incident.key) ? incident.members : []) {
@@ -127,18 +133,18 @@ export function recordActions(
       const volume = copyId && ended === now ? view.byName('volume', name) : null
       if (!volume || millis(volume.lastFailover?.time ?? null) >= incident.beganMs) continue
       // With an older manager, the volume records no former copies.
-      if (volume.copyId !== copyId) note(incident, key, replacedText(name))
+      if (volume.copyId !== copyId) note(incident, key, replacedText(view, name))
       else if (!isLostNode(view.get('node', volume.home)))
         note(
           incident,
           key,
-          `volume ${name} is back on ${volume.homeHostname}; if that lost power, writes that were not flushed to disk are lost: check the application's data`,
+          `${volumeText(view, name)} is back on ${volume.homeHostname}; if that lost power, writes that were not flushed to disk are lost: check the application's data`,
         )
     }
 }
 
-const replacedText = (name: string): string =>
-  `volume ${name} was restored, adopted or abandoned, so it may lack data: see shoal timeline`
+const replacedText = (view: ReadView, name: string): string =>
+  `${volumeText(view, name)} was restored, adopted or abandoned, so it may lack data: see shoal timeline`
 
 /** Whether an operator has replaced the volume's copy on a failed host of the incident. Its problem ends before that, when the restore begins. */
 const wasReplacedDuring = ({ formerCopies }: Volume, { beganMs, members }: Incident): boolean =>

@@ -2,11 +2,12 @@ import type { Incident, Timestamp } from '#proto'
 import { type Clock, Emitter, isKind, runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { severityOf } from '../../common/rules/problem-kinds.js'
+import { remedy } from '../../common/rules/remedy.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
 import { clusterMs, managersSupport, millis } from '../objects/index.js'
 import type { Commit, ReadView, ReplicatedStore } from '../store/index.js'
-import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, ServiceSummary, StatusSource } from './contract.js'
+import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
 import { nextIncidents, withStored } from './incident-state.js'
 import { STORED_INCIDENTS } from './incident-writer.js'
 import { nodeProblems } from './node-rules.js'
@@ -21,6 +22,7 @@ import { problemKey } from './problem-key.js'
 import { ServiceCache } from './service-cache.js'
 import { withSilences } from './silences.js'
 import { commitProblems, quorumProblems, swarmProblems } from './swarm-rules.js'
+import { withVolumeTitles } from './volume-titles.js'
 
 /** The interval of evaluations while nothing changes, in ms. Some problems begin or end with time alone. */
 const INTERVAL_MS = 2000
@@ -134,22 +136,17 @@ export class StatusMonitor implements StatusSource {
     const nodes = view.list('node')
     const evaluated = this.#services.evaluate(view, clusterMs(now))
     const services = evaluated.map((s) => s.summary)
-    let tasksByNode: Map<string, number> | undefined
-    const tasksOn = (id: string): number => {
-      tasksByNode ??= runningByNode(services)
-      return tasksByNode.get(id) ?? 0
-    }
     const unresponsiveMs = this.modules.unresponsiveMs?.()
     const found = [
       ...commitProblems(this.modules.raft.status(), nodes, this.modules.commitFailure?.() ?? null),
       ...swarmProblems(nodes),
-      ...nodes.flatMap((node) => nodeProblems(node, () => tasksOn(node.id), unresponsiveMs)),
+      ...nodes.flatMap((node) => nodeProblems(node, unresponsiveMs)),
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ]
     const acknowledged = new Set(view.list('alertState').flatMap((state) => state.acknowledged))
     const unacknowledged = found.filter((problem) => !acknowledged.has(problemKey(problem)))
-    const problems = withSilences(this.#activate(unacknowledged, view, now), view, now)
+    const problems = withSilences(this.#activate(withVolumeTitles(unacknowledged, view), view, now), view, now)
     return {
       hasLeader: !lost,
       isCurrent: true,
@@ -231,14 +228,18 @@ export class StatusMonitor implements StatusSource {
   #activate(problems: readonly Problem[], view: ReadView, now: Timestamp): ActiveProblem[] {
     this.#readStoredIncidents(view)
     const powerFailure = this.#detectPowerFailure(view, now)
-    const { incidents, present } = nextIncidents(this.#incidents, { problems, view, now, powerFailure })
+    const { incidents, present, work } = nextIncidents(this.#incidents, { problems, view, now, powerFailure })
     this.#incidents = incidents
     const offsetMs = this.modules.clock.monotonic() - clusterMs(now)
     return problems.concat(present.get(POWER_FAILURE_KEY)?.problem ?? []).map((problem) => {
       const { member, incidentKey, cause } = present.get(problemKey(problem))!
+      const handledBy = work.get(member.key)
+      const source = problem.inheritsRemedy && cause?.subject.type === problem.subject.type ? cause : problem
       return {
         ...problem,
-        ...(problem.inheritsRemedy && cause?.subject.type === problem.subject.type && { remedy: cause.remedy }),
+        ...(handledBy
+          ? { ...remedy(`no action needed: ${handledBy.message}`), work: handledBy }
+          : { remedy: source.remedy, remedySteps: source.remedySteps }),
         key: member.key,
         severity: severityOf(problem),
         incidentKey,
@@ -311,10 +312,4 @@ export class StatusMonitor implements StatusSource {
     this.#durationMs = this.#evaluatedMs - startMs
     this.#evaluated.emit(status)
   }
-}
-
-function runningByNode(services: readonly ServiceSummary[]): Map<string, number> {
-  const counts = new Map<string, number>()
-  for (const { tasksByNode } of services) for (const [id, n] of tasksByNode) counts.set(id, (counts.get(id) ?? 0) + n)
-  return counts
 }

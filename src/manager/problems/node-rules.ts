@@ -1,6 +1,7 @@
 import { type Node, NodeRole, NodeState, Reachability } from '#proto'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/index.js'
-import { isLostNode, maintenanceDeadlineMs, millis } from '../objects/index.js'
+import { onHost, remedy, step } from '../../common/rules/remedy.js'
+import { HEARTBEAT_FAILURE, isLostNode, millis } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { diskProblems } from './disk-rules.js'
 
@@ -13,30 +14,29 @@ const NOT_READY: Readonly<Partial<Record<NodeState, string>>> = {
 /** The name by which users know a node. */
 export const nodeName = (node: Node): string => node.spec?.annotations?.name || node.description?.hostname || node.id
 
-/** The problems of one node. `runningTasks` counts the tasks that should run there and were last seen running. */
-export function nodeProblems(node: Node, runningTasks: () => number, unresponsiveMs = 0): Problem[] {
+/** The problems of one node. */
+export function nodeProblems(node: Node, unresponsiveMs = 0): Problem[] {
   const subject = { type: 'node', name: nodeName(node), id: node.id } as const
   // A change of the status is the last write to a node that is gone, unless an operator has updated it since.
   const sinceMs = millis(node.meta?.updatedAt ?? null) || undefined
-  // An upgrade or a reboot is shown, but alerted only if the node does not return.
-  const progressMs = maintenanceDeadlineMs(node)
-  const times = progressMs === undefined ? { sinceMs } : { sinceMs, progressMs }
   const problems: Problem[] = []
   const state = NOT_READY[node.status?.state ?? NodeState.NODE_UNKNOWN]
   if (state) {
-    const message = node.status?.message ? `: ${node.status.message}` : ''
-    const tasks = runningTasks()
+    const message = node.status?.message ?? ''
     const silentMs = millis(node.status?.unresponsiveSince ?? null)
     // `--force` demotes a manager that is down. For a worker it is left out, since it would also remove one that has returned.
-    const force = node.managerStatus || node.role === NodeRole.MANAGER ? '--force ' : ''
+    const force = node.managerStatus || node.role === NodeRole.MANAGER ? ['--force'] : []
     problems.push({
       kind: 'node_down',
       subject,
-      cause: `is ${state}${message}${tasks > 0 ? `; ${tasks} of its tasks have no replacement` : ''}`,
-      remedy: `check the host, its network and shoald; if it is gone for good: shoal node rm ${force}${node.id}`,
+      cause: message === HEARTBEAT_FAILURE ? 'is not responding' : `is ${state}${message && `: ${message}`}`,
+      ...remedy(
+        'check the host, its network and shoald',
+        step`if it is gone for good: shoal node rm ${force} ${node.id}`,
+      ),
       isUndecided: !isLostNode(node),
       ...(silentMs > 0 && { lastSeenMs: silentMs - unresponsiveMs }),
-      ...times,
+      sinceMs,
     })
   }
   if (node.managerStatus?.reachability === Reachability.UNREACHABLE)
@@ -46,21 +46,27 @@ export function nodeProblems(node: Node, runningTasks: () => number, unresponsiv
       cause: `the leader cannot reach it at ${node.managerStatus.address}`,
       remedy: 'check that shoald runs there, and that no firewall blocks this port',
       isUndecided: !state && node.status?.unresponsive === true,
-      ...times,
+      sinceMs,
     })
   if (node.spec?.annotations?.labels[UNFINISHED_SWITCH_LABEL] !== undefined)
     problems.push({
       kind: 'migration_unfinished',
       subject,
       cause: 'the switch from Docker has begun there and has not finished, so services may be down',
-      remedy: 'unless it still runs, repeat shoal migrate swarm switch on that host, or run shoal migrate swarm revert',
+      ...remedy(
+        onHost(subject.name, step`unless it still runs, repeat \`shoal migrate swarm switch\` on that host`),
+        onHost(subject.name, step`or run shoal migrate swarm revert`),
+      ),
     })
   if (!state && node.spec?.desiredRole === NodeRole.MANAGER && node.managerStatus === null)
     problems.push({
       kind: 'manager_not_joined',
       subject,
       cause: 'is to be a manager, but has not joined the other managers, and does not count towards the quorum',
-      remedy: `open its port 2377/tcp to the managers, and see the log of shoald there; or: shoal node demote ${node.id}`,
+      ...remedy(
+        'open its port 2377/tcp to the managers, and see the log of shoald there',
+        step`or: shoal node demote ${node.id}`,
+      ),
     })
   const duplicates = node.status?.duplicateAddresses ?? []
   if (duplicates.length > 0)
@@ -68,7 +74,10 @@ export function nodeProblems(node: Node, runningTasks: () => number, unresponsiv
       kind: 'node_duplicated',
       subject,
       cause: `several hosts have its identity (${duplicates.join(', ')}), as after cloning a disk: each runs its tasks, and their traffic can go to the wrong one`,
-      remedy: 'on the copy, run shoal swarm leave --force and join again; then restart shoald on the original',
+      ...remedy(
+        onHost('the copy', step`on the copy, run \`shoal swarm leave --force\` and join again`),
+        'then restart shoald on the original',
+      ),
     })
   // The last report of a node that is down is out of date.
   if (node.status?.state !== NodeState.NODE_DOWN)

@@ -30,6 +30,3 @@ export const dependencyOutage = ({ spec }: Service): string[] => [
   ...(stackOf(spec) ? [`outage/stack/${stackOf(spec)}`] : []),
   ...networksOf(spec).map(({ target }) => `outage/network/${target}`),
 ]
-
-/** Whether the key is that of the failure of one host, or of all. */
-export const isHostFailure = (key: string): boolean => /^(node_down|manager_unreachable|power_failure)\//.test(key)

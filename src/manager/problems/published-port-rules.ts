@@ -1,4 +1,5 @@
 import { type Node, NodeState, PortProtocol, type Service } from '#proto'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { ingressPortsOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { ProblemRule } from './contract.js'
@@ -34,7 +35,10 @@ export const publishedPortProblems: ProblemRule = (view) => {
       subject: { type: 'service', name: service.spec?.annotations?.name ?? service.id },
       reportedBy: [...nodes][0]!.id,
       cause: `is not reachable on ${ports.size > 1 ? 'ports' : 'port'} ${shown}${more} of ${nodeNames([...nodes])}: in use by another program or container`,
-      remedy: 'shoal network doctor names it; stop it, publish another port, or publish with mode=host on other nodes',
+      ...remedy(
+        step`\`shoal network doctor\` names it`,
+        'stop it, publish another port, or publish with mode=host on other nodes',
+      ),
     }
   })
 }

@@ -1,6 +1,7 @@
 import type { Node } from '#proto'
 import { timeText } from '../../common/index.js'
-import { EXPIRED_ROOT_REMEDY, nodesToRotate, rootExpiryMs } from '../ca/index.js'
+import { remedy, step } from '../../common/rules/remedy.js'
+import { nodesToRotate, rootExpiryMs } from '../ca/index.js'
 import { clusterMs, isLostNode } from '../objects/index.js'
 import type { Problem, ProblemRule } from './contract.js'
 import { nodeNames } from './node-names.js'
@@ -12,6 +13,8 @@ const DAY_MS = 86_400_000
 /** How long before a root's expiry it is a problem, and a critical one. Generated roots are valid for 20 years. */
 const ROOT_WARNING_MS = 30 * DAY_MS
 const ROOT_CRITICAL_MS = 7 * DAY_MS
+
+const RECOVER = step`run \`shoal swarm recover\` once, on one manager, which replaces the root CA`
 
 export const rootExpiryProblems: ProblemRule = (view, nowMs) => {
   const ca = view.cluster()?.rootCa
@@ -25,7 +28,9 @@ export const rootExpiryProblems: ProblemRule = (view, nowMs) => {
       cause: isExpired
         ? `has a root CA that expired on ${timeText(expiryMs)}: nodes cannot open new connections to each other`
         : `has a root CA that expires on ${timeText(expiryMs)}: nodes will then refuse each other`,
-      remedy: isExpired ? EXPIRED_ROOT_REMEDY : 'replace it: shoal swarm ca --rotate [--ca-cert FILE --ca-key FILE]',
+      ...(isExpired
+        ? remedy(RECOVER, 'then join each other node again with a new token')
+        : remedy(step`replace it: shoal swarm ca --rotate`, 'for a root of your own, add --ca-cert and --ca-key')),
       isCritical: expiryMs - nowMs <= ROOT_CRITICAL_MS,
     },
   ]
@@ -44,7 +49,7 @@ function lockedOutProblems(all: readonly Node[], root: Uint8Array, nowMs: number
       kind: 'ca_expiring',
       subject: { type: 'swarm', name: '' },
       cause: `has a new root CA, but the expired one is still trusted by ${nodeNames(nodes)}`,
-      remedy: `${EXPIRED_ROOT_REMEDY}: shoal swarm join-token prints the command`,
+      ...remedy(step`join each of them again with a new token: \`shoal swarm join-token worker\` prints the command`),
       isCritical: true,
     },
   ]
@@ -61,10 +66,9 @@ export const rotationProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs)
       kind: 'ca_rotation_stalled',
       subject: { type: 'swarm', name: '' },
       cause: `still trusts its old root CA: the rotation waits for ${nodeNames(nodes)}`,
-      remedy:
-        down.length > 0
-          ? `start or unlock ${nodeNames(down)}; if a node is lost for good: shoal node rm --force NODE`
-          : `see why the renewal fails in the log of shoald on ${nodeNames(nodes)}`,
+      ...(down.length > 0
+        ? remedy(`start or unlock ${nodeNames(down)}`, step`if a node is lost for good: shoal node rm --force NODE`)
+        : remedy(`see why the renewal fails in the log of shoald on ${nodeNames(nodes)}`)),
       causedBy: down.flatMap(({ id }) => nodeFailure(id)),
     },
   ]

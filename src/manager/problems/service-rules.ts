@@ -1,12 +1,16 @@
 import {
   JobResult,
+  MountType,
   RestartCondition,
   type Service,
+  type ServiceSpec,
   type ServiceStatus,
   type Task,
   TaskState,
   UpdateState,
 } from '#proto'
+import { listOf } from '../../common/list-of.js'
+import { discarding, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
   createdMs,
@@ -35,6 +39,7 @@ import {
   serviceOutage,
   volumeOutage,
 } from './problem-key.js'
+import { projectOf } from './projects.js'
 import { type Cause, type HistoryContext, TaskHistory } from './task-history.js'
 
 /** The only kind of a service's problems that can end without a change of the store. */
@@ -105,15 +110,18 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
   })
 }
 
-/** The command that brings back the last specification that worked, if a plain rollback would not. */
-function stableRollback(service: Service): string | null {
+/** The arguments of the rollback that brings back the last specification that worked, if a plain rollback would not. */
+function stableRollback(service: Service): string[] | null {
   const { stableSpec, spec, previousSpec } = service
   if (!stableSpec || [spec, previousSpec].some((other) => equal(other?.task, stableSpec.task))) return null
-  return `shoal service rollback --stable ${nameOf(service)}`
+  return ['--stable', nameOf(service)]
 }
 
-/** Null if there is nothing to return to. After a rollback, the previous specification is the one that was undone. */
-function rollbackCommand(service: Service): string | null {
+/**
+ * The step that undoes an update, or null if there is nothing to return to. After a rollback, the previous specification
+ * is the one that was undone.
+ */
+function rollbackStep(lead: string, service: Service): RemedyStep | null {
   const { spec, previousSpec, updateStatus } = service
   const state = updateStatus?.state
   const canUndo =
@@ -122,7 +130,21 @@ function rollbackCommand(service: Service): string | null {
     (state === UpdateState.UPDATE_PAUSED ||
       !equal(previousSpec.task, spec?.task) ||
       !equal(networksOf(previousSpec), networksOf(spec)))
-  return stableRollback(service) ?? (canUndo ? `shoal service rollback ${nameOf(service)}` : null)
+  const stable = stableRollback(service)
+  if (!stable && !canUndo) return null
+  const rollback = step`${lead} shoal service rollback ${stable ?? nameOf(service)}`
+  const dropped = droppedVolumes(spec, stable ? service.stableSpec : previousSpec)
+  return dropped.length > 0
+    ? discarding(`the writes to ${listOf(dropped)}, since that version mounts other data`, rollback)
+    : rollback
+}
+
+/** The named volumes that a service writes to, and would not mount with the other specification. */
+function droppedVolumes(spec: ServiceSpec | null, other: ServiceSpec | null): string[] {
+  const [present, wanted] = [spec, other].map((s) => s?.task?.container?.mounts ?? [])
+  return present!
+    .filter(({ type, source, readonly }) => type === MountType.VOLUME && source !== '' && !readonly)
+    .flatMap(({ source }) => (wanted!.some((mount) => mount.source === source) ? [] : `volume ${source}`))
 }
 
 function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
@@ -130,13 +152,17 @@ function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
   const { message } = service.updateStatus!
   const failure = history.lastFailure()
   const isNamed = !failure || message.includes(failure.task?.status?.err ?? '')
-  const rollback = rollbackCommand(service)
   return [
     {
       kind: 'update_paused',
       causedBy: serviceFailure(nameOf(service)),
       cause: isNamed ? message : `${message}; ${failure.text}`,
-      remedy: `correct the service with shoal service update${rollback ? `, or ${rollback}` : ''}`,
+      ...remedy(
+        projectOf(service)
+          ? step`correct the project and repeat shoal deploy`
+          : step`correct the service with shoal service update ${nameOf(service)}`,
+        rollbackStep('or', service),
+      ),
       task: failure?.task,
     },
   ]
@@ -153,7 +179,7 @@ function blockedUpdate(service: Service): Finding[] {
       kind: 'update_blocked',
       cause,
       causedBy: serviceFailure(nameOf(service)),
-      remedy: `see shoal service explain ${nameOf(service)}`,
+      ...remedy(step`see shoal service explain ${nameOf(service)}`),
     },
   ]
 }
@@ -165,11 +191,12 @@ function failedRun(service: Service): Finding[] {
   if (run?.result !== JobResult.RUN_FAILED && run?.result !== JobResult.RUN_MISSED) return []
   const name = nameOf(service)
   const isMissed = run.result === JobResult.RUN_MISSED
+  const runNow = step`to run it now: shoal service restart ${name}`
   return [
     {
       kind: 'job_failed',
       cause: `its last run ${isMissed ? 'was missed' : run.timedOut ? 'timed out' : 'failed'}: see shoal service runs ${name}`,
-      remedy: `${isMissed ? '' : `see shoal service logs ${name}; `}to run it now: shoal service restart ${name}`,
+      ...(isMissed ? remedy(runNow) : remedy(step`see shoal service logs ${name}`, runNow)),
       sinceMs: millis(run.ended ?? run.due) || undefined,
     },
   ]
@@ -185,7 +212,11 @@ function failedJob({ service, slots, condition }: ServiceState, context: History
     {
       kind: 'job_failed',
       cause: `the job has failed: ${service.jobStatus?.timedOut ? TIMED_OUT_MESSAGE : (exit?.text ?? 'a task was stopped before it completed, and is not restarted')}`,
-      remedy: `see shoal service logs ${name}; to run it again: shoal service restart ${name}; or remove it`,
+      ...remedy(
+        step`see shoal service logs ${name}`,
+        step`to run it again: shoal service restart ${name}`,
+        'or remove it',
+      ),
       task: exit?.task,
     },
   ]
@@ -204,18 +235,19 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   const shortage = waiting.some((t) => t.startAfter !== null) ? 'restarting' : 'starting'
   const loop = history.crashLoop()
   const isCritical = !isJob(service) && condition.serving <= (loop ? history.runningInLoop() : 0)
-  const rollback = loop && rollbackCommand(service)
   const crashing = (cause: Cause, prefix = ''): Finding => ({
     kind: CRASH_LOOP,
     cause: prefix + cause.text,
-    remedy: `see shoal service logs ${name}${rollback ? `; to undo an update: ${rollback}` : ''}`,
+    ...remedy(step`see shoal service logs ${name}`, rollbackStep('to undo an update:', service)),
     isCritical,
     task: cause.task,
   })
   const missing = ({ text, task, isFinal }: Cause, isStuck = isFinal): Finding => ({
     kind: 'tasks_missing',
     cause: count + text,
-    remedy: isFinal ? `to start it again: shoal service update --force ${name}` : `see shoal service explain ${name}`,
+    ...remedy(
+      isFinal ? step`to start it again: shoal service update --force ${name}` : step`see shoal service explain ${name}`,
+    ),
     task,
     shortage,
     isCritical,
@@ -232,8 +264,8 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   if (condition.desired === 0) return [missing({ text: 'its nodes are down' }, true)]
   const unreachable = waiting.length === 0 && history.unreachable()
   if (unreachable) return [missing(unreachable)]
-  const step = mostFrequent(waiting.map(stateOf))
-  const text = step === undefined ? 'the missing tasks are being created' : BEFORE_START.get(step)
+  const stage = mostFrequent(waiting.map(stateOf))
+  const text = stage === undefined ? 'the missing tasks are being created' : BEFORE_START.get(stage)
   return [{ ...missing({ text: text ?? 'a task has stopped' }), progressMs: updateProgressMs(state, waiting) }]
 }
 

@@ -1,6 +1,7 @@
 import type { Node } from '#proto'
+import { discarding, type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { FREE_BYTES_FLOOR, type RaftNodeStatus } from '../../raft/index.js'
-import { countVoters, noLeader } from '../objects/index.js'
+import { clusterMs, countVoters, noLeader } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { Problem, Subject } from './contract.js'
 import { diskProblems } from './disk-rules.js'
@@ -11,6 +12,8 @@ export const QUORUM_LOST = 'quorum_lost'
 /** The kind of the problem that there is a leader, but no change is committed. */
 export const COMMITS_FAILING = 'commits_failing'
 
+/** How long after a second manager has joined the alert waits for the third, in ms. Hosts are installed one by one. */
+const THIRD_MANAGER_MS = 15 * 60_000
 const SWARM: Subject = { type: 'swarm', name: '' }
 const FLOOR = `${FREE_BYTES_FLOOR / 2 ** 20} MiB`
 
@@ -39,22 +42,29 @@ export function quorumProblems(
   const state = fullCount === disks.length ? 'full' : 'nearly full'
   const seen = members.map((m) => ({ ...m, own: raftId }))
   // A recovery beside a working quorum would split the swarm in two.
-  const reconnect = countVoters(seen).isPartialPartition
-    ? 'run shoal status on another manager, and check the network and firewall between this manager and the missing ones'
-    : 'start or reconnect the missing managers; if they are lost for good, and no other manager has a leader: shoal swarm recover'
-  const remedies = [
-    ...(names
-      ? [`free at least ${FLOOR} on ${names}: a manager that a full disk has stopped then starts by itself`]
-      : []),
-    ...(names && fullCount === missing.length ? [] : [reconnect]),
-  ]
+  const reconnect = (lead: string): Remedy =>
+    countVoters(seen).isPartialPartition
+      ? remedy(
+          step`${lead}run \`shoal status\` on another manager, and check the network and firewall between this manager and the missing ones`,
+        )
+      : remedy(
+          `${lead}start or reconnect the missing managers`,
+          discarding(
+            'the changes that only they have',
+            step`if they are lost for good, and no other manager has a leader: shoal swarm recover`,
+          ),
+        )
+  const freeSpace = `free at least ${FLOOR} on ${names}: a manager that a full disk has stopped then starts by itself`
+  const advice = names
+    ? remedy(freeSpace, ...(fullCount === missing.length ? [] : reconnect('otherwise ').remedySteps!))
+    : reconnect('')
   const { message } = noLeader(seen)
   const cause = names ? `${message} ${names} last reported a ${state} disk.` : message
   const lost: Problem = {
     kind: QUORUM_LOST,
     subject: SWARM,
     cause,
-    remedy: remedies.join('. Otherwise '),
+    ...advice,
     needsOperator: true,
   }
   return [lost, ...disks].map((problem) => ({ ...problem, sinceMs }))
@@ -77,7 +87,10 @@ export function commitProblems(raft: RaftNodeStatus, nodes: readonly Node[], fai
   const details = isFull
     ? {
         cause: `${effect}: ${reason}`,
-        remedy: `free at least ${FLOOR} in the data root of ${where}; shoal status shows what takes the space`,
+        ...remedy(
+          `free at least ${FLOOR} in the data root of ${where}`,
+          step`\`shoal status\` shows what takes the space`,
+        ),
       }
     : {
         cause: `${effect}: ${leader} has a quorum, but ${failure}`,
@@ -88,14 +101,16 @@ export function commitProblems(raft: RaftNodeStatus, nodes: readonly Node[], fai
 
 /** The problems of the swarm as a whole. */
 export function swarmProblems(nodes: readonly Node[]): Problem[] {
-  if (nodes.filter((n) => n.managerStatus !== null).length !== 2) return []
+  const managers = nodes.filter((n) => n.managerStatus !== null)
+  if (managers.length !== 2) return []
   return [
     {
       kind: 'two_managers',
       subject: SWARM,
       cause:
         'Running Swarm in a two-manager configuration. This configuration provides no fault tolerance: the swarm loses its quorum if either manager fails.',
-      remedy: 'add a third manager with shoal node promote, or demote one',
+      ...remedy(step`add a third manager with shoal node promote NODE`, 'or demote one'),
+      progressMs: Math.max(...managers.map(({ meta }) => clusterMs(meta?.createdAt))) + THIRD_MANAGER_MS,
     },
   ]
 }

@@ -6,6 +6,7 @@ import { printable } from '../../common/printable.js'
 import { expectedRefusal } from '../../common/rules/failover-loss.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { isMember } from '../../common/rules/volume-kind.js'
+import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
@@ -182,7 +183,7 @@ function failoverObstacle({ view, index, now }: Context, volume: Volume, standby
     const reason = reportedText(error ? `${failoverRefusal}: ${error}` : failoverRefusal)
     return manual(reason, !isCatchingUp && volume.move === null)
   }
-  if (!volume.isArmed) return manual('it is being armed', false)
+  if (!volume.isArmed) return manual(BEING_ARMED, false)
   if (failoverRefusal === '') return null
   // An older standby reports only whether it is behind.
   const labels = volume.spec?.annotations?.labels

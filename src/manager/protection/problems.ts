@@ -1,4 +1,5 @@
 import { ProtectionState } from '#proto'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { unreachableManagers } from '../failover/quorum.js'
 import { millis, timestamp } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
@@ -29,7 +30,7 @@ export const protectionProblems: ProblemRule = (view, nowMs, clusterNowMs = nowM
           kind: 'protection_lost',
           subject,
           cause: `is not protected${CONSEQUENCES[state] ?? ''}: ${reason}`,
-          remedy: `correct that; \`shoal volume ls --cluster\` shows when it is protected again`,
+          ...remedy('correct that', step`\`shoal volume ls --cluster\` shows when it is protected again`),
           inheritsRemedy: true,
           causedBy: [...details.map((kind) => problemKey({ kind, subject })), ...nodes.flatMap(nodeFailure)],
           sinceMs: millis(lostSince),

@@ -2,7 +2,7 @@
 // report (docs/reference/quotas.md).
 import { CopyState, type Mount, type ServiceSpec, type VolumeCopy } from '#proto'
 import { isKind, STACK_LABEL } from '../../common/index.js'
-import { conversionRemedy } from '../../common/rules/conversion-remedy.js'
+import { conversionStep } from '../../common/rules/conversion-remedy.js'
 import type { QuotaResource } from '../../common/rules/quota.js'
 import { isStackPattern, matchesStack } from '../../common/rules/stack-pattern.js'
 import { SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
@@ -93,7 +93,7 @@ function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec
     // A label does not limit existing data until that is converted, which needs a service with the label.
     const directory = owners.index.dataCopies(member).find(({ copy }) => limitOf(copy) === 0)
     if (directory && (hasTasks || bytes === 0)) {
-      const remedy = conversionRemedy(member, hostnameOf(directory.node))
+      const remedy = conversionStep(member, hostnameOf(directory.node)).text
       raise(
         unlimited,
         `volume ${member} has no size: deploy its service with the label ${SIZE_LABEL} and 0 replicas, and ${remedy}`,

@@ -64,6 +64,8 @@ export class ProblemEntries {
     // The heartbeat timeout has been its delay.
     if (kind === 'node_down' && store.view().get('node', subject.id ?? '')?.status?.state === NodeState.NODE_DOWN)
       return true
+    // The operation has entries of its own.
+    if (problem.work) return false
     // A rolling update lacks a task all the time.
     if (
       shortage &&

@@ -1,6 +1,7 @@
 import { PressureKind as Kind, type Node, NodeState, type ResourcePressure } from '#proto'
 import { humanDuration } from '../../common/duration.js'
 import { printable } from '../../common/printable.js'
+import { onHost, remedy, type SafeStep, step } from '../../common/rules/remedy.js'
 import { PRESSURE_REPORTS_MAX } from '../../common/rules/usage.js'
 import { binarySize } from '../../common/size.js'
 import { hostnameOf } from '../objects/index.js'
@@ -11,9 +12,18 @@ import type { ReadView } from '../store/index.js'
 const NAME_LENGTH_MAX = 200
 /** The flags that set a limit, of `service update` and of `update`. */
 const LIMIT_FLAGS = {
-  memory: ['--limit-memory SIZE', '--memory SIZE --memory-swap SIZE'],
-  cpu: ['--limit-cpu N', '--cpus N'],
-  pids: ['--limit-pids N', '--pids-limit N'],
+  memory: [
+    ['--limit-memory', 'SIZE'],
+    ['--memory', 'SIZE', '--memory-swap', 'SIZE'],
+  ],
+  cpu: [
+    ['--limit-cpu', 'N'],
+    ['--cpus', 'N'],
+  ],
+  pids: [
+    ['--limit-pids', 'N'],
+    ['--pids-limit', 'N'],
+  ],
 } as const
 
 /** The shortages that nodes report. Those that one service causes form one incident, whose root is the earliest. */
@@ -56,10 +66,13 @@ function consumerOf(view: ReadView, node: Node, { service, container }: Resource
   return { type: 'service', name: stored.spec?.annotations?.name ?? service }
 }
 
-function limitCommand(node: Node, { type, name }: Subject, resource: keyof typeof LIMIT_FLAGS): string {
+/** The step that sets a limit. `lead` begins its text. */
+function limitStep(lead: string, node: Node, { type, name }: Subject, resource: keyof typeof LIMIT_FLAGS): SafeStep {
   const [ofService, ofContainer] = LIMIT_FLAGS[resource]
-  if (type === 'service') return `shoal service update ${ofService} ${name}`
-  return `on ${hostnameOf(node)}, shoal update ${ofContainer} ${name}`
+  const host = hostnameOf(node)
+  return type === 'service'
+    ? step`${lead}: shoal service update ${ofService} ${name}`
+    : onHost(host, step`${lead}: on ${host}, shoal update ${ofContainer} ${name}`)
 }
 
 const durationText = (seconds: number): string => humanDuration(Math.max(60, seconds) * 1000).toLowerCase()
@@ -81,7 +94,7 @@ function ofNode(node: Node, consumer: Subject, pressure: ResourcePressure): Prob
         kind: 'memory_pressure',
         subject,
         cause: `${state}: ${who} ${usage} ${binarySize(used)} of ${binarySize(limit)}`,
-        remedy: `add memory or a node, or set a limit: ${limitCommand(node, consumer, 'memory')}`,
+        ...remedy('add memory or a node', limitStep('or set a limit', node, consumer, 'memory')),
       }
     }
     case Kind.PRESSURE_NODE_PIDS:
@@ -89,14 +102,14 @@ function ofNode(node: Node, consumer: Subject, pressure: ResourcePressure): Prob
         kind: 'pid_pressure',
         subject,
         cause: `is running out of process IDs: ${who} has ${used} of ${limit}`,
-        remedy: `set a limit: ${limitCommand(node, consumer, 'pids')}`,
+        ...remedy(limitStep('set a limit', node, consumer, 'pids')),
       }
     case Kind.PRESSURE_NODE_CPU:
       return {
         kind: 'cpu_pressure',
         subject,
         cause: `tasks keep waiting for a CPU: ${who} uses the most, ${cpusText(used)} of ${cpusText(limit)} CPUs`,
-        remedy: `add CPUs or a node, or set a limit: ${limitCommand(node, consumer, 'cpu')}`,
+        ...remedy('add CPUs or a node', limitStep('or set a limit', node, consumer, 'cpu')),
       }
     case Kind.PRESSURE_NODE_IO:
       return {
@@ -115,17 +128,20 @@ function ofConsumer(node: Node, subject: Subject, pressure: ResourcePressure): P
   const host = hostnameOf(node)
   const ownLimit = `its memory limit of ${binarySize(limit)}`
   const killReason = `${limit ? `by ${ownLimit}` : 'because the node was out of memory'} (OOMKilled)`
-  const remedy = `look for a memory leak, or ${limit ? 'raise the' : 'set a'} limit: ${limitCommand(node, subject, 'memory')}`
+  const advice = remedy(
+    'look for a memory leak',
+    limitStep(`or ${limit ? 'raise the' : 'set a'} limit`, node, subject, 'memory'),
+  )
   switch (kind) {
     case Kind.PRESSURE_OOM_KILL:
       return {
         kind: 'process_oom_killed',
         subject,
         cause: `a child process was killed on ${host} ${killReason}`,
-        remedy: limit ? remedy : `add memory to ${host}, or limit the memory of the services there`,
+        ...(limit ? advice : remedy(`add memory to ${host}, or limit the memory of the services there`)),
       }
     case Kind.PRESSURE_MEMORY_LIMIT:
-      return { kind: 'memory_limit_reached', subject, cause: `stalls on ${host} at ${ownLimit}`, remedy }
+      return { kind: 'memory_limit_reached', subject, cause: `stalls on ${host} at ${ownLimit}`, ...advice }
     case Kind.PRESSURE_MEMORY_GROWTH:
       return {
         kind: 'memory_growing',
@@ -133,14 +149,14 @@ function ofConsumer(node: Node, subject: Subject, pressure: ResourcePressure): P
         cause: wasKilled
           ? `grew steadily on ${host} until it was killed ${killReason}`
           : `has grown steadily to ${binarySize(used)} on ${host}; at that rate it ${limit ? `reaches ${ownLimit}` : "uses up the node's memory"} in ${durationText(seconds)}`,
-        remedy,
+        ...advice,
       }
     case Kind.PRESSURE_PIDS_LIMIT:
       return {
         kind: 'pids_limit_reached',
         subject,
         cause: `failed to start processes on ${host} at its limit of ${limit} processes and threads`,
-        remedy: `look for a fork loop or a thread leak, or raise the limit: ${limitCommand(node, subject, 'pids')}`,
+        ...remedy('look for a fork loop or a thread leak', limitStep('or raise the limit', node, subject, 'pids')),
       }
     default:
       return null

@@ -12,6 +12,7 @@ import {
 } from '#proto'
 import { timeText } from '../../common/index.js'
 import { replacesData } from '../../common/rules/move-kind.js'
+import { discarding, onHost, type Remedy, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import {
   hasFeature,
   hasMinAvailable,
@@ -27,7 +28,7 @@ import { VOLUME_HOMES } from './contract.js'
 import { latestRetiredCopy } from './former-copies.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { copiesById } from './node-reports.js'
-import { abandonRemedy, adoptCommand, adoptEffects, adoptRemedy, nodeReference } from './remedies.js'
+import { abandonStep, adoptStep, failoverStep, nodeReference, useCopyStep } from './remedies.js'
 import { claimants, nodesWithLaterCopy, unknownCopies } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex } from './volume-index.js'
@@ -35,12 +36,10 @@ import { copyIdFor, type VolumeIndex } from './volume-index.js'
 /** For how many volumes one message gives a remedy. */
 const REMEDIES_MAX = 5
 
-/** Why no task can start on a volume. */
-export interface Unavailability {
+/** Why no task can start on a volume. The remedy is empty if that ends by itself. */
+export interface Unavailability extends Remedy {
   /** Follows "volume NAME": "is on w2, which is down". */
   readonly cause: string
-  /** Empty if it ends by itself. */
-  readonly remedy: string
 }
 
 /** Null if tasks can start at the volume's home, or if the scheduler is still to choose one. */
@@ -56,7 +55,7 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
   if (newer !== null)
     return {
       cause: `has a newer copy on ${hostnameOf(newer)} than the one that the managers know, as after a swarm restore`,
-      remedy: `use it with \`shoal volume adopt ${name} ${nodeReference(index, newer)}\``,
+      ...remedy(step`use it with \`shoal volume adopt ${name} ${nodeReference(index, newer)}\``),
     }
   if (volume.home === '') return null
   const home = index.view.get('node', volume.home)
@@ -64,12 +63,15 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
   if (claimant)
     return {
       cause: `is on ${volume.homeHostname}, which ${home ? 'is down' : 'was removed from the swarm'}; node ${claimant.id} (${hostnameOf(claimant)}) reports its data`,
-      remedy: `if that is the same host, or you have moved the disk there, run \`shoal volume adopt ${name} ${claimant.id}\`; otherwise that node may be compromised`,
+      ...remedy(
+        step`if that is the same host, or you have moved the disk there, run \`shoal volume adopt ${name} ${claimant.id}\``,
+        'otherwise that node may be compromised',
+      ),
     }
   if (home === null)
     return {
       cause: `is on ${volume.homeHostname}, which was removed from the swarm`,
-      remedy: `join that host again; ${lostRemedy(index, name)}`,
+      ...remedy('join that host again', ...lostDataSteps(index, name)),
     }
   const unavailable = nodeUnavailability(index, name, home)
   if (unavailable !== null) return unavailable
@@ -79,16 +81,22 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
   if (unknown)
     return {
       cause: `is missing on its home ${host}, but ${hostnameOf(unknown.node)} has its data in ${unknown.copy.name}, as after a swarm restore`,
-      remedy: `${isLostNode(unknown.node) ? 'start that host, and ' : ''}${adoptRemedy(index, name, unknown)}`,
+      ...remedy(useCopyStep(index, name, unknown, isLostNode(unknown.node) ? 'start that host, and ' : '')),
     }
   if (index.localCopies(name).some(({ node }) => node.id === home.id))
     return {
       cause: `is missing on its home ${host}, which has another volume of that name`,
-      remedy: `if that has the data, use it with \`shoal volume adopt ${name} ${host}\`; ${lostRemedy(index, name)}`,
+      ...remedy(
+        step`if that has the data, use it with \`shoal volume adopt ${name} ${host}\``,
+        ...lostDataSteps(index, name),
+      ),
     }
   return {
     cause: `is missing on its home ${host}`,
-    remedy: `if \`shoal info\` on ${host} reports damage, run \`shoald --repair\` there; ${lostRemedy(index, name)}`,
+    ...remedy(
+      onHost(host, step`if \`shoal info\` on ${host} reports damage, run \`shoald --repair\` there`),
+      ...lostDataSteps(index, name),
+    ),
   }
 }
 
@@ -96,12 +104,15 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
 export function nodeUnavailability(index: VolumeIndex, name: string, node: Node): Unavailability | null {
   const host = hostnameOf(node)
   const on = `is on ${host}, which`
-  if (isLostNode(node)) return { cause: `${on} is down`, remedy: lostHomeRemedy(index, [name], node) }
+  if (isLostNode(node)) return { cause: `${on} is down`, ...lostHomeRemedy(index, [name], node) }
   const availability = node.spec?.availability ?? NodeAvailability.ACTIVE
   if (availability !== NodeAvailability.ACTIVE)
     return {
       cause: `${on} is ${availability === NodeAvailability.DRAIN ? 'drained' : 'paused'}`,
-      remedy: `run \`shoal node update --availability active ${host}\`, or \`shoal volume move ${name} NODE\``,
+      ...remedy(
+        step`run \`shoal node update --availability active ${host}\``,
+        step`or \`shoal volume move ${name} NODE\``,
+      ),
     }
   if (node.status?.state !== NodeState.NODE_READY)
     return { cause: `${on} has not reported to the leader yet`, remedy: '' }
@@ -109,30 +120,30 @@ export function nodeUnavailability(index: VolumeIndex, name: string, node: Node)
 }
 
 /** What to do for the volumes of a home that is down. Each may have another source for its data. */
-export function lostHomeRemedy(index: VolumeIndex, names: readonly string[], home: Node): string {
-  const remedies = names
-    .slice(0, REMEDIES_MAX)
-    .map((name) => (names.length > 1 ? `for ${name}: ` : '') + lostRemedy(index, name, '--force '))
-  if (names.length > REMEDIES_MAX) remedies.push('then repeat the command for the other volumes')
-  return [`bring ${hostnameOf(home)} back`, ...remedies].join('; ')
+export function lostHomeRemedy(index: VolumeIndex, names: readonly string[], home: Node): Remedy {
+  const steps = names.slice(0, REMEDIES_MAX).flatMap((name) => {
+    const [first, ...others] = lostDataSteps(index, name, ['--force'])
+    return [names.length > 1 ? { ...first!, text: `for ${name}: ${first!.text}` } : first, ...others]
+  })
+  const rest = names.length > REMEDIES_MAX && 'then repeat the command for the other volumes'
+  return remedy(`bring ${hostnameOf(home)} back`, ...steps, rest)
 }
 
-function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
+function lostDataSteps(index: VolumeIndex, name: string, flags: readonly string[] = []): RemedyStep[] {
   const volume = volumeObject(index.view, name)
   const unknown = volume ? unknownCopies(index, volume).filter(({ node }) => !isLostNode(node)) : []
   // These come first, since they may have later writes than any other source.
   const adoptions = unknown
     .filter(({ node }) => node.id !== volume?.home)
-    .map((found) => `or ${adoptRemedy(index, name, found)}`)
-  return [...adoptions, olderDataRemedy(index, name, flags)].join('; ')
+    .map((found) => useCopyStep(index, name, found, 'or '))
+  return [...adoptions, ...olderDataSteps(index, name, flags)]
 }
 
 /** The sources that lack the last writes: a standby, a backup, a retired copy, or none. */
-function olderDataRemedy(index: VolumeIndex, name: string, flags: string): string {
+function olderDataSteps(index: VolumeIndex, name: string, flags: readonly string[]): RemedyStep[] {
   const { view } = index
   const volume = volumeObject(view, name)
-  if (volume && standbyStatus(view, volume)?.hasSnapshot)
-    return `or use its standby, without the last writes: \`shoal volume failover ${name}\``
+  if (volume && standbyStatus(view, volume)?.hasSnapshot) return [failoverStep('or use its standby with', name)]
   const job = view.get('backupJob', volumeJobId(name))
   const names = [name, ...(volume ? memberNames(view, volume) : [])]
   const hasBackup =
@@ -141,28 +152,31 @@ function olderDataRemedy(index: VolumeIndex, name: string, flags: string): strin
     job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
   // A member of a cluster that returns with old data can harm the others.
   const isMember = index.services(name).some(({ service, use }) => use.isPerSlot && hasMinAvailable(service))
+  const backupMs = lastBackupMs(view, name)
+  const restore = (lead: string): RemedyStep =>
+    discarding(
+      `all writes since ${backupMs ? timeText(backupMs) : 'that backup'}`,
+      step`${lead}restore a backup with \`shoal volume restore ${flags} ${name}\``,
+    )
+  const ifLost = 'if the data is lost, '
   if (hasBackup && isMember)
-    return `if the data is lost, ${abandonRemedy(index, name)} to copy it from the other replicas; only if they do not have it, run \`shoal volume restore ${flags}${name}\``
+    return [
+      abandonStep(ifLost, index, name, ' to copy it from the other replicas'),
+      restore('only if they do not have it, '),
+    ]
   const former = volume && !isMember ? latestRetiredCopy(index, volume) : null
-  // With both, the operator has to know which is newer.
-  const backupMs = former && lastBackupMs(view, name)
-  const restore = hasBackup
-    ? `restore a backup${backupMs ? lacksWritesSince(backupMs) : ''} with \`shoal volume restore ${flags}${name}\`, or `
-    : ''
-  const adopt = former
-    ? `go back to a retired copy${ageOf(former.former)} with ${adoptCommand(index, former)}${adoptEffects(index, name, former)}, or `
-    : ''
-  return `if the data is lost, ${restore}${adopt}${abandonRemedy(index, name)}`
+  const adopt = (lead: string): RemedyStep =>
+    discarding(writesAfter(former!.former), adoptStep(`${lead}go back to a retired copy with`, index, name, former!))
+  const abandon = (lead: string): RemedyStep => abandonStep(lead, index, name)
+  const options = [...(hasBackup ? [restore] : []), ...(former ? [adopt] : []), abandon]
+  return options.map((option, i) => option(i === 0 ? ifLost : 'or '))
 }
 
-const lacksWritesSince = (ms: number): string => `, which lacks all writes since ${timeText(ms)},`
-
-function ageOf({ writesUntil, isComplete }: FormerCopy): string {
-  if (writesUntil === null) return ' of unknown age'
-  const ms = millis(writesUntil)
-  return isComplete
-    ? lacksWritesSince(ms)
-    : `, which has what was flushed until its home failed at about ${timeText(ms)},`
+/** What a retired copy lacks. */
+function writesAfter({ writesUntil, isComplete }: FormerCopy): string {
+  if (writesUntil === null) return 'all writes since an unknown time'
+  const time = timeText(millis(writesUntil))
+  return isComplete ? `all writes since ${time}` : `all but what was flushed until its home failed at about ${time}`
 }
 
 /** Whether the node reports the volume's current copy. */

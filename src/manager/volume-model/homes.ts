@@ -26,7 +26,7 @@ import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.j
 import { type Replacement, withFormerCopy } from './former-copies.js'
 import { agreedLabels, asGroup } from './groups.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
-import { adoptRemedy } from './remedies.js'
+import { useCopyStep } from './remedies.js'
 import { laterCopies } from './reported-copies.js'
 import { withoutStandby } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
@@ -99,7 +99,10 @@ export function volumeWithHome(view: ReadView, name: string, newId: () => string
   requireHomeAllowed(view, index, name)
   const inGroup = index.dataCopies(name).find(({ copy }) => copy.members.length > 0)
   if (inGroup && index.tasks(name).length === 0)
-    throw conflict('volumeWithoutHome', `volume ${name} has no home yet: first ${adoptRemedy(index, name, inGroup)}`)
+    throw conflict(
+      'volumeWithoutHome',
+      `volume ${name} has no home yet: first ${useCopyStep(index, name, inGroup).text}`,
+    )
   const nodes = index.dataNodes(name).flatMap((id) => view.get('node', id) ?? [])
   if (nodes.length === 0) throw noSuchVolume(name)
   if (nodes.length > 1) throw conflict('volumeAmbiguous', ambiguousMessage(name, nodes), { name })

@@ -1,5 +1,6 @@
 import { NodeRole, type Service, type Task, TaskState, type Volume } from '#proto'
 import { labelledSizeBytes, SIZE_LABEL } from '../../common/index.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import { GROUP_LABEL, labelledGroup } from '../../common/rules/volume-group.js'
 import { writersOf } from '../../common/rules/volume-writers.js'
 import { autoscalePolicy, hasFeature, stateOf } from '../objects/index.js'
@@ -62,7 +63,10 @@ export class HomePolicy {
     if (nodes.length <= 1 || this.wantsHome(service, use)) return null
     return {
       cause: `${start}: ${hostnames(nodes)} each have their own`,
-      remedy: `choose the copy for all replicas with \`shoal volume adopt ${name} NODE\`; the others stay as they are`,
+      ...remedy(
+        step`choose the copy for all replicas with \`shoal volume adopt ${name} NODE\``,
+        'the others stay as they are',
+      ),
     }
   }
 

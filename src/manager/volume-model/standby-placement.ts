@@ -19,7 +19,7 @@ import type { VolumeIndex } from './volume-index.js'
 /** A node, or why there is none. */
 export type StandbyChoice =
   | { readonly node: Node }
-  | { readonly node: null; readonly reason: string; readonly remedy?: string }
+  | { readonly node: null; readonly reason: string; readonly needsConversion?: true }
 
 /** Why the node can neither send nor receive snapshots; null if it can. */
 export const standbySupportObstacle = (node: Node): string | null =>
@@ -32,12 +32,7 @@ export function chooseStandby(view: ReadView, index: VolumeIndex, volume: Volume
   const size = currentCopy(index, volume)?.size
   const unsupported = standbySupportObstacle(view.get('node', volume.home)!)
   if (unsupported) return { node: null, reason: unsupported }
-  if (!size)
-    return {
-      node: null,
-      reason: 'it has no size yet',
-      remedy: `convert it with \`shoal volume move ${volumeName(volume)} ${volume.homeHostname}\``,
-    }
+  if (!size) return { node: null, reason: 'it has no size yet', needsConversion: true }
   const volumes = view.list('volume')
   const ranked = view
     .list('node')

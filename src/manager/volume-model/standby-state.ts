@@ -30,6 +30,7 @@ export const withoutStandby = (volume: Volume): Volume =>
 
 /** Follows "volume NAME". */
 export function failoverText({ fromHostname, toHostname, maxLossMs, isAutomatic }: VolumeFailover): string {
-  const lost = maxLossMs === null ? "after the standby's last snapshot" : `of at most ${secondsText(maxLossMs)}`
-  return `has failed over ${isAutomatic ? 'automatically ' : ''}from ${fromHostname} to ${toHostname}: the writes ${lost} are lost`
+  const lost =
+    maxLossMs === null ? "the writes after the standby's last snapshot" : `up to ${secondsText(maxLossMs)} of writes`
+  return `has failed over ${isAutomatic ? 'automatically ' : ''}from ${fromHostname} to ${toHostname}: ${lost} were lost`
 }

@@ -2,6 +2,7 @@
 
 import { CopyState, type Node, NodeState, type Task, type Volume, VolumeOrigin } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
+import { discarding, onHost, remedy, step } from '../../common/rules/remedy.js'
 import { retirementMs } from '../../common/rules/retired-copy.js'
 import { isGroupName, VOLUME_GROUPS } from '../../common/rules/volume-group.js'
 import { isGroup, isMember } from '../../common/rules/volume-kind.js'
@@ -12,7 +13,7 @@ import type { VolumeUse } from './contract.js'
 import { asGroup, asMember } from './groups.js'
 import { hostnames, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
-import { adoptRemedy } from './remedies.js'
+import { useCopyStep } from './remedies.js'
 import { isCurrentCopy } from './reported-copies.js'
 import { isPerNode, type NodeCopy, VolumeIndex } from './volume-index.js'
 
@@ -81,7 +82,11 @@ export function registrationObstacle(index: VolumeIndex, group: string): Unavail
     const host = hostnameOf(found.node)
     return {
       cause: `waits for a choice: group ${group} on ${host} has other data of volume ${member} than the managers know`,
-      remedy: `${adoptRemedy(index, group, found)}, which retires the present data of its members; or delete that data with \`shoal volume rm ${member}\` on ${host}`,
+      ...remedy(
+        'decide which data to keep',
+        discarding('the present data of its members', useCopyStep(index, group, found)),
+        discarding('that data', onHost(host, step`or run \`shoal volume rm ${member}\` on ${host}`)),
+      ),
     }
   }
   return null
@@ -130,7 +135,10 @@ function unknownGroupObstacle(index: VolumeIndex, name: string, task: Task): Una
         copies.length > 1
           ? `exists on ${hostnames(copies.map(({ node }) => node))}`
           : `${cause}, but that group also exists elsewhere`,
-      remedy: copies.map((found) => adoptRemedy(index, name, found)).join(', or '),
+      ...remedy(
+        useCopyStep(index, name, copies[0]!),
+        ...copies.slice(1).map((found) => useCopyStep(index, name, found, 'or ')),
+      ),
     }
   )
 }
@@ -159,7 +167,11 @@ export function unknownCopyObstacle(index: VolumeIndex, use: VolumeUse, task: Ta
   if (!standby.copy.isOrphaned) return { cause, remedy: '' }
   return {
     cause,
-    remedy: `join the host that was its home; or, without the last writes, ${adoptRemedy(index, use.name, standby)}; or delete that data with \`shoal volume prune --retired --filter name=${standby.copy.name}\``,
+    ...remedy(
+      'join the host that was its home',
+      discarding('the last writes', useCopyStep(index, use.name, standby, 'or ')),
+      discarding('that data', step`or run \`shoal volume prune --retired --filter name=${standby.copy.name}\``),
+    ),
   }
 }
 

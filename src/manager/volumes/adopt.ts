@@ -30,7 +30,7 @@ import {
   withNewCopy,
 } from '../volume-model/homes.js'
 import { findVolume, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { adoptCommand, adoptEffects, haveAllMembersLeft } from '../volume-model/remedies.js'
+import { adoptStep, haveAllMembersLeft } from '../volume-model/remedies.js'
 import { isCurrentCopy, nodesWithLaterCopy } from '../volume-model/reported-copies.js'
 import { standbyStatus } from '../volume-model/standby-state.js'
 import { groupFromCopy, isUnplaced } from '../volume-model/unknown-copies.js'
@@ -104,7 +104,7 @@ function chooseCopy(index: VolumeIndex, { name, retired, copyId }: VolumeRequest
     const found = { node, copy: ofGroup }
     throw conflict(
       'volumeInGroup',
-      `on ${host}, volume ${name} is in group ${ofGroup.name}, whose members change together: run ${adoptCommand(index, found)}${adoptEffects(index, name, found)}`,
+      `on ${host}, volume ${name} is in group ${ofGroup.name}, whose members change together: ${adoptStep('run', index, name, found).text}`,
     )
   }
   if (chosen) return chosen

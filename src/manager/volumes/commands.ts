@@ -117,7 +117,7 @@ export function requireNoHomesOn(view: ReadView, node: Node): void {
   const names = view.list('volume').flatMap((v: Volume) => (v.home === node.id ? [volumeName(v)] : []))
   if (names.length === 0) return
   const remedy = isLostNode(node)
-    ? lostHomeRemedy(new VolumeIndex(view), names.sort(), node)
+    ? lostHomeRemedy(new VolumeIndex(view), names.sort(), node).remedy
     : 'move the data with `shoal volume move`, or give it up with `shoal volume restore` or `shoal volume abandon`'
   throw conflict(
     'nodeHasVolumes',

@@ -4,12 +4,13 @@ import { type Node, type Service, StepState, type Volume } from '#proto'
 import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
-import { conversionRemedy } from '../../common/rules/conversion-remedy.js'
+import { conversionStep, type PendingConversion } from '../../common/rules/conversion-remedy.js'
 import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/rules/volume-group.js'
 import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, effectiveConstraints, hostnameOf, isGlobal, matchesConstraints, stackOf } from '../objects/index.js'
-import type { Problem, ProblemRule } from '../problems/contract.js'
+import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
+import { conversionRemedy } from '../problems/projects.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
 import {
@@ -130,8 +131,8 @@ export function groupWarnings(view: ReadView, service: Service): string[] {
   const ofUse = (use: VolumeUse): string[] => {
     const change = groupChange(index, use.name)
     if (change) {
-      const { cause, remedy } = pendingConversion(index, change)
-      return hasNoData(index, change) ? [] : [`volume ${use.name} ${cause}: ${remedy}`]
+      const { cause, conversion } = pendingConversion(index, change)
+      return hasNoData(index, change) ? [] : [`volume ${use.name} ${cause}: ${conversion.text}`]
     }
     const group = groupOf(volumeObject(view, use.name))
     const hadLabel = before.some((old) => old.name === use.name && old.group)
@@ -167,7 +168,7 @@ function groupSuggestion(index: VolumeIndex, service: Service): string[] {
   ]
 }
 
-function pendingConversion(index: VolumeIndex, { name, from, to }: GroupChange): Pick<Problem, 'cause' | 'remedy'> {
+function pendingConversion(index: VolumeIndex, { name, from, to }: GroupChange): PendingConversion {
   const [dataNode] = index.dataNodes(name).flatMap((id) => index.view.get('node', id) ?? [])
   const host =
     findVolume(index.view, to)?.homeHostname ||
@@ -175,14 +176,14 @@ function pendingConversion(index: VolumeIndex, { name, from, to }: GroupChange):
     (dataNode ? hostnameOf(dataNode) : 'NODE')
   return {
     cause: to === '' ? `is still in group ${from}` : `is not in group ${to} yet, since it has data`,
-    remedy: `${conversionRemedy(name, host)}, which restarts the tasks of the whole group`,
+    conversion: conversionStep(name, host, ', which restarts the tasks of the whole group'),
   }
 }
 
 /** Volumes that wait for their conversion, and groups whose members disagree. */
 export const groupProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
-  const problem = (name: string, text: Pick<Problem, 'cause' | 'remedy'>): Problem => ({
+  const problem = (name: string, text: Finding): Problem => ({
     kind: 'volume_group_mismatch',
     subject: { type: 'volume', name },
     ...text,
@@ -190,7 +191,10 @@ export const groupProblems: ProblemRule = (view) => {
   const pending = groupChanges(index)
     .filter((change) => !hasNoData(index, change) && !volumeObject(view, change.name)?.move)
     .filter(({ name }) => index.services(name).length > 0)
-    .map((change) => problem(change.name, pendingConversion(index, change)))
+    .map((change) => {
+      const { cause, conversion } = pendingConversion(index, change)
+      return problem(change.name, { cause, ...conversionRemedy(view, change.name, conversion) })
+    })
   const isDeploying = (stack: string): boolean =>
     view.list('deploymentStep').some(({ state, spec }) => state === StepState.STEP_PENDING && stackOf(spec) === stack)
   const disagreeing = view.list('volume').flatMap((group) => {

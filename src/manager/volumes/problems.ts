@@ -1,7 +1,8 @@
 import { ProtectionState, type Service, type Volume } from '#proto'
 import { failoverAfterMs, secondsText, timeText } from '../../common/index.js'
 import { malformedLabels } from '../../common/rules/known-labels.js'
-import { claimHolders, desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
+import { discarding, onHost, remedy, step } from '../../common/rules/remedy.js'
+import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
@@ -10,7 +11,7 @@ import { HOME_LABEL } from '../volume-model/contract.js'
 import { mountLabels } from '../volume-model/homes.js'
 import { listHomed, volumeName } from '../volume-model/lookup.js'
 import { HomePolicy, isLeased } from '../volume-model/policy.js'
-import { adoptRemedy } from '../volume-model/remedies.js'
+import { failoverStep, useCopyStep } from '../volume-model/remedies.js'
 import { nodesWithLaterCopy, unknownCopies } from '../volume-model/reported-copies.js'
 import { VolumeIndex } from '../volume-model/volume-index.js'
 
@@ -40,10 +41,7 @@ function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Probl
       .flatMap(({ service }) => (isToRun(service) ? volumeOutage(service.spec?.annotations?.name ?? '') : []))
     if (aliases.length === 0) continue
     const causedBy = nodeFailure(volume.home)
-    // A reboot or an upgrade brings the home back.
-    const needsOperator = pending
-      ? failoverObstacle(volume) !== ''
-      : claimHolders(view, 'move', [`node/${volume.home}`]).length === 0
+    const needsOperator = !pending || failoverObstacle(volume) !== ''
     yield {
       kind: 'volume_unavailable',
       subject: { type: 'volume', name },
@@ -73,12 +71,16 @@ function pendingFailover(view: ReadView, volume: Volume): Unavailability | null 
   if (cause)
     return {
       cause,
-      remedy: `bring ${home} back, or accept the loss with \`shoal volume failover ${volumeName(volume)}\``,
+      ...remedy(`bring ${home} back`, failoverStep('or use its standby with', volumeName(volume))),
     }
   const waitMs = failoverAfterMs(volume.spec?.annotations?.labels)
   return {
-    cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${waitMs ? secondsText(waitMs) : 'a minute'} after the last renewal of its lease`,
-    remedy: `wait for that; if it does not happen, ${home} still runs: check its shoald, or run \`shoal volume failover ${volumeName(volume)}\``,
+    cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${waitMs ? secondsText(waitMs) : 'a minute'} after ${home} last answered`,
+    ...remedy(
+      'wait for that',
+      `if it does not happen, ${home} still runs: check its shoald`,
+      failoverStep('or run', volumeName(volume)),
+    ),
   }
 }
 
@@ -92,7 +94,14 @@ function* ignoredCopies(view: ReadView, index: VolumeIndex): Iterable<Problem> {
       kind: 'volume_newer_copy',
       subject: { type: 'volume', name },
       cause: `stays on ${volume.homeHostname}, although ${hostnameOf(node)} reports a newer copy`,
-      remedy: `if the managers have lost state, use that copy with \`shoal volume adopt ${name} ${node.id}\`; otherwise that node may be compromised: keep the data with \`shoal volume adopt ${name} ${volume.home}\``,
+      ...remedy(
+        'find out whether the managers have lost state',
+        discarding(
+          `the writes that only ${volume.homeHostname} has`,
+          step`if so, use that copy with \`shoal volume adopt ${name} ${node.id}\``,
+        ),
+        step`otherwise that node may be compromised: keep the data with \`shoal volume adopt ${name} ${volume.home}\``,
+      ),
     }
   }
 }
@@ -105,15 +114,16 @@ function* unusedData(index: VolumeIndex): Iterable<Problem> {
     const name = volumeName(volume)
     const host = hostnameOf(found.node)
     const removable = found.copy.members.length > 0 ? found.copy.members : [found.copy.name]
-    const removal =
-      found.node.id === volume.home
-        ? `move the volume to another node, and delete that data with`
-        : 'delete that data with'
+    const removal = found.node.id === volume.home ? 'move the volume to another node, and run' : 'run'
     yield {
       kind: 'volume_unknown_copy',
       subject: { type: 'volume', name },
       cause: `is on ${volume.homeHostname}, but ${host} has other data of it, from another swarm or from before a swarm restore`,
-      remedy: `${adoptRemedy(index, name, found)}, which retires the present data with all its writes; or ${removal} \`shoal volume rm ${removable.join(' ')}\` on ${host}`,
+      ...remedy(
+        'decide which data to keep',
+        discarding('the present data with all its writes', useCopyStep(index, name, found)),
+        discarding('that data', onHost(host, step`or ${removal} \`shoal volume rm ${removable}\` on ${host}`)),
+      ),
     }
   }
 }
@@ -156,7 +166,12 @@ function* dataLeftBehind(view: ReadView, index: VolumeIndex): Iterable<Problem> 
         kind: 'volume_data_left_behind',
         subject: { type: 'volume', name },
         cause: `has its data on ${there}, but task ${task.serviceAnnotations?.name}.${task.slot} started on ${here} without it`,
-        remedy: `go back to that data with \`shoal volume adopt ${name} ${there}\`, or keep the new data with \`shoal volume adopt ${name} ${here}\`; give a cache the label ${HOME_LABEL}=none`,
+        ...remedy(
+          'decide which data to keep',
+          discarding(`the writes on ${here}`, step`go back to that data with \`shoal volume adopt ${name} ${there}\``),
+          discarding(`the data on ${there}`, step`or keep the new data with \`shoal volume adopt ${name} ${here}\``),
+          `give a cache the label ${HOME_LABEL}=none`,
+        ),
       }
       break
     }

@@ -14,12 +14,14 @@ import {
   volumeUsedPercent,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { conversionRemedy } from '../../common/rules/conversion-remedy.js'
+import { conversionStep, type PendingConversion } from '../../common/rules/conversion-remedy.js'
+import { discarding, remedy, step } from '../../common/rules/remedy.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, desiredReplicas, hostnameOf, isLostNode, matchingNodes } from '../objects/index.js'
-import type { Problem, ProblemRule } from '../problems/contract.js'
+import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
 import { volumeOutage } from '../problems/problem-key.js'
+import { conversionRemedy, inProject, isProjectData } from '../problems/projects.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
 import { lackOfSpace } from '../volume-model/free-space.js'
@@ -146,16 +148,18 @@ export function sizeWarnings(view: ReadView, service: Service): string[] {
       const found = dataCopy(view, index, name)
       const sizeBytes = labelledSizeBytes(labels) ?? 0
       const mismatch = found && sizeMismatch(found.copy, sizeBytes, hostnameOf(found.node))
-      return mismatch && !losesMember(view, name) ? [`volume ${name} ${mismatch.cause}: ${mismatch.remedy}`] : []
+      return mismatch && !losesMember(view, name)
+        ? [`volume ${name} ${mismatch.cause}: ${mismatch.conversion.text}`]
+        : []
     }),
   ]
 }
 
-function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pick<Problem, 'cause' | 'remedy'> | null {
+function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): PendingConversion | null {
   if (!needsConversion(copy, sizeBytes)) return null
   return {
     cause: `has ${copy.size ? `a size of ${binarySize(copy.size.sizeBytes)}` : 'no size limit'}, but its ${SIZE_LABEL} is ${sizeBytes ? binarySize(sizeBytes) : 'none'}`,
-    remedy: `${conversionRemedy(copy.name, host)}, which restarts its tasks`,
+    conversion: conversionStep(copy.name, host, ', which restarts its tasks'),
   }
 }
 
@@ -164,7 +168,9 @@ export const sizeProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
   const ofCopies = [...index.allCopies].flatMap(([name, copies]) => {
     const all = copies.flatMap(({ node, copy }) =>
-      copy.size && !isLostNode(node) ? fileSystemProblems(name, copy.size, hostnameOf(node)) : [],
+      copy.size && !isLostNode(node)
+        ? fileSystemProblems(name, copy.size, hostnameOf(node), () => isProjectData(view, name))
+        : [],
     )
     return [...all, ...standbyNotReserved(view, name)].filter(
       (problem, i, found) => found.findIndex(({ kind }) => kind === problem.kind) === i,
@@ -174,13 +180,16 @@ export const sizeProblems: ProblemRule = (view) => {
     const [name, copy, sizeBytes] = [volumeName(volume), currentCopy(index, volume), wantedSizeBytes(volume)]
     if (!copy || copy.size?.mountError || volume.move) return []
     if (needsConversion(copy, sizeBytes) && losesMember(view, name)) return []
-    const mismatch =
+    const pending = sizeMismatch(copy, sizeBytes, volume.homeHostname)
+    const mismatch: Finding | null =
       copy.size?.growError && copy.size.sizeBytes < sizeBytes
         ? {
             cause: `cannot grow on ${volume.homeHostname}: ${copy.size.growError}`,
-            remedy: `fix the cause, or run \`shoal volume move ${name} NODE\``,
+            ...remedy('fix the cause', step`or run \`shoal volume move ${name} NODE\``),
+            // No conversion ends this.
+            needsOperator: false,
           }
-        : sizeMismatch(copy, sizeBytes, volume.homeHostname)
+        : pending && { cause: pending.cause, ...conversionRemedy(view, name, pending.conversion) }
     return mismatch ? [{ kind: 'volume_size_mismatch', subject: { type: 'volume', name }, ...mismatch }] : []
   })
   const withOutages = (problem: Problem): Problem =>
@@ -200,6 +209,7 @@ export function fileSystemProblems(
   name: string,
   size: Pick<VolumeSize, 'sizeBytes' | 'usedBytes' | 'availableBytes' | 'mountError'> & Partial<VolumeSize>,
   host: string,
+  isOfProject = (): boolean => false,
 ): Problem[] {
   const subject = { type: 'volume', name } as const
   if (size.mountError)
@@ -208,7 +218,10 @@ export function fileSystemProblems(
         kind: 'volume_mount_failed',
         subject,
         cause: `cannot be used on ${host}: ${size.mountError}`,
-        remedy: `see dmesg on ${host}; if the file system is damaged, restore a backup`,
+        ...remedy(
+          `see dmesg on ${host}`,
+          discarding('the writes since then', 'if the file system is damaged, restore a backup'),
+        ),
       },
     ]
   const percent = volumeUsedPercent(size)
@@ -223,7 +236,12 @@ export function fileSystemProblems(
         percent < VOLUME_NEARLY_FULL_PERCENT
           ? `has little space left for metadata on ${host}, although it is only ${percent} % full`
           : `is ${percent} % full on ${host}: ${binarySize(size.availableBytes)} of ${binarySize(size.sizeBytes)} are available`,
-      remedy: `raise its label ${SIZE_LABEL}, or delete files`,
+      ...(isOfProject()
+        ? inProject(
+            step`raise its size with \`shoal protect --size ${Math.ceil((2 * size.sizeBytes) / 2 ** 30)}G\``,
+            'or delete files',
+          )
+        : remedy(`raise its label ${SIZE_LABEL}, or delete files`)),
     },
     ...unreserved,
   ]

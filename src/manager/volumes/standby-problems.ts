@@ -7,7 +7,9 @@ import {
   standbyMaxIntervalMs,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { conversionStep } from '../../common/rules/conversion-remedy.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { discarding, remedy, step } from '../../common/rules/remedy.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import {
   claimHolders,
@@ -17,13 +19,16 @@ import {
   isLostNode,
   managersSupport,
   millis,
+  volumeJobId,
 } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
+import { conversionRemedy, isProjectData } from '../problems/projects.js'
 import type { ReadView } from '../store/contract.js'
 import { isHomeWorking } from '../volume-model/availability.js'
 import { VOLUME_STANDBY } from '../volume-model/contract.js'
 import { formerCopies } from '../volume-model/former-copies.js'
+import { hostnames } from '../volume-model/homes.js'
 import { listHomed, volumeName } from '../volume-model/lookup.js'
 import { chooseStandby, type StandbyChoice, standbyObstacle } from '../volume-model/standby-placement.js'
 import { failoverText, standbyStatus, wantsStandby } from '../volume-model/standby-state.js'
@@ -70,7 +75,10 @@ export const recentFailovers: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
   const index = new VolumeIndex(view)
   return listHomed(view).flatMap((volume) =>
     [...volume.earlierFailovers, volume.lastFailover].flatMap((failover) =>
-      failover && clusterNowMs - clusterMs(failover.time) < FAILOVER_NOTICE_MS
+      failover &&
+      clusterNowMs - clusterMs(failover.time) < FAILOVER_NOTICE_MS &&
+      // A rebuild has replaced the data, so the failover's bound on the loss is no longer true.
+      millis(failover.time) > (view.get('backupJob', volumeJobId(volumeName(volume)))?.rebuiltMs ?? 0)
         ? failedOver(index, volume, failover)
         : [],
     ),
@@ -83,13 +91,24 @@ function withoutNode(view: ReadView, index: VolumeIndex, volume: Volume): Findin
     ? chooseStandby(view, index, volume)
     : { node: null, reason: 'not all managers are upgraded, or the upgrade is not finalized' }
   if (choice.node !== null) return null
+  const lost = view.list('node').filter(isLostNode)
+  const name = volumeName(volume)
+  const conversion = conversionRemedy(view, name, conversionStep(name, volume.homeHostname))
+  const giveUp = isProjectData(view, name)
+    ? step`or do without a standby: \`shoal protect --no-standby\`, and deploy again`
+    : `or remove the label ${STANDBY_LABEL}`
   return {
     kind: 'standby_missing',
     cause: `has no standby: ${choice.reason}`,
-    remedy:
-      choice.remedy ??
-      `correct that, add a node, or remove the label ${STANDBY_LABEL}; \`shoal volume prune --retired\` may free space`,
-    likelyCausedBy: view.list('node').flatMap((node) => (isLostNode(node) ? nodeFailure(node.id) : [])),
+    ...(choice.needsConversion
+      ? conversion
+      : remedy(
+          lost.length > 0 ? `bring ${hostnames(lost)} back, or add a node` : 'correct that, or add a node',
+          giveUp,
+          lost.length === 0 &&
+            discarding('the retired copies', step`to free space, run \`shoal volume prune --retired\``),
+        )),
+    likelyCausedBy: lost.flatMap(({ id }) => nodeFailure(id)),
   }
 }
 
@@ -108,7 +127,10 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
     return {
       ...behind,
       cause: `has a standby on ${host} that ${status.hasSnapshot ? lag : 'has no snapshot'}: ${status.error || 'the transfer takes too long'}`,
-      remedy: `${status.error ? 'correct that' : 'check the write rate, the disks and the network'}; \`shoal volume ls --cluster\` shows its age`,
+      ...remedy(
+        status.error ? 'correct that' : 'check the write rate, the disks and the network',
+        step`\`shoal volume ls --cluster\` shows its age`,
+      ),
     }
   }
   const obstacle = volume.move ? null : standbyObstacle(view, index, volume)
@@ -123,14 +145,13 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
 function failedOver(index: VolumeIndex, volume: Volume, failover: VolumeFailover): Problem {
   const [name, sinceMs, host] = [volumeName(volume), millis(failover.time), failover.fromHostname]
   const hasCopy = formerCopies(index, volume).some(({ former }) => former.hostname === host)
-  const command = `shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST`
-  const recovery = `; the copy on ${host} may have those of the lost writes that were flushed to its disk: when ${host} is back, read them with \`${command}\``
+  const recovery = step`the copy on ${host} may have those of the lost writes that were flushed to its disk: when ${host} is back, read them with \`shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST\``
   return {
     kind: 'volume_failed_over',
     // Each failover has its own alert.
     subject: { type: 'volume', name, id: `${name}/${Math.floor(sinceMs)}` },
     cause: failoverText(failover),
-    remedy: `check the application's data${hasCopy ? recovery : ''}`,
+    ...remedy("check the application's data", hasCopy && recovery),
     sinceMs,
     remedies: [
       problemKey({ kind: 'volume_unavailable', subject: { type: 'volume', name } }),

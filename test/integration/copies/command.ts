@@ -35,7 +35,7 @@ export interface Remedy {
 const VALUE = { type: 'string' } as const
 const FLAGS_WITH_VALUES = { copy: VALUE, node: VALUE, point: VALUE, snapshot: VALUE, filter: VALUE, target: VALUE }
 const QUOTED_COMMAND = /[`"]shoal ([^`"]+)[`"]/g
-const LOSS = /\b(lacks?|without|empty|empties|loss|loses?|go(es)? back|replaces|a backup)\b/
+const LOSS = /\b(lacks?|without|empty|empties|loss|loses?|discards|go(es)? back|replaces|a backup)\b/
 
 /** Parses a command line without the word "shoal". Returns null if sequences do not run that verb. */
 export function parseCommand(line: string): Command | null {

@@ -13,7 +13,7 @@ async function afterSessions(f: DispatcherFixture, instanceIds: readonly number[
       call.send({ beat: { periodMs: 0 } })
     }
   }
-  return nodeProblems(f.store.view().get('node', nodeId(0))!, () => 0).map((p) => p.kind)
+  return nodeProblems(f.store.view().get('node', nodeId(0))!).map((p) => p.kind)
 }
 
 test("agents that keep replacing each other's session are a problem of their node, until one stops", async (t) => {

@@ -16,7 +16,7 @@ import { payloadUsers, problems } from '../../../src/api/access/filters.js'
 import { withAdminNotes } from '../../../src/api/access/remedies.js'
 import { Scope } from '../../../src/api/access/scope.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
-import { conversionRemedy } from '../../../src/common/rules/conversion-remedy.js'
+import { conversionStep } from '../../../src/common/rules/conversion-remedy.js'
 import { FEATURES } from '../../../src/common/rules/features.js'
 import { GRANT_KINDS, parseGrant } from '../../../src/manager/stack-policy/grants.js'
 import {
@@ -169,7 +169,7 @@ test("a deployer reads, adopts and converts only what has no other stack's data 
 
 test('a remedy says which of its commands need an admin', (t) => {
   const noted = (Remedy: string): string => withAdminNotes({ Problems: [{ Remedy }] }).Problems[0]!.Remedy
-  for (const own of [conversionRemedy('shop_db', 'w1'), 'shoal volume adopt --retired shop_db w1'])
+  for (const own of [conversionStep('shop_db', 'w1').text, 'shoal volume adopt --retired shop_db w1'])
     t.is(noted(own), own)
   t.regex(
     noted('`shoal volume restore a`, or `shoal volume failover a`'),

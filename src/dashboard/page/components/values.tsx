@@ -1,5 +1,7 @@
 // Small values: states, times, names and labels.
+
 import type { VNode } from 'preact'
+import { separatorFor } from '../../../common/rules/incidents.js'
 import type { ProblemView } from '../../protocol.js'
 import { capitalized, relativeTime } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
@@ -60,24 +62,20 @@ export const ServiceLinks = ({ names }: { names: readonly string[] }): VNode => 
   </span>
 )
 
-/** Texts that continue the sentence which their subject begins. Others follow a colon. */
-const PREDICATE = /^(?:is|was|became|joined|scaled) /
-
 /** A problem or an event: "Node w2 is down". */
 export const Statement = ({ subject, text }: { subject: ProblemView['subject']; text: string }): VNode => (
   <>
-    {capitalized(subject.type)}
-    {subject.name && ' '}
+    {subject.title ? '' : capitalized(subject.type) + (subject.name && ' ')}
     <SubjectName {...subject} />
-    {PREDICATE.test(text) ? ' ' : ': '}
+    {separatorFor(text)}
     <bdi>{text}</bdi>
   </>
 )
 
 /** With a link if the subject has a view. */
-function SubjectName({ type, name }: ProblemView['subject']): VNode {
+function SubjectName({ type, name, title }: ProblemView['subject']): VNode {
   if (['service', 'node', 'stack', 'domain'].includes(type)) return <Link to={[`${type}s`, name]}>{name}</Link>
-  if (type === 'volume') return <Link to={['volumes']}>{name}</Link>
+  if (type === 'volume') return <Link to={['volumes']}>{title ? capitalized(title) : name}</Link>
   return (
     <strong>
       <bdi>{name}</bdi>

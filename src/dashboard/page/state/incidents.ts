@@ -3,6 +3,7 @@ import {
   groupIntoIncidents,
   type IncidentItem,
   type IncidentOf,
+  isPast,
   NO_ACTION_NEEDED,
   outageText,
   problemsByAdvice,
@@ -32,12 +33,14 @@ export function incidentContent(incident: IncidentView): IncidentContent {
   const isRecovering = problems.some((p) => p.isRecovering)
   const listed = problemsByAdvice(incident, isRecovering)
   const leading = isRecovering ? listed.slice(0, 1) : [...actions.slice(0, SHOWN_ACTIONS_MAX), root]
+  // What a failover has lost must not be hidden below the host's failure.
+  const isShown = (p: IncidentView['root']): boolean => leading.includes(p) || isPast(p)
   const outage = [actions.length > 0 && 'action needed', outageText(incident)].filter(Boolean).join(': ')
   return {
     headline: leading.includes(root) ? outage : summary,
     advice: isRecovering ? NO_ACTION_NEEDED : '',
-    shown: listed.filter((p) => leading.includes(p)),
-    collapsed: listed.filter((p) => !leading.includes(p)),
+    shown: listed.filter(isShown),
+    collapsed: listed.filter((p) => !isShown(p)),
   }
 }
 

@@ -14,8 +14,8 @@ import { href } from '../state/route.js'
 const FIRST_PROBLEMS = 4
 const MORE_PROBLEMS = 50
 const DEFINITIONS: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
-/** A command in a remedy ends with its clause. */
-const COMMAND = /(\bshoal .+?)(?=[;,)]|$| (?:and|or|on|there|to|if|for|with) )/
+/** A command in a remedy is in backquotes, or ends with its clause. Older engines continue some with other words. */
+const COMMAND = /(`[^`]+`|\bshoal .+?(?=[;,] |\)|$| (?:and|or|on|there|to|if|for|with) ))/
 
 export const problemsOf = (
   cluster: { problems: readonly ProblemView[] },
@@ -47,9 +47,10 @@ function Incident({ incident }: { incident: IncidentView }): VNode {
   const { headline, advice, shown, collapsed } = incidentContent(incident)
   const services = problems.flatMap(({ subject }) => (subject.type === 'service' ? subject.name : []))
   const startMs = problems.reduce((earliest, { sinceMs }) => Math.min(earliest, sinceMs), root.sinceMs)
+  const isHandled = problems.every((problem) => problem.isHandled)
   const taskId = root.taskId || problems.find((problem) => problem.taskId)?.taskId
   return (
-    <li data-problem-kind={root.kind} class={severity === 'critical' ? 'error' : 'warning'}>
+    <li data-problem-kind={root.kind} class={severity === 'critical' && !isHandled ? 'error' : 'warning'}>
       <Icon name="alert" />
       <div>
         {headline && (
@@ -72,7 +73,7 @@ function Incident({ incident }: { incident: IncidentView }): VNode {
       </div>
       <div class="toolbar">
         <span class="muted small">
-          {capitalized(severity)}
+          {isHandled ? 'In progress' : capitalized(severity)}
           {problems.every((problem) => problem.isSilenced) && ', silenced'} · <Time at={root.sinceMs} />
         </span>
         {(services.length > 0 || severity === 'critical') && (
@@ -99,9 +100,10 @@ const Problem = ({ problem }: { problem: ProblemView }): VNode => (
     </p>
     <p class="muted remedy">
       {problem.remedy
-        .replaceAll('`', '')
         .split(COMMAND)
-        .map((part, i) => (i % 2 === 1 ? <code key={part}>{part}</code> : i === 0 ? capitalized(part) : part))}
+        .map((part, i) =>
+          i % 2 === 1 ? <code key={part}>{part.replaceAll('`', '')}</code> : i === 0 ? capitalized(part) : part,
+        )}
     </p>
     {problem.kind === 'volume_failed_over' && (
       <p class="muted">

@@ -1,0 +1,6 @@
+// The volume labels that `shoal deploy` sets for a project (docs/reference/project-mounts.md).
+
+/** The volume label with the local path, such as `./app.conf`. That of a directory ends with a slash. */
+export const PATH_LABEL = 'shoal.path'
+/** The value of the label shoal.group for all data of a project. */
+export const DATA_GROUP = 'data'

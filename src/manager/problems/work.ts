@@ -1,0 +1,341 @@
+// Decides for all kinds of problems which operation is about to end one (docs/reference/monitoring.md, "Work in progress").
+// Such a problem asks for nothing and is not alerted. Each operation has a deadline, after which it counts as stuck. Pure.
+import {
+  type BackupJob,
+  type BackupRun,
+  type Deployment,
+  DeploymentState,
+  JobResult,
+  MaintenanceKind,
+  OperationState,
+  type Service,
+  StepAction,
+  StepPhase,
+  StepState,
+  type Timestamp,
+  type Volume,
+} from '#proto'
+import { labelledSizeBytes } from '../../common/index.js'
+import { isOutage } from '../../common/rules/incidents.js'
+import { replacesData } from '../../common/rules/move-kind.js'
+import type { ProblemKind } from '../../common/rules/problem-kinds.js'
+import {
+  clusterMs,
+  isDeploying,
+  isResponsive,
+  maintenanceDeadlineMs,
+  millis,
+  stackOf,
+  volumeJobId,
+} from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { standbyStatus } from '../volume-model/standby-state.js'
+import { sampleTask, volumeUses } from '../volume-model/uses.js'
+import type { Work } from './contract.js'
+import type { Present } from './incident-state.js'
+import { nodeName } from './node-rules.js'
+import { problemKey } from './problem-key.js'
+import { projectOfVolume, volumeText } from './projects.js'
+
+const MINUTE_MS = 60_000
+/** An outage that has lasted this long, in ms, is no longer expected to end by itself. */
+export const RECOVERY_MAX_MS = 10 * MINUTE_MS
+/** How long the effects of an operation may take to end or to begin after it, in ms. */
+const SETTLE_MS = MINUTE_MS
+/** How long `shoal deploy` may take to begin a conversion after its deployment, or the leader to arm a volume, in ms. */
+const NEXT_STEP_MS = 2 * MINUTE_MS
+/** A transfer of data is stuck after this time, in ms, and that for its bytes at the lowest rate. */
+const TRANSFER_MIN_MS = 15 * MINUTE_MS
+const TRANSFER_BYTES_PER_MS = 2000
+/** How long an operator may take to replace the hosts after a rebuild, in ms. */
+const REBUILD_MS = 30 * MINUTE_MS
+
+const SERVICE_KINDS: readonly ProblemKind[] = ['tasks_missing', 'task_not_ready', 'domain_failing']
+const CONVERSION_KINDS: readonly ProblemKind[] = ['volume_size_mismatch', 'volume_group_mismatch']
+const PROTECTION_KINDS: readonly ProblemKind[] = [
+  'protection_lost',
+  'standby_missing',
+  'standby_behind',
+  'failover_unarmed',
+]
+const NODE_KINDS: readonly ProblemKind[] = ['node_down', 'manager_unreachable', 'gateway_not_serving']
+const UNAVAILABLE_KINDS: readonly ProblemKind[] = ['volume_unavailable', 'failover_refused']
+/** These end with their cause, and so share its operation. Others, such as a failed backup, stay. */
+const EFFECT_KINDS: readonly ProblemKind[] = [
+  ...SERVICE_KINDS,
+  ...PROTECTION_KINDS,
+  ...NODE_KINDS,
+  'crash_loop',
+  'volume_unavailable',
+  'would_not_survive',
+]
+
+interface Candidate extends Work {
+  /** When it counts as stuck, in ms of cluster time. */
+  readonly deadlineMs: number
+  /** Set if it ends the problem whatever has caused that. Otherwise the cause needs an operation too. */
+  readonly overridesCause?: boolean
+  /** Set if an outage may last as long as it does. */
+  readonly restoresData?: boolean
+}
+
+interface Context {
+  readonly view: ReadView
+  readonly now: Timestamp
+  /** The latest deployment of each stack. */
+  readonly deployments: ReadonlyMap<string, Deployment>
+  /** The projects with data that has to be converted. */
+  readonly unconverted: ReadonlySet<string>
+  readonly rebuild: ReturnType<typeof lastRebuild>
+}
+
+/** A problem with the objects that it is about. */
+interface Target extends Present {
+  readonly is: (...kinds: readonly (ProblemKind | readonly ProblemKind[])[]) => boolean
+  /** Its service, or those of its domain. */
+  readonly services: readonly Service[]
+  /** Its volume or those of its services, each with the group that has its home. */
+  readonly volumes: readonly Volume[]
+}
+
+type Finder = (target: Target, context: Context) => Iterable<Candidate>
+
+/** Returns the operations that are about to end problems, by the keys of those. */
+export function findWork(present: ReadonlyMap<string, Present>, view: ReadView, now: Timestamp): Map<string, Work> {
+  const found = new Map<string, Candidate | undefined>()
+  const context = present.size > 0 ? contextOf(present, view, now) : null
+  const workOf = (entry: Present): Candidate | undefined => {
+    const { problem, member, cause } = entry
+    if (found.has(member.key)) return found.get(member.key)
+    // This also ends a cycle of causes.
+    found.set(member.key, undefined)
+    const target = targetOf(entry, view)
+    const ofCause = cause && workOf(present.get(problemKey(cause))!)
+    const own = FINDERS.flatMap((find) => [...find(target, context!)]).filter(
+      ({ overridesCause }) => overridesCause || !cause || ofCause,
+    )
+    const shared = ofCause && target.is(EFFECT_KINDS) && problem.needsOperator !== true ? [ofCause] : []
+    // Otherwise one deploy after another would hide an outage for ever.
+    const isOverdue = isOutage(member) && clusterMs(now) - member.severitySinceMs >= RECOVERY_MAX_MS
+    const work = [...own, ...shared].find((c) => clusterMs(now) < c.deadlineMs && (!isOverdue || c.restoresData))
+    found.set(member.key, work)
+    return work
+  }
+  return new Map(
+    [...present].flatMap(([key, entry]) => {
+      const work = workOf(entry)
+      return work ? [[key, { kind: work.kind, message: work.message }]] : []
+    }),
+  )
+}
+
+function contextOf(present: ReadonlyMap<string, Present>, view: ReadView, now: Timestamp): Context {
+  const deployments = view.list('deployment').filter((d) => isDeploying(d) || d.isCurrent)
+  const unconverted = [...present.values()].flatMap(({ problem: { kind, subject, needsOperator } }) =>
+    CONVERSION_KINDS.includes(kind) && needsOperator === undefined ? projectOfVolume(view, subject.name) || [] : [],
+  )
+  return {
+    view,
+    now,
+    deployments: new Map(deployments.sort((a, b) => +isDeploying(a) - +isDeploying(b)).map((d) => [d.stack, d])),
+    unconverted: new Set(unconverted),
+    rebuild: lastRebuild(view.list('backupJob'), now),
+  }
+}
+
+function targetOf(entry: Present, view: ReadView): Target {
+  const { kind, subject } = entry.problem
+  const services = [
+    ...(subject.type === 'service' ? [view.byName('service', subject.name)] : []),
+    ...(kind === 'domain_failing' ? (view.get('domain', subject.name)?.serviceIds ?? []) : []).map((id) =>
+      view.get('service', id),
+    ),
+  ].flatMap((service) => service ?? [])
+  const names =
+    subject.type === 'volume' ? [subject.name] : services.flatMap((s) => volumeUses(sampleTask(s)).map((u) => u.name))
+  const volumes = names.flatMap((name) => [volumeObject(view, name) ?? [], findVolume(view, name) ?? []].flat())
+  return { ...entry, is: (...kinds) => kinds.flat().includes(kind), services, volumes: [...new Set(volumes)] }
+}
+
+/** Converts a wall time to cluster time. */
+const fromWall = (ms: number, now: Timestamp): number => ms - millis(now) + clusterMs(now)
+const changedMs = ({ meta }: Pick<Volume, 'meta'>): number => clusterMs(meta?.updatedAt)
+const transferMs = (bytes: number): number => TRANSFER_MIN_MS + bytes / TRANSFER_BYTES_PER_MS
+const sizeOf = ({ spec }: Volume): number => labelledSizeBytes(spec?.annotations?.labels ?? {}) ?? 0
+
+/** Whether the tasks of a service only have to start. One that has exited, or that no node suits, is not starting. */
+const isStarting = ({ is, problem }: Target): boolean =>
+  is(SERVICE_KINDS) && problem.needsOperator !== true && problem.shortage !== 'restarting'
+
+/** Returns how long a problem that an operation has left behind may last after that has ended. */
+function deadlineAfter(endedMs: number, target: Target): number {
+  const { is, member, incidentKey } = target
+  const isLeftBehind = member.observedMs <= endedMs + SETTLE_MS / 6
+  if (is(PROTECTION_KINDS, CONVERSION_KINDS)) return endedMs + SETTLE_MS
+  // A gateway still counts the errors from the time when no task ran.
+  if (is('domain_failing') && (isLeftBehind || incidentKey !== member.key))
+    return Math.min(endedMs + RECOVERY_MAX_MS, Math.max(endedMs, member.withoutCauseSinceMs) + SETTLE_MS)
+  return isLeftBehind && isStarting(target) ? endedMs + RECOVERY_MAX_MS : 0
+}
+
+function* deploys(target: Target, { view, deployments }: Context): Iterable<Candidate> {
+  for (const service of target.services) {
+    const deployment = deployments.get(stackOf(service.spec))
+    if (!deployment) continue
+    const { id, stack, state, firstStep, stepCount } = deployment
+    const isUndoing = state === DeploymentState.DEPLOYMENT_ROLLING_BACK
+    const work = {
+      kind: 'deploy',
+      message: `stack ${stack} is being ${isUndoing ? 'rolled back' : 'deployed'}`,
+    } as const
+    if (!isDeploying(deployment)) {
+      const isGood = state === DeploymentState.DEPLOYMENT_SUCCEEDED || state === DeploymentState.DEPLOYMENT_ROLLED_BACK
+      if (isGood && target.is('domain_failing'))
+        yield { ...work, deadlineMs: deadlineAfter(changedMs(deployment), target) }
+      continue
+    }
+    const steps = Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`))
+    const step = steps.find((s) => s?.name === service.spec?.annotations?.name)
+    const isChanged = step && step.action !== StepAction.STEP_KEEP && step.state <= StepState.STEP_CONVERGED
+    if (!isChanged || service.updateStatus?.blockedReason) continue
+    // A rollback ends the failures of the version that it replaces.
+    const isUndone = isUndoing && step.state !== StepState.STEP_CONVERGED
+    if (isUndone ? target.is(SERVICE_KINDS, 'crash_loop', 'update_paused') : isStarting(target))
+      yield { ...work, deadlineMs: Math.max(changedMs(step), target.problem.progressMs ?? 0) + RECOVERY_MAX_MS }
+  }
+}
+
+/** `shoal deploy` begins these after its deployment, so the store knows nothing of them before. */
+function* plannedConversions({ is, problem }: Target, context: Context): Iterable<Candidate> {
+  const { view, deployments, unconverted } = context
+  const project = is(CONVERSION_KINDS, PROTECTION_KINDS) ? projectOfVolume(view, problem.subject.name) : ''
+  const deployment = deployments.get(project)
+  if (!deployment || !unconverted.has(project)) return
+  const work = { kind: 'conversion', message: `the deploy of ${project} converts the data next` } as const
+  if (deployment.state === DeploymentState.DEPLOYMENT_RUNNING) {
+    const steps = view.list('deploymentStep').filter(({ id }) => id.startsWith(`${deployment.id}/`))
+    yield { ...work, deadlineMs: Math.max(changedMs(deployment), ...steps.map(changedMs)) + RECOVERY_MAX_MS }
+  }
+  if (deployment.state !== DeploymentState.DEPLOYMENT_SUCCEEDED) return
+  // One conversion follows another, after the tasks of that have started.
+  const others = view.list('volume').filter((volume) => stackOf(volume.spec) === project)
+  const deadlines = others.map(({ move, lastMove, ...volume }) => {
+    if (move) return clusterMs(volume.meta?.updatedAt) + TRANSFER_MIN_MS
+    const endedMs = lastMove?.error === '' ? clusterMs(lastMove.ended) : 0
+    return endedMs > changedMs(deployment) ? endedMs + RECOVERY_MAX_MS : 0
+  })
+  const hasFailed = others.some(({ lastMove }) => lastMove?.error && clusterMs(lastMove.ended) > changedMs(deployment))
+  if (!hasFailed) yield { ...work, deadlineMs: Math.max(changedMs(deployment) + NEXT_STEP_MS, ...deadlines) }
+}
+
+/** Moves include conversions, and restores from a restore point. */
+function* moves(target: Target, { view }: Context): Iterable<Candidate> {
+  for (const volume of target.volumes) {
+    const { move, lastMove } = volume
+    const subject = (): string => volumeText(view, volumeName(volume))
+    if (!move && lastMove?.error === '') {
+      const message = `${subject()} has just been moved or converted`
+      yield { kind: 'move', message, deadlineMs: deadlineAfter(clusterMs(lastMove.ended), target) }
+    }
+    if (!move || move.blockedStop || !(target.is(CONVERSION_KINDS, PROTECTION_KINDS) || isStarting(target))) continue
+    const [kind, verb] = replacesData(move)
+      ? (['restore', 'restored'] as const)
+      : [move.target, ''].includes(volume.home)
+        ? (['conversion', 'converted'] as const)
+        : (['move', 'moved'] as const)
+    const deadlineMs = changedMs(volume) + transferMs(sizeOf(volume))
+    yield { kind, message: `${subject()} is being ${verb}`, deadlineMs, restoresData: kind === 'restore' }
+  }
+}
+
+/** A new standby gets its first snapshot and catches up, and then the volume is armed. */
+function* arming({ is, volumes }: Target, { view }: Context): Iterable<Candidate> {
+  for (const volume of is(PROTECTION_KINDS) ? volumes : []) {
+    const { standby, protection } = volume
+    const status = standbyStatus(view, volume)
+    if (!standby || standby.failingSince || status?.error || !isResponsive(view.get('node', standby.nodeId))) continue
+    const work = {
+      kind: 'arming',
+      message: `the standby of ${volumeText(view, volumeName(volume))} is being set up`,
+    } as const
+    if (!status?.hasSnapshot) yield { ...work, deadlineMs: changedMs(volume) + transferMs(sizeOf(volume)) }
+    // Otherwise it has been protected with this standby, and has lost that since.
+    else if (protection?.lostSince && clusterMs(protection.lostSince) < clusterMs(protection.since)) {
+      const isCatchingUp = status.isBehind || status.failoverRefusal !== ''
+      yield { ...work, deadlineMs: clusterMs(protection.since) + (isCatchingUp ? TRANSFER_MIN_MS : NEXT_STEP_MS) }
+    }
+  }
+}
+
+const isRunning = ({ result }: BackupRun): boolean => result === JobResult.RUN_UNDER_WAY
+
+/** Restores from a backup. One that waits for a node is stuck. */
+function* restores(target: Target, { view, now }: Context): Iterable<Candidate> {
+  const { is, member, problem } = target
+  const names = problem.subject.type === 'volume' ? [problem.subject.name] : []
+  for (const name of new Set([...names, ...target.volumes.map(volumeName)])) {
+    const job = view.get('backupJob', volumeJobId(name))
+    const run = job?.runs.findLast(({ restore }) => restore)
+    if (!job || !run) continue
+    const work = {
+      kind: millis(run.started) === job.rebuiltMs ? 'rebuild' : 'restore',
+      message: `${volumeText(view, name)} ${isRunning(run) ? 'is being' : 'has just been'} restored`,
+      overridesCause: true,
+      restoresData: true,
+    } as const
+    if (run.result === JobResult.RUN_COMPLETE)
+      yield { ...work, deadlineMs: deadlineAfter(fromWall(millis(run.ended), now), target) }
+    if (!isRunning(run)) continue
+    if (!is(SERVICE_KINDS, PROTECTION_KINDS, UNAVAILABLE_KINDS, 'volume_mount_failed', 'restore_waiting')) continue
+    const deadlineMs = run.nodeId
+      ? fromWall(millis(run.started), now) + transferMs(run.snapshot?.sizeBytes ?? 0)
+      : member.observedMs + SETTLE_MS
+    yield { ...work, deadlineMs }
+  }
+}
+
+/** When the swarm was last rebuilt from a backup, and when the restores of that have ended. Both are wall times, or 0. */
+function lastRebuild(jobs: readonly BackupJob[], now: Timestamp): { beganMs: number; endedMs: number } {
+  const beganMs = jobs.reduce((ms, job) => Math.max(ms, job.rebuiltMs), 0)
+  const runs = beganMs ? jobs.flatMap((job) => job.runs.filter(({ started }) => millis(started) === beganMs)) : []
+  const endOf = ({ ended, snapshot }: BackupRun): number =>
+    millis(ended) || Math.min(millis(now), beganMs + transferMs(snapshot?.sizeBytes ?? 0))
+  return { beganMs, endedMs: runs.reduce((ms, run) => Math.max(ms, endOf(run)), beganMs) }
+}
+
+/** A rebuilt swarm has one host, and knows the former ones as down. */
+function* rebuilds({ is, problem }: Target, { view, now, rebuild }: Context): Iterable<Candidate> {
+  const node = view.get('node', problem.subject.id ?? '')
+  const isFormerNode = is(NODE_KINDS) && node && millis(node.meta?.createdAt ?? null) < rebuild.beganMs
+  if (rebuild.beganMs === 0 || !(isFormerNode || is(PROTECTION_KINDS))) return
+  yield {
+    kind: 'rebuild',
+    message: 'the swarm is being rebuilt, which ends when its former hosts are replaced',
+    deadlineMs: fromWall(rebuild.endedMs, now) + REBUILD_MS,
+    overridesCause: true,
+  }
+}
+
+/** A rolling reboot or an upgrade brings its node back, or pauses. */
+function* maintenance({ is, problem, services, volumes }: Target, { view, now }: Context): Iterable<Candidate> {
+  const operation = view.cluster()?.maintenance?.operation
+  const kind = operation?.kind === MaintenanceKind.KIND_REBOOT ? 'reboot' : 'upgrade'
+  const workOn = (host: string, deadlineMs: number): Candidate => ({
+    kind,
+    message: `node ${host} is being ${kind === 'reboot' ? 'rebooted' : 'upgraded'}`,
+    deadlineMs,
+  })
+  const { id, name } = problem.subject
+  const node = is(NODE_KINDS) ? view.list('node').find((n) => (id ? n.id === id : nodeName(n) === name)) : null
+  if (node) yield workOn(nodeName(node), maintenanceDeadlineMs(node) ?? 0)
+  if (operation?.state !== OperationState.OPERATION_RUNNING) return
+  const step = operation.steps.find(({ phase }) => phase >= StepPhase.STEP_INSTALLING && phase < StepPhase.STEP_DONE)
+  if (!step || step.phase === StepPhase.STEP_MANUAL) return
+  const isAffected =
+    (is('volume_unavailable', SERVICE_KINDS) && volumes.some(({ home }) => home === step.nodeId)) ||
+    (is(SERVICE_KINDS) && view.tasksOfNode(step.nodeId).some((task) => services.some((s) => s.id === task.serviceId)))
+  if (isAffected) yield workOn(step.hostname, step.deadlineClusterMs || fromWall(step.deadlineMs, now))
+}
+
+const FINDERS: readonly Finder[] = [restores, moves, maintenance, deploys, plannedConversions, arming, rebuilds]
