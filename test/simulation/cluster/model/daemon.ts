@@ -1,6 +1,7 @@
-import { type Alert, ImageAnswer, type Task, TunnelEndpoint } from '#proto'
+import { type Alert, ImageAnswer, type ImageQuery, type Task, TunnelEndpoint } from '#proto'
 import type { DialGrpc } from '../../../../src/common/grpc/index.js'
 import { intBetween } from '../../../../src/common/index.js'
+import { ProjectFilesReplicator } from '../../../../src/daemon/project-files-replicator.js'
 import {
   createCaClient,
   createManager,
@@ -9,6 +10,7 @@ import {
   type ManagerOptions,
 } from '../../../../src/manager/index.js'
 import { noDrivers } from '../../../../src/manager/secrets/index.js'
+import { volumeUses } from '../../../../src/manager/volume-model/uses.js'
 import { ClusterNode } from '../../../../src/node/index.js'
 import type { NetworkService } from '../../../../src/overlay/index.js'
 import { checkDispatcher, dialDispatcher } from '../../../../src/worker/agent/stream.js'
@@ -17,6 +19,7 @@ import {
   createAgent,
   FailoverAgent,
   MaintenanceAgent,
+  type SwarmContext,
   type TaskRecords,
   VolumeAgent,
   VolumeState,
@@ -24,15 +27,17 @@ import {
   withMaintenance,
   withVolumes,
 } from '../../../../src/worker/index.js'
+import { LazyApi } from './api.js'
 import { BackupNode } from './backup-node.js'
 import { FIRST_ROOT, firstIdentity } from './certificates.js'
+import { SimulatedEngine } from './engine/engine.js'
 import { createExecutor } from './executor.js'
-import { memoryDisk, ROOT } from './files.js'
+import { memoryDisk } from './files.js'
 import type { Host } from './host.js'
-import { pointsOf } from './points.js'
 import { Process } from './process.js'
 import { Member } from './raft.js'
-import { sizesOf, snapshotsOf, snapshotTransportOf } from './snapshots.js'
+import { snapshotTransportOf } from './snapshots.js'
+import { Storage } from './storage.js'
 
 const NETWORKS: Partial<NetworkService> = {
   clusterJoined: async () => {},
@@ -53,8 +58,12 @@ export class Daemon {
   readonly node: ClusterNode
   readonly started: Promise<void>
   readonly failover: FailoverAgent
+  readonly storage: Storage
   readonly volumes: VolumeAgent
+  readonly api = new LazyApi(this)
   agent: Agent | null = null
+  #engine: SimulatedEngine | undefined
+  #hasStarted = false
   /** The last one that has started. */
   #manager: Manager | null = null
   readonly #maintenance: MaintenanceAgent
@@ -67,14 +76,8 @@ export class Daemon {
     const clock = new Process(sim.time, host)
     const logger = sim.loggerOf(host)
     this.process = clock
-    const mounts = (name: string): string[] =>
-      host.running().flatMap((c) => (c.mounts.has(name) || c.groups.includes(name) ? c.task.id : []))
-    const copies = {
-      ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
-      sizes: sizesOf(host),
-      points: pointsOf(host, clock),
-      snapshots: snapshotsOf(host, clock),
-    }
+    this.storage = new Storage(host, clock, logger)
+    const { copies, sources } = this.storage.volumes
     const state = new VolumeState(() => nodeId)
     this.failover = new FailoverAgent({
       ...{ clock, logger, state, copies, ...host.leases.modulesOf(clock) },
@@ -87,15 +90,22 @@ export class Daemon {
       clock,
       logger,
       copies,
+      sources,
       state,
       snapshotTransport: snapshotTransportOf(sim, nodeId, clock),
-      ensureImage: async (image) => void host.images.add(image),
+      ensureImage: async (image, signal) =>
+        sim.registry.hasContents(image) ? this.engine.ensureImage(image, signal) : void host.images.add(image),
       transport: sim.transfers.transportOf(clock),
       nodeId: () => nodeId,
-      userOf: (taskId) => ({ name: taskId, taskId, isWriter: true }),
+      userOf: (user, name) => {
+        const container = host.containers.get(user)
+        if (!container) return null
+        const isWriter = volumeUses(container.task).some((use) => use.name === name && use.isWritable)
+        return container.isTask ? { name: user, taskId: user, isWriter } : { name: container.name, taskId: null, isWriter }
+      },
     })
     this.#maintenance = new MaintenanceAgent(
-      { dir: `${ROOT}/${host.name}/maintenance`, version: host.version },
+      { dir: `${sim.directory}/${host.name}/maintenance`, version: host.version },
       {
         ...{ clock, logger, host, isGateway: () => false },
         isLocked: () => this.node.state().localNodeState === 'locked',
@@ -106,7 +116,7 @@ export class Daemon {
     )
     const backups = new BackupNode(this)
     const executor = withFailover(
-      withVolumes(withMaintenance(createExecutor(host, clock), this.#maintenance), this.volumes),
+      withVolumes(withMaintenance(createExecutor(this), this.#maintenance), this.volumes),
       this.failover,
     )
     this.node = new ClusterNode(
@@ -119,8 +129,8 @@ export class Daemon {
           return this.#maintenance.leave()
         },
         images: {
-          has: async (image) => host.images.has(image),
-          fetch: () => Promise.reject(new Error('not simulated')),
+          has: async (image, digest) => host.images.has(image) || this.engine.distribution.has(image, digest),
+          fetch: (...args) => this.engine.distribution.fetch(...args),
         },
         executor: {
           ...executor,
@@ -149,27 +159,44 @@ export class Daemon {
           accept: (endpoint, connection) => {
             if (endpoint === TunnelEndpoint.ENDPOINT_BACKUPS) backups.accept(connection)
             else if (endpoint === TunnelEndpoint.ENDPOINT_LOGS) void host.logs.serve(connection)
-            else connection.destroy()
+            else if (endpoint === TunnelEndpoint.ENDPOINT_IMAGES) connection.destroy()
+            else this.api.serveTunnel(connection)
           },
-          image: async ({ query, reference }) =>
-            ImageAnswer.create({
-              query,
-              isWhole: host.images.has(reference),
-              digest: (host.images.has(reference) && sim.images.get(reference)?.digest) || '',
-            }),
+          image: (query) => this.#answerImageQuery(query),
         },
       },
     )
     this.started = clock.sleep(intBetween(sim.rng, 100, 600)).then(async () => {
+      await this.storage.start()
       await this.failover.load()
       this.failover.start()
       await this.#maintenance.start()
+      if ([...host.containers.values()].some(({ isTask }) => !isTask)) await this.engine.start()
       await this.node.start()
+      this.#hasStarted = true
+      new ProjectFilesReplicator({ clock, logger, cluster: this.node })
     })
   }
 
   get manager(): Manager | null {
     return this.#manager?.monitoring === this.node.monitoring() ? this.#manager : null
+  }
+
+  /** Most runs need none, so it is created for its first use. */
+  get engine(): SimulatedEngine {
+    this.#engine ??= new SimulatedEngine(this)
+    return this.#engine
+  }
+
+  /** Whether its socket accepts connections. */
+  get isListening(): boolean {
+    return this.#hasStarted && !this.isStopping
+  }
+
+  /** The node in its swarm, with simulated connections to the managers. */
+  swarm(): SwarmContext | null {
+    const place = this.node.place()
+    return place && { ...place, dial: this.#dial }
   }
 
   get isStopping(): boolean {
@@ -188,6 +215,14 @@ export class Daemon {
       })
     })
     return this.#stopping
+  }
+
+  async #answerImageQuery(query: ImageQuery): Promise<ImageAnswer> {
+    const { sim, images } = this.host
+    const { reference } = query
+    if (sim.registry.isUsed && !images.has(reference)) return this.engine.distribution.handleQuery(query)
+    const digest = (images.has(reference) && sim.images.get(reference)?.digest) || ''
+    return ImageAnswer.create({ query: query.query, isWhole: images.has(reference), digest })
   }
 
   #createManager(options: ManagerOptions, modules: ManagerModules): Manager {
