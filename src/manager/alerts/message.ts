@@ -40,6 +40,8 @@ export interface EmailRequest {
   readonly email: EmailSettings
   readonly subject: string
   readonly body: string
+  /** What identifies the message across retries. Absent for a test, which is never repeated. */
+  readonly identity?: string
 }
 
 export type AlertRequest = WebhookRequest | EmailRequest
@@ -47,7 +49,7 @@ export type AlertRequest = WebhookRequest | EmailRequest
 /** The beginning or the end of an alert in a message. */
 export interface NotifiedEvent
   extends Pick<AlertEvent, 'alert' | 'resolvedAt'>,
-    Partial<Pick<AlertEvent, 'text' | 'isDowngrade'>> {
+    Partial<Pick<AlertEvent, 'text' | 'isDowngrade' | 'sequence'>> {
   /** Set for a beginning that is sent after the alert's end. */
   readonly hasEnded?: boolean
 }
@@ -99,11 +101,13 @@ export function requestFor(receiver: AlertReceiver, notification: Notification):
   const body = textOf(notification, PLAIN)
   // A command that is cut off can be another valid command.
   const summary = printable(body.split('\n')[0]!, SUBJECT_SUMMARY_LENGTH).replace(/`?\bshoal .*\u2026$/, '…')
+  const events = notification.events.map(({ sequence, alert }) => [sequence, alert?.key, alert?.since])
   return {
     url: email.serverUrl,
     email,
     subject: `${titleOf(notification)}${urgencyOf(notification)}: ${summary}`,
     body,
+    ...(events.length > 0 && { identity: JSON.stringify([receiver.id, events, body]) }),
   }
 }
 

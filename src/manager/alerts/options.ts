@@ -6,8 +6,14 @@ export const GROUP_WAIT_MS = 5000
 export const EFFECT_DELAY_MS = 15_000
 /** How long an incident that is due waits at most for its effects to be known, in ms. */
 export const INCIDENT_WAIT_MAX_MS = 60_000
-/** How long a receiver has to answer, in ms. */
+/** How long a webhook has to answer, and an SMTP server to accept the connection, in ms. */
 export const REQUEST_TIMEOUT_MS = 10_000
+/** How long an SMTP server has for its greeting and TLS, and then for the login, in ms. Some delay these on purpose. */
+export const SMTP_REPLY_TIMEOUT_MS = 120_000
+/** How long it has to confirm a message, in ms. A retry before that may deliver a copy (RFC 5321, 4.5.3.2.6). */
+export const SMTP_MESSAGE_TIMEOUT_MS = 600_000
+/** Longer than all steps of an email together, in ms. */
+export const EMAIL_TIMEOUT_MS = 2 * (REQUEST_TIMEOUT_MS + SMTP_REPLY_TIMEOUT_MS) + SMTP_MESSAGE_TIMEOUT_MS
 /** How long a manager decides nothing after its start or a lost quorum, in ms. The nodes have to report first. */
 export const RECOVERY_DELAY_MS = 12_000
 /** How long a new leader waits before it sends queued events, in ms. The previous one may still acknowledge them. */

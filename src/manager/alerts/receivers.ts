@@ -22,7 +22,7 @@ import { STORED_INCIDENTS, type StatusSource } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { checkedEmailSettings } from './email-settings.js'
 import { type Notification, requestFor } from './message.js'
-import { ACKNOWLEDGED_MAX, RECEIVERS_MAX } from './options.js'
+import { ACKNOWLEDGED_MAX, EMAIL_TIMEOUT_MS, RECEIVERS_MAX } from './options.js'
 import type { Sender } from './sender.js'
 import { newSilence, withoutExpiredSilences, withoutSilence, withSilence } from './silences.js'
 import { alertState, changeState, pendingEvents, withAcknowledgement, withoutReceiver, withReceiver } from './state.js'
@@ -42,19 +42,25 @@ export class AlertReceivers implements AlertApi {
   readonly #calls: LeaderCalls<typeof Alerts>
 
   constructor(private readonly modules: ReceiverModules) {
-    this.#calls = new LeaderCalls(modules, Alerts, {
-      Add: (receiver) => this.#add(receiver),
-      Remove: ({ name }: AlertReceiverName) => this.#change((state) => withoutReceiver(state, find(state, name).name)),
-      List: async () => this.#list(),
-      Test: ({ name }: AlertReceiverName) => this.#test(name),
-      Silence: (request) => this.#silence(request),
-      Unsilence: ({ id }) => this.#change((state) => withoutSilence(state, id)),
-      ListSilences: async () => ({
-        silences: withoutExpiredSilences(alertState(modules.store.view()), modules.store.now()).silences,
-      }),
-      AcknowledgeFailover: ({ volume }) => this.#acknowledgeFailover(volume),
-      Acknowledge: (ack) => this.#change((state) => withAcknowledgement(state, ack)),
-    })
+    this.#calls = new LeaderCalls(
+      modules,
+      Alerts,
+      {
+        Add: (receiver) => this.#add(receiver),
+        Remove: ({ name }: AlertReceiverName) =>
+          this.#change((state) => withoutReceiver(state, find(state, name).name)),
+        List: async () => this.#list(),
+        Test: ({ name }: AlertReceiverName) => this.#test(name),
+        Silence: (request) => this.#silence(request),
+        Unsilence: ({ id }) => this.#change((state) => withoutSilence(state, id)),
+        ListSilences: async () => ({
+          silences: withoutExpiredSilences(alertState(modules.store.view()), modules.store.now()).silences,
+        }),
+        AcknowledgeFailover: ({ volume }) => this.#acknowledgeFailover(volume),
+        Acknowledge: (ack) => this.#change((state) => withAcknowledgement(state, ack)),
+      },
+      { methods: ['Test'], ms: EMAIL_TIMEOUT_MS },
+    )
   }
 
   async add(receiver: AlertReceiver): Promise<void> {

@@ -3,7 +3,7 @@ import { type Clock, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { sendEmail } from './email.js'
 import type { AlertRequest } from './message.js'
-import { REQUEST_TIMEOUT_MS, RETRY_MAX_MS, RETRY_MIN_MS } from './options.js'
+import { EMAIL_TIMEOUT_MS, REQUEST_TIMEOUT_MS, RETRY_MAX_MS, RETRY_MIN_MS } from './options.js'
 import { sendWebhook, type Transport } from './webhook.js'
 
 /** How long a request in flight may delay the manager's shutdown, in ms. One that is cut off may be sent twice. */
@@ -13,8 +13,8 @@ const STOP_GRACE_MS = 1000
 export type Channel = 'webhook' | 'heartbeat' | 'quorum' | 'commits' | 'log'
 
 /** Sends a request over the network, by SMTP or HTTP. */
-export const systemTransport: Transport = (request, signal) =>
-  'email' in request ? sendEmail(request, signal) : sendWebhook(request, signal)
+export const systemTransport: Transport = (request, signal, clock) =>
+  'email' in request ? sendEmail(request, signal, clock) : sendWebhook(request, signal)
 
 interface Attempts {
   running: Promise<void> | null
@@ -46,14 +46,15 @@ export class Sender {
     cancelled?.throwIfAborted()
     const abort = new AbortController()
     const stop = (): void => abort.abort(this.signal.reason ?? cancelled?.reason)
-    const timer = clock.after(REQUEST_TIMEOUT_MS, () =>
-      abort.abort(unavailable('webhookFailed', `no response within ${REQUEST_TIMEOUT_MS / 1000} s`)),
+    const timeoutMs = 'email' in request ? EMAIL_TIMEOUT_MS : REQUEST_TIMEOUT_MS
+    const timer = clock.after(timeoutMs, () =>
+      abort.abort(unavailable('webhookFailed', `no response within ${timeoutMs / 1000} s`)),
     )
     this.signal.addEventListener('abort', stop)
     cancelled?.addEventListener('abort', stop)
     try {
       // A connection attempt does not end with the signal.
-      await unlessAborted(transport(request, abort.signal), abort.signal)
+      await unlessAborted(transport(request, abort.signal, clock), abort.signal)
     } finally {
       timer.cancel()
       this.signal.removeEventListener('abort', stop)

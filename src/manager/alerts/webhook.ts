@@ -1,5 +1,5 @@
 import { request } from 'undici'
-import { connectionFailure, invalid, unavailable } from '../../common/index.js'
+import { type Clock, connectionFailure, invalid, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { AlertRequest, WebhookRequest } from './message.js'
 import { URL_LENGTH_MAX } from './options.js'
@@ -11,7 +11,7 @@ export const REFUSED_STATUSES: ReadonlySet<number> = new Set([400, 413, 422])
  * Sends one request. @throws unavailable with a message that does not contain the URL's path or credentials, and with
  * the field `status` if there was a response
  */
-export type Transport = (request: AlertRequest, signal: AbortSignal) => Promise<void>
+export type Transport = (request: AlertRequest, signal: AbortSignal, clock: Clock) => Promise<void>
 
 /** @throws invalid unless `url` is an HTTP or HTTPS URL. The message does not repeat it, since it is a secret. */
 export function checkUrl(what: string, url: string): void {

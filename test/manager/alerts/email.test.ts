@@ -1,15 +1,19 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { createInterface } from 'node:readline'
+import { createServer as createTlsServer } from 'node:tls'
 import test from 'ava'
 import { AlertFormat, AlertReceiver, EmailSettings } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
 import { FEATURES } from '../../../src/common/rules/features.js'
 import { Delivery } from '../../../src/manager/alerts/delivery.js'
+import { clientName } from '../../../src/manager/alerts/email.js'
 import { checkedEmailSettings, parseSmtpUrl } from '../../../src/manager/alerts/email-settings.js'
 import { Sender } from '../../../src/manager/alerts/index.js'
 import { alertOf, destinationOf } from '../../../src/manager/alerts/state.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import type { ActiveProblem } from '../../../src/manager/problems/index.js'
+import { TestCertificates } from '../../support/certificates.js'
 import { SMTP_LOGIN, startSmtpServer } from '../../support/smtp-server.js'
 import { FakeClock } from '../support/fake-clock.js'
 import { Alerting } from './alerting.js'
@@ -81,16 +85,53 @@ test('a certificate is valid only for the name in the URL', async (t) => {
   }
 })
 
-test('a silent server times out, and its connection is closed', async (t) => {
+test('a silent server times out with its port and the step, and its connection is closed', async (t) => {
   const server = createServer()
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => void server.close())
   const clock = new FakeClock()
-  const serverUrl = `smtps://127.0.0.1:${(server.address() as AddressInfo).port}`
-  const failed = t.throwsAsync(deliver({ serverUrl }, 'is down', clock), { message: 'no response within 10 s' })
+  const { port } = server.address() as AddressInfo
+  const failed = t.throwsAsync(deliver({ serverUrl: `smtps://127.0.0.1:${port}` }, 'is down', clock), {
+    message: `port ${port} did not complete the SMTP greeting within 120 s`,
+  })
   const [socket] = (await once(server, 'connection')) as [Socket]
   await once(socket, 'data')
-  await Promise.all([once(socket, 'close'), clock.advance(10_000), failed])
+  await Promise.all([once(socket, 'close'), clock.advance(120_000), failed])
+})
+
+test('a server may take minutes to confirm a message, and a retry has the same Message-ID', async (t) => {
+  const { cert, key } = new TestCertificates(t).issue({ altName: 'IP:127.0.0.1' })
+  const clock = new FakeClock()
+  const lines: string[] = []
+  const server = createTlsServer({ cert, key }, (socket) => {
+    let isInData = false
+    socket.on('error', () => {}).write('220 mail\r\n')
+    createInterface({ input: socket })
+      .on('error', () => {})
+      .on('line', (line) => {
+        lines.push(line)
+        if (line === '.') void clock.advance(300_000).then(() => socket.write('250 queued\r\n'))
+        else if (line.startsWith('AUTH')) socket.write('535 5.7.139 Authentication unsuccessful\r\n')
+        else if (!isInData) socket.write(line === 'DATA' ? '354 go on\r\n' : '250 ok\r\n')
+        isInData ||= line === 'DATA'
+      })
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void server.close())
+  const login = { serverUrl: `smtps://127.0.0.1:${(server.address() as AddressInfo).port}`, caCertificates: cert }
+  for (const cause of ['is down', 'is down', 'is slow'])
+    await deliver({ ...login, username: '', password: '' }, cause, clock)
+  const [first, retry, other] = lines.filter((line) => line.startsWith('Message-ID'))
+  t.deepEqual([retry === first, other === first], [true, false])
+  t.regex(lines[0]!, /^EHLO [^[]+\./)
+  await t.throwsAsync(deliver(login), { message: /5\.7\.139.*needs OAuth/ })
+})
+
+test('the greeting has a fully qualified name, or else the address of the connection', (t) => {
+  t.is(clientName('m1.example.net', 'a@example.com', '10.0.0.1'), 'm1.example.net')
+  t.is(clientName('m1', 'a@bücher.example', '10.0.0.1'), 'xn--bcher-kva.example')
+  t.is(clientName('localhost.localdomain', 'root@localhost', '10.0.0.1'), '[10.0.0.1]')
+  t.is(clientName('m1', 'root@m1', 'fd00::1'), '[IPv6:fd00::1]')
 })
 
 test('invalid settings are refused with the remedy, and without the password', (t) => {
