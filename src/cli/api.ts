@@ -70,6 +70,11 @@ export class Api implements EngineClient {
     return this.failover?.host ?? this.target.host
   }
 
+  /** Names the one container that the command acts on. Any manager of the context can then serve it, if it is a task's. */
+  setContainer(reference: string): void {
+    this.failover?.setContainer(reference)
+  }
+
   /** @param command such as "stack deploy" */
   static async fromFlags(
     flags: Parameters<typeof resolveTarget>[0],

@@ -20,7 +20,19 @@ export const IDLE_MS = 5000
 
 /** Commands that do the same on every manager. Those of `node` refuse `self` after a failover. */
 const CLUSTER_COMMAND =
-  /^((access|alert|audit|config|dashboard|deploy|domain|gateway|login|node|protect|secret|service|stack|status|swarm (maintenance|reboot|upgrade)|timeline|user)( |$)|backup (?!rebuild)|volume (move|restore)$)/
+  /^((access|alert|audit|check|config|dashboard|deploy|domain|gateway|login|node|protect|secret|service|stack|status|swarm (maintenance|reboot|upgrade)|timeline|user)( |$)|backup (?!rebuild)|volume (move|restore)$)/
+
+/** The references that a manager resolves to tasks on all nodes: "web.1", a task's full name, or a container's ID. */
+const TASK_REFERENCE = /^[^.]+\.|^[0-9a-f]{12,}$/
+
+/** The fields of a probe's response that are read. */
+interface ProbeResponse {
+  readonly status: number
+  readonly Role?: string
+  readonly ID?: string
+  readonly message?: string
+  readonly Config?: { readonly Labels?: Readonly<Record<string, string>> | null }
+}
 
 export interface FailoverModules {
   readonly clock: Clock
@@ -34,6 +46,10 @@ export class Failover {
   #checkedUntilMs = Number.NEGATIVE_INFINITY
   /** The managers that have been slow to answer a probe of this command. */
   readonly #slowHosts = new Set<string>()
+  /** The container that the command acts on; "" if there is not exactly one. */
+  #container = ''
+  /** The managers for which that container is a task's. */
+  readonly #taskHosts = new Set<string>()
 
   constructor(
     /** The context's own host is the first. */
@@ -50,6 +66,10 @@ export class Failover {
   /** The manager that was chosen last. It is tried first. */
   get host(): string {
     return this.#current
+  }
+
+  setContainer(reference: string): void {
+    this.#container = reference
   }
 
   /** @throws with the error of each manager, if none is available */
@@ -113,23 +133,38 @@ export class Failover {
     if (host === this.hosts[0]) return host
     if (this.swarmId && ID !== this.swarmId) throw new Error(message ?? 'not used, since it is in another swarm')
     // An admin's `volume prune` or `swarm leave` must not reach another host than the one that was meant.
-    if ((this.swarmId || Role === 'admin') && !CLUSTER_COMMAND.test(this.command))
+    if (
+      (this.swarmId || Role === 'admin') &&
+      !CLUSTER_COMMAND.test(this.command) &&
+      !(await this.#isTask(host, signal))
+    )
       throw new Error(
-        `not used, since "shoal ${this.command}" may act on one host${this.swarmId ? `: choose it with shoal -H ${host}` : ''}`,
+        `not used, since "shoal ${this.command}" may act on one host${this.swarmId ? `: choose it with shoal -H ${host}` : ''}${this.#container && '; a task, such as SERVICE.1, can be reached through any manager'}`,
       )
     return host
+  }
+
+  /** Whether the manager takes the command's container for a task's, which is the same on every manager. */
+  async #isTask(host: string, signal: AbortSignal): Promise<boolean> {
+    if (this.#taskHosts.has(host)) return true
+    if (!TASK_REFERENCE.test(this.#container)) return false
+    const path = `/containers/${encodeURIComponent(this.#container)}/json`
+    const { status, Config } = await this.#probe(host, SLOW_PROBE_TIMEOUT_MS, signal, path)
+    // A task without a container has status 409, and one on a node that is down 503. The request then gets the reason.
+    if ([409, 503].includes(status) || Config?.Labels?.['com.docker.swarm.task.id']) this.#taskHosts.add(host)
+    return this.#taskHosts.has(host)
   }
 
   #probe(
     host: string,
     timeoutMs: number,
     signal: AbortSignal,
-  ): Promise<{ status: number; Role?: string; ID?: string; message?: string }> {
+    // On the daemon's socket, whoami succeeds without a quorum, and even without a swarm.
+    path = this.swarmId ? '/swarm' : '/shoal/whoami',
+  ): Promise<ProbeResponse> {
     signal.throwIfAborted()
     return new Promise((resolve, reject) => {
       const createConnection = (): Socket => this.modules.dial(host) as Socket
-      // On the daemon's socket, whoami succeeds without a quorum, and even without a swarm.
-      const path = this.swarmId ? '/swarm' : '/shoal/whoami'
       const probe = request({ path, createConnection, signal }, (response) => {
         json(response).then((body) => resolve({ ...(body as object), status: response.statusCode! }), reject)
       })

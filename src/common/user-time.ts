@@ -60,6 +60,12 @@ export function parseLenientTimeMs(text: string): number | null {
   return Number.isNaN(ms) ? null : ms
 }
 
+/** Examples of accepted times, for the message that refuses another. They have today's local date, so they can be copied. */
+export function timeExamples(nowMs: number): string {
+  const date = new Date(nowMs - new Date(nowMs).getTimezoneOffset() * 60_000).toISOString().slice(0, 10)
+  return `a duration such as 90m or 2d, a local time such as "${date} 03:10", or one with a zone such as ${date}T03:10:00Z`
+}
+
 /** Whether the text looks like milliseconds since 1970. As seconds, it would be after the year 30000. */
 export const isMilliseconds = (text: string): boolean => /^1\d{12}$/.test(text)
 

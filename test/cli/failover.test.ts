@@ -26,9 +26,10 @@ async function cluster(t: ExecutionContext, states: State[], { Role = 'deployer'
       if (request.method === 'POST' && states[i] === 'crashes') states[i] = 'down'
       if (request.method === 'POST' && states[i] === 'loses power') states[i] = 'silent'
       const status = states[i] === 'no quorum' ? 503 : states[i] === 'revokes' ? 401 : 200
+      const Labels = request.url!.includes('web.1') ? { 'com.docker.swarm.task.id': 'a' } : {}
       if (states[i] === 'down') request.socket.destroy()
       else if (states[i] === 'silent') unanswered[i] = response
-      else response.writeHead(status).end(JSON.stringify({ Role, message: states[i] }))
+      else response.writeHead(status).end(JSON.stringify({ Role, message: states[i], Config: { Labels } }))
     })
     t.teardown(() => server.close().closeAllConnections())
     await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -37,7 +38,7 @@ async function cluster(t: ExecutionContext, states: State[], { Role = 'deployer'
   const clock = new FakeClock()
   const dial = (host: string) => connect(Number(new URL(host).port), '127.0.0.1')
   const api = new Api({ host: hosts[0]!, tls: null }, {}, new Failover(hosts, command, { clock, dial, warn() {} }))
-  return { clock, changes, probes, unanswered, change: () => api.post('/services/create') }
+  return { api, clock, changes, probes, unanswered, change: () => api.post('/services/create') }
 }
 
 test('managers that are down, without a quorum or silent get no change', async (t) => {
@@ -74,6 +75,16 @@ test("an admin's command goes to another manager only if it concerns the whole c
   const scale = await cluster(t, ['down', 'up'], { Role: 'admin', command: 'service scale' })
   await scale.change()
   t.deepEqual([prune.changes, scale.changes], [[], [1]])
+})
+
+test('exec goes to another manager for a task, and not for a container of a host', async (t) => {
+  for (const [name, expected] of Object.entries({ 'web.1': [1], 'my.db': [], db: [] })) {
+    const { api, change, changes } = await cluster(t, ['down', 'up'], { Role: 'admin', command: 'exec' })
+    api.setContainer(name)
+    if (expected.length > 0) await change()
+    else await t.throwsAsync(change(), { message: /may act on one host; a task, such as/ })
+    t.deepEqual(changes, expected)
+  }
 })
 
 test('a user who is refused gets the reason, and no other manager is tried', async (t) => {

@@ -68,6 +68,7 @@ export async function copy(cli: Cli, from: string, to: string, f: CopyFlags): Pr
   if (source && target) throw new Exit(1, 'copying between containers is not supported')
   if (!source && !target) throw new Exit(1, 'must specify at least one container source')
   const api = await cli.api()
+  api.setContainer((source ?? target)!.container)
   const bytes = source
     ? await copyOut(api, { archive: archive(source.container), path: source.path }, to, f)
     : await copyIn(api, from, target as { container: string; path: string }, f)

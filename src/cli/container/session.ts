@@ -1,4 +1,4 @@
-import { isMilliseconds, parseUserTime } from '../../common/user-time.js'
+import { isMilliseconds, parseUserTime, timeExamples } from '../../common/user-time.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, environment, forEach } from '../command.js'
 import { envFile } from '../key-value-file.js'
@@ -160,6 +160,7 @@ function registerExec(parent: Command, cli: Cli): void {
       const tty = f.tty ?? false
       if (tty && stdin && process.stdin.isTTY !== true) throw new Exit(1, 'the input device is not a TTY')
       const api = await cli.api()
+      api.setContainer(id)
       const body = {
         AttachStdin: stdin,
         AttachStdout: !f.detach,
@@ -211,6 +212,7 @@ function registerLogs(parent: Command, cli: Cli): void {
     .option('-t, --timestamps', 'show timestamps')
     .action(async (id: string, f: LogFlags) => {
       const api = await cli.api()
+      api.setContainer(id)
       const c = await inspect(api, id)
       const stream = await api.stream('GET', `${at(c.Id)}/logs`, {
         query: {
@@ -235,9 +237,10 @@ function registerLogs(parent: Command, cli: Cli): void {
  */
 export function timestamp(text: string | undefined, now: number = Date.now()): string | undefined {
   if (!text) return undefined
-  const bad = (why: string): Exit => new Exit(1, `invalid value for "since"/"until": ${why}: "${text}"`)
+  const bad = (why: string, advice = ''): Exit =>
+    new Exit(1, `invalid value for "since"/"until": ${why}: "${text}"${advice}`)
   const time = parseUserTime(text, now)
-  if (!time) throw bad('failed to parse value as time or duration')
+  if (!time) throw bad('failed to parse value as time or duration', `; use ${timeExamples(now)}`)
   if (isMilliseconds(text)) throw bad('give seconds since 1970, not milliseconds')
   if (time.seconds === Math.floor(Number(text))) return text
   // The API has no negative seconds, and 0 means that there is no limit.

@@ -3,7 +3,7 @@ import { createSecureContext, createServer, type SecureContext, type Server as T
 import * as grpc from '@grpc/grpc-js'
 import type { Codec, Method } from '#proto'
 import { systemClock } from '../clock.js'
-import { ShoalError } from '../errors.js'
+import { ShoalError, unavailable } from '../errors.js'
 import { PING_TIMEOUT_MS } from '../rules/heartbeat.js'
 import { enlargeWindows } from './flow-control.js'
 import { HandshakeQueue } from './handshake-queue.js'
@@ -325,6 +325,35 @@ export async function connected(client: grpc.Client, ms: number): Promise<boolea
   return false
 }
 
+/** How long a stream waits for its connection, in ms. */
+export const STREAM_CONNECT_TIMEOUT_MS = 15_000
+
+/**
+ * Ends a stream with an error unless its connection is established in time. A stream has no deadline of its own, and
+ * pings begin only after the TLS handshake, which a process that hangs never completes.
+ */
+export function withConnectDeadline<Call extends grpc.ClientReadableStream<unknown>>(
+  client: grpc.Client,
+  call: Call,
+  timeoutMs = STREAM_CONNECT_TIMEOUT_MS,
+): Call {
+  let hasEnded = false
+  call.once('status', () => {
+    hasEnded = true
+  })
+  void connected(client, timeoutMs).then((isConnected) => {
+    if (isConnected || hasEnded) return
+    // The cancellation is a second error, and the reader may have left.
+    call.on('error', () => {})
+    call.emit(
+      'error',
+      unavailable('managerSilent', `a manager did not accept a connection within ${timeoutMs / 1000} s`),
+    )
+    call.cancel()
+  })
+  return call
+}
+
 /** Makes a unary call, whose reply may come in parts (unary-parts.ts). Rejects with a ShoalError. */
 export function callUnary<Q, S>(
   client: grpc.Client,
@@ -369,7 +398,7 @@ export function callUnary<Q, S>(
   })
 }
 
-/** Opens a call in which both sides send streams. */
+/** Opens a call in which both sides send streams. It needs `withConnectDeadline`, or a timeout of the caller's. */
 export const openBidi = <Q, S>(
   client: grpc.Client,
   m: Method<Q, S>,
@@ -387,10 +416,11 @@ export const openServerStream = <Q, S>(
   metadata = new grpc.Metadata(),
 ): grpc.ClientReadableStream<S> => {
   const d = definition(m)
-  return client.makeServerStreamRequest(d.path, d.requestSerialize, d.responseDeserialize, request, metadata)
+  const call = client.makeServerStreamRequest(d.path, d.requestSerialize, d.responseDeserialize, request, metadata)
+  return withConnectDeadline(client, call)
 }
 
-/** Opens a call whose request is a stream. `done` gets the response. */
+/** Opens a call whose request is a stream. `done` gets the response. It needs a timeout of the caller's. */
 export const openClientStream = <Q, S>(
   client: grpc.Client,
   m: Method<Q, S>,

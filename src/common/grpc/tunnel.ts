@@ -2,7 +2,7 @@ import { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
 import { type Method, Reach, ReachFrame } from '#proto'
 import { ShoalError } from '../errors.js'
-import { openBidi } from './rpc.js'
+import { openBidi, withConnectDeadline } from './rpc.js'
 import { fromServiceError, toServiceError } from './service-error.js'
 
 /** One end of a stream of frames (proto/reach.proto). */
@@ -138,14 +138,14 @@ export function beginTunnel(
   method: Method<ReachFrame, ReachFrame>,
   first: Partial<ReachFrame>,
 ): Tunnel {
-  const call = openBidi<ReachFrame, ReachFrame>(client, method)
+  const call = withConnectDeadline(client, openBidi<ReachFrame, ReachFrame>(client, method))
   call.write(ReachFrame.create(first))
   return new Tunnel(call)
 }
 
 /** Opens a tunnel with Reach.Open. Resolves when the node has answered. */
 export function openTunnel(client: grpc.Client, first: Partial<ReachFrame>): Promise<Tunnel> {
-  const call = openBidi<ReachFrame, ReachFrame>(client, Reach.Open)
+  const call = withConnectDeadline(client, openBidi<ReachFrame, ReachFrame>(client, Reach.Open))
   call.write(ReachFrame.create(first))
   call.on('error', () => {})
   return new Promise((resolve, reject) => {

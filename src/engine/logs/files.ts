@@ -109,6 +109,9 @@ export abstract class LogFile {
 
   abstract tail(count: number, matches: LinePredicate): Promise<TailStart>
 
+  /** Returns the offset of a line before which all lines are older than `ms`. Some older ones may follow it. */
+  abstract offsetBefore(ms: number): Promise<number>
+
   /**
    * Whether this is the file that is now called `path`. If the file was truncated meanwhile, it is read from its start
    * again.
@@ -176,6 +179,22 @@ class PlainFile extends LogFile {
     return tailBackwards({ size, read, blockBytes: BLOCK_BYTES }, count, matches)
   }
 
+  /** A binary search. Where a block has no valid line, it goes on in the earlier half, so that nothing is skipped. */
+  async offsetBefore(ms: number): Promise<number> {
+    let low = 0
+    let high = (await this.handle.stat()).size
+    while (high - low > BLOCK_BYTES) {
+      const middle = Math.floor((low + high) / 2)
+      const block = await this.#read(middle, BLOCK_BYTES)
+      const start = block.indexOf(NEWLINE) + 1
+      const end = block.indexOf(NEWLINE, start)
+      const entry = end < 0 ? null : parseEntry(block.subarray(start, end))
+      if (entry && parseTime(entry.time) < ms) low = middle + start
+      else high = middle
+    }
+    return low
+  }
+
   async isAt(path: string): Promise<boolean> {
     const there = await stat(path, { bigint: true }).catch(nullWhenGone)
     if (!there || there.dev !== this.dev || there.ino !== this.ino) return false
@@ -223,6 +242,10 @@ class CompressedFile extends LogFile {
 
   tail(count: number, matches: LinePredicate): Promise<TailStart> {
     return tailForwards(this.blocks(), count, matches)
+  }
+
+  offsetBefore(): Promise<number> {
+    return Promise.resolve(0)
   }
 
   isAt(): Promise<boolean> {

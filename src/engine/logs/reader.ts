@@ -71,7 +71,7 @@ export async function* readLog(
       const from = await findTail(files, query.tail, isWanted)
       for (const unwanted of files.splice(0, from.file)) await unwanted.close()
       if (files[0]) files[0].at = from.at
-    }
+    } else if (query.sinceMs !== null && files[0]) files[0].at = await files[0].offsetBefore(query.sinceMs)
     for (;;) {
       const wasWriting = watcher !== null && writer.isWriting()
       const last = files.at(-1) ?? null

@@ -19,9 +19,10 @@ import {
   ShoalError,
   STACK_LABEL,
   type Steps,
+  type Timer,
   unavailable,
 } from '../../common/index.js'
-import type { Dispatcher } from '../dispatcher/index.js'
+import { type Dispatcher, NodeDeadlines } from '../dispatcher/index.js'
 import { isLostNode, millis, stateOf, timestamp } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { Channel } from './channel.js'
@@ -32,14 +33,20 @@ import { inTimeOrder } from './time-order.js'
 
 /** How many batches of lines may wait for the reader. With more, the nodes are slowed down. */
 const BUFFERED_BATCHES_MAX = 64
-/** How long existing lines are collected to be sorted by time, in ms. Without `follow` the wait ends with the last node. */
-const SORT_WINDOW_MS = 5_000
+/**
+ * How long existing lines are collected to be sorted by time, in ms. Without `follow` the wait ends with the last node.
+ * It outlasts the wait for a node that has failed, after which the kept lines of its earlier tasks arrive.
+ */
+const SORT_WINDOW_MS = 30_000
 const FOLLOW_SORT_WINDOW_MS = 500
 /** How long to wait before a followed log is requested again from a node that lost its session, in ms. */
 const RESUBSCRIBE_MS = 1_000
 /** Without `follow`: for how long a healthy node without a session is asked again, and how often, in ms. */
 const RECONNECT_TIMEOUT_MS = 5_000
 const RECONNECT_POLL_MS = 200
+
+/** Without `follow`: how long a node that is not down may send nothing, in ms. It may be searching a large log. */
+const SILENCE_TIMEOUT_MS = 300_000
 
 /** How many nodes are asked in one iteration of the event loop. */
 const SUBSCRIPTIONS_PER_SLICE = 20
@@ -68,8 +75,11 @@ export interface LogModules {
 export class LogBroker {
   /** The connections to other managers. Streams share them, since each costs a TLS handshake. */
   readonly #relays = new Set<{ readonly address: string; readonly client: Client; streams: number }>()
+  readonly #deadlines: NodeDeadlines
 
-  constructor(private readonly modules: LogModules) {}
+  constructor(private readonly modules: LogModules) {
+    this.#deadlines = new NodeDeadlines(modules.store)
+  }
 
   /** The lines for a client; on the leader only. */
   async *logs(request: ServiceLogsRequest, signal: AbortSignal): AsyncGenerator<ServiceLogsResponse> {
@@ -252,7 +262,33 @@ export class LogBroker {
     }
   }
 
-  #ofNode(nodeId: string, options: LogRequest, signal: AbortSignal): AsyncIterable<ServiceLogsResponse> {
+  /** The lines of one node. @throws unavailable if it has no session, goes down or stays silent */
+  async *#ofNode(nodeId: string, options: LogRequest, signal: AbortSignal): AsyncGenerator<ServiceLogsResponse> {
+    const end = new AbortController()
+    const stop = (reason: unknown): void => end.abort(reason)
+    const expire = (): void => stop(unavailable('nodeSilent', `it has sent nothing for ${SILENCE_TIMEOUT_MS / 1000} s`))
+    const startTimer = (): Timer | null =>
+      options.follow ? null : this.modules.clock.after(SILENCE_TIMEOUT_MS, expire)
+    if (signal.aborted) return
+    signal.addEventListener('abort', stop)
+    const unwatch = this.#deadlines.watch(nodeId, stop)
+    let timer = startTimer()
+    try {
+      for await (const response of this.#subscribe(nodeId, options, end.signal)) {
+        // The time that a slow reader takes does not count.
+        timer?.cancel()
+        yield response
+        timer = startTimer()
+      }
+      if (!signal.aborted) end.signal.throwIfAborted()
+    } finally {
+      timer?.cancel()
+      unwatch()
+      signal.removeEventListener('abort', stop)
+    }
+  }
+
+  #subscribe(nodeId: string, options: LogRequest, signal: AbortSignal): AsyncIterable<ServiceLogsResponse> {
     const { dispatcher, managerOf, store } = this.modules
     const request = ServiceLogsRequest.create({ taskIds: options.taskIds, options })
     if (dispatcher.holds(nodeId)) return this.local(request, [nodeId], signal)

@@ -32,7 +32,7 @@ import {
   unlessAborted,
 } from '../../common/index.js'
 import { SHOAL_0_2_0 } from '../../common/rules/features.js'
-import type { Dispatcher } from '../dispatcher/index.js'
+import { type Dispatcher, NodeDeadlines } from '../dispatcher/index.js'
 import type { LeaderConnection } from '../leader/index.js'
 import type { Store } from '../store/index.js'
 import {
@@ -69,12 +69,26 @@ const LOCATE_MS = 5_000
  */
 export class TunnelBroker {
   readonly #pending = new Map<string, { readonly nodeId: string; readonly take: (answer: Tunnel) => void }>()
+  readonly #deadlines: NodeDeadlines
   #open = 0
 
-  constructor(private readonly modules: TunnelBrokerModules) {}
+  constructor(private readonly modules: TunnelBrokerModules) {
+    this.#deadlines = new NodeDeadlines(modules.store)
+  }
 
-  /** `callerId`: the node that wants the stream. @throws unavailable if the node cannot be reached now */
+  /**
+   * Opens a tunnel, which breaks if the node goes down. `callerId`: the node that wants the stream.
+   *
+   * @throws unavailable if the node cannot be reached now
+   */
   async open(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Tunnel> {
+    const tunnel = await this.#connect(nodeId, endpoint, callerId)
+    if (tunnel.destroyed) return tunnel
+    const stop = this.#deadlines.watch(nodeId, (error) => tunnel.destroy(error))
+    return tunnel.once('close', stop)
+  }
+
+  async #connect(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Tunnel> {
     if (!this.modules.store.view().get('node', nodeId)) throw notFound('nodeNotFound', `node ${nodeId} not found`)
     if (this.modules.dispatcher.holds(nodeId)) return this.#call(nodeId, endpoint, callerId)
     const client = (this.modules.dial ?? dialGrpc)({
@@ -105,7 +119,7 @@ export class TunnelBroker {
   ): Promise<Tunnel> {
     const deadlineMs = this.modules.clock.monotonic() + RECONNECT_TIMEOUT_MS
     for (;;) {
-      // A connection to a manager that is cut off fails only after minutes.
+      // The caller need not wait for the deadline of a connection to a manager that is cut off.
       const opening = this.open(nodeId, endpoint, callerId)
       try {
         return await unlessAborted(opening, signal)

@@ -426,3 +426,21 @@ test('a tail has no more lines than asked for, although the log grows while it i
   log.write('c')
   t.true((await lines.next()).done)
 })
+
+test('since skips the older part of a large file, and no newer line, whatever is between them', async (t) => {
+  const log = new StepLog(t, 1)
+  const lineAt = (ms: number, text: string): string =>
+    `${JSON.stringify({ log: `${text}\n`, stream: 'stdout', time: new Date(ms).toISOString() })}\n`
+  const lines = Array.from({ length: 8000 }, (_, i) => lineAt(i * 1000, String(i)))
+  lines[2000] += `${'\0'.repeat(150_000)}\n`
+  writeFileSync(log.path, lines.join(''))
+  const file = (await LogFile.open(log.path))!
+  t.teardown(() => file.close())
+  const offsets = [0]
+  for (const line of lines) offsets.push(offsets.at(-1)! + line.length)
+  for (const first of [0, 1, 1999, 2001, 5000, 7999, 8000]) {
+    const offset = await file.offsetBefore(first * 1000)
+    t.true(offsets.includes(offset) && offset <= offsets[first]!)
+    if (first >= 5000) t.true(offsets[first]! - offset < 70_000)
+  }
+})

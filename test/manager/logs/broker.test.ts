@@ -150,12 +150,29 @@ test('existing lines are sorted by time, and a node that does not answer holds t
     end: true,
   })
   await c.answer(of('b'), { lines: [line('b', 1, 'b1'), line('b', 3, 'b3')], end: true })
-  await c.clock.advance(5000)
+  await c.clock.advance(20_000)
+  t.deepEqual(c.seen, [])
+  await c.clock.advance(10_000)
   t.deepEqual(c.seen, ['b1', 'a2', 'b3', 'a4', 'clock set back'])
   await c.answer(of('slow'), { lines: [line('slow', 1, 'late')], end: true })
   await reading
   t.is(c.seen.at(-1), 'late')
 })
+
+for (const failure of ['is marked down', 'stays silent'])
+  test(`the log ends with a warning if a node that was asked ${failure}`, async (t) => {
+    const c = await cluster()
+    const node = (state: NodeState) => ({ id: 'node-a', status: NodeStatus.create({ state }) })
+    await c.store.update((tx) => tx.create('node', Node.create(node(NodeState.NODE_READY))))
+    for (const id of ['a', 'b']) await c.setTask(id, TaskState.TASK_RUNNING)
+    const reading = c.read({ tail: -1 })
+    await c.clock.advance(1)
+    await c.answer(1, { lines: [line('b', 1, 'b1')], end: true })
+    if (failure === 'stays silent') await c.clock.advance(300_000)
+    else await c.store.update((tx) => tx.update('node', { ...tx.get('node', 'node-a')!, ...node(NodeState.NODE_DOWN) }))
+    await reading
+    t.deepEqual(c.seen.sort(), ['b1', 'warning'])
+  })
 
 for (const withDeletedTasks of [false, true])
   test(`kept lines stand in for a lost node${withDeletedTasks ? ', and on request for a deleted task' : ''}`, async (t) => {
