@@ -26,6 +26,7 @@ import { registerBackups } from './routes/backups.js'
 import { registerBuild } from './routes/build.js'
 import { registerBuildKit } from './routes/buildkit.js'
 import { registerChanges } from './routes/changes.js'
+import { registerChecklist } from './routes/checklist.js'
 import { registerClusterStats } from './routes/cluster-stats.js'
 import { registerClusterVolumes } from './routes/cluster-volumes.js'
 import { registerComposeState } from './routes/compose-state.js'
@@ -263,6 +264,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerOperations(app, modules)
   registerRebalance(app, modules)
   registerForecast(app, modules)
+  registerChecklist(app, modules)
   registerMaintenance(app, modules)
   registerPackages(app, modules)
   registerStackVolumes(app, modules)

@@ -153,6 +153,10 @@ export const WORDS: Readonly<Record<string, Entry>> = {
     text: 'Show what has happened in the swarm in the last week',
     load: async () => (await import('./system/timeline.js')).registerTimeline,
   },
+  check: {
+    text: 'Check whether the swarm or a stack can run unattended',
+    load: async () => (await import('./system/checklist.js')).registerChecklist,
+  },
   commit: { text: "Create a new image from a container's changes", load: files },
   completion: {
     text: 'Print a shell completion script',

@@ -10,6 +10,7 @@ export {
   readIdentity,
 } from './ca/index.js'
 export type { ChangeBatch, Changes } from './change-tracker.js'
+export { checklist, hasOwnHealthCheck, isServer, unavailableChecklist } from './checklist/index.js'
 export * from './contract.js'
 export { CLUSTER_DEFAULTS, checkClusterInit, localAttachments, remoteAttachments } from './control/index.js'
 export type { FilterVerdict, NodeVerdict, ServiceVerdict, TaskVerdict } from './explain/explain.js'

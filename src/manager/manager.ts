@@ -3,6 +3,7 @@ import {
   Alerts,
   type AnySpec,
   CA,
+  Commits,
   Control,
   Images,
   IssueNodeCertificateRequest,
@@ -381,6 +382,7 @@ class SwarmManager implements Manager {
       )
     late(serviceDefinition(Control), (p) => p.services.control)
     late(serviceDefinition(Alerts), (p) => p.monitoring.alerts.handlers())
+    late(serviceDefinition(Commits), (p) => p.monitoring.commitHandlers())
     late(serviceDefinition(UserControl), (p) => p.services.userControl)
     late(serviceDefinition(CA), (p) => p.services.ca)
     late(Dispatcher.definition(), (p) => p.services.dispatcher)

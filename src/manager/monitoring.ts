@@ -1,12 +1,14 @@
+import type * as grpc from '@grpc/grpc-js'
 import type { Registry } from 'prom-client'
-import type { Alert } from '#proto'
+import { type Alert, Commits } from '#proto'
+import { callUnary, peerOf, unary } from '../common/grpc/index.js'
 import type { Clock } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNode } from '../raft/index.js'
 import { AlertNotifier, AlertReceivers, QuorumAlert, receiverProblems, Sender } from './alerts/index.js'
 import type { Transport } from './alerts/webhook.js'
 import { ChangeTracker } from './change-tracker.js'
-import { CommitMonitor } from './commit-monitor.js'
+import { CommitMonitor, LEADER_CHECK_MS } from './commit-monitor.js'
 import type { Monitoring, NodeIdentity } from './contract.js'
 import { grantedPeriodMs, unresponsiveMs } from './dispatcher/heartbeat-times.js'
 import { MANAGER_FEATURES } from './features.js'
@@ -62,7 +64,11 @@ export class MonitoringComponents implements Monitoring {
   constructor(private readonly modules: MonitoringModules) {
     const { store, raft, link, identity, clock } = modules
     const barrier = (): Promise<void> => raft.readBarrier()
-    const catchUp = (): Promise<void> => link.call(barrier, barrier)
+    const catchUp = (): Promise<void> => this.commits.unlessFailing(link.call(barrier, barrier))
+    const askLeader = async (): Promise<string> => {
+      const client = link.connection()
+      return client ? (await callUnary(client, Commits.Check, {}, { deadlineMs: LEADER_CHECK_MS })).failure : ''
+    }
     const origin = (): { clusterId: string; manager: string } => {
       const { clusterId, nodeId } = identity()
       const node = store.view().get('node', nodeId)
@@ -72,7 +78,7 @@ export class MonitoringComponents implements Monitoring {
     this.#sender = new Sender({ ...modules, logger })
     const alerting = { ...modules, logger, origin, sender: this.#sender }
     this.raftMetrics = new RaftMetrics(raft, clock)
-    this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock })
+    this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock, askLeader })
     const rules = [
       addressProblems,
       rootExpiryProblems,
@@ -110,6 +116,16 @@ export class MonitoringComponents implements Monitoring {
 
   get metrics(): Registry {
     return this.raftMetrics.registry
+  }
+
+  /** The handlers of the service Commits. */
+  commitHandlers(): grpc.UntypedServiceImplementation {
+    return {
+      Check: unary(async (_, call) => {
+        this.modules.authorise(peerOf(call), 'manager')
+        return { failure: this.commits.ownFailure() ?? '' }
+      }),
+    }
   }
 
   trackChanges(onChange: () => void): ChangeTracker {

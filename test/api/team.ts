@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { join, resolve } from 'node:path'
 import type { FastifyInstance } from 'fastify'
 import { Caller, UserRequest, UserRole } from '#proto'
+import { Scope } from '../../src/api/access/scope.js'
 import { type Api, type ApiModules, createApi } from '../../src/api/index.js'
 import { notFound, nullLogger, STACK_LABEL, systemClock, systemRng } from '../../src/common/index.js'
 import { type LabManager, ManagerLab } from '../manager/lab.js'
@@ -112,6 +113,9 @@ export class Team {
       const app = (message as { fastify: FastifyInstance }).fastify
       app.addHook('preValidation', async (request, reply) => {
         request.caller = callers.get(request.raw.socket) ?? null
+        // The guard sets this for a user's certificate, and the checklist has no other filter.
+        if (request.url.includes('/shoal/check') && request.caller && request.caller.role !== UserRole.ADMIN)
+          request.scope = new Scope(request.caller, () => access.directory.view())
         // The rest of this response needs a host.
         if (request.url === '/info') return reply.send({ Swarm: { LocalNodeState: 'active', ControlAvailable: true } })
       })
@@ -153,6 +157,7 @@ export class Team {
       state: () => ({ localNodeState: 'active', controlAvailable: true, nodeId: identity.nodeId }),
       control: () => manager.control,
       features: () => manager.features,
+      monitoring: () => manager.monitoring,
       nodeProxy: () => ({ task: manager.nodeProxy.task, nodes: () => [] }),
       backup: async () => [Buffer.from('backup')],
     }

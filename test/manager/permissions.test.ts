@@ -8,6 +8,7 @@ import {
   Audit,
   Backups,
   CA,
+  Commits,
   Control,
   Dispatcher,
   Forecasts,
@@ -48,6 +49,7 @@ import { ManagerLab, node, setRole } from './lab.js'
 
 const SERVICES: Readonly<Record<string, object>> = {
   Alerts,
+  Commits,
   Stacks,
   StackPolicy,
   Operations,

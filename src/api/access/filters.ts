@@ -154,7 +154,7 @@ export const gateway = (json: GatewayFields): object => ({
 
 const PUBLIC_PROBLEMS = new Set<string>(PROBLEM_KINDS.filter((kind) => PROBLEMS[kind].isPublic))
 
-export function problems(list: readonly ProblemFields[], scope: Scope): ProblemFields[] {
+export function problems<P extends ProblemFields>(list: readonly P[], scope: Scope): P[] {
   let isVisibleVolume: ((name: string) => boolean) | undefined
   const visible = list.filter(({ Kind, Subject: { Type, Name } }) => {
     switch (Type) {
@@ -182,7 +182,7 @@ export function problems(list: readonly ProblemFields[], scope: Scope): ProblemF
   return scope.sees(undefined) ? visible : visible.map(withoutOtherStacks)
 }
 
-function withoutOtherStacks(problem: ProblemFields): ProblemFields {
+function withoutOtherStacks<P extends ProblemFields>(problem: P): P {
   const Cause = problem.Cause && problem.Subject.Type === 'node' ? withoutDiskConsumers(problem.Cause) : problem.Cause
   const Remedy = 'ask an administrator to free space'
   return Cause === problem.Cause ? problem : { ...problem, Cause, Remedy, RemedySteps: [{ Text: Remedy }] }

@@ -57,6 +57,7 @@ const FOR_VIEWERS: Rules = {
   'GET /events': { owner: 'handler' },
   'GET /tasks': { owner: 'handler' },
   'GET /shoal/timeline': { owner: 'handler' },
+  'GET /shoal/check': { owner: 'handler' },
 
   'GET /services': { filter: filters.specObjects },
   'GET /services/:id': { target: service, filter: filters.specObject },

@@ -347,6 +347,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'POST /shoal/containers/check',
   'GET /shoal/domains',
   'GET /shoal/domains/:name/explain',
+  'GET /shoal/check',
   'GET /shoal/forecast',
   'GET /shoal/gateway',
   'GET /shoal/gateway/nodes/:name/logs',

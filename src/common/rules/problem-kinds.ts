@@ -1,7 +1,16 @@
 // All kinds of problems. Metrics and role filters read this table, and docs/reference/problems.md is generated from it.
 
 /** What a problem can be about. */
-export type SubjectType = 'swarm' | 'node' | 'service' | 'container' | 'volume' | 'domain' | 'network' | 'user'
+export type SubjectType =
+  | 'swarm'
+  | 'node'
+  | 'stack'
+  | 'service'
+  | 'container'
+  | 'volume'
+  | 'domain'
+  | 'network'
+  | 'user'
 
 /** Critical: clients or data are affected, or the cluster cannot react to a failure. */
 export type Severity = 'warning' | 'critical'
@@ -41,7 +50,7 @@ const DEFINITIONS = {
     subjects: ['swarm'],
     severity: 'critical',
     meaning:
-      "The leader's disk is full and no other manager can take over, the quorum needs a manager with a full disk, or none of the leader's writes has succeeded for 10 s (only the leader shows that)",
+      "The leader's disk is full and no other manager can take over, the quorum needs a manager with a full disk, or none of the leader's writes has succeeded for 10 s",
     remedy:
       "Free space as `shoal status` proposes: stopping, scaling down and removing work on a full disk. Check the managers' disks and load",
     isPublic: true,
@@ -326,6 +335,14 @@ const DEFINITIONS = {
     meaning: 'An update or a rollback has failed',
     remedy: 'Correct the service, or run `shoal service rollback --stable SERVICE`',
   },
+  deploy_failed: {
+    subjects: ['stack'],
+    severity: 'warning',
+    isPast: true,
+    meaning: 'A deploy has failed, and a rollback has followed. It is one message, sent when the rollback has ended',
+    remedy: 'See `shoal timeline --logs --stack STACK`. Correct the cause, and deploy again',
+    onlyIn: 'alerts',
+  },
   release_failing: {
     subjects: ['service'],
     severity: 'critical',
@@ -530,6 +547,12 @@ const DEFINITIONS = {
     criticalIf: '95 % are used',
     meaning: '80 % of its `shoal.size` are used, or 80 % of the space for its metadata, which cannot grow',
     remedy: 'Raise the label, or delete files',
+  },
+  restore_points_missing: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'It has `shoal.restore-points`, but gets no new ones: it is 78 % full, or the last snapshot has failed',
+    remedy: 'Raise its size with `shoal protect --size` or the label `shoal.size`, or delete files',
   },
   volume_not_reserved: {
     subjects: ['volume'],

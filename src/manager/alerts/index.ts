@@ -1,4 +1,5 @@
 export { AlertNotifier } from './notifier.js'
+export { announcePastProblem } from './past-problem.js'
 export { receiverProblems } from './problems.js'
 export { QuorumAlert } from './quorum-alert.js'
 export { AlertReceivers } from './receivers.js'

@@ -185,9 +185,10 @@ export class QuorumAlert {
 
   /** One manager reports: the leader or, of the managers that reach each other, the one with the lowest Raft id. */
   #report(problem: ActiveProblem): void {
-    const { raftId, members, leading } = this.modules.raft.status()
+    const { raftId, members, leading, role } = this.modules.raft.status()
     if (problem.kind !== QUORUM_LOST) {
-      if (leading) this.#fire(problem)
+      // A leader that has committed nothing in its term does not count as leading yet.
+      if (leading || role === 'leader') this.#fire(problem)
     } else if (!members.some((m) => m.reachable && !m.learner && m.raftId < raftId))
       // Another manager may have a quorum, so the message says whose view this is.
       this.#fire({ ...problem, cause: `${this.modules.origin().manager} has lost the quorum. ${problem.cause}` })

@@ -8,6 +8,7 @@ import {
   type AlertReceiver,
   AlertState,
   type Incident,
+  type Timestamp,
 } from '#proto'
 import { printable, truncatedToBytes } from '../../common/printable.js'
 import { timestamp } from '../objects/index.js'
@@ -131,6 +132,15 @@ export function withTransitions(
     updated,
   })
   return isSame && events.length === 0 ? state : enqueue({ ...state, firing, rootCauses }, events)
+}
+
+/**
+ * Queues the one message about something that is over. A program expects an end after each beginning, so in JSON that
+ * message has both.
+ */
+export function withPastAlert(state: AlertState, alert: Alert, endedAt: Timestamp): AlertState {
+  if (!state.receivers.some(getsMessages)) return state
+  return enqueue(state, [{ alert }, { alert, resolvedAt: endedAt, audience: AlertAudience.AUDIENCE_JSON }])
 }
 
 /** Records a delivery. Idempotent. */

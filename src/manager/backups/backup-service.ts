@@ -65,9 +65,11 @@ import {
 import { listAndRecord } from './restorable.js'
 import { writableTarget } from './schedules.js'
 import { BACKUP_IMAGES } from './service-images.js'
+import { findDirectories, targetDirectory } from './target-directories.js'
 import {
   accessOf,
   checkHasCredentials,
+  checkPathStyle,
   checkTargetName,
   findTarget,
   newKey,
@@ -196,9 +198,12 @@ export class BackupService {
     checkHasCredentials(target.url, target.credentialsSecret !== '', '--credentials SECRET')
     if (target.isReadOnly && !hasKey) throw invalid('noKey', 'a read-only target needs its key: use --key-file')
     checkCanAdd(store.view(), target)
+    // Backups that exist under such a URL stay usable if they open.
+    if (!hasKey) checkPathStyle(target.url)
 
     const repository = { ...stateRepository(accessOf(store.view(), target), ''), requiredFile: '' }
     const listed = await this.#callSelf(repository, { list: {} }).catch((e: unknown) => {
+      checkPathStyle(target.url)
       if (hasKey || ShoalError.from(e).code !== 'wrongKey') throw e
       throw conflict(
         'targetExists',
@@ -225,8 +230,15 @@ export class BackupService {
         `${message}; delete the empty repository ${repository.url} before you try again`,
       )
     }
-    const warnings = isLocal && !target.isReadOnly ? [localTargetWarning(target, this.#hostname())] : []
+    const warnings = isLocal && !target.isReadOnly && !(await this.#isShared(target)) ? [localTargetWarning(target, this.#hostname())] : []
     return { key: hasKey ? '' : target.key, warnings }
+  }
+
+  /** Whether other hosts have the same directory on their local file systems, as those of a lab do. */
+  async #isShared(target: BackupTarget): Promise<boolean> {
+    const reports = await findDirectories(this.modules)
+    const { dependsOn, isSeparate } = targetDirectory(this.modules.store.view(), target, reports)
+    return dependsOn.length > 1 && !isSeparate
   }
 
   async #updateTarget(request: UpdateBackupTargetRequest): Promise<Empty> {

@@ -21,6 +21,16 @@ const URL_CHARS_MAX = 1024
 const REQUIRED_CREDENTIALS = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']
 /** Any other variable could make restic run a program, or use another repository. */
 const CREDENTIALS = [...REQUIRED_CREDENTIALS, 'AWS_SESSION_TOKEN', 'AWS_DEFAULT_REGION']
+/** The S3 endpoints of providers that show a bucket's URL as BUCKET.ENDPOINT. */
+const S3_ENDPOINTS = [
+  String.raw`s3(?:[.-](?:dualstack\.)?[\w-]+)?\.(?:amazonaws\.com|backblazeb2\.com|wasabisys\.com|scw\.cloud|io\.cloud\.ovh\.net)`,
+  String.raw`[\w-]+\.(?:digitaloceanspaces|linodeobjects|your-objectstorage)\.com`,
+  String.raw`storage\.googleapis\.com`,
+]
+const VIRTUAL_HOSTED_URL = new RegExp(
+  String.raw`^(?:s3:)?(?:(?:https?:)?//)?([\w.-]+)\.(${S3_ENDPOINTS.join('|')})(?::443)?(/.*[^/])?/*$`,
+  'i',
+)
 /** The repository of the swarm's state. Its presence marks a location as a target. */
 const STATE_REPOSITORY = 'swarm'
 const IMAGE_REPOSITORY = 'images'
@@ -61,9 +71,24 @@ export function parseTargetUrl(given: string): string {
   const [, bucket, path] = /^s3:\/\/([^/.:]+)(\/.*)?$/i.exec(text) ?? []
   if (bucket) throw bad(`give the S3 server too, as in s3:https://s3.REGION.amazonaws.com/${bucket}${path ?? ''}`)
   const s3 = /^s3:(?:\/\/|(https?):\/\/)?([^/\s]+)\/+([^\s#]*[^/\s#])\/*$/i.exec(text)
-  if (!s3 || /^https?:$/i.test(s3[2]!) || !URL.canParse(`http://${s3[2]}`))
+  if (!s3 || /^https?:$/i.test(s3[2]!) || !URL.canParse(`http://${s3[2]}`)) {
+    checkPathStyle(text)
     throw bad('give the absolute path of a mounted directory, or s3:https://HOST/BUCKET[/PATH]')
+  }
   return `s3:${s3[1]?.toLowerCase() ?? 'https'}://${s3[2]}/${posix.normalize(s3[3]!)}`
+}
+
+/**
+ * Refuses a provider's URL that has the bucket in its host name. restic would take the first part of the path for the
+ * bucket, and fail with an unrelated error. @throws invalid `badTarget`, with the right form
+ */
+export function checkPathStyle(url: string): void {
+  const [, bucket, endpoint, path = ''] = VIRTUAL_HOSTED_URL.exec(url) ?? []
+  if (!bucket) return
+  throw invalid(
+    'badTarget',
+    `invalid target "${printable(url, 200)}": the bucket belongs in the path, not in the host name: use s3:https://${endpoint}/${bucket}${path}`,
+  )
 }
 
 /**
@@ -129,9 +154,13 @@ function repository({ url, key, credentials }: TargetAccess, path: string, host:
     credentials: { ...credentials },
     host,
     targetUrl: url,
-    requiredFile: isDirectory(url) ? `${url}/${STATE_REPOSITORY}/config` : '',
+    requiredFile: isDirectory(url) ? directoryLocation(url).requiredFile : '',
   })
 }
+
+/** What a node needs to look for a target's directory. It has no password. */
+export const directoryLocation = (url: string): BackupRepository =>
+  BackupRepository.create({ url, targetUrl: url, requiredFile: `${url}/${STATE_REPOSITORY}/config` })
 
 export const volumeRepository = (access: TargetAccess, volume: string): BackupRepository =>
   repository(access, `volumes/${volume}`, VOLUME_HOST)

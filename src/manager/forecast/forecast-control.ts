@@ -6,11 +6,13 @@ import {
   type LocateImageRequest,
   type NodeAnswer,
   type Service,
+  TunnelEndpoint,
   UserRole,
 } from '#proto'
 import { FORECAST, type Forecast } from '../../common/api/forecast.js'
 import { matchesAnyStack, runInSlices } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { type DirectoryReports, findDirectories } from '../backups/target-directories.js'
 import type { ApiModules } from '../feature/index.js'
 import { SampleStore } from '../history/index.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'
@@ -31,6 +33,8 @@ export interface ForecastRequest {
   /** A user who is no admin gets only its own stacks. The others still compete for the nodes. */
   readonly caller?: Caller | null
   readonly signal?: AbortSignal
+  /** The result of `findDirectories`, if the caller has it already. */
+  readonly directories?: DirectoryReports
 }
 
 /** Forecasts on the manager that is asked. The leader only asks the nodes for their images. */
@@ -48,7 +52,7 @@ export class ForecastControl {
   }
 
   /** @throws notFound or invalid for a reference to a node; unavailable without a leader */
-  async get({ nodes, caller, signal }: ForecastRequest): Promise<Forecast> {
+  async get({ nodes, caller, signal, directories: known }: ForecastRequest): Promise<Forecast> {
     const { store, clock, link, readBarrier } = this.modules
     await link.read(readBarrier, () => readBarrier())
     const memory = await this.measuredMemory()
@@ -57,8 +61,11 @@ export class ForecastControl {
     const isAdmin = !caller || caller.role === UserRole.ADMIN
     const includes = ({ spec }: Service): boolean => isAdmin || matchesAnyStack(caller.stacks, stackOf(spec))
     const baseline = await runInSlices(readBaseline(view, store.now(), includes, memory), { clock, signal })
-    const images = await this.locateImages(imageRequests(baseline), signal)
-    const forecast = await runInSlices(forecastFailures(baseline, images, failing), { clock, signal })
+    const [images, directories] = await Promise.all([
+      this.locateImages(imageRequests(baseline), signal),
+      known ?? this.findDirectories(),
+    ])
+    const forecast = await runInSlices(forecastFailures(baseline, images, failing, directories), { clock, signal })
     if (isAdmin) return forecast
     // Only admins can list the backup targets.
     const Failures = forecast.Failures.map((f) => ({
@@ -66,6 +73,12 @@ export class ForecastControl {
       Reasons: f.Reasons.filter(({ Kind }) => Kind === 'quorum'),
     }))
     return { ...forecast, Failures }
+  }
+
+  /** Asks the nodes which directories of backup targets they have. */
+  findDirectories(): Promise<DirectoryReports> {
+    const { store, clock, openTunnel } = this.modules
+    return findDirectories({ store, clock, connect: (nodeId) => openTunnel(nodeId, TunnelEndpoint.ENDPOINT_BACKUPS) })
   }
 
   measuredMemory(): Promise<MeasuredMemory> {

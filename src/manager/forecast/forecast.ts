@@ -7,6 +7,7 @@ import {
   survives,
 } from '../../common/api/forecast.js'
 import type { Steps } from '../../common/index.js'
+import type { DirectoryReports } from '../backups/target-directories.js'
 import { hostnameOf, isLostNode, stackOf } from '../objects/index.js'
 import type { Baseline } from './baseline.js'
 import { clientImpact } from './clients.js'
@@ -23,6 +24,7 @@ export function* forecastFailures(
   baseline: Baseline,
   images: ImageLocations,
   nodes: readonly Node[] = [],
+  directories: DirectoryReports = new Map(),
 ): Steps<Forecast> {
   const each = baseline.view
     .list('node')
@@ -30,11 +32,16 @@ export function* forecastFailures(
     .sort((a, b) => collator.compare(hostnameOf(a), hostnameOf(b)))
   const Failures: FailureForecast[] = []
   for (const failing of nodes.length > 0 ? [nodes] : each.map((node) => [node]))
-    Failures.push(yield* forecastFailure(baseline, images, failing))
+    Failures.push(yield* forecastFailure(baseline, images, failing, directories))
   return { Survives: Failures.every((failure) => failure.Survives), Failures }
 }
 
-function* forecastFailure(baseline: Baseline, images: ImageLocations, nodes: readonly Node[]): Steps<FailureForecast> {
+function* forecastFailure(
+  baseline: Baseline,
+  images: ImageLocations,
+  nodes: readonly Node[],
+  directories: DirectoryReports,
+): Steps<FailureForecast> {
   const failure = failureOf(baseline, nodes)
   const keepsQuorum = failure.commitObstacle === null
   let runs: readonly DryRun[] | undefined
@@ -47,7 +54,7 @@ function* forecastFailure(baseline: Baseline, images: ImageLocations, nodes: rea
     ...failure,
     images,
     gatewayReasons: [...gatewayReasons(failure), ...(clients?.reasons ?? [])],
-    backupTargetReasons: backupTargetReasons(failure),
+    backupTargetReasons: backupTargetReasons(failure, directories),
   }
   const groups = new Map<string, Pick<StackForecast, 'Name' | 'Type'> & { Services: ServiceForecast[] }>()
   for (const state of baseline.services) {

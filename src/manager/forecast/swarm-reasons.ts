@@ -1,6 +1,7 @@
 // The quorum, the gateways and the backup targets after a failure.
-import { type BackupTarget, JobResult } from '#proto'
+import type { BackupTarget, Node } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
+import { type DirectoryReports, targetDirectory } from '../backups/target-directories.js'
 import { isDirectory } from '../backups/targets.js'
 import { fullQuorumText } from '../failover/quorum.js'
 import { isServing } from '../gateway/gateway-nodes.js'
@@ -33,18 +34,23 @@ export function gatewayReasons({ view, lost }: Failure): Reason[] {
 }
 
 /** By the name of each target that may be out of reach after the failure. */
-export function backupTargetReasons(failure: Failure): Map<string, Reason> {
+export function backupTargetReasons(failure: Failure, directories: DirectoryReports): Map<string, Reason> {
   const targets = failure.view.list('backupTarget')
   const subject = targets.length === 1 ? 'the only backup target' : 'backup target'
   return new Map(
     targets.flatMap((target) => {
-      const found = targetReason(failure, target, `${subject} ${target.id}`)
+      const found = targetReason(failure, target, { subject: `${subject} ${target.id}`, directories })
       return found ? [[target.id, found] as const] : []
     }),
   )
 }
 
-function targetReason({ view, lost }: Failure, { id, url }: BackupTarget, subject: string): Reason | null {
+function targetReason(
+  { view, lost }: Failure,
+  target: BackupTarget,
+  { subject, directories }: { readonly subject: string; readonly directories: DirectoryReports },
+): Reason | null {
+  const { url } = target
   const remedy =
     'back up to storage outside the swarm: `shoal backup target add NAME LOCATION`, and the volume label shoal.backup.target'
   if (!isDirectory(url)) {
@@ -53,18 +59,23 @@ function targetReason({ view, lost }: Failure, { id, url }: BackupTarget, subjec
     const effect = state === 'down' ? 'would be down too' : 'is not known to be reachable from the other nodes'
     return reason('backup_target', `${subject} ${effect}`, remedy)
   }
-  // Only a backup from another node shows that the directory is not on the host's own disk.
-  const writers = new Set(
-    view
-      .list('backupJob')
-      .flatMap((job) => job.runs.concat(job.lastBackup ?? []))
-      .filter((run) => run.target === id && run.result === JobResult.RUN_COMPLETE)
-      .flatMap((run) => view.get('node', run.nodeId) ?? []),
-  )
-  if (writers.size === 0 || [...writers].some((node) => !lost.has(node.id))) return null
-  return reason(
-    'backup_target',
-    `${subject} is a directory that is known to exist only on ${hostnames([...writers])}`,
-    `unless other nodes mount it too, ${remedy}`,
-  )
+  const { dependsOn, mounted, unknown, isSeparate } = targetDirectory(view, target, directories)
+  const isLost = ({ id }: Node): boolean => lost.has(id)
+  const because = (cause: string, advice: string): Reason => reason('backup_target', `${subject} is ${cause}`, advice)
+  if (isSeparate && dependsOn.some(isLost))
+    return because(
+      `a separate directory on each of ${hostnames(dependsOn)}, so a host's backups are lost with it`,
+      remedy,
+    )
+  if (dependsOn.length === 0 || !dependsOn.every(isLost)) return null
+  if (mounted.length > dependsOn.length) return because(`a directory on the disk of ${hostnames(dependsOn)}`, remedy)
+  return unknown.every(isLost)
+    ? because(
+        `a directory that exists only on ${hostnames(dependsOn)}`,
+        `keep it on a network file system that all nodes mount, or ${remedy}`,
+      )
+    : because(
+        `a directory that is known to exist only on ${hostnames(dependsOn)}`,
+        `unless other nodes mount it too, ${remedy}`,
+      )
 }

@@ -40,7 +40,7 @@ export interface MonitorModules {
   readonly catchUp: () => Promise<void>
   readonly clock: Clock
   readonly logger: Logger
-  /** Why this manager's proposals fail; null if they do not. */
+  /** Why the leader's proposals fail; null if they do not. */
   readonly commitFailure?: () => string | null
   /** How long after its last heartbeat a node is marked unresponsive. */
   readonly unresponsiveMs?: () => number
@@ -67,6 +67,8 @@ export class StatusMonitor implements StatusSource {
   #firstTerm: FirstTerm | null = null
   /** When the leader was lost, by both clocks; null while there is one. */
   #leaderLost: { readonly wallMs: number; readonly monotonicMs: number } | null = null
+  /** The same for failing commits, while the store has not caught up. */
+  #commitsFailed: { readonly wallMs: number; readonly monotonicMs: number } | null = null
   #isFollowing = false
   /** Set while the store is being read in slices, with the commits that have come since. */
   #backlog: { readonly commit: Commit; readonly view: ReadView }[] | null = null
@@ -130,7 +132,7 @@ export class StatusMonitor implements StatusSource {
     // An election is no loss of the quorum.
     if (lost && this.modules.clock.monotonic() - lost.monotonicMs >= NO_LEADER_MS) return this.#withoutQuorum()
     if (!this.#isFollowing || this.#backlog !== null)
-      return { hasLeader: !lost, isCurrent: false, nodes: [], services: [], problems: [] }
+      return { hasLeader: !lost, isCurrent: false, nodes: [], services: [], problems: this.#beforeCatchUp() }
     const view = this.modules.store.view()
     const now = this.modules.store.now()
     const nodes = view.list('node')
@@ -163,6 +165,7 @@ export class StatusMonitor implements StatusSource {
     try {
       await this.modules.catchUp()
     } catch (e) {
+      if (isKind(e, 'unavailable') && this.modules.commitFailure?.()) return this.current()
       if (!isKind(e, 'unavailable') || this.#isStopped || !this.#leaderLost) throw e
       return this.#withoutQuorum()
     }
@@ -199,8 +202,31 @@ export class StatusMonitor implements StatusSource {
 
   #withoutQuorum(): ClusterStatus {
     const { store, raft } = this.modules
-    const { wallMs, monotonicMs: observedMs } = this.#leaderLost!
-    const problems = quorumProblems(raft.status(), store.view(), wallMs).map((p) => ({
+    const lost = this.#leaderLost!
+    const problems = this.#withoutIncidents(quorumProblems(raft.status(), store.view(), lost.wallMs), lost)
+    return { hasLeader: false, isCurrent: false, nodes: [], services: [], problems }
+  }
+
+  /** A store cannot catch up with a leader that commits nothing, so that is reported without it. */
+  #beforeCatchUp(): readonly ActiveProblem[] {
+    const { store, raft, clock, commitFailure } = this.modules
+    const failure = commitFailure?.() ?? null
+    this.#commitsFailed = failure
+      ? (this.#commitsFailed ?? { wallMs: clock.now(), monotonicMs: clock.monotonic() })
+      : null
+    if (!this.#commitsFailed) return []
+    return this.#withoutIncidents(
+      commitProblems(raft.status(), store.view().list('node'), failure),
+      this.#commitsFailed,
+    )
+  }
+
+  #withoutIncidents(
+    found: readonly Problem[],
+    { wallMs, monotonicMs: observedMs }: { readonly wallMs: number; readonly monotonicMs: number },
+  ): readonly ActiveProblem[] {
+    const { store } = this.modules
+    const problems = found.map((p) => ({
       ...p,
       key: problemKey(p),
       incidentKey: problemKey(p),
@@ -208,13 +234,7 @@ export class StatusMonitor implements StatusSource {
       sinceMs: wallMs,
       observedMs,
     }))
-    return {
-      hasLeader: false,
-      isCurrent: false,
-      nodes: [],
-      services: [],
-      problems: withSilences(problems, store.view(), store.now()),
-    }
+    return withSilences(problems, store.view(), store.now())
   }
 
   #observeLeader(): void {

@@ -51,6 +51,7 @@ function subjectMatcher(
     ...[...names].flatMap((n) => [serviceOutage(n), volumeOutage(n)]),
   ])
   return (problem) =>
+    (problem.subject.type === 'stack' && stacks.includes(problem.subject.name)) ||
     (problem.subject.type === 'service' && names.has(problem.subject.name)) ||
     [problem.incidentKey, ...causesOf(problem), ...(problem.aliases ?? [])].some((key) => keys.has(key))
 }

@@ -70,7 +70,7 @@ export function quorumProblems(
   return [lost, ...disks].map((problem) => ({ ...problem, sinceMs }))
 }
 
-/** @param failure why this manager's own proposals fail; null if they do not */
+/** @param failure why the leader's proposals fail; null if they do not */
 export function commitProblems(raft: RaftNodeStatus, nodes: readonly Node[], failure: string | null): Problem[] {
   const isFull = raft.isLeaderDiskFull || raft.isQuorumDiskFull
   if (!isFull && failure === null) return []

@@ -14,6 +14,7 @@ import { isDeploying, isJob, stackOf, withMinAvailableOf } from '../objects/inde
 import type { Transaction } from '../store/index.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { requestPointsForUpdate } from './deploy-points.js'
+import { announceRollback } from './failure-alert.js'
 import { record, specsOf } from './revisions.js'
 import { currentDeployment, hasFailed, isApplied, nameOf, runningDeployment, serviceNamed, stepsOf } from './steps.js'
 import { isRevised } from './stored-spec.js'
@@ -23,6 +24,7 @@ export function endDeployment(tx: Transaction, deployment: Deployment): number {
   // Its success says nothing about the updates of others, which `stack wait` then has to follow.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
   tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
+  announceRollback(tx, deployment)
   return recordDeployment(tx, deployment)
 }
 

@@ -5,6 +5,7 @@ import { checkRestorePointMounts, deletedPointWarnings } from '../volume-model/r
 import { checkWriters, writersWarnings } from '../volume-model/writers.js'
 import { requireHomesFeature, requireNoHomesOn } from './commands.js'
 import { checkGroups, groupProblems, groupWarnings } from './group-checks.js'
+import { missingPointWarnings, pointProblems } from './point-problems.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
 import { checkVolumeMounts, homeConstraintWarnings, missingVolumeWarnings, volumeWarnings } from './service-checks.js'
@@ -38,12 +39,13 @@ export const volumes: Feature<VolumeControl> = {
       ...sizeWarnings(view, service),
       ...standbyWarnings(view, service),
       ...deletedPointWarnings(view, service),
+      ...missingPointWarnings(view, service),
       ...writersWarnings(view, service),
     ],
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,
   },
-  problems: [volumeProblems, groupProblems, sizeProblems, standbyProblems, recentFailovers],
+  problems: [volumeProblems, groupProblems, sizeProblems, pointProblems, standbyProblems, recentFailovers],
   api: { service: VolumeHomes, create: (modules) => new VolumeControl(modules) },
   startLoops: (modules) => started(new VolumeReconciler(forComponent(modules, 'volumes'))),
 }

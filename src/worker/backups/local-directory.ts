@@ -1,4 +1,5 @@
-import { statfs } from 'node:fs/promises'
+import { stat, statfs } from 'node:fs/promises'
+import { BackupResult } from '#proto'
 
 /** The file systems that only one host can mount, by their `f_type` in statfs(2). */
 const LOCAL_FILE_SYSTEMS = {
@@ -20,4 +21,20 @@ export async function isLocalDirectory(url: string): Promise<boolean> {
   // restic reports a directory that is missing or unreadable.
   const fileSystem = await statfs(url).catch(() => null)
   return Object.values(LOCAL_FILE_SYSTEMS).some((type) => type === fileSystem?.type)
+}
+
+/** The lookups in progress, by path. On a mount that hangs, each further one would block another of libuv's threads. */
+const lookups = new Map<string, Promise<BackupResult>>()
+
+/** Says whether this host has the file that marks a target's directory, and on which kind of file system. */
+export function findDirectory(requiredFile: string): Promise<BackupResult> {
+  const lookUp = async (): Promise<BackupResult> => {
+    // A backup fails for a file that cannot be read as for one that is missing.
+    const file = await stat(requiredFile, { bigint: true }).catch(() => null)
+    if (!file) return BackupResult.create({ isMissing: true })
+    return BackupResult.create({ isLocal: await isLocalDirectory(requiredFile), fileId: `${file.ino}/${file.ctimeNs}` })
+  }
+  const running = lookups.get(requiredFile) ?? lookUp().finally(() => lookups.delete(requiredFile))
+  lookups.set(requiredFile, running)
+  return running
 }

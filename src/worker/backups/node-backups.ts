@@ -14,7 +14,7 @@ import {
   type VerifyOperation,
 } from '#proto'
 import { readMessages, writeMessage } from '../../common/grpc/messages.js'
-import { conflict, Limiter, ShoalError, unavailable, unimplemented } from '../../common/index.js'
+import { conflict, Limiter, ShoalError, unavailable, unimplemented, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ImageRestore } from '../../common/rules/backup-images.js'
 import type { Engine } from '../../engine/index.js'
@@ -25,7 +25,7 @@ import { backUpVolume, type OperationContext } from './backup-volume.js'
 import { checkedBackup } from './checked-backup.js'
 import { applyRetention, retentionOf } from './commit-backup.js'
 import { type ImageArchiveModules, ImageArchives } from './image-archives.js'
-import { isLocalDirectory } from './local-directory.js'
+import { findDirectory, isLocalDirectory } from './local-directory.js'
 import { OUTPUT_BYTES_MAX, PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
 import { type ArchiveSource, readArchive } from './read-archive.js'
 import { repairRepository } from './repair-repository.js'
@@ -253,6 +253,7 @@ export class NodeBackups {
       const states = ctx.open(request.backupImages.states!)
       return backUpImages({ ...ctx, archives: this.#archives }, request.backupImages, states)
     }
+    if (request.findDirectory) return unlessAborted(findDirectory(request.repository!.requiredFile), ctx.signal)
     if (request.list) {
       ctx.onProgress('Listing the backups')
       const snapshots = await ctx.repository.list()

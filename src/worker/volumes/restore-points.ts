@@ -22,6 +22,9 @@ import { expiredPoints, pointIntervalMs } from './point-retention.js'
 import { PointSpaceMonitor } from './point-space-monitor.js'
 import type { VolumeState } from './volume-state.js'
 
+/** How soon a periodic point is attempted again after a failure, in ms, so that the problem ends with its cause. */
+const POINT_RETRY_MS = 20_000
+
 export interface RestorePointModules {
   readonly clock: Clock
   readonly logger: Logger
@@ -38,6 +41,8 @@ export class RestorePoints {
   /** The volumes for which an update is queued. */
   readonly #queued = new Set<string>()
   readonly #warnings = new Map<string, Pick<RestorePointReport, 'warning' | 'warningMs'>>()
+  /** Why the last attempt to take a point has failed, by volume name. */
+  readonly #errors = new Map<string, string>()
   /** When the last periodic point was attempted, by volume name. */
   readonly #attemptedMs = new Map<string, number>()
   /** The open requests that were handled, by volume name. A full volume cannot record them on disk. */
@@ -63,6 +68,7 @@ export class RestorePoints {
       if (!state || !(isUsed || volume?.pointRequests.length)) return []
       return RestorePointReport.create({
         ...this.#warnings.get(name),
+        error: this.#errors.get(name) ?? '',
         copyId: copies.get(name)?.cluster?.copyId ?? '',
         points: state.points.map(({ id, createdMs, reason, revisionId, members }) =>
           RestorePoint.create({
@@ -84,7 +90,7 @@ export class RestorePoints {
   poll(): void {
     const { copies, logger } = this.modules
     const statuses = copies.sizes.statuses()
-    for (const table of [this.#warnings, this.#attemptedMs, this.#handled])
+    for (const table of [this.#warnings, this.#errors, this.#attemptedMs, this.#handled])
       for (const name of table.keys()) if (!statuses.has(name)) table.delete(name)
     for (const [name, { mountError }] of statuses) {
       if (mountError || this.#queued.has(name)) continue
@@ -135,7 +141,8 @@ export class RestorePoints {
     if (!record || record.sealedBy !== undefined) return
     const lastMs =
       this.#attemptedMs.get(name) ?? copies.points.state(name)?.points.at(-1)?.createdMs ?? record.createdMs
-    if (Math.abs(clock.now() - lastMs) < pointIntervalMs(retentionMs)) return
+    const intervalMs = Math.min(pointIntervalMs(retentionMs), this.#errors.has(name) ? POINT_RETRY_MS : Infinity)
+    if (Math.abs(clock.now() - lastMs) < intervalMs) return
     this.#attemptedMs.set(name, clock.now())
     await this.#take(name, { id: newObjectId(), reason: 'periodic', revisionId: '', retentionMs }).catch(
       (caught: unknown) => {
@@ -176,10 +183,16 @@ export class RestorePoints {
 
   async #take(name: string, point: NewPoint): Promise<void> {
     const { points } = this.modules.copies
-    // While there are other points, deleting those may free the space.
-    if (!points.state(name)?.points.length && volumeUsedPercent(await points.space(name)) >= POINT_USAGE_PERCENT_MAX)
-      throw conflict('volumeFull', `at least ${POINT_USAGE_PERCENT_MAX} % of it are used; raise ${SIZE_LABEL}`)
-    await points.take(name, point)
+    try {
+      // While there are other points, deleting those may free the space.
+      if (!points.state(name)?.points.length && volumeUsedPercent(await points.space(name)) >= POINT_USAGE_PERCENT_MAX)
+        throw conflict('volumeFull', `at least ${POINT_USAGE_PERCENT_MAX} % of it are used; raise ${SIZE_LABEL}`)
+      await points.take(name, point)
+      this.#errors.delete(name)
+    } catch (caught) {
+      this.#errors.set(name, ShoalError.from(caught).message)
+      throw caught
+    }
   }
 
   /** Returns the volume's object if this node has its current copy. */

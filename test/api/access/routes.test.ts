@@ -32,7 +32,7 @@ const FOR_VIEWERS = [
     /shoal/volumes/:name /shoal/backups /shoal/backups/runs /shoal/domains /shoal/domains/:name/explain
     /shoal/stacks/:name/logs /shoal/stacks/:name/revisions /shoal/stacks/:name/volumes /shoal/stacks/:name/grants
     /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/:id /shoal/stacks/:name/capabilities /shoal/quotas
-    /shoal/forecast /shoal/logs /shoal/status /shoal/changes /shoal/stats /shoal/usage /shoal/timeline`,
+    /shoal/check /shoal/forecast /shoal/logs /shoal/status /shoal/changes /shoal/stats /shoal/usage /shoal/timeline`,
   ),
 ]
 const FOR_DEPLOYERS = [

@@ -4,6 +4,7 @@ import { page } from './markdown.js'
 const TITLES: Record<SubjectType, string> = {
   swarm: 'The swarm',
   node: 'Nodes',
+  stack: 'Stacks',
   service: 'Services',
   container: 'Containers',
   network: 'Networks',

@@ -60,6 +60,8 @@ export class BackupOperations {
   readonly received: ReceivedOperation[] = []
   /** What nodes answer instead of carrying out an operation. It hangs for as long as that is null. */
   readonly answers: Partial<Record<OperationKind, Partial<BackupOperationStatus> | null>> = {}
+  /** By host name: what it finds in place of a target's directory. The default is a network file system. */
+  readonly directories: Record<string, Partial<BackupResult>> = {}
   hanging = 0
   /** The name of a host that closes each tunnel. */
   unreachable = ''
@@ -95,6 +97,10 @@ export class BackupNode {
     connection.resume()
     const send = (status: Partial<BackupOperationStatus>): void =>
       writeMessage(connection, BackupOperationStatus, BackupOperationStatus.create(status))
+    if (request!.findDirectory) {
+      send({ result: BackupResult.create(this.#shared.directories[this.daemon.host.name]) })
+      return void connection.end()
+    }
     const known = this.#operations.get(request!.id)
     if (!known || request!.cancel) this.#shared.received.push({ nodeId: this.daemon.host.nodeId, operation: request! })
     if (request!.cancel) {

@@ -33,6 +33,17 @@ class Unmanaged {
   }
 }
 
+/** The stacks of which a deployment has had an error. */
+class FailedDeploys {
+  readonly stacks = new Set<string>()
+
+  constructor(sim: Simulation) {
+    sim.onCommit(({ events }) => {
+      for (const { kind, object } of events) if (kind === 'deployment' && object.error) this.stacks.add(object.stack)
+    })
+  }
+}
+
 /** A receiver with a webhook and a heartbeat. */
 export const alerts: Workload = {
   setUp: (sim) =>
@@ -42,6 +53,8 @@ export const alerts: Workload = {
       ),
     ),
   actions: [],
+  // A deploy can outlast its command.
+  explains: (sim, { kind, subject }) => kind === 'deploy_failed' && sim.state(FailedDeploys).stacks.has(subject.name),
   checks: [
     {
       name: 'alert-resolved',
@@ -65,6 +78,7 @@ export const alerts: Workload = {
     },
     {
       name: 'alert-cause',
+      start: (sim) => void sim.state(FailedDeploys),
       end(sim, fail) {
         const { faults, commands } = sim.observations
         for (const alert of sim.receiver.notifications) {

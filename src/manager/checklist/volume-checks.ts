@@ -1,0 +1,90 @@
+// The checks of the volumes that the services write to.
+import { ProtectionState, type Volume } from '#proto'
+import type { CheckFinding } from '../../common/api/checklist.js'
+import { MAX_LOSS_LABEL, SIZE_LABEL, STANDBY_LABEL } from '../../common/index.js'
+import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
+import { replicaVolumes } from '../backups/replicas.js'
+import { lastVerification } from '../backups/verifications.js'
+import { wantsFailover } from '../failover/obstacles.js'
+import { lastBackupMs, volumeJobId } from '../objects/index.js'
+import { serviceName } from '../placement/placement-labels.js'
+import { protectionContext, protectionOf } from '../protection/index.js'
+import type { ReadView } from '../store/index.js'
+import { BACKUP_LABEL, HOME_LABEL } from '../volume-model/contract.js'
+import { listVolumes } from '../volume-model/listing.js'
+import { inProject, isProjectData, volumeText } from '../problems/projects.js'
+import { wantsStandby } from '../volume-model/standby-state.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
+import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
+
+/** Returns the groups, and the volumes outside of groups, with their objects if they have a home. Caches are left out. */
+function dataVolumes({ view, services }: ChecklistFacts): Map<string, Volume | null> {
+  const index = new VolumeIndex(view)
+  const names = new Set(services.map(serviceName))
+  const isWritten = (name: string): boolean =>
+    index.services(name).some(({ service, use }) => use.isWritable && names.has(serviceName(service)))
+  return new Map(
+    listVolumes(view)
+      .filter(({ name, labels }) => labels[HOME_LABEL] !== 'none' && isWritten(name))
+      .map(({ name, group, volume }) => [group?.name ?? name, volume]),
+  )
+}
+
+/** Makes a check of each volume. */
+const ofVolumes =
+  (check: (facts: ChecklistFacts, name: string, volume: Volume | null) => CheckFinding | null): Check =>
+  (facts) => {
+    const volumes = [...dataVolumes(facts)]
+    return volumes.length === 0 ? null : volumes.flatMap(([name, volume]) => check(facts, name, volume) ?? [])
+  }
+
+const protect = (flags: readonly string[]): Remedy =>
+  inProject(step`run \`shoal protect ${flags}\``)
+
+export const failover = ofVolumes((facts, name, volume) => {
+  const subject = volumeText(facts.view, name)
+  const labels = remedy(`give the volume the labels ${SIZE_LABEL}, ${STANDBY_LABEL} and ${MAX_LOSS_LABEL}`)
+  if (!volume) return failed(`${subject} has no home, so its data stays on a host that fails`, labels)
+  const { state, reason } = protectionOf(protectionContext(facts), volume)
+  if (state === ProtectionState.PROTECTION_PROTECTED) return null
+  const cause = `${subject} would not fail over automatically: ${reason}`
+  if (wantsStandby(volume) && wantsFailover(volume))
+    return failed(cause, remedy('correct that', step`see when it is protected with shoal volume ls --cluster`))
+  return failed(cause, isProjectData(facts.view, name) ? protect(['--standby']) : labels)
+})
+
+export const backups = ofVolumes(({ view }, name) => {
+  // With shoal.backup.replicas=one, the backup of any replica counts.
+  const candidates = [name, ...replicaVolumes(new VolumeIndex(view), name)]
+  const findings = candidates.map((candidate) => backupFinding(view, candidate))
+  return findings.includes(null) ? null : findings[0]!
+})
+
+function backupFinding(view: ReadView, name: string): CheckFinding | null {
+  const subject = volumeText(view, name)
+  const job = view.get('backupJob', volumeJobId(name))
+  if (job?.error) return failed(`${subject} is not backed up: ${job.error}`, remedy(step`see shoal status`))
+  if (!job?.schedule)
+    return failed(
+      `${subject} has no backup schedule`,
+      isProjectData(view, name)
+        ? protect(['--backup', 'daily'])
+        : remedy(`give the volume the label ${BACKUP_LABEL}=@daily`),
+    )
+  if (lastBackupMs(view, name) === null)
+    return failed(`${subject} has no backup that can be restored`, remedy(step`run shoal backup run ${name}`))
+  const verification = lastVerification(job)
+  const verify = remedy(step`run shoal backup verify ${name}`)
+  if (!verification) return failed(`no backup of ${subject} has been verified`, verify)
+  return verification.error ? failed(`a backup of ${subject} has failed its verification`, verify) : null
+}
+
+export const restore: Check = (facts) =>
+  dataVolumes(facts).size === 0
+    ? null
+    : [
+        unknown(
+          'Shoal cannot tell whether your application works with restored data',
+          remedy(step`restore a copy with \`shoal volume restore --as COPY VOLUME\`, and look at it`),
+        ),
+      ]
