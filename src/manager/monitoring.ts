@@ -12,6 +12,7 @@ import { grantedPeriodMs, unresponsiveMs } from './dispatcher/heartbeat-times.js
 import { MANAGER_FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
+import type { ProblemRule } from './problems/contract.js'
 import {
   addressProblems,
   containerProblems,
@@ -29,6 +30,20 @@ import type { ReplicatedStore } from './store/index.js'
 
 /** How long the alert about a failed log may delay the manager's stop, in ms. Its agents wait meanwhile. */
 const LOG_ALERT_GRACE_MS = 3000
+
+/** The rules of all problems but those of nodes, services and the quorum, which the monitor has itself. */
+export const PROBLEM_RULES: readonly ProblemRule[] = [
+  addressProblems,
+  rootExpiryProblems,
+  rotationProblems,
+  dataPathProblems,
+  publishedPortProblems,
+  containerProblems,
+  divertedRouteProblems,
+  ...MANAGER_FEATURES.flatMap(([, feature]) => feature.problems ?? []),
+  networkProblems,
+  receiverProblems,
+]
 
 export interface MonitoringModules {
   readonly store: ReplicatedStore
@@ -73,22 +88,10 @@ export class MonitoringComponents implements Monitoring {
     const alerting = { ...modules, logger, origin, sender: this.#sender }
     this.raftMetrics = new RaftMetrics(raft, clock)
     this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock })
-    const rules = [
-      addressProblems,
-      rootExpiryProblems,
-      rotationProblems,
-      dataPathProblems,
-      publishedPortProblems,
-      containerProblems,
-      divertedRouteProblems,
-      ...MANAGER_FEATURES.flatMap(([, feature]) => feature.problems ?? []),
-      networkProblems,
-      receiverProblems,
-    ]
     this.status = new StatusMonitor({
       ...modules,
       catchUp,
-      rules,
+      rules: PROBLEM_RULES,
       commitFailure: () => this.commits.failure(),
       unresponsiveMs: () => unresponsiveMs(store.view().cluster(), grantedPeriodMs(store.view())),
     })

@@ -131,7 +131,7 @@ test('the status of a stack, its deployers and metrics have the group once', asy
   const report = clusterReport({ facts: { name: 'm1' } } as never, status, 'shop') as never
   t.regex(
     statusText(filters.status(report, scope('shop')) as never, { stack: 'shop' }),
-    /shop_data.group \(shop_db, shop_files\) +unprotected: it has no standby\n.*volume shop_data.group: is not protected/s,
+    /shop_data.group \(shop_db, shop_files\) +unprotected: it has no standby\n.*volume shop_data.group is not protected/s,
   )
   t.like(filters.status(report, scope('other')), { Volumes: [], Problems: [] })
   const list = await get('/shoal/volumes')

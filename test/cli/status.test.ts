@@ -63,12 +63,10 @@ test('an incident is one entry that begins with what is down, and --json has eac
   t.is(
     statusText(report({ Problems })).split('Problems:')[1],
     `
-  service db is down; node w1: cause
+  service db is down because of node w1: cause
     for 5 minutes, critical; remedy
     - service db: cause
-        for 5 minutes, critical; remedy
     - service web: cause
-        for 5 minutes; remedy
   node w2: cause
     for 5 minutes, silenced (30 minutes left); remedy
 `,

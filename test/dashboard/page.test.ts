@@ -593,7 +593,10 @@ pageTest(
     }))
     server.sendChange({ problems, nodes: { upserts: [node('w1', { state: 'down' })], removed: [] } })
     await page.getByText('No action needed yet').waitFor()
-    t.regex(await page.locator('.problems').innerText(), /shop_db is down; node w1.*No action needed.*fails over/s)
+    t.regex(
+      await page.locator('.problems').innerText(),
+      /shop_db is down because node w1.*No action needed.*fails over/s,
+    )
     t.notRegex(await page.locator('.problems').innerText(), /node rm/)
     t.deepEqual(await page.locator('[data-node="w1"] .task.error span').allTextContents(), Array(3).fill('node down'))
 

@@ -34,7 +34,7 @@ try {
     })
 
   await shows(
-    /node (desk|laptop): cannot exchange overlay traffic with (desk|laptop): they are behind different NATs\n/,
+    /node (desk|laptop) cannot exchange overlay traffic with (desk|laptop): they are behind different NATs\n/,
     'status',
   )
   await shows(

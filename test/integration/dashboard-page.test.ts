@@ -73,7 +73,7 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
   await tab.show('', '.columns')
   await tab.button(`Switch off ${host}`).click()
   await tab.confirm('Switch off')
-  await page.locator('[data-problem-kind="node_down"]', { hasText: `${host} is down` }).waitFor()
+  await page.locator('[data-problem-kind="node_down"]', { hasText: `${host} is not responding` }).waitFor()
   t.false((await shownTasks(7, host)).some((entry) => entry.endsWith(taskId)))
 
   // A view may change while axe-core reads it, so only a finding that stays counts.

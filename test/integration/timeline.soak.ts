@@ -88,7 +88,7 @@ const FAULTS: Fault[] = [
     text: 'host w1 lost power: shop_db was down, and the site answered with errors',
     cause: () => cluster.kill(w1),
     repair: () => cluster.start(w1),
-    entries: [/problem w1 is down/, /task shop_db a task was lost/, DB_IS_DOWN],
+    entries: [/problem w1 is not responding/, /task shop_db a task was lost/, DB_IS_DOWN],
     failsRequests: true,
   },
   {

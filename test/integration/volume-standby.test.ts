@@ -50,5 +50,5 @@ test('a writer moves to its standby with all numbers, and fails over when that h
   t.regex(await run('volume failover --force data'), /data is on m1/)
   await writer.writes()
   t.is(readFileSync(join(writer.dataOn(m1), 'later'), 'utf8'), 'saved')
-  t.regex((await shoal(m1, 'status')).stdout, /has failed over from w1 to m1: the writes of at most/)
+  t.regex((await shoal(m1, 'status')).stdout, /has failed over from w1 to m1: up to \S+ of writes were lost/)
 })

@@ -55,7 +55,7 @@ update)
   soon 300 completed shoal service inspect --format '{{.UpdateStatus.State}}' web
   soon 60 '3/3 nginx:1.29' shoal service ls --filter name=web ;;
 lost)
-  soon 300 'm3 down active unreachable 0 .* web 3/3 .* node m3: is down' shoal status ;;
+  soon 300 'm3 down active unreachable 0 .* web 3/3 .* node m3 is not responding' shoal status ;;
 removed)
   sees '^m3$' shoal node rm --force m3 ;;
 backup)

@@ -40,7 +40,9 @@ export function remedy(
 ): Remedy {
   const steps = [first, ...others].flatMap((s) => (!s ? [] : typeof s === 'string' ? { text: s } : s))
   const separator = (i: number): string =>
-    /^(or|and|then)\b/.test(steps[i]!.text) && !/[,:]/.test(steps[i - 1]!.text) ? ', ' : '; '
+    /^(and|then)\b/.test(steps[i]!.text) || (/^or /.test(steps[i]!.text) && !/[,:]|^or /.test(steps[i - 1]!.text))
+      ? ', '
+      : '; '
   return { remedy: steps.map(({ text }, i) => (i > 0 ? separator(i) : '') + text).join(''), remedySteps: steps }
 }
 

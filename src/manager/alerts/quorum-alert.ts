@@ -4,6 +4,7 @@ import { Alert, AlertFormat, type AlertReceiver } from '#proto'
 import { type Clock, isOutOfSpace, Mutex, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { severityOf } from '../../common/rules/problem-kinds.js'
+import { type Remedy, remedy } from '../../common/rules/remedy.js'
 import { readIfPresent } from '../../common/state-files.js'
 import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../objects/index.js'
@@ -35,6 +36,10 @@ const SAVE_TIMEOUT_MS = 250
 /** How long a manager may need to find the leader once its network is back, in ms. */
 const RECONNECT_MS = 20_000
 const RECONNECTING = `No action needed yet: this manager could not send alerts either, so its network may just have come back. Another message follows in ${RECONNECT_MS / 1000} s.`
+
+/** What to do for a manager that cannot write its Raft log. */
+export const managerStoppedRemedy = (isFull: boolean): Remedy =>
+  remedy(isFull ? 'free space in its data root; the manager then restarts' : 'repair the disk and restart shoald')
 
 /** The kinds of problems that are announced here, with their channels. */
 const CHANNELS: Readonly<Record<string, Channel>> = {
@@ -132,7 +137,7 @@ export class QuorumAlert {
       kind: MANAGER_STOPPED,
       subject,
       cause: `its manager has stopped, since ${isFull ? 'its disk is full' : `the Raft log failed: ${error.message}`}`,
-      remedy: isFull ? 'free space in its data root; the manager then restarts' : 'repair the disk and restart shoald',
+      ...managerStoppedRemedy(isFull),
       sinceMs: clock.now(),
       observedMs: clock.monotonic(),
     })

@@ -4,6 +4,9 @@ import { type Fault, type Interval, type Notification, timeOfDay, type Violation
 const OUTAGE_MS = 60_000
 /** How long after the start of an outage its alert may arrive. */
 const ALERT_DEADLINE_MS = 120_000
+/** An outage that one of these commands causes is alerted only if the operation is stuck, which takes this long. */
+const OPERATIONS = /deploy|stack rollback|reboot|upgrade|move|restore/
+const OPERATION_MS = 600_000
 /** The longest delay between two attempts to send, and one attempt's timeout. */
 const RETRY_MS = 70_000
 /** A dead man's switch with a grace time of 30 s fires after this time without a heartbeat. */
@@ -36,7 +39,15 @@ export function outages(writes: readonly Write[]): Outage[] {
 
 /** During each outage an alert was firing, or the heartbeat stopped. Call it when nothing is left to be delivered. */
 export function checkOutages(
-  { writes, faults }: { readonly writes: readonly Write[]; readonly faults: readonly Fault[] },
+  {
+    writes,
+    faults,
+    commands = [],
+  }: {
+    readonly writes: readonly Write[]
+    readonly faults: readonly Fault[]
+    readonly commands?: readonly (Interval & { readonly line: string })[]
+  },
   { notifications, heartbeatsMs }: Received,
   nowMs: number,
 ): Violation[] {
@@ -47,6 +58,9 @@ export function checkOutages(
     .map((gap): Interval => ({ beganMs: gap.beganMs + HEARTBEAT_GAP_MS, endedMs: gap.endedMs }))
   return outages(writes).flatMap(({ endpoint, beganMs, endedMs, lastError }): Violation[] => {
     let deadlineMs = beganMs + ALERT_DEADLINE_MS
+    const operation = commands.find((c) => OPERATIONS.test(c.line) && c.beganMs <= beganMs && c.endedMs >= beganMs)
+    if (operation) deadlineMs += OPERATION_MS
+    if (operation && endedMs < deadlineMs) return []
     for (const fault of faults)
       if (fault.name === 'dead receiver' && fault.beganMs < deadlineMs)
         deadlineMs = Math.max(deadlineMs, fault.endedMs + RETRY_MS)

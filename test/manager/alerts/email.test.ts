@@ -120,7 +120,7 @@ test('a receiver of email gets incidents and a lost quorum, and keeps older mana
   await a.c.clock.advance(40_000)
   a.managers[2]!.raft.set(0, [3])
   await a.c.clock.advance(40_000)
-  t.regex(a.texts[serverUrl]!.join('|'), /^node n2: is down[^|]*\|swarm: n3 has lost the quorum[^|]*$/)
+  t.regex(a.texts[serverUrl]!.join('|'), /^node n2 is down[^|]*\|swarm: n3 has lost the quorum[^|]*$/)
   const older = FEATURES.filter((name) => name !== 'email-alerts')
   t.throws(() => requireStoredFeatures(a.c.store.view(), 'm4', older), { message: /alerts by email/ })
 })

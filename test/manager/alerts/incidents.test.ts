@@ -66,7 +66,7 @@ test('a lost host is one chat message, also with later effects and a new leader;
   a.problems = [BACKUP_FAILED]
   a.elect(3)
   await wait(5 * MINUTE)
-  const summary = 'service db is down; node n2: is down'
+  const summary = 'service db is down because node n2 is down'
   t.deepEqual(
     incidents().map((i) => [i.severity, i.summary, i.problems.length]),
     [['critical', summary, 4]],
@@ -77,10 +77,10 @@ test('a lost host is one chat message, also with later effects and a new leader;
   await a.c.comeBack('n2')
   await wait(MINUTE)
   for (const name of ['chat', 'phone', 'late'])
-    t.deepEqual(headlines(name), [summary, 'Resolved: node n2: is down'], name)
+    t.deepEqual(headlines(name), [summary, 'Resolved: node n2 is down'], name)
   t.regex(
     a.texts.chat![0]!,
-    /^\[FIRING:1\] .* \(critical\)\n.*\n.*\n- service db: 0 of 1 .*\n.*\n- service web: 2 of 3/,
+    /^\[FIRING:1\] .* \(critical\)\n.*\n.*\n- service db: 0 of 1 .*\n( {4}.*\n)?- service web: 2 of 3/,
   )
   const problems = ['node_down n2', 'tasks_missing db', 'tasks_missing web', 'backup_failed data']
   t.deepEqual(
@@ -95,7 +95,7 @@ test('an incident with many services fits into one message', async (t) => {
   const { a, wait, headlines } = await start(t, ...Array.from({ length: 40 }, (_, i) => `s${i}`))
   await a.c.lose('n2')
   await wait(MINUTE)
-  t.deepEqual(headlines('chat'), ['service s0, service s1, service s2 and 37 more are down; node n2: is down'])
+  t.deepEqual(headlines('chat'), ['service s0, service s1, service s2 and 37 more are down because node n2 is down'])
   t.regex(a.texts.chat![0]!, /- and \d+ more: see shoal status$/)
 })
 
@@ -105,14 +105,14 @@ test('the message waits until the node is known to be down', async (t) => {
   await wait(50_000)
   await a.c.lose('n2')
   await wait(2 * MINUTE)
-  t.deepEqual(headlines('chat'), ['service db is down; node n2: is down'])
+  t.deepEqual(headlines('chat'), ['service db is down because node n2 is down'])
 })
 
 test('2 of 3 tasks are a warning, and each time that none runs is critical', async (t) => {
   const { a, web, wait, headlines } = await start(t)
   await a.c.lose('n2')
   await wait(MINUTE)
-  t.deepEqual([headlines('chat'), headlines('phone')], [['node n2: is down'], []])
+  t.deepEqual([headlines('chat'), headlines('phone')], [['node n2 is down'], []])
   a.c.behaviours.set('web', { ...RUNS, startMs: 50_000 })
   for (let i = 0; i < 2; i++) {
     for (const task of a.c.running(web).filter((x) => x.nodeId !== 'n2'))
@@ -123,11 +123,11 @@ test('2 of 3 tasks are a warning, and each time that none runs is critical', asy
   t.deepEqual(a.received.pager!.flat(), [firing, resolved, firing, resolved])
   t.regex(
     headlines('phone').join('\n'),
-    /^(service web is down; node n2.*\nNo longer critical: service web: 0 of 3.*\n?){2}$/,
+    /^(service web is down because node n2.*\nNo longer critical: service web: 0 of 3.*\n?){2}$/,
   )
   t.regex(
     headlines('chat').join('\n'),
-    /^node n2: is down(\nservice web is down.*\nOutage over: service web was down.*){2}$/,
+    /^node n2 is down(\nservice web is down.*\nOutage over: service web was down.*){2}$/,
   )
 })
 
@@ -214,7 +214,7 @@ test('a problem that outlasts its cause is announced by itself', async (t) => {
   await a.c.comeBack('n2')
   await wait(5 * MINUTE)
   t.is(a.texts.chat!.length, 2)
-  t.regex(a.texts.chat![1]!, /\nResolved after .*: node n2: is down\nvolume data: was not backed up\n {2}retry$/)
+  t.regex(a.texts.chat![1]!, /\nResolved after .*: node n2 is down\nvolume data was not backed up\n {2}retry$/)
 })
 
 test('with a manager of an older version, no field of incidents is stored', async (t) => {
@@ -237,7 +237,7 @@ test("a node's silence covers its effects and nothing else, until it expires", a
   t.deepEqual(a.received.json, [['firing tasks_missing other']])
   a.c.clock.offsetMs = -60 * MINUTE
   await wait(70_000)
-  t.deepEqual(headlines('chat').slice(1), ['service db is down; node n2: is down'])
+  t.deepEqual(headlines('chat').slice(1), ['service db is down because node n2 is down'])
   t.deepEqual(alertState(a.c.store.view()).silences, [])
 })
 
@@ -276,7 +276,7 @@ test('a silence of the cluster covers a lost quorum, and lets an announced alert
   await wait(MINUTE)
   a.elect(0)
   await wait(3 * MINUTE)
-  t.deepEqual(headlines('chat'), ['node n2: is down', 'Resolved: node n2: is down'])
+  t.deepEqual(headlines('chat'), ['node n2 is down', 'Resolved: node n2 is down'])
   await wait(2 * MINUTE)
   t.deepEqual(a.received.pager, [['firing quorum_lost']])
 })
@@ -314,7 +314,7 @@ test('alerts are sent while a full disk keeps incidents from being stored', asyn
   a.c.log.diskPressure = 'high'
   a.problems = [BACKUP_FAILED]
   await wait(MINUTE)
-  t.deepEqual([headlines('chat'), a.c.store.view().list('incident')], [['volume data: was not backed up'], []])
+  t.deepEqual([headlines('chat'), a.c.store.view().list('incident')], [['volume data was not backed up'], []])
 })
 
 test('the open alerts of Shoal 0.3.0 are neither repeated nor left open', async (t) => {
@@ -334,7 +334,7 @@ test('the open alerts of Shoal 0.3.0 are neither repeated nor left open', async 
   t.deepEqual([a.received.json!.slice(1), headlines('chat').length], [[['resolved backup_failed data']], 1])
   await a.c.comeBack('n2')
   await wait(MINUTE)
-  t.deepEqual([alertState(a.c.store.view()).firing, headlines('chat').slice(1)], [[], ['Resolved: node n2: is down']])
+  t.deepEqual([alertState(a.c.store.view()).firing, headlines('chat').slice(1)], [[], ['Resolved: node n2 is down']])
   t.regex(a.texts.chat![1]!, /service db was down for 6m/)
 })
 

@@ -95,7 +95,7 @@ testBackups("a member's restore that is cancelled or interrupted changes nothing
       ],
     )
   }
-  t.regex(backupProblems(c.sim.view(), c.now())[0]!.remedy, /restore --snapshot \w+ shop_db$/)
+  t.regex(backupProblems(c.sim.view(), c.now())[0]!.remedy, /restore --snapshot \w+ shop_db, which discards/)
 })
 
 testBackups('a member that the backup lacks keeps its data, or is reported as missing', async (t, c) => {

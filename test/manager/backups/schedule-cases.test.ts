@@ -269,8 +269,11 @@ testTable(
       runs(failed(restoreOf('logs'))),
       REMOVED,
     ],
-    'of a group': [/restore --snapshot abcd db$/, runs(failed(restoreOf('db', { members: [member('db')] })))],
-    'from several backups': [/restore db$/, runs(failed(restoreOf('db', { members: [member('')] })))],
+    'of a group': [
+      /restore --snapshot abcd db, which discards/,
+      runs(failed(restoreOf('db', { members: [member('db')] }))),
+    ],
+    'from several backups': [/restore db, which discards/, runs(failed(restoreOf('db', { members: [member('')] })))],
     'a restore yesterday': ['', runs(failed({ ...OLD, ...restoreOf('db') })), SCHEDULED],
     'a second restore': [
       '',

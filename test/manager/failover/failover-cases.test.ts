@@ -101,10 +101,10 @@ testTable('a volume is armed when its home is ready, and a failover could follow
     labelled('db', AUTOMATIC),
     drained('w2'),
   ],
-  'one of two managers': [/lose their quorum with w1/, manager('m1'), manager('w1')],
+  'one of two managers': [/lose their quorum without w1/, manager('m1'), manager('w1')],
   'one of three': ['arm', manager('m1'), manager('w1', Reachability.UNREACHABLE), manager('w3')],
   'and another is unreachable': [
-    /lose their quorum with w1/,
+    /lose their quorum without w1/,
     manager('m1'),
     manager('w1'),
     manager('w3', Reachability.UNREACHABLE),

@@ -96,7 +96,7 @@ test('no worker becomes a gateway by what it reports, also not when another sett
   await c.report('w2', { engineLabels })
   await c.enableGateway()
   t.deepEqual(c.gateways(), ['w1'])
-  t.regex(c.problems('gateway_node_unconfirmed')[0]!.remedy, /gateway enable --constraint 'engine.labels.edge==true'$/)
+  t.regex(c.problems('gateway_node_unconfirmed')[0]!.remedy, /gateway enable --constraint engine.labels.edge==true$/)
   await c.enableGateway('engine.labels.edge==true')
   t.deepEqual(c.gateways(), ['w1', 'w2'])
   await c.report('w1', { engineLabels: {} })

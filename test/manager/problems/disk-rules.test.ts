@@ -40,7 +40,7 @@ test('the problem of a disk names what takes the space, and proposes only what w
   t.notRegex(problemOf({ ...VOLUME, kind: Kind.CONSUMER_SIZED_VOLUME }).remedy, /delete files/)
   t.regex(remedy, /shoal service stop db/)
   t.notRegex(problemOf({ ...VOLUME, volume: 'shop_data.group' }).remedy, / rm /)
-  t.regex(problemOf({ ...VOLUME, volume: 'a; b' }).remedy, /volume rm a__b;/)
+  t.regex(problemOf({ ...VOLUME, volume: 'a; b' }).remedy, /volume rm a__b,/)
 })
 
 test('a user of some stacks is not told what takes the space', (t) => {
@@ -65,12 +65,12 @@ test('a lost quorum names the missing managers with full disks, and proposes no 
   }
   const [lost, ...disks] = withFull('m1', 'm2')
   t.regex(lost!.cause, /m1, m2 last reported a full disk/)
-  t.regex(disks[0]!.remedy, /^on m1, run shoal stop db.1.x and delete files in volume pgdata \(/)
+  t.regex(disks[0]!.remedy, /^on m1, run shoal stop db.1.x, then delete files in volume pgdata \(/)
   t.notRegex(lost!.remedy, /recover/)
   t.deepEqual(
     disks.map((p) => `${p.kind} ${p.subject.name}`),
     ['disk_unwritable m1', 'disk_unwritable m2'],
   )
-  t.regex(withFull('m1')[0]!.remedy, /^free at least 64 MiB on m1: .*recover$/)
+  t.regex(withFull('m1')[0]!.remedy, /^free at least 64 MiB on m1: .*recover, which discards/)
   t.regex(withFull()[0]!.remedy, /^start or reconnect/)
 })

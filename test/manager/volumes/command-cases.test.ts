@@ -340,7 +340,7 @@ const failover =
       .join('; ')
   }
 testTable('a manual failover needs a lost home and a standby with a snapshot', [standby(), down('w1')], failover({}), {
-  both: ['db on w2; has failed over from w1 to w2: the writes of at most 4s are lost'],
+  both: ['db on w2; has failed over from w1 to w2: up to 4s of writes were lost'],
   'the age is of an earlier standby': [
     /after the standby's last snapshot/,
     standby({ copyId: 'b' }),
@@ -383,7 +383,10 @@ testTable(
   (tx) => volumes.admission!.validateNodeRemoval!(tx, tx.get('node', 'w1')!),
   {
     up: [/move the data with/],
-    none: [/bring w1 back; if the data is lost, start empty with `shoal volume abandon db`; with --force/, down('w1')],
+    none: [
+      /bring w1 back; if the data is lost, start empty with `shoal volume abandon db`, which discards all data of db; with --force/,
+      down('w1'),
+    ],
     'a standby': [/shoal volume failover db/, down('w1'), standby()],
     'a backup': [/lost, restore a backup with/, down('w1'), backedUp('db')],
     'a rebuild': [/restore a backup/, down('w1'), job('db', { rebuiltMs: 1 })],

@@ -495,6 +495,8 @@ test('removing a lost home is refused with a remedy for each of its first five v
   const view = c.store.view()
   const { message } = t.throws(() => requireNoHomesOn(view, view.get('node', nodeId)!))
   for (const name of names.slice(0, 5))
-    t.true(message.includes(`; for ${name}: if the data is lost, start empty with \`shoal volume abandon ${name}\`;`))
-  t.regex(message, /abandon e`; then repeat the command for the other volumes;/)
+    t.true(
+      message.includes(`; for ${name}: if the data is lost, start empty with \`shoal volume abandon ${name}\`, which`),
+    )
+  t.regex(message, /abandon e`, which discards all data of e, then repeat the command for the other volumes;/)
 })

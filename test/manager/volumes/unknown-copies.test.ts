@@ -86,7 +86,7 @@ scripted('a group on a node that is down is waited for, until it is abandoned', 
   await forget(shop)
   await shop.lose('w3')
   await shop.put('db', PLAIN)
-  t.regex(await shop.problem('volume_unavailable'), /is on w3, which is down.*which empties shop_db/)
+  t.regex(await shop.problem('volume_unavailable'), /is on w3, which is down.*which discards all data of shop_db/)
   await shop.command('abandon', GROUP)
   t.deepEqual(await dataOf(shop, 'db'), [])
 })

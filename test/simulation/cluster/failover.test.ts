@@ -269,7 +269,7 @@ scenario(
     t.false(sim.hosts.some((host) => host.leases.process))
     const task = { placement: { ...sim.service(CARTS)!.spec!.task!.placement!, constraints: ['node.hostname!=w1'] } }
     await createService(sim, 'other', { volumes: ['other'], volumeLabels: FAILOVER_LABELS, task })
-    await shows(/the managers would lose their quorum with m1/)
+    await shows(/the managers would lose their quorum without m1/)
   },
   WORKERS,
 )

@@ -82,8 +82,8 @@ scenario(
     await sim.until('the chat has a message', () => chatMessages(sim).length > 0)
     for (const text of Object.values(await reports(sim)))
       t.deepEqual(
-        text.match(/(?:No a|A)ction needed|it fails over|shoal service \w+|shoal node rm/gi),
-        ['No action needed', 'it fails over', 'shoal service explain', 'shoal node rm'],
+        text.match(/(?:No a|A)ction needed|it fails over|shoal node rm/gi),
+        ['No action needed', 'it fails over', 'shoal node rm'],
         text,
       )
     await whenServing(sim)
@@ -115,7 +115,7 @@ scenario('a failover ends with a summary that has the true times, and can be ack
   const untilMs = await whenServing(sim)
   await sim.clock.sleep(2 * MINUTE)
   t.regex(chatMessages(sim)[0]!, /service carts is down.*\n {2}No action needed yet/)
-  t.regex(chatMessages(sim).join(), new RegExp(`Outage over: .* on ${standby.name}\n.* are lost\nStill open:\n- node`))
+  t.regex(chatMessages(sim).join(), new RegExp(`Outage over: .* on ${standby.name}\n.* were lost\nStill open:\n- node`))
   assertOutage(t, chatMessages(sim).at(-1)!, [fromMs, untilMs])
   await off
   await sim.clock.sleep(2 * MINUTE)

@@ -25,7 +25,7 @@ for (const role of ['leader', 'follower', 'worker'] as const)
       await runStep(sim, { name: 'power-off', victim: 'db', durationS: 330 })
       t.regex(
         chatMessages(sim, beganMs).join(),
-        new RegExp(`\\(critical\\)\n.*service shop_db.* down; node ${name}: is down`),
+        new RegExp(`\\(critical\\)\n.*service shop_db.* down because node ${name} is not responding`),
       )
       const kinds: string[] = sim.problems().map((problem) => problem.kind)
       for (const kind of ['volume_unavailable', 'backup_failed', ...(role === 'worker' ? [] : ['gateway_not_serving'])])

@@ -101,7 +101,7 @@ async function upgradeByHand(sim: Simulation, host: Host): Promise<() => Promise
   return () => Object.assign(host, { version: '0.3.1', description: {} }).restartDaemon()
 }
 
-const LACKS = ', which lacks all writes since 20\\S+Z,'
+const LACKS = ', which discards all writes since 20\\S+Z'
 const BOTH = ['completed', 'completed']
 
 test.serial('a move waits for a restore, and the next leader carries out both', (t) =>
@@ -284,7 +284,7 @@ test.serial('if the target of a move is lost, the remedy names the latest retire
     t.regex(
       remedy,
       new RegExp(
-        `restore a backup${LACKS}.*go back to a retired copy${LACKS} with \`shoal volume adopt --retired files ${b!.name}\`, or start empty`,
+        `restore a backup with .*${LACKS}.*go back to a retired copy with \`shoal volume adopt --retired files ${b!.name}\`${LACKS}; or start empty`,
       ),
     )
     const problem = volumeProblems(sim.view(), 0).find(({ subject }) => subject.name === 'files')!

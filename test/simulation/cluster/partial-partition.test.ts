@@ -13,7 +13,7 @@ test.serial('a manager proposes no recovery while it is cut off only from the le
     }
 
     const remedy = await remedyWithout(leader.name)
-    t.regex(remedy, /^run shoal status on another manager/)
+    t.regex(remedy, /^run `shoal status` on another manager/)
     t.notRegex(remedy, /recover/)
     t.is(sim.leader(), leader)
     t.regex(sim.problems().find(({ kind }) => kind === 'manager_unreachable')!.cause, /^the leader cannot reach it/)

@@ -114,7 +114,7 @@ test.serial('a failover is alerted with its bound, and the old home keeps its da
     t.deepEqual(writesIn([...home.disk.inactive.values()][0]!.record.data), [1, 2])
     t.regex(
       sim.receiver.notifications.find((n) => n.kind === 'volume_failed_over')!.cause,
-      /writes of at most \d+s are lost/,
+      /up to \d+s of writes were lost/,
     )
   }),
 )

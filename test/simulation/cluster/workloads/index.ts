@@ -21,6 +21,7 @@ import { nodes } from './nodes.js'
 import { oneOff } from './one-off.js'
 import { operations } from './operations.js'
 import { recovery } from './recovery.js'
+import { remedies } from './remedies.js'
 import { replicaBackups } from './replica-backups.js'
 import { restarts } from './restarts.js'
 import { autoscaling, schedules } from './schedules.js'
@@ -69,6 +70,7 @@ export const WORKLOADS: readonly Workload[] = [
   nodes,
   oneOff,
   operations,
+  remedies,
   restarts,
   schedules,
   services,
