@@ -115,7 +115,7 @@ export class Team {
         request.caller = callers.get(request.raw.socket) ?? null
         // The guard sets this for a user's certificate, and the checklist has no other filter.
         if (request.url.includes('/shoal/check') && request.caller && request.caller.role !== UserRole.ADMIN)
-          request.scope = new Scope(request.caller, () => access.directory.view())
+          Object.assign(request, { scope: new Scope(request.caller, () => access.directory.view()) })
         // The rest of this response needs a host.
         if (request.url === '/info') return reply.send({ Swarm: { LocalNodeState: 'active', ControlAvailable: true } })
       })

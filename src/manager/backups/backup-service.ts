@@ -230,7 +230,10 @@ export class BackupService {
         `${message}; delete the empty repository ${repository.url} before you try again`,
       )
     }
-    const warnings = isLocal && !target.isReadOnly && !(await this.#isShared(target)) ? [localTargetWarning(target, this.#hostname())] : []
+    const warnings =
+      isLocal && !target.isReadOnly && !(await this.#isShared(target))
+        ? [localTargetWarning(target, this.#hostname())]
+        : []
     return { key: hasKey ? '' : target.key, warnings }
   }
 

@@ -39,7 +39,10 @@ export function unavailableChecklist(problems: ChecklistFacts['problems']): Chec
 }
 
 const problemFinding = ({ Subject, Cause, Remedy }: ChecklistFacts['problems'][number]): CheckFinding =>
-  failed(problemText({ subject: { type: Subject.Type, name: Subject.Name, title: Subject.Title ?? '' }, cause: Cause }), { remedy: Remedy })
+  failed(
+    problemText({ subject: { type: Subject.Type, name: Subject.Name, title: Subject.Title ?? '' }, cause: Cause }),
+    { remedy: Remedy },
+  )
 
 function collect(findingsOf: (id: CheckId) => readonly CheckFinding[] | null): ChecklistJson {
   const Checks = (Object.keys(CHECK_TITLES) as CheckId[]).map((ID) => {

@@ -8,11 +8,11 @@ import { lastVerification } from '../backups/verifications.js'
 import { wantsFailover } from '../failover/obstacles.js'
 import { lastBackupMs, volumeJobId } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
+import { inProject, isProjectData, volumeText } from '../problems/projects.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import type { ReadView } from '../store/index.js'
 import { BACKUP_LABEL, HOME_LABEL } from '../volume-model/contract.js'
 import { listVolumes } from '../volume-model/listing.js'
-import { inProject, isProjectData, volumeText } from '../problems/projects.js'
 import { wantsStandby } from '../volume-model/standby-state.js'
 import { VolumeIndex } from '../volume-model/volume-index.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
@@ -38,8 +38,7 @@ const ofVolumes =
     return volumes.length === 0 ? null : volumes.flatMap(([name, volume]) => check(facts, name, volume) ?? [])
   }
 
-const protect = (flags: readonly string[]): Remedy =>
-  inProject(step`run \`shoal protect ${flags}\``)
+const protect = (flags: readonly string[]): Remedy => inProject(step`run \`shoal protect ${flags}\``)
 
 export const failover = ofVolumes((facts, name, volume) => {
   const subject = volumeText(facts.view, name)

@@ -18,7 +18,10 @@ export function announceRollback(tx: Transaction, deployment: Deployment): void 
 }
 
 /** Null for a deployment without a rollback. */
-export function rollbackProblem(tx: Transaction, deployment: Deployment): (Problem & { readonly sinceMs: number }) | null {
+export function rollbackProblem(
+  tx: Transaction,
+  deployment: Deployment,
+): (Problem & { readonly sinceMs: number }) | null {
   const { stack, state, error, firstStep, stepCount, author, options, meta } = deployment
   const failed = stepsOf(tx, { ...deployment, firstStep: 0, stepCount: firstStep || stepCount }).filter(hasFailed)
   const hasRolledItselfBack = failed.flatMap(({ name }) => serviceNamed(tx, stack, name) ?? []).some(isRolledBack)

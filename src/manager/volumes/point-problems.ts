@@ -7,9 +7,9 @@ import { POINT_USAGE_PERCENT_MAX } from '../../common/rules/restore-points.js'
 import { isLostNode } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { problemKey } from '../problems/problem-key.js'
+import { inProject, isProjectData, volumeText } from '../problems/projects.js'
 import type { ReadView } from '../store/index.js'
 import { findVolume, listHomed, volumeName } from '../volume-model/lookup.js'
-import { inProject, isProjectData, volumeText } from '../problems/projects.js'
 import { pointReport, pointsOf, wantsPoints } from '../volume-model/restore-points.js'
 import { currentCopy } from '../volume-model/sizes.js'
 import { homeUses, sampleTask } from '../volume-model/uses.js'
@@ -42,7 +42,10 @@ function problemOf(view: ReadView, index: VolumeIndex, volume: Volume): Problem 
   if (!isFull && !error) return null
   const subject = { type: 'volume', name: volumeName(volume) } as const
   const grow = isProjectData(view, subject.name)
-    ? inProject(step`raise its size with \`shoal protect --size ${Math.ceil((2 * size.sizeBytes) / 2 ** 30)}G\``, 'or delete files')
+    ? inProject(
+        step`raise its size with \`shoal protect --size ${Math.ceil((2 * size.sizeBytes) / 2 ** 30)}G\``,
+        'or delete files',
+      )
     : remedy(`raise its label ${SIZE_LABEL}`, 'or delete files')
   return {
     kind: 'restore_points_missing',
