@@ -1,17 +1,20 @@
+import type * as grpc from '@grpc/grpc-js'
 import type { Registry } from 'prom-client'
-import type { Alert } from '#proto'
+import { type Alert, Commits } from '#proto'
+import { callUnary, peerOf, unary } from '../common/grpc/index.js'
 import type { Clock } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNode } from '../raft/index.js'
 import { AlertNotifier, AlertReceivers, QuorumAlert, receiverProblems, Sender } from './alerts/index.js'
 import type { Transport } from './alerts/webhook.js'
 import { ChangeTracker } from './change-tracker.js'
-import { CommitMonitor } from './commit-monitor.js'
+import { CommitMonitor, LEADER_CHECK_MS } from './commit-monitor.js'
 import type { Monitoring, NodeIdentity } from './contract.js'
 import { grantedPeriodMs, unresponsiveMs } from './dispatcher/heartbeat-times.js'
 import { MANAGER_FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
+import type { ProblemRule } from './problems/contract.js'
 import {
   addressProblems,
   containerProblems,
@@ -29,6 +32,20 @@ import type { ReplicatedStore } from './store/index.js'
 
 /** How long the alert about a failed log may delay the manager's stop, in ms. Its agents wait meanwhile. */
 const LOG_ALERT_GRACE_MS = 3000
+
+/** The rules of all problems but those of nodes, services and the quorum, which the monitor has itself. */
+export const PROBLEM_RULES: readonly ProblemRule[] = [
+  addressProblems,
+  rootExpiryProblems,
+  rotationProblems,
+  dataPathProblems,
+  publishedPortProblems,
+  containerProblems,
+  divertedRouteProblems,
+  ...MANAGER_FEATURES.flatMap(([, feature]) => feature.problems ?? []),
+  networkProblems,
+  receiverProblems,
+]
 
 export interface MonitoringModules {
   readonly store: ReplicatedStore
@@ -62,7 +79,11 @@ export class MonitoringComponents implements Monitoring {
   constructor(private readonly modules: MonitoringModules) {
     const { store, raft, link, identity, clock } = modules
     const barrier = (): Promise<void> => raft.readBarrier()
-    const catchUp = (): Promise<void> => link.call(barrier, barrier)
+    const catchUp = (): Promise<void> => this.commits.unlessFailing(link.call(barrier, barrier))
+    const askLeader = async (): Promise<string> => {
+      const client = link.connection()
+      return client ? (await callUnary(client, Commits.Check, {}, { deadlineMs: LEADER_CHECK_MS })).failure : ''
+    }
     const origin = (): { clusterId: string; manager: string } => {
       const { clusterId, nodeId } = identity()
       const node = store.view().get('node', nodeId)
@@ -72,23 +93,11 @@ export class MonitoringComponents implements Monitoring {
     this.#sender = new Sender({ ...modules, logger })
     const alerting = { ...modules, logger, origin, sender: this.#sender }
     this.raftMetrics = new RaftMetrics(raft, clock)
-    this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock })
-    const rules = [
-      addressProblems,
-      rootExpiryProblems,
-      rotationProblems,
-      dataPathProblems,
-      publishedPortProblems,
-      containerProblems,
-      divertedRouteProblems,
-      ...MANAGER_FEATURES.flatMap(([, feature]) => feature.problems ?? []),
-      networkProblems,
-      receiverProblems,
-    ]
+    this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock, askLeader })
     this.status = new StatusMonitor({
       ...modules,
       catchUp,
-      rules,
+      rules: PROBLEM_RULES,
       commitFailure: () => this.commits.failure(),
       unresponsiveMs: () => unresponsiveMs(store.view().cluster(), grantedPeriodMs(store.view())),
     })
@@ -110,6 +119,16 @@ export class MonitoringComponents implements Monitoring {
 
   get metrics(): Registry {
     return this.raftMetrics.registry
+  }
+
+  /** The handlers of the service Commits. */
+  commitHandlers(): grpc.UntypedServiceImplementation {
+    return {
+      Check: unary(async (_, call) => {
+        this.modules.authorise(peerOf(call), 'manager')
+        return { failure: this.commits.ownFailure() ?? '' }
+      }),
+    }
   }
 
   trackChanges(onChange: () => void): ChangeTracker {

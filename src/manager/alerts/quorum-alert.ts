@@ -4,6 +4,7 @@ import { Alert, AlertFormat, type AlertReceiver } from '#proto'
 import { type Clock, isOutOfSpace, Mutex, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { severityOf } from '../../common/rules/problem-kinds.js'
+import { type Remedy, remedy } from '../../common/rules/remedy.js'
 import { readIfPresent } from '../../common/state-files.js'
 import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../objects/index.js'
@@ -35,6 +36,10 @@ const SAVE_TIMEOUT_MS = 250
 /** How long a manager may need to find the leader once its network is back, in ms. */
 const RECONNECT_MS = 20_000
 const RECONNECTING = `No action needed yet: this manager could not send alerts either, so its network may just have come back. Another message follows in ${RECONNECT_MS / 1000} s.`
+
+/** What to do for a manager that cannot write its Raft log. */
+export const managerStoppedRemedy = (isFull: boolean): Remedy =>
+  remedy(isFull ? 'free space in its data root; the manager then restarts' : 'repair the disk and restart shoald')
 
 /** The kinds of problems that are announced here, with their channels. */
 const CHANNELS: Readonly<Record<string, Channel>> = {
@@ -132,7 +137,7 @@ export class QuorumAlert {
       kind: MANAGER_STOPPED,
       subject,
       cause: `its manager has stopped, since ${isFull ? 'its disk is full' : `the Raft log failed: ${error.message}`}`,
-      remedy: isFull ? 'free space in its data root; the manager then restarts' : 'repair the disk and restart shoald',
+      ...managerStoppedRemedy(isFull),
       sinceMs: clock.now(),
       observedMs: clock.monotonic(),
     })
@@ -185,9 +190,10 @@ export class QuorumAlert {
 
   /** One manager reports: the leader or, of the managers that reach each other, the one with the lowest Raft id. */
   #report(problem: ActiveProblem): void {
-    const { raftId, members, leading } = this.modules.raft.status()
+    const { raftId, members, leading, role } = this.modules.raft.status()
     if (problem.kind !== QUORUM_LOST) {
-      if (leading) this.#fire(problem)
+      // A leader that has committed nothing in its term does not count as leading yet.
+      if (leading || role === 'leader') this.#fire(problem)
     } else if (!members.some((m) => m.reachable && !m.learner && m.raftId < raftId))
       // Another manager may have a quorum, so the message says whose view this is.
       this.#fire({ ...problem, cause: `${this.modules.origin().manager} has lost the quorum. ${problem.cause}` })

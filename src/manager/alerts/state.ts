@@ -8,13 +8,21 @@ import {
   type AlertReceiver,
   AlertState,
   type Incident,
+  type Timestamp,
 } from '#proto'
 import { printable, truncatedToBytes } from '../../common/printable.js'
 import { timestamp } from '../objects/index.js'
 import type { ActiveProblem } from '../problems/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { eventsBetween, isCritical } from './events.js'
-import { CAUSE_LENGTH_MAX, FIRING_MAX, NAME_LENGTH_MAX, QUEUE_MAX, REMEDY_BYTES_MAX } from './options.js'
+import {
+  CAUSE_LENGTH_MAX,
+  FIRING_MAX,
+  NAME_LENGTH_MAX,
+  QUEUE_MAX,
+  REMEDY_BYTES_MAX,
+  TITLE_LENGTH_MAX,
+} from './options.js'
 
 const ID = 'alerts'
 
@@ -46,6 +54,7 @@ export const alertOf = (p: ActiveProblem): Alert =>
     kind: p.kind,
     subjectType: p.subject.type,
     subjectName: printable(p.subject.name, NAME_LENGTH_MAX),
+    subjectTitle: printable(p.subject.title ?? '', TITLE_LENGTH_MAX),
     cause: printable(p.cause, CAUSE_LENGTH_MAX),
     remedy: truncatedToBytes(printable(p.remedy), REMEDY_BYTES_MAX),
     since: timestamp(p.sinceMs),
@@ -123,6 +132,15 @@ export function withTransitions(
     updated,
   })
   return isSame && events.length === 0 ? state : enqueue({ ...state, firing, rootCauses }, events)
+}
+
+/**
+ * Queues the one message about something that is over. A program expects an end after each beginning, so in JSON that
+ * message has both.
+ */
+export function withPastAlert(state: AlertState, alert: Alert, endedAt: Timestamp): AlertState {
+  if (!state.receivers.some(getsMessages)) return state
+  return enqueue(state, [{ alert }, { alert, resolvedAt: endedAt, audience: AlertAudience.AUDIENCE_JSON }])
 }
 
 /** Records a delivery. Idempotent. */
