@@ -7,6 +7,7 @@ import {
   isPast,
   listText,
   problemsByAdvice,
+  problemText,
   subjectText,
 } from '../../common/rules/incidents.js'
 import { isDown, summaryLines } from '../problems/index.js'
@@ -94,6 +95,20 @@ function incidentEvents(
   const current = byKey(incidentsOf(firing))
   const storedByKey = byKey(stored)
   const summaryOf = (key: string): string[] => (storedByKey.has(key) ? summaryLines(storedByKey.get(key)!) : [])
+  /** The failovers that have happened in an incident. */
+  const failoversOf = (key: string): AnnouncedIncident['root'][] =>
+    (storedByKey.get(key)?.actions ?? []).flatMap((action) => {
+      const root = current.get(action.key)?.root
+      return root && isPast(root) ? root : []
+    })
+  // While an outage is expected to end by itself, its next message has its failovers.
+  const deferred = new Set(
+    before.rootCauses.flatMap(({ isDown, incidentKey }) =>
+      isDown && !current.get(incidentKey)?.actions.length ? failoversOf(incidentKey).map(({ key }) => key) : [],
+    ),
+  )
+  const failoverAdvice = (key: string): string[] =>
+    failoversOf(key).map((p) => `For ${subjectText(p)}: ${p.alert.remedy}`)
   const announced = new Map<string, { readonly old: AnnouncedIncident; readonly root: Alert }>()
   const events: AlertEvent[] = []
   const knownOutages = new Set<string>()
@@ -103,10 +118,10 @@ function incidentEvents(
     // If its cause was too short to be announced, it goes on under the key of the problem that was.
     const next = current.get(old.key) ?? current.get(root.key)
     const end = (alert: Alert, isDowngrade: boolean): AlertEvent =>
-      withLines(
-        AlertEvent.create({ alert, resolvedAt: timeOf(old.problems[0]!.key), isDowngrade }),
-        indented(summaryOf(old.key)),
-      )
+      withLines(AlertEvent.create({ alert, resolvedAt: timeOf(old.problems[0]!.key), isDowngrade }), [
+        ...indented(summaryOf(old.key)),
+        ...(root.isDown && !isDowngrade ? failoverAdvice(old.key) : []),
+      ])
     if (next) announced.set(next.key, { old, root })
     // Otherwise its root cause has become part of another incident. The writes that a failover has lost stay lost.
     else if (!alerts.has(root.key) && root.kind !== 'volume_failed_over')
@@ -123,9 +138,11 @@ function incidentEvents(
       actions.some(({ alert }) => comesToNeedOperator(alert, oldAlerts)) ||
       problems.some((p) => isCritical(p) && (!isCritical(old) || oldAlerts.get(p.key)?.severity === 'warning'))
     const past = storedByKey.has(key) && !isDown(storedByKey.get(key)!) ? summaryOf(key) : []
-    if (!old || isWorse) events.push(beginning(incident, past, old !== undefined && !hasNewOutage))
+    const failovers = root.isDown ? failoversOf(key).map((p) => `- ${problemText(p)}\n    ${p.alert.remedy}`) : []
+    if ((!old || isWorse) && !deferred.has(key))
+      events.push(withLines(beginning(incident, past, old !== undefined && !hasNewOutage), failovers))
     const recovered = root.isDown ? recovery(incident, storedByKey.get(key), timeOf(key)) : null
-    if (recovered && !isWorse) events.push(recovered)
+    if (recovered && !isWorse) events.push(withLines(recovered, failoverAdvice(key)))
     return { ...shortAlert(root), incidentKey: key, isDown: problems.some(isOutage) || (root.isDown && !recovered) }
   })
   return { events: withReminder(events, [...current.values()]), rootCauses }

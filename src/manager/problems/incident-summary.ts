@@ -5,7 +5,7 @@ import { secondsText, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { isHostFailure, listText, problemText, subjectText } from '../../common/rules/incidents.js'
 import { PROBLEMS } from '../../common/rules/problem-kinds.js'
-import { clusterMs, isLostNode, isRunning, millis, stackOf } from '../objects/index.js'
+import { clusterMs, isLostNode, isRunning, millis, stackOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { Evaluation, IncidentAssignment, Present } from './incident-state.js'
 import { nodeName } from './node-rules.js'
@@ -132,8 +132,10 @@ export function recordActions(
       const name = key.split('/')[2]!
       const volume = copyId && ended === now ? view.byName('volume', name) : null
       if (!volume || millis(volume.lastFailover?.time ?? null) >= incident.beganMs) continue
+      const restores = view.get('backupJob', volumeJobId(name))?.runs.filter(({ restore }) => restore) ?? []
+      const isRestored = restores.some((run) => !run.error && (!run.ended || millis(run.ended) >= incident.beganMs))
       // With an older manager, the volume records no former copies.
-      if (volume.copyId !== copyId) note(incident, key, replacedText(view, name))
+      if (volume.copyId !== copyId || isRestored) note(incident, key, replacedText(view, name))
       else if (!isLostNode(view.get('node', volume.home)))
         note(
           incident,

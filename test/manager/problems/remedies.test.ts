@@ -26,6 +26,9 @@ const DAY = 86_400_000
 const DESTRUCTIVE =
   /^(volume (failover|abandon|restore|rm|prune)|swarm recover$|backup repair --remove-damaged|volume adopt --retired)/
 
+/** What an operator would put in the place of the placeholders whose syntax the parser checks. */
+const VALUES: Readonly<Record<string, string>> = { N: '2', PORT: '2378', SIZE: '1g' }
+
 type Found = Remedy & { readonly kind: string }
 /** A change of the store, or the problems of something that is not in the store. */
 type Example = s.Change | { readonly problems: (tx: Transaction) => readonly Found[] }
@@ -272,7 +275,14 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     network('w1', { unservedPorts: ['tcp/80'] }),
   ),
   autoscale_at_maximum: all(
-    labelled({ 'shoal.autoscale': 'min=1,max=2,cpu=50' }),
+    labelled(
+      { 'shoal.autoscale': 'min=1,max=2,cpu=50' },
+      {
+        task: {
+          resources: proto.ResourceRequirements.create({ reservations: proto.Resources.create({ nanoCpus: 1e8 }) }),
+        },
+      },
+    ),
     serviceFields('web', { autoscale: proto.AutoscaleStatus.create({ atMaximumSince: minutesAgo(9) }) }),
   ),
   label_ignored: labelled({ 'shoal.domian': 'a.test:80' }),
@@ -308,7 +318,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     dnsCredentialsCheck: { secretId: '', error: 'denied' },
   }),
   lego_unusable: gateway({ legoErrors: { m1: 'not installed' } }),
-  domain_label_invalid: all(gateway(), labelled({ 'shoal.domain': 'a.test:80', 'shoal.domain.tls': 'secret:none' })),
+  domain_label_invalid: all(gateway(), labelled({ 'shoal.domain': '*.test:80' })),
   domain_failing: all(
     domain(),
     reports('m1', {
@@ -428,7 +438,7 @@ for (const kind of PROBLEM_KINDS)
     const steps = problem.remedySteps ?? (kind === 'release_failing' ? storedRemedy(problem.remedy).remedySteps! : [])
     const commands = steps.flatMap(({ command }) => (command ? [command] : []))
     t.is(commands.length, problem.remedy.match(/\bshoal /g)?.length ?? 0, `each command is a step: ${problem.remedy}`)
-    for (const command of commands) await checkCommand(['shoal', ...command])
+    for (const command of commands) await checkCommand(['shoal', ...command.map((word) => VALUES[word] ?? word)])
     t.falsy(steps[0]?.discards)
     for (const { command = [], discards, text } of steps)
       if (DESTRUCTIVE.test(command.join(' ')) && kind !== 'ca_expiring')

@@ -88,6 +88,7 @@ scenario(
       messages[1]!,
       /Outage over: .*data of forge \(\.\/gitea\) has failed over .*: up to \d+s of writes were lost/s,
     )
+    t.regex(messages[1]!, /For data of forge .*: check the application's data/)
     t.notRegex(messages.join(), /action needed[ :]\(?[^y]/i)
   },
 )
