@@ -3,6 +3,7 @@
 import { ApiError, type CallOptions, type EngineClient } from '../common/api/engine-client.js'
 import type { NodeJson } from '../common/api/node.js'
 import { type Clock, systemClock } from '../common/clock.js'
+import { goDuration } from '../common/duration.js'
 import { Exit } from '../common/exit.js'
 import { printable } from '../common/printable.js'
 
@@ -13,6 +14,8 @@ const RETRY_DELAY_MS = 500
 export const DOWN_NODE_TIMEOUT_MS = 30_000
 /** After this time without progress a command says what it waits for, in ms. */
 export const NOTICE_DELAY_MS = 3000
+/** After this time without output a deploy says that it is still in progress, in ms. */
+export const SILENCE_MAX_MS = 60_000
 /** How many nodes or tasks a message names. */
 const NAMES_MAX = 5
 
@@ -22,6 +25,9 @@ export const hostnameOf = (node: NodeJson): string => printable(node.Description
 /** "a, b, c, d, e and 2 more". */
 export const nameList = (names: readonly string[]): string =>
   names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '')
+
+/** A time that a command has waited, in whole seconds: "2m0s". */
+export const elapsedText = (ms: number): string => goDuration(Math.round(ms / 1000) * 1e9)
 
 /** "node w1 is down". */
 export const downText = (nodes: readonly NodeJson[]): string =>

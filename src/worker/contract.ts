@@ -45,8 +45,8 @@ export interface TaskExit {
 export type ReadinessListener = (readiness: TaskReadiness, message: string) => void
 
 /**
- * Drives one task's container for the task's state machine. Calls never overlap, except those of `status` and `logs`.
- * If the task can never run (bad mount, no such image), the error is a ShoalError with fields {rejected: true}. Other
+ * Drives one task's container for the task's state machine. Calls never overlap, except those of `status`, `logs` and
+ * `listeningPorts`. If the task can never run (bad mount, no such image), the error is a ShoalError with fields {rejected: true}. Other
  * errors mean REJECTED in `prepare`, and FAILED elsewhere.
  */
 export interface TaskController {
@@ -64,6 +64,8 @@ export interface TaskController {
   start(signal: AbortSignal, runs: () => Promise<void>, onReadiness?: ReadinessListener): Promise<boolean>
   /** Resolves when the container has ended by itself. @throws `unhealthy` if its liveness check failed */
   wait(signal: AbortSignal, onReadiness?: ReadinessListener): Promise<TaskExit>
+  /** The TCP ports that gateways can connect to now. Null if the task has a health check or no domain, or if they cannot be read. */
+  listeningPorts?(): Promise<readonly number[] | null>
   /** Before a running task is stopped: waits until it has finished the requests that gateways sent it. */
   drain?(signal: AbortSignal): Promise<void>
   /** Sends the stop signal, and SIGKILL after the grace period. */

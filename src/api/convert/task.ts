@@ -1,5 +1,6 @@
 import { type NetworkAttachment, type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
 import type { TaskJson, TaskNetworkJson, TaskStatusJson, TaskSummaryJson } from '../../common/api/task.js'
+import { awaitsPort, closedPort, closedPortText } from '../../common/rules/listening.js'
 import { annotationsJson, driverJson, metaJson, timeJson, versionJson } from './proto.js'
 import { ipamConfigJson, networkSpecJson } from './swarm.js'
 import { genericJson, portJson, taskSpecJson } from './task-spec.js'
@@ -60,7 +61,7 @@ export function taskJson(t: Task): TaskJson {
       ...(s?.message ? { Message: s.message } : {}),
       ...errorJson(t),
       ...(t.blockedStop ? { StopBlocked: true } : {}),
-      ...(s?.readiness ? { NotReady: NOT_READY[s.readiness] } : {}),
+      ...(s?.readiness ? { NotReady: NOT_READY[s.readiness] } : awaitsPort(t) ? { NotReady: 'port' } : {}),
       ...(s?.isStable ? { Stable: true } : {}),
       ...(s?.endReason ? { EndReason: END_REASONS[s.endReason] } : {}),
       ...(s?.container
@@ -97,8 +98,10 @@ export const taskSummaryJson = (t: Task, isUpToDate: boolean): TaskSummaryJson =
 })
 
 /** Docker's client shows nothing else, so this also says why a task is not stopped. */
-function errorJson({ status, blockedStop: stop }: Task): Pick<TaskStatusJson, 'Err'> {
-  const error = status?.err || (stop && (stop.isTransient ? stop.cause : `${stop.cause}: ${stop.remedy}`))
+function errorJson(task: Task): Pick<TaskStatusJson, 'Err'> {
+  const { status, blockedStop: stop } = task
+  const closed = awaitsPort(task) && `not ready: it ${closedPortText(task, closedPort(task)!)}`
+  const error = status?.err || closed || (stop && (stop.isTransient ? stop.cause : `${stop.cause}: ${stop.remedy}`))
   return error ? { Err: error } : {}
 }
 

@@ -1,10 +1,12 @@
 // The steps of `shoal deploy`, in their order.
 
 import { relative } from 'node:path'
+import { systemClock } from '../../common/clock.js'
 import { printable } from '../../common/printable.js'
 import { SHARED_BY_REPLICAS } from '../../common/rules/volume-writers.js'
 import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
+import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import {
@@ -18,13 +20,17 @@ import {
   type StackDeploy,
   validateChanges,
 } from '../stack/deploy.js'
+import { RolledBack } from '../stack/wait.js'
 import type { DataFlags, DeployContext, PlannedStep } from './contract.js'
 import { convertData, planConversions, withoutConversionWarnings } from './conversion.js'
+import { fetchDeployedStack } from './deployed-stack.js'
 import { printForecast } from './forecast.js'
+import { withHeartbeat } from './heartbeat.js'
 import { abortOnInterrupt } from './interrupt.js'
 import { loadDeployedProject, shoalFilePath } from './load.js'
 import { withFreeNetworkNames } from './local-networks.js'
 import { planMounts } from './mounts.js'
+import { unfinishedVolumesText } from './new-volumes.js'
 import { renamedProjectWarnings } from './renamed-project.js'
 import { buildAndTranslate } from './translate.js'
 
@@ -53,19 +59,36 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
   if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project }, flags))
 
-  await applyStep(run, mounts, interrupt)
-  await finishProtection(deploy, planned.project)
+  await namingNewVolumes(run, planned, () => applyStep(run, mounts, interrupt))
+  progress.close()
+  const print = (line: string): void => printLines(deploy, [line])
+  await withHeartbeat(systemClock, print, (printStep) => finishProtection(deploy, planned.project, printStep))
+}
+
+/** Runs the deploy, and adds to its error the volumes that its rollback may have left half set up. */
+async function namingNewVolumes(
+  { api }: StackDeploy,
+  { project, plan }: PlannedStack,
+  apply: () => Promise<void>,
+): Promise<void> {
+  if (!plan.services.some((step) => step.do === 'create')) return apply()
+  const before = await fetchDeployedStack(api, project.name)
+  await apply().catch(async (error: unknown) => {
+    if (!(error instanceof RolledBack)) throw error
+    const after = await fetchDeployedStack(api, project.name).catch(() => before)
+    throw new Exit(1, error.message + unfinishedVolumesText(plan.services, { before, after }))
+  })
 }
 
 /** Converts the data that its labels ask for. A project with compose.shoal.yaml then gets its forecast. */
-async function finishProtection(deploy: DeployContext, project: Project): Promise<void> {
+async function finishProtection(deploy: DeployContext, project: Project, print: (line: string) => void): Promise<void> {
   const { context, flags, progress } = deploy
-  const print = (line: string): void => printLines(deploy, [line])
-  progress.close()
   await convertData(deploy, project, print)
   if (flags.detach || !project.files.includes(shoalFilePath(context))) return
   // The deploy has succeeded, with or without a forecast.
-  await printForecast(deploy, project, print).catch((error: Error) => progress.warn(`no forecast: ${error.message}`))
+  await printForecast(deploy, project, print).catch((error: Error) =>
+    progress.warn(`the deploy has succeeded, but there is no forecast: ${error.message.split('\n')[0]}`),
+  )
 }
 
 /** Sends a step's files and data, and runs the deployment. */

@@ -24,6 +24,8 @@ export interface ProtectFlags {
   readonly standbyMaxInterval?: string
   readonly size?: string
   readonly restorePoints?: string
+  readonly replaceUnhealthy?: readonly string[]
+  readonly keepUnhealthy?: readonly string[]
   readonly dryRun?: boolean
 }
 

@@ -20,6 +20,7 @@ import { writeOutputFile } from '../output-file.js'
 import { withSeccompProfiles } from '../stack/project.js'
 import { changedRoutes, changedVolumeLabels, lacksSize, type ProtectFlags, routesOf } from './changes.js'
 import { measureData } from './data-size.js'
+import { healthChanges } from './health.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
@@ -32,6 +33,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const prompt = process.stdin.isTTY ? new Prompt(context.cli, process.stdin) : null
   if (!prompt && !hasSettings(flags) && !existsSync(path))
     throw new Exit(1, 'nothing to add: give --domain, --backup or --standby, or run the command on a terminal')
+  const health = healthChanges(declared, flags)
   const api = await context.api()
   const classified = await classifyProject(
     api,
@@ -40,15 +42,20 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
-  const summary = summaryLines(classified, protection)
+  const summary = [...summaryLines(classified, protection), ...health.lines]
   const missing = await missingPrerequisites(api, classified.project, protection)
 
   const before = existsSync(path) ? readFileText(path) : ''
-  const after = editLabels(before, [...routeEdits(declared, protection), ...volumeEdits(declared, protection, before)])
+  const after = editLabels(before, [
+    ...routeEdits(declared, protection),
+    ...health.edits,
+    ...volumeEdits(declared, protection, before),
+  ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
   printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
-  for (const warning of projectWarnings(declared, classified, protection)) context.warn(printable(warning))
+  for (const warning of [...projectWarnings(declared, classified, protection), ...health.warnings])
+    context.warn(printable(warning))
   if (missing.length > 0) printLines(context, ['', 'Still missing:', ...missing.map((line) => `  - ${line}`)])
   const shown = relative('.', path)
   if (after === before) printLines(context, ['', `No change to ${shown}.`])
@@ -56,8 +63,17 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   else printLines(context, ['', `Wrote ${shown}. To apply it: shoal deploy`])
 }
 
-const hasSettings = ({ domain, backup, standby, standbyMaxInterval, size, restorePoints }: ProtectFlags): boolean =>
-  [domain, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined)
+const hasSettings = ({
+  domain,
+  backup,
+  standby,
+  standbyMaxInterval,
+  size,
+  restorePoints,
+  ...flags
+}: ProtectFlags): boolean =>
+  [domain, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined) ||
+  Boolean(flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

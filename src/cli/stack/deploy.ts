@@ -30,6 +30,7 @@ import { checkDefinitions } from './preflight.js'
 import { servicesWithHealth } from './queries.js'
 import { waitForPredecessors } from './removed-tasks.js'
 import { chooseFiles, type FileStep, fileLabel, finder } from './secrets-configs.js'
+import { StepLogs } from './step-logs.js'
 import { followDeployment } from './wait.js'
 
 /** The flags of `stack deploy`. */
@@ -43,6 +44,8 @@ export interface DeployFlags {
   /** `--resolve-image always` was given, and is not only the default. */
   readonly requiresDigests?: boolean
   readonly rollbackOnFailure?: boolean
+  /** The progress and the error quote the logs of tasks. */
+  readonly showsLogs?: boolean
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
 }
@@ -197,7 +200,9 @@ export async function applyChanges(
   const submitAndFollow = async (): Promise<void> => {
     await startDeployment(api, project.name, { ...request, ID: target.id }, warn)
     reportResources(planned, progress)
-    await followDeployment(new Poller(api, context.warn), { ...target, detach: flags.detach }, progress)
+    const poller = new Poller(api, context.warn)
+    const logs = flags.showsLogs ? new StepLogs(api, poller.clock) : undefined
+    await followDeployment(poller, { ...target, detach: flags.detach, logs }, progress)
   }
   if (!flags.cancelOnInterrupt && !afterCancel) return submitAndFollow()
   await cancelOnInterrupt({ cli: context.cli, api, progress }, target, submitAndFollow, afterCancel)

@@ -7,13 +7,18 @@ import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'
 import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
-import { NOTICE_DELAY_MS, Poller, Stopwatch } from '../polling.js'
+import { Poller } from '../polling.js'
 import { listDeployments } from './capabilities.js'
 import { isInProgress } from './deployment.js'
 import { stackNotFound, stackPath } from './history.js'
+import { isWritten, type RowProgress, ServiceRow } from './service-row.js'
+import type { StepLogs } from './step-logs.js'
+
+export { isWritten }
 
 const POLL_MS = 100
-const APPLYING = { keep: '', create: 'Creating', update: 'Updating', replace: 'Replacing', remove: 'Removing' }
+/** Of how many services a long wait is reported again. */
+const REMINDERS_MAX = 5
 
 export interface FollowOptions {
   readonly stack: string
@@ -23,7 +28,12 @@ export interface FollowOptions {
   readonly detach?: boolean | undefined
   /** Ends the wait, and not the deployment. */
   readonly timeoutSeconds?: number | undefined
+  /** Adds the last lines of tasks to the progress and to the error. */
+  readonly logs?: StepLogs | undefined
 }
+
+/** The failure of a deploy whose rollback has run, with or without success. */
+export class RolledBack extends Exit {}
 
 /** `stack wait`. */
 export async function waitForStack(api: Api, options: Omit<FollowOptions, 'id'>, progress: Progress): Promise<void> {
@@ -46,15 +56,19 @@ export async function waitForStack(api: Api, options: Omit<FollowOptions, 'id'>,
 /** @throws Exit unless the deployment succeeds */
 export async function followDeployment(
   poller: Poller,
-  { stack, id, detach = false, timeoutSeconds = Number.POSITIVE_INFINITY }: FollowOptions,
-  progress: Pick<Progress, 'report' | 'warn'>,
+  { stack, id, detach = false, timeoutSeconds = Number.POSITIVE_INFINITY, logs }: FollowOptions,
+  progress: RowProgress,
 ): Promise<void> {
   const { clock } = poller
   const deadlineMs = clock.monotonic() + timeoutSeconds * 1000
   const rows = new Map<string, ServiceRow>()
   let shownPhase = ''
   let shownRestore = ''
-  const read = (): Promise<DeploymentJson> => poller.get(`${stackPath(stack)}/deployments/${id}`)
+  const read = async (): Promise<DeploymentJson> => {
+    const deployment = await poller.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
+    await logs?.update(deployment)
+    return deployment
+  }
   const statusOf = (deployment: DeploymentJson, nowMs: number): OperationStatus => {
     const { ID, State, Services = [] } = deployment
     if (State === 'superseded' || State === 'cancelled') return failed(failureText(stack, deployment))
@@ -79,8 +93,14 @@ export async function followDeployment(
       rows.get(step.Name)!.show(step, nowMs)
     }
     if (State === 'succeeded' || (detach && !isRollback && Services.every(isWritten))) return { state: 'completed' }
-    if (!isInProgress(deployment)) return failed(failureText(stack, deployment) + dataRemedy(stack, deployment))
+    if (!isInProgress(deployment)) {
+      const text = failureText(stack, deployment) + (logs?.failureText() ?? '') + dataRemedy(stack, deployment)
+      throw isRollback ? new RolledBack(1, text) : new Exit(1, text)
+    }
     const open = Services.filter((step) => step.State === 'applied')
+    // A step that waits for a dependency has nothing to add to that one's line.
+    const reminded = open.length > 0 ? open : Services.filter((step) => !isWritten(step) && step.State !== 'skipped')
+    for (const { Name } of reminded.slice(0, REMINDERS_MAX)) rows.get(Name)!.remind(nowMs, logs?.lastLine(Name))
     // The leader times only the deployments that it runs.
     const blocked = ID === '' ? open.filter((step) => rows.get(step.Name)!.blockedMs > BLOCKED_TIMEOUT_MS) : []
     if (blocked.length > 0) return failed(blocked.map(waitText).join('\n'))
@@ -97,8 +117,6 @@ export async function followDeployment(
   })
 }
 
-export const isWritten = ({ State }: StepJson): boolean =>
-  State === 'applied' || State === 'converged' || State === 'failed'
 const printableLines = (text: string): string =>
   text
     .split('\n')
@@ -120,62 +138,4 @@ function failureText(stack: string, { State, Error: cause, RollbackError }: Depl
     return `the deploy failed: ${error}\nits rollback failed too: ${printableLines(RollbackError)}`
   const next = State === 'superseded' ? `. To follow that: shoal stack wait ${stack}` : ''
   return `the deploy was ${State} by ${error}, and is not rolled back${next}`
-}
-
-/** Reports the changes of one service. */
-class ServiceRow {
-  blockedMs = 0
-  readonly #blocked = new Stopwatch()
-  readonly #stalled = new Stopwatch()
-  last: StepJson | null = null
-  #shown = ''
-
-  constructor(
-    private readonly progress: Pick<Progress, 'report' | 'warn'>,
-    private readonly style: { readonly stack: string } & Record<'isRollback' | 'showsWrites' | 'showsTasks', boolean>,
-  ) {}
-
-  show(step: StepJson, nowMs: number): void {
-    const { Name, Action, State, DependsOn, Message, Condition } = step
-    const { stack, isRollback, showsWrites, showsTasks } = this.style
-    const { last } = this
-    this.last = step
-    if (last?.State === State && State !== 'applied') return
-    const report = (text: string): void => {
-      if (text !== '' && text !== this.#shown) this.progress.report(`Service ${Name}`, text)
-      this.#shown = text
-    }
-    if (!last && DependsOn.length > 0 && Action !== 'keep' && (showsWrites || State === 'pending'))
-      report(`Waiting for ${DependsOn.map((name) => name.replace(`${stack}_`, '')).join(', ')}`)
-    if (State === 'releasing') report('Releasing host ports')
-    if (State === 'skipped' && Message) report('Error')
-    if (!isWritten(step)) return
-    if (showsWrites && !(last && isWritten(last))) report(isRollback ? 'Rolling back' : APPLYING[Action])
-    if (State !== 'failed' && Message && Message !== last?.Message) this.progress.warn(printable(Message))
-    if (showsTasks && Condition && Condition.Reason !== 'stopped') report(this.#tasksText(step, nowMs))
-    if (State !== 'converged') return
-    if (isRollback || Action === 'remove') report(isRollback ? 'Rolled back' : 'Removed')
-    else if (showsTasks)
-      report(Condition?.Reason === 'stopped' ? 'Stopped' : Action === 'keep' && showsWrites ? 'Unchanged' : 'Converged')
-  }
-
-  #tasksText({ Action, Condition }: StepJson, nowMs: number): string {
-    const { State, Reason, Message, LastError, Running, Completed, Desired } = Condition!
-    this.blockedMs = this.#blocked.elapsedMs(State === 'blocked' ? String(Running) : '', nowMs)
-    const isStalled =
-      this.#stalled.elapsedMs(`${Running} ${Message}`, nowMs) >= NOTICE_DELAY_MS && Reason !== 'monitoring'
-    const why = printable(State === 'progressing' ? LastError || (isStalled ? Message : '') : Message)
-    if (Action === 'keep' && !why) return ''
-    if (Reason === 'scheduled' || Reason === 'completed') return Reason === 'scheduled' ? 'Scheduled' : 'Complete'
-    const isUndone = Reason === 'rolling_back' || Reason === 'rolled_back'
-    const verb = isUndone
-      ? 'rolled back'
-      : Action === 'update' && !this.style.isRollback
-        ? 'running the new spec'
-        : 'running'
-    return (
-      (Reason === 'job_running' ? `${Completed}/${Desired} complete` : `${Running}/${Desired} ${verb}`) +
-      (why && `: ${why}`)
-    )
-  }
 }

@@ -37,6 +37,9 @@ export function parseRoute(text: string): { readonly name: string; readonly path
   return { name: parseName(DOMAIN_LABEL, name), path, port: Number(port) }
 }
 
+/** The port of a route that the managers have accepted. */
+export const routePort = (text: string): number => Number(/:(\d+)$/.exec(text)?.[1] ?? DEFAULT_PORT)
+
 /** A name in the form that is stored: lower case, without the final dot. */
 export const normalName = (text: string): string => text.replace(/[A-Z]/g, (c) => c.toLowerCase()).replace(/\.$/, '')
 

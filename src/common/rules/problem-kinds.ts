@@ -331,7 +331,7 @@ const DEFINITIONS = {
     severity: 'critical',
     meaning:
       'Its current version [fails clearly more requests](release-errors.md) than earlier ones, or than its `shoal.domain.max-error-rate` allows',
-    remedy: 'Run the rollback that `shoal status` names. See `shoal service logs SERVICE`',
+    remedy: 'See `shoal service logs SERVICE`. Then correct the service, or run the rollback that `shoal status` names',
   },
   update_blocked: {
     subjects: ['service'],

@@ -13,6 +13,7 @@ export const CONDITION_REASONS = {
     'min_available',
     'not_ready',
     'volume_in_use',
+    'port_closed',
   ],
   /** The specification that was last sent does not work. After `rolled_back`, the earlier one runs. */
   failed: ['task_failed', 'crash_loop', 'update_paused', 'rollback_paused', 'rolled_back'],
@@ -42,7 +43,7 @@ export interface ServiceCondition {
   readonly running: number
   /** Those of them whose task has run for its monitor period, or has completed. */
   readonly stable: number
-  /** The slots with a running task of any specification. */
+  /** The slots with a task of any specification that is ready, and has opened the ports of its domains. */
   readonly serving: number
   /** The slots whose task has completed, where that is a success. */
   readonly completed: number
@@ -69,11 +70,12 @@ const ACTIVITIES: Readonly<Record<string, string>> = {
   assigned: 'waiting for the node',
   accepted: 'waiting for secrets or configs',
   preparing: 'pulling the image and creating the container',
-  ready: 'waiting for the restart delay, or for the previous task to stop',
+  ready: 'waiting for the previous task to stop',
+  restarting: 'waiting to be restarted',
   starting: 'starting, or waiting for the health check',
 }
 
-/** "2 tasks are waiting for the node", from the number of tasks in each state. */
+/** "2 tasks are waiting for the node", from the number of tasks in each state. `restarting` is `ready` after an exit. */
 export const activityText = (counts: Readonly<Record<string, number>>): string =>
   Object.entries(ACTIVITIES)
     .filter(([state]) => counts[state])

@@ -27,7 +27,8 @@ export function hostConfig(s: Service): Json | undefined {
     IpcMode: s.ipc,
     CgroupParent: s.cgroup_parent,
     SecurityOpt: s.security_opt,
-    Compose: Object.keys(s.composeOptions ?? {}).length > 0 && s.composeOptions,
+    // Also if they are empty: the managers know a project's services by them.
+    Compose: s.composeOptions,
   }).filter(([, value]) => (Array.isArray(value) ? value.length > 0 : value))
   return given.length > 0 ? Object.fromEntries(given) : undefined
 }

@@ -19,7 +19,7 @@ export {
   serviceText,
 } from './plan.js'
 export { planRollback, type RollbackPlan, specChanges } from './rollback-plan.js'
-export { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
+export { type FindFile, isOneShot, networkName, networksOf, serviceSpec } from './spec.js'
 export { hasEnded, hasFailed, type State, slotOf, stateOf } from './state.js'
 export {
   deployedSpec,

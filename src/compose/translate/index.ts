@@ -14,6 +14,7 @@ import { portLines, withPublishedPorts } from './ports.js'
 import { checkTranslatable } from './refusals.js'
 import { withVolumesFrom } from './volumes-from.js'
 
+export { hasHealthCheck } from './lifecycle.js'
 export { withLiteralText } from './literal-text.js'
 export { mapServices } from './map-services.js'
 export { serviceKey, swarmServiceName } from './names.js'

@@ -14,7 +14,11 @@ export function withLifecycle(p: Project): Project {
     // With the condition "none", the task of a lost host would not be replaced.
     const restart = !s.restart || isNeverRestarted ? 'on-failure' : s.restart
     const condition = s.deploy?.restart_policy ? s.deploy.restart_policy.condition : restart.split(':')[0]
-    const isServer = Boolean(s.ports?.length) || DOMAIN_LABEL in { ...s.labels, ...s.deploy?.labels }
+    const isServer =
+      Boolean(s.ports?.length) ||
+      DOMAIN_LABEL in { ...s.labels, ...s.deploy?.labels } ||
+      hasHealthCheck(s) ||
+      Object.values(p.services).some((other) => other.depends_on?.[name]?.condition === 'service_healthy')
     const mayComplete = !isServer && (condition === 'on-failure' || condition === 'none')
     return {
       ...s,
@@ -29,6 +33,10 @@ export function withLifecycle(p: Project): Project {
     }
   })
 }
+
+/** Whether the file gives the service a health check. Without one it may have that of its image. */
+export const hasHealthCheck = ({ healthcheck }: Service): boolean =>
+  healthcheck !== undefined && !healthcheck.disable && healthcheck.test?.[0] !== 'NONE'
 
 /** The key of the job that runs a `pre_start` hook once for all replicas. */
 export const preStartJobName = (service: string, index: number): string => `${service}-pre-start-${index}`

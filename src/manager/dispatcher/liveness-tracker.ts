@@ -31,6 +31,7 @@ import {
   isDrained,
   isStable,
   maintenanceDeadlineMs,
+  managersSupport,
   mayStillRun,
   stateOf,
   storedEndReason,
@@ -306,7 +307,10 @@ export class NodeLivenessTracker implements ReportReceiver {
     if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return null
     const isStable = stored.isStable || (reported.isStable && reported.state >= TaskState.TASK_RUNNING)
     const endReason = storedEndReason(task, reported)
-    const next = { ...reported, isStable, endReason, appliedBy: this.selfId, appliedAt: this.store.now() }
+    // An older leader would not store the later reports, and the gateways would keep a port closed.
+    const listening =
+      reported.listening && managersSupport(this.store.view(), 'listening-ports') ? reported.listening : null
+    const next = { ...reported, isStable, endReason, listening, appliedBy: this.selfId, appliedAt: this.store.now() }
     const isSame =
       next.state === stored.state &&
       equal({ ...stored, isStable, appliedBy: next.appliedBy, appliedAt: next.appliedAt }, next)

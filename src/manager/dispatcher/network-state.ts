@@ -84,6 +84,7 @@ function endpointsOf(
         aliases: n.aliases,
         ready: availability === 'ready',
         targetPorts: n.network.spec?.ingress ? targetPorts : {},
+        listening: n.network.spec?.gateway ? (task.status?.listening ?? null) : null,
         // The ingress and gateway networks have no DNS names, and their updates go to many nodes.
         ...(n.network.spec?.ingress || n.network.spec?.gateway
           ? {}
@@ -364,5 +365,6 @@ const sameEndpoint = (a: NetworkEndpoint, b: NetworkEndpoint): boolean =>
   a.stack === b.stack &&
   a.loadingCopyId === b.loadingCopyId &&
   equal(a.targetPorts, b.targetPorts) &&
+  equal(a.listening, b.listening) &&
   a.hostNames.join('\0') === b.hostNames.join('\0') &&
   a.aliases.join('\0') === b.aliases.join('\0')

@@ -1,5 +1,6 @@
 import { type DomainRoute, type FailingRoute, type Node, NodeState, type Service, TaskReadiness } from '#proto'
 import { printable } from '../../common/printable.js'
+import { isPortOpen } from '../../common/rules/listening.js'
 import { desiredReplicas, isRunning } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { dependencyOutage, nodeFailure, problemKey, serviceOutage } from '../problems/problem-key.js'
@@ -41,7 +42,9 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
     ? 'fails its check'
     : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
   const errors = `${what}${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
-  const { cause, remedy } = diagnose(failure, name, route)
+  const isClosed =
+    tasks.length > 0 && !tasks.some((t) => isPortOpen(t.status?.listening, route.taskPorts[t.id] ?? route.port))
+  const { cause, remedy } = diagnose(isClosed ? { ...failure, hasConnectErrors: true } : failure, name, route)
   const [onlyGateway, ...otherGateways] = selectedNodes(view)
   return {
     kind: 'domain_failing',

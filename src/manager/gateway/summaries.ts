@@ -10,6 +10,7 @@ import {
   type Timestamp,
 } from '#proto'
 import type { AddressState } from '../../common/api/gateway.js'
+import { isPortOpen } from '../../common/rules/listening.js'
 import { isReady, toWallMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { publicAddresses } from './address-set.js'
@@ -173,7 +174,7 @@ function summarizeRoute(view: ReadView, route: DomainRoute): Omit<RouteSummary, 
     service: serviceName(view.get('service', serviceIdOf(route))),
     readyTasks: view
       .tasksOfService(serviceIdOf(route))
-      .filter(isReady)
+      .filter((t) => isReady(t) && isPortOpen(t.status?.listening, route.taskPorts[t.id] ?? port))
       .filter((t) => t.networks.some((n) => n.network?.spec?.gateway)).length,
     protocol: h2cOnly ? 'h2c-only' : h2c ? 'h2c' : 'http',
     allow: access?.allow ?? [],

@@ -1,6 +1,7 @@
 import { type Mount, type Node, type Service, type Task, type TaskSpec, TaskState } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
 import { LABELS } from '../../common/rules/label-table.js'
+import { awaitsPort, domainPorts } from '../../common/rules/listening.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import { matchesConstraints, matchesPlatforms } from './constraints.js'
@@ -32,6 +33,10 @@ const comparedContainer = (container: TaskSpec['container'] | undefined): object
   ...container,
   pullOptions: null,
   mounts: container?.mounts.map(withoutLiveLabels),
+  // Only the managers read this option, from the service.
+  host: container?.host?.compose
+    ? { ...container.host, compose: { ...container.host.compose, mayComplete: false } }
+    : container?.host,
 })
 
 /** Whether the containers of two tasks differ only in what an update changes without a restart. */
@@ -67,6 +72,12 @@ export function isDirty(task: Task, service: Service, node: Node | null): boolea
   if (usesGateway(service) && !joinsGateway(task)) return true
   if (usesReadiness(service.spec?.annotations) !== usesReadiness(task.serviceAnnotations)) return true
   if (!isSameSpec(want, have)) return true
+  // Its node would wait for ever for a port that no domain has any more.
+  if (
+    awaitsPort(task) &&
+    !equal(domainPorts(task.serviceAnnotations, have), domainPorts(service.spec?.annotations, want))
+  )
+    return true
   const state = stateOf(task)
   // One that does not run may have failed because of its volume's former size.
   const hasStarted = state === TaskState.TASK_STARTING || state === TaskState.TASK_RUNNING

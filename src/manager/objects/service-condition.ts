@@ -1,6 +1,13 @@
 import { NodeAvailability, RestartCondition, type Service, type Task, TaskState, UpdateState } from '#proto'
 import type { Steps } from '../../common/index.js'
 import {
+  awaitsPort,
+  closedPortText,
+  isOfProject,
+  openPortsText,
+  PORT_TIMEOUT_MS,
+} from '../../common/rules/listening.js'
+import {
   activityText,
   type ConditionReason,
   type ServiceCondition,
@@ -10,9 +17,11 @@ import type { ReadView } from '../store/index.js'
 import { awaitsAddresses, isAddressJob } from './address-job.js'
 import { effectiveConstraints, matchesConstraints } from './constraints.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
+import { serviceInSetup } from './database-setup.js'
 import { TIMED_OUT_MESSAGE } from './job-timeout.js'
 import { isDirty } from './outdated-task.js'
 import { desiredReplicas } from './replicas.js'
+import { closedDomainPort, serves } from './serving.js'
 import { isUpdating } from './stable-spec.js'
 import {
   byCreation,
@@ -97,7 +106,7 @@ function judge(service: Service, slots: SlotSummary, { onlyTasks }: ConditionSco
   if (slots.failure && !isInUpdate && !slots.isOutdated) return slots.failure
   if (slots.blocked) return slots.blocked
   if (slots.desired === 0 && isGlobal(service)) return ['unschedulable', 'no suitable node']
-  const activity = activityText(slots.starting)
+  const activity = [activityText(slots.starting), slots.awaitedPort].filter(Boolean).join('; ')
   if (isInUpdate || slots.isOutdated) {
     const reason = update?.state === UpdateState.ROLLBACK_STARTED ? 'rolling_back' : 'updating'
     return [reason, activity || 'waiting for the update delay or the monitor period']
@@ -124,6 +133,8 @@ class SlotSummary {
   blocked: [ConditionReason, string] | null = null
   /** How many tasks are in each state before running. */
   readonly starting: Record<string, number> = {}
+  /** The message about a running task that may still open its port. */
+  awaitedPort = ''
   readonly runsToCompletion: boolean
 
   constructor(
@@ -184,7 +195,7 @@ class SlotSummary {
   #add(slot: Task[]): undefined {
     slot.sort(byCreation)
     const live = slot.filter((t) => isWanted(t) && !isTerminal(t) && !(isRunning(t) && this.#isLost(t)))
-    if (live.some(isReady)) this.serving++
+    if (live.some((t) => serves(t, this.service))) this.serving++
     this.isOutdated ||= live.some((t) => !this.#isUpToDate(t))
     const current = live.filter((t) => this.#isCurrent(t))
     const newest = slot.at(-1)
@@ -194,7 +205,8 @@ class SlotSummary {
     if (isComplete || current.some((t) => isStable(t) && !isUnready(t))) this.stable++
     if (isComplete || current.some((t) => stateOf(t) >= TaskState.TASK_STARTING && !isWaitingForVolume(t)))
       this.started++
-    if (isComplete || current.some(isReady)) this.running++
+    // Docker's commands do not wait for a port, so only those of a project do.
+    if (isComplete || current.some((t) => (isOfProject(t.spec) ? serves(t, this.service) : isReady(t)))) this.running++
     else if (newest) this.#explain(slot, current.at(-1))
   }
 
@@ -204,7 +216,9 @@ class SlotSummary {
     const failed = last && hasEndedByItself(last) && this.#isCurrent(last) ? last : null
     const error = failed ? errorOf(failed) || 'its task has failed' : ''
     const failures = next?.earlierFailures ?? (failed ? failuresInRow(failed) : 0)
-    this.lastError ||= error
+    const database = failed && serviceInSetup(this.view, this.service, failed)
+    this.lastError ||=
+      database && next ? `${error}; it is restarted while ${database} may be setting up its data` : error
     const newest = slot.at(-1)!
     const restart = newest.spec?.restart
     const isLastAttempt =
@@ -214,16 +228,25 @@ class SlotSummary {
     // A task is shut down in the same transaction that creates its replacement.
     if (isLastAttempt && !slot.some(isWanted) && this.#isCurrent(newest))
       this.failure = ['task_failed', error || errorOf(newest) || 'its task was stopped, and is not restarted']
-    else if (isCrashLoop(failures)) this.failure ??= ['crash_loop', error || `${failures} tasks have ended`]
+    else if (isCrashLoop(failures) && !database)
+      this.failure ??= ['crash_loop', error || `${failures} tasks have ended`]
     if (!next?.status) return
     const { state, err } = next.status
-    const name = STATE_NAMES.get(state)!
+    const name = state === TaskState.TASK_READY && next.startAfter ? 'restarting' : STATE_NAMES.get(state)!
     this.starting[name] = (this.starting[name] ?? 0) + 1
     // A task of its own slot is about to be stopped for it.
     const isBlockedBy = (t: Task): boolean => t.status?.container?.containerId === next.status!.blockingContainerId
     if (isWaitingForVolume(next) && !slot.some(isBlockedBy)) this.blocked ??= ['volume_in_use', err]
     if (isUnready(next)) this.blocked ??= ['not_ready', `a task is ${err}`]
     if (isUnschedulable(next)) this.blocked ??= [state === TaskState.TASK_NEW ? 'no_address' : 'unschedulable', err]
+    const port = isRunning(next) && isOfProject(next.spec) ? closedDomainPort(next, this.service) : undefined
+    if (port === undefined) return
+    const closed = `a task ${closedPortText(next, port)}`
+    // Only the label has changed, and the task has started long ago.
+    if (!awaitsPort(next)) this.blocked ??= ['port_closed', closed]
+    else if (next.status.listening?.isOverdue)
+      this.blocked ??= ['port_closed', `${closed} after ${PORT_TIMEOUT_MS / 60_000} minutes`]
+    else this.awaitedPort ||= `waiting for a task to accept connections on port ${port}${openPortsText(next)}`
   }
 
   #isInScope(key: string): boolean {

@@ -3,6 +3,7 @@ import { ErrorLimitCheck, TaskState } from '#proto'
 import type { Clock, Rng, Steps, Timer } from '../../common/index.js'
 import { isKind, mapInSteps, runAtOnce, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { awaitsPort } from '../../common/rules/listening.js'
 import {
   changesAvailability,
   clusterMs,
@@ -345,7 +346,7 @@ function sizeOf(view: ReadView, serviceId: string, limit: number): number {
 /** Whether a changed task can change a plan. Most states between "assigned" and "running" cannot. */
 function concernsPlans(old: Task, task: Task): boolean {
   if (old.desiredState !== task.desiredState || old.nodeId !== task.nodeId || old.replace !== task.replace) return true
-  if (old.status?.readiness !== task.status?.readiness) return true
+  if (old.status?.readiness !== task.status?.readiness || awaitsPort(old) !== awaitsPort(task)) return true
   if (isWaitingForVolume(task)) return true
   // A stop-first update waits until this task is prepared.
   if (task.predecessorId !== '' && stateOf(old) < TaskState.TASK_READY && stateOf(task) >= TaskState.TASK_READY)

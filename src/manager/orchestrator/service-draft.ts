@@ -40,6 +40,7 @@ import {
   replicaCount,
   rulesFor,
   serviceConstraints,
+  serviceInSetup,
   stateOf,
   type UpdateRules,
 } from '../objects/index.js'
@@ -247,6 +248,11 @@ export class ServiceDraft {
   /** What the responses of the new tasks mean for the update in progress. */
   errorLimit(): ErrorLimitResult {
     return errorLimitResult(this.view, this.service)
+  }
+
+  /** Whether the task has exited while a database of its deploy may have been setting up its data. */
+  hasExitedDuringSetup(task: Task): boolean {
+    return serviceInSetup(this.view, this.service, task) !== undefined
   }
 
   /** The task that keeps running while this one is prepared; undefined once it is being stopped. */

@@ -335,7 +335,8 @@ function* recordFailures(
         clean.includes(task) &&
         task.replace === null &&
         restartsExhausted(draft)(task, draft.slot(key))
-      if (!isLast && (!hasEndedByItself(task) || mayHaveBeenStable(task, draft))) continue
+      if (!isLast && (!hasEndedByItself(task) || mayHaveBeenStable(task, draft) || draft.hasExitedDuringSetup(task)))
+        continue
       latest = {
         taskId: task.id,
         createdMs: createdMs(task),

@@ -7,8 +7,10 @@ import {
   TaskState,
   UpdateState,
 } from '#proto'
+import { closedPortText } from '../../common/rules/listening.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
+  closedDomainPort,
   createdMs,
   equal,
   isAddressJob,
@@ -228,6 +230,12 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   if (blocked) return [missing({ text: blocked }, isStuck), ...(loop ? [crashing(loop)] : [])]
   if (loop) return [{ ...crashing(loop, count), shortage }]
   const exit = history.lastExit()
+  const closed = slots.flat().find((t) => isRunning(t) && closedDomainPort(t, service) !== undefined)
+  const isOverdue = closed?.status?.listening?.isOverdue ?? false
+  if (closed && (isOverdue || !exit)) {
+    const text = `a task has started, but ${closedPortText(closed, closedDomainPort(closed, service)!)}`
+    return [{ ...missing({ text, task: closed }, isOverdue), progressMs: updateProgressMs(state, [closed]) }]
+  }
   if (exit) return [missing(exit, exit.isFinal || history.keepsBeingRejected())]
   if (condition.desired === 0) return [missing({ text: 'its nodes are down' }, true)]
   const unreachable = waiting.length === 0 && history.unreachable()

@@ -80,9 +80,12 @@ function latestOf(samples: readonly Sample[]): readonly Sample[] {
   return spanMs(latest) >= RECOVERY_MS ? latest : samples.filter(({ timeMs }) => timeMs >= endMs - RECOVERY_MS)
 }
 
+/** Whether the error rate of the counts is too high, significantly or not. */
+export const isRateTooHigh = (counts: Counts, criteria: Criteria): boolean => scoreOf(counts, criteria) > 0
+
 /** Whether the release has too many errors now. Errors that have ended, as after a warm-up, do not count. */
 export const isFailing = (samples: readonly Sample[], criteria: Criteria): boolean =>
-  scoreOf(sumOf(sinceLastChange(samples)), criteria) > 0 && hasTooManyErrors(latestOf(samples), criteria)
+  isRateTooHigh(sumOf(sinceLastChange(samples)), criteria) && hasTooManyErrors(latestOf(samples), criteria)
 
 /** Whether the release had worked before its errors began. Something else has changed then, such as a database. */
 export function hasWorkedAtFirst(samples: readonly Sample[], criteria: Criteria): boolean {

@@ -1,6 +1,7 @@
 // The label that makes an update wait for the responses of its tasks, and roll back if too many are errors.
-import { ErrorLimitCheck, type Service, type ServiceSpec, UpdateState } from '#proto'
+import { ErrorLimitCheck, ReleaseState, type Service, type ServiceSpec, UpdateState } from '#proto'
 import { badLabel, quoted } from '../../common/rules/domain-route.js'
+import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { clusterMs, managersSupport, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Counts, rateOf, totalOf } from './statistics.js'
@@ -55,8 +56,9 @@ export function errorLimitResult(view: Pick<ReadView, 'get' | 'list' | 'cluster'
     return { isPending: true }
   if (release.limitCheck !== ErrorLimitCheck.LIMIT_EXCEEDED)
     return { isPending: release.limitCheck === ErrorLimitCheck.LIMIT_PENDING }
-  return {
-    isPending: false,
-    cause: `due to errors: the new tasks failed ${errorsText(release.responses!)}, above ${limitText(service.spec)}`,
-  }
+  const cause =
+    release.state === ReleaseState.RELEASE_FAILING
+      ? `the new tasks failed ${errorsText(release.responses!)}, above`
+      : `a new task has not opened its port in ${PORT_TIMEOUT_MS / 60_000} minutes, and the service has`
+  return { isPending: false, cause: `due to errors: ${cause} ${limitText(service.spec)}` }
 }

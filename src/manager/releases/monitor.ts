@@ -11,6 +11,7 @@ import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { RESPONSES_AGE_MAX_MS } from '../../common/rules/usage.js'
 import {
+  closedDomainPort,
   clusterMs,
   isDirty,
   isResponsive,
@@ -73,6 +74,8 @@ export class ReleaseMonitor {
       const service = task && view.get('service', task.serviceId)
       const node = task && view.get('node', task.nodeId)
       if (!task || !service || !usesGateway(service) || !isResponsive(node)) continue
+      // An older gateway also tries tasks that have not opened their port.
+      if (counts!.successes === 0 && closedDomainPort(task, service) !== undefined) continue
       const tracker = this.#trackerOf(view, service)
       const sample = { ...counts!, timeMs: nowMs - ageMs }
       // A service that keeps failing must not suspend the monitoring for ever.

@@ -5,11 +5,11 @@ import {
   hasEndedByItself,
   isDirty,
   isJob,
-  isReady,
   isResponsive,
   isRunning,
   isStable,
   networksOf,
+  serves,
   stackOf,
   stateOf,
   statusMs,
@@ -72,7 +72,7 @@ export class Outages {
     const isJustUpdated = this.nowMs - clusterMs(service.updateStatus?.startedAt) < OUTAGE_MAX_MS
     if (isJustUpdated && tasks.some((task) => hasEndedByItself(task) && !isDirty(task, service, null))) return 0
     const isReachable = (task: Task): boolean => isResponsive(this.view.get('node', task.nodeId))
-    const works = (task: Task): boolean => isReady(task) && isReachable(task)
+    const works = (task: Task): boolean => serves(task, service) && isReachable(task)
     const hasStoppedWorking = (task: Task): boolean =>
       isStable(task) &&
       !works(task) &&

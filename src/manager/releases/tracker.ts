@@ -1,11 +1,22 @@
 import { ErrorLimitCheck, ReleaseState, type ResponseCounts, type Service, ServiceRelease, type Task } from '#proto'
-import { clusterMs, isDirty, isReady, isStable, isUpdating, isWanted } from '../objects/index.js'
+import { isOfProject } from '../../common/rules/listening.js'
+import {
+  closedDomainPort,
+  clusterMs,
+  isDirty,
+  isReady,
+  isRunning,
+  isStable,
+  isUpdating,
+  isWanted,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import {
   type Criteria,
   hasRecovered,
   hasWorkedAtFirst,
   isFailing,
+  isRateTooHigh,
   type Sample,
   withRepeatedErrors,
 } from './analysis.js'
@@ -88,12 +99,20 @@ export class ReleaseTracker {
     const responses = sumOf(sinceLastChange(samples))
     let state = this.#nextState(service, { samples, criteria, nowMs })
     let { limitCheck } = this.#release
+    const closed = isLimited ? tasksWithClosedPort(view, service) : []
     // A partial fix of a failing release is not rolled back to that release.
     if (isLimited && isFailing(samples, { ...criteria, baseline: this.#release.failingPredecessor ?? baseline })) {
       state = ReleaseState.RELEASE_FAILING
       limitCheck = ErrorLimitCheck.LIMIT_EXCEEDED
+    } else if (closed.length > 0) {
+      this.restartWait()
+      const isOverdue = closed.some((task) => task.status?.listening?.isOverdue)
+      limitCheck = isOverdue ? ErrorLimitCheck.LIMIT_EXCEEDED : ErrorLimitCheck.LIMIT_PENDING
     } else if (isLimited && this.#hasWaited(view, service, { responses, nowMs })) limitCheck = ErrorLimitCheck.LIMIT_MET
-    this.#release = { ...this.#release, state, limitCheck, responses, baseline }
+    // The first responses of a recovery must not replace the counts that the problem quotes.
+    const keepsCounts =
+      state === ReleaseState.RELEASE_FAILING && state === this.#release.state && !isRateTooHigh(responses, criteria)
+    this.#release = { ...this.#release, state, limitCheck, ...(!keepsCounts && { responses, baseline }) }
     return this.#release
   }
 
@@ -125,6 +144,20 @@ export class ReleaseTracker {
     const isAboveLimit = rateOf(responses) > errorLimitOf(service.spec)!
     return nowMs - this.#waitingSinceMs >= (isAboveLimit ? LIMIT_WAIT_MAX_MS : LIMIT_WAIT_MS)
   }
+}
+
+/**
+ * The new tasks whose closed port keeps an update with a limit waiting. They get no requests, so their responses say nothing.
+ * Outside a project they count only while visitors get errors: there an update without requests succeeds.
+ */
+function tasksWithClosedPort(view: ReadView, service: Service): Task[] {
+  const closed = view
+    .tasksOfService(service.id)
+    .filter((task) => isRunning(task) && closedDomainPort(task, service) !== undefined)
+    .filter((task) => !isDirty(task, service, view.get('node', task.nodeId)))
+  if (closed.length === 0 || isOfProject(service.spec?.task)) return closed
+  const failing = view.list('node').flatMap((node) => node.description?.gateway?.failingRoutes ?? [])
+  return failing.some(({ domain }) => view.get('domain', domain)?.serviceIds.includes(service.id)) ? closed : []
 }
 
 /** Adds the counts to the sample of their interval. The series stays sorted by time. */

@@ -4,6 +4,7 @@ import {
   DeploymentState,
   type DeploymentStep,
   NodeState,
+  type Service,
   type ServiceSpec,
   StepAction,
   type StepDependency,
@@ -11,8 +12,9 @@ import {
   TaskState,
 } from '#proto'
 import { BLOCKED_TIMEOUT_MS } from '../../common/api/deployment.js'
+import { awaitsPort, isOfProject } from '../../common/rules/listening.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
-import { hostnameOf, isLostNode, isTerminal, stackOf, stateOf } from '../objects/index.js'
+import { hostnameOf, isJob, isLostNode, isTerminal, isWanted, stackOf, stateOf, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Conditions, judged } from './convergence.js'
 import { hasFailed, isApplied, isWaiting, serviceNamed } from './steps.js'
@@ -49,9 +51,16 @@ export function planDeployment(input: PlanInput): Plan {
   const awaited = steps.filter(isWaiting).flatMap((step) => step.dependencies)
   const required = new Set(awaited.filter((d) => !d.isOptional).map((d) => d.name))
   const toComplete = new Set(awaited.filter((d) => d.condition === COMPLETED).map((d) => d.name))
+  const toBeHealthy = new Set(awaited.filter((d) => d.condition === 'service_healthy').map((d) => d.name))
+  const hasFailure = steps.some((step) => step.state === StepState.STEP_FAILED)
   const ended = steps.flatMap((step) => {
     if (step.state !== StepState.STEP_APPLIED) return []
-    const next = checked(input, step, { isRequired: required.has(step.name), mustComplete: toComplete.has(step.name) })
+    const next = checked(input, step, {
+      isRequired: required.has(step.name),
+      mustComplete: toComplete.has(step.name),
+      mustBeHealthy: toBeHealthy.has(step.name),
+      hasFailure,
+    })
     return next === step ? [] : next
   })
 
@@ -97,27 +106,59 @@ export function planDeployment(input: PlanInput): Plan {
   return { ended, ready }
 }
 
+/** What the other steps of a deployment mean for one that is applied. */
+interface StepContext {
+  /** These three say what the steps that wait for it need. */
+  readonly isRequired: boolean
+  readonly mustComplete: boolean
+  readonly mustBeHealthy: boolean
+  /** Whether another step has failed. */
+  readonly hasFailure: boolean
+}
+
 function checked(
   input: PlanInput,
   step: DeploymentStep,
-  { isRequired, mustComplete }: { readonly isRequired: boolean; readonly mustComplete: boolean },
+  { isRequired, mustComplete, mustBeHealthy, hasFailure }: StepContext,
 ): DeploymentStep {
   const fail = (message: string): DeploymentStep => ({ ...step, state: StepState.STEP_FAILED, message })
   const condition = input.conditions.get(step.name)
-  if (!condition) return fail('it was removed during the deploy')
+  const service = serviceNamed(input.view, input.deployment.stack, step.name)
+  if (!condition || !service) return fail('it was removed during the deploy')
   const { reason, message, lastError, running, desired } = condition
   if (reason === 'stopped' && isRequired) return fail(`it is stopped: run shoal service start ${step.name}`)
+  if (reason === 'completed' && desired > 0 && isServer(service, mustBeHealthy))
+    return fail('task: exited with status 0, but it is a server: it has a health check or a domain')
   const next = judged(step, condition)
   const isIncomplete = mustComplete && (reason === 'job_running' || reason === 'stable')
   if (next !== step && !isIncomplete) return next
-  if (input.blockedMs(step.name) > BLOCKED_TIMEOUT_MS) return fail(message + downNodesText(input.view))
+  const isBlocked = input.blockedMs(step.name) > BLOCKED_TIMEOUT_MS
+  const hasTimeout = timeoutMsOf(input.deployment) < Number.POSITIVE_INFINITY
+  const isStillStarting =
+    (isBlocked ? reason === 'port_closed' : hasFailure && isDeploy(input.deployment)) &&
+    input.view.tasksOfService(service.id).some((task) => isWanted(task) && awaitsPort(task))
+  // The rollback of another service's failure must not wait for a port, which may stay closed because of that failure.
+  if (isStillStarting && (hasFailure || !hasTimeout)) return { ...fail(message), isStillStarting }
+  if (isBlocked && !isStillStarting) return fail(message + downNodesText(input.view))
   const why = lastError || message
   return isLate(input) ? fail(`timeout: ${running} of ${desired} tasks are up${why && `: ${why}`}`) : step
 }
 
+/** Whether a service of a project has to keep running for its deploy to succeed. */
+function isServer(service: Service, mustBeHealthy: boolean): boolean {
+  const task = service.spec?.task
+  if (!isOfProject(task) || isJob(service) || task?.container?.host?.compose?.mayComplete) return false
+  const [check = 'NONE'] = task?.container?.healthcheck?.test ?? []
+  return mustBeHealthy || check !== 'NONE' || usesGateway(service)
+}
+
+const isDeploy = ({ state }: Deployment): boolean => state === DeploymentState.DEPLOYMENT_RUNNING
+
 /** A rollback has no timeout. */
-const isLate = ({ deployment: { state, options }, elapsedMs }: PlanInput): boolean =>
-  state === DeploymentState.DEPLOYMENT_RUNNING && elapsedMs > (options?.timeoutMs ?? Number.POSITIVE_INFINITY)
+const timeoutMsOf = (deployment: Deployment): number =>
+  (isDeploy(deployment) ? deployment.options?.timeoutMs : null) ?? Number.POSITIVE_INFINITY
+
+const isLate = ({ deployment, elapsedMs }: PlanInput): boolean => elapsedMs > timeoutMsOf(deployment)
 
 function meets(step: DeploymentStep, present: ServiceCondition | undefined, { condition }: StepDependency): boolean {
   if (step.state === StepState.STEP_CONVERGED) return true

@@ -1,6 +1,15 @@
-import { type Caller, type Deployment, DeploymentState, DeploymentStep, type DeployRequest, StepState } from '#proto'
+import {
+  type Caller,
+  type Deployment,
+  DeploymentState,
+  DeploymentStep,
+  type DeployRequest,
+  StepAction,
+  StepState,
+} from '#proto'
 import { isKind, KeyedMutex, Mutex, matchesStack, runInSlices, ShoalError, type Timer } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
+import { isOfProject } from '../../common/rules/listening.js'
 import { callerNamed } from '../access/index.js'
 import { clusterMs, isDeploying, WorkLoop } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
@@ -17,7 +26,7 @@ import { planDeployment } from './plan.js'
 import { removeUnusedSpecs, storedRevision, updateWithSpecs } from './revision-specs.js'
 import { decidedRevisions, revisionsWithLateFailures, specsOf } from './revisions.js'
 import { rollbackSteps } from './rollback.js'
-import { deploymentIdOf, errorOfSteps, isWaiting, stepsOf, storeSteps, writeEach } from './steps.js'
+import { deploymentIdOf, errorOfSteps, hasFailed, isWaiting, stepsOf, storeSteps, writeEach } from './steps.js'
 import { changesClaims } from './transfers.js'
 
 /** How long after a change of the store a deployment is planned again, in ms. */
@@ -33,6 +42,9 @@ const BATCH_BYTES = 128 * 1024
 const ENDED_PER_STACK_MAX = 10
 const ENDED_MAX = 200
 const MESSAGE_LENGTH_MAX = 2000
+/** How long a rollback waits before it removes a project's failed service, in ms. The command reads its log meanwhile. */
+const LOG_READ_MS = 2000
+const STILL_STARTING = 'nothing is stopped or rolled back, since the task may be in a migration'
 
 /** Runs the deployments of all stacks, and stores the outcomes of revisions. Only on the leader. */
 export class DeploymentRunner {
@@ -119,7 +131,7 @@ export class DeploymentRunner {
     const view = store.view()
     const steps = stepsOf(view, deployment)
     const watched = steps.filter(({ state }) => state === StepState.STEP_APPLIED || state === StepState.STEP_RELEASING)
-    if (watched.length === 0 && !steps.some(isWaiting)) return this.#finish(deployment, errorOfSteps(steps))
+    if (watched.length === 0 && !steps.some(isWaiting)) return this.#finish(deployment, errorOfSteps(steps), steps)
     const conditions = await runInSlices(conditionsOf(view, deployment.stack, watched), { clock })
     const began = deployment.firstStep === 0 ? deployment.meta?.createdAt : deployment.meta?.updatedAt
     const elapsedMs = clusterMs(store.now()) - clusterMs(began)
@@ -190,11 +202,19 @@ export class DeploymentRunner {
     }
   }
 
-  async #finish(deployment: Deployment, error: string): Promise<void> {
+  async #finish(deployment: Deployment, cause: string, ended: readonly DeploymentStep[] = []): Promise<void> {
     const { store, logger } = this.modules
+    const failed = ended.filter((step) => hasFailed(step) && step.message)
+    const isStillStarting = failed.length > 0 && failed.every((step) => step.isStillStarting)
+    const error = isStillStarting ? `${cause}\n${STILL_STARTING}` : cause
     const { id, stack, options, stepCount } = deployment
     const isRollback = deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK
-    if (error && !isRollback && options?.rollbackOnFailure) {
+    if (error && !isRollback && options?.rollbackOnFailure && !isStillStarting) {
+      const isLogAwaited = ({ action, spec, meta }: DeploymentStep): boolean =>
+        action === StepAction.STEP_CREATE &&
+        isOfProject(spec?.task) &&
+        clusterMs(store.now()) - clusterMs(meta?.updatedAt) < LOG_READ_MS
+      if (failed.some(isLogAwaited)) return
       const steps = rollbackSteps(store.view(), deployment)
       const next = {
         ...deployment,

@@ -96,6 +96,7 @@ export async function writeEach<T>(
 export function errorOfSteps(steps: readonly DeploymentStep[]): string {
   const lines = steps
     .filter((s) => s.state === StepState.STEP_FAILED || (hasFailed(s) && s.message))
+    .toSorted((a, b) => Number(a.isStillStarting) - Number(b.isStillStarting))
     .map((s) => `service ${s.name}: ${s.message}`)
   const more = lines.splice(ERRORS_MAX).length
   return [...lines, ...(more > 0 ? [`and ${more} more services`] : [])].join('\n')

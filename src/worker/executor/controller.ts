@@ -27,14 +27,14 @@ import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } fr
 import { filesOf, type TaskFiles } from '../dependencies/task-files.js'
 import { drainTask } from '../gateway/drain.js'
 import { waitForListener } from '../gateway/readiness.js'
-import { readSockets } from '../gateway/task-sockets.js'
+import { gatewayAddressOf, listeningPorts, readSockets } from '../gateway/task-sockets.js'
 import type { ImageDistribution } from '../images/index.js'
 import { checkProjectFilesOwner } from '../images/project-files.js'
 import { TASK_LABEL } from '../task-label.js'
 import { containerBody } from './container-config.js'
 import { oomMessage, unhealthyMessage } from './failure-cause.js'
 import { type ContainerRequest, execHooks, removeInitContainer, runInitContainers } from './lifecycle-hooks.js'
-import { READINESS_EVENTS, readinessOf } from './readiness.js'
+import { hasVisiblePorts, READINESS_EVENTS, readinessOf } from './readiness.js'
 import {
   joinedServices,
   untilNamespaceOwnerStops,
@@ -421,6 +421,13 @@ export class ContainerController implements TaskController {
     const backups = this.modules.stoppedForBackup
     const readiness = readinessOf(c.state, !!backups && (backups.isPaused(c.id) || backups.isStopped(c.id)))
     if (readiness) onReadiness?.(...readiness)
+  }
+
+  async listeningPorts(): Promise<number[] | null> {
+    const address = gatewayAddressOf(this.#task)
+    const c = address ? this.#container() : null
+    if (!address || !c || (c.state.health?.status ?? 'none') !== 'none' || !hasVisiblePorts(c.hostConfig)) return null
+    return isUp(c) ? listeningPorts(await readSockets(c.state.pid), address) : []
   }
 
   async drain(signal: AbortSignal): Promise<void> {

@@ -1,5 +1,5 @@
 import { TaskReadiness } from '#proto'
-import type { ContainerView } from '../../engine/index.js'
+import { BUILT_IN_RUNTIMES, type ContainerView } from '../../engine/index.js'
 import { unhealthyMessage } from './failure-cause.js'
 
 /** The container events after which `readinessOf` may have another result. */
@@ -20,3 +20,12 @@ export function readinessOf(
     ? [TaskReadiness.READINESS_SUSPENDED, '']
     : [TaskReadiness.READINESS_PAUSED, 'not ready: its container is paused']
 }
+
+/**
+ * Whether a container's sockets show which of its ports accept connections. With NET_ADMIN it can redirect ports, and
+ * a runtime such as gVisor has its own network stack.
+ */
+export const hasVisiblePorts = ({ Privileged, CapAdd, Runtime }: ContainerView['hostConfig']): boolean =>
+  !Privileged &&
+  !CapAdd?.some((name) => /^(CAP_)?(NET_ADMIN|ALL)$/i.test(name)) &&
+  (!Runtime || Runtime === 'crun' || BUILT_IN_RUNTIMES.includes(Runtime))

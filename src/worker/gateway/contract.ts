@@ -42,6 +42,6 @@ export interface GatewayProxy {
   takeResponses?(): TaskResponses[]
   /** Never rejects. After a failure, the next call tries again. */
   setHealth?(health: GatewayHealth): Promise<void>
-  /** Requests the route's check path from one of its tasks. Resolves with the status; null if the proxy cannot be asked. */
+  /** Requests the route's check path, or else its root, from one of its tasks. Resolves with the status; null if the proxy cannot be asked. */
   check(route: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal): Promise<number | null>
 }

@@ -44,20 +44,30 @@ const isByStatus = (errors: Sample | Failure): boolean => !errors.hasConnectErro
 const lasts = (samples: readonly Sample[]): boolean =>
   (samples.at(-1)?.timeMs ?? 0) - (samples[0]?.timeMs ?? 0) >= ERROR_SPAN_MIN_MS
 
-/** The recent responses of one route. */
+/** The recent responses of one route. A failure ends only with a response that is no error. */
 export class ErrorWindow {
   /** Null unless the route fails. It stays as it began, since each change is a Raft write. */
   failure: Failure | null = null
+  /** Whether the errors of the failure have been forgotten, so that the next response decides. */
+  awaitsResponse = false
   /** Those with responses, the oldest first. */
   #samples: Sample[] = []
-  /** The last response of a failure by a status 5xx that was forgotten, and that no response has disproved yet. */
+  /** The last response of a failure by a status 5xx that was forgotten, and that no visitor has disproved yet. */
   #unconfirmedSinceMs: number | null = null
 
   /** To be called with each poll. */
   add(sample: Sample): void {
     const { timeMs } = sample
-    if (timeMs - (this.#samples.at(-1)?.timeMs ?? timeMs) >= EXPIRY_MS) this.#clear()
-    if (totalOf([sample]) > 0) this.#samples.push(sample)
+    if (timeMs - (this.#samples.at(-1)?.timeMs ?? timeMs) >= EXPIRY_MS) {
+      this.#samples = []
+      this.awaitsResponse = this.failure !== null
+    }
+    if (totalOf([sample]) > 0) {
+      if (shareOf([sample]) < FAILING_SHARE) this.confirmRecovery()
+      this.awaitsResponse = false
+      this.#samples.push(sample)
+    }
+    if (this.awaitsResponse) return
     this.#samples = this.#latest(timeMs - WINDOW_MS)
     if (this.failure && this.#hasRecovered(timeMs)) this.#clear()
     else if (shareOf([sample]) >= FAILING_SHARE) this.failure ??= this.#findFailure()
@@ -76,10 +86,16 @@ export class ErrorWindow {
     this.#samples = kept
     if (!this.failure || this.#findFailure()) return
     if (isByStatus(this.failure)) this.#unconfirmedSinceMs = lastMs
-    this.failure = null
+    this.awaitsResponse = true
+  }
+
+  /** Ends a failure that awaits a response. To be called for one that is no error. */
+  confirmRecovery(): void {
+    if (this.awaitsResponse) this.#clear()
   }
 
   #clear(): void {
+    this.awaitsResponse = false
     this.#samples = []
     this.failure = null
   }

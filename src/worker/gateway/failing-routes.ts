@@ -66,9 +66,16 @@ export class FailingRouteMonitor {
     this.#isPolling = false
     if (!all || !this.#timer) return
     this.#update(all, new Set(unreachable))
-    if (this.#polls++ % POLLS_PER_CHECK !== 0) return
-    for (const { stats, check } of this.#states.values())
-      if (stats.checkPath) void check.run((signal) => this.modules.check(stats, signal))
+    const isCheckDue = this.#polls++ % POLLS_PER_CHECK === 0
+    for (const state of this.#states.values()) void this.#request(state, isCheckDue)
+  }
+
+  /** Runs the route's check. A route that may have recovered gets a request also without one, since it may have no visitor. */
+  async #request({ stats, check, window }: RouteState, isCheckDue: boolean): Promise<void> {
+    const mayHaveRecovered = window.awaitsResponse && stats.readyServers > 0
+    if (!mayHaveRecovered && !(stats.checkPath && isCheckDue)) return
+    const isGood = await check.run((signal) => this.modules.check(stats, signal), Boolean(stats.checkPath))
+    if (isGood && mayHaveRecovered) window.confirmRecovery()
   }
 
   #update(all: readonly RouteStats[], unreachable: ReadonlySet<RouteStats>): void {
@@ -110,17 +117,18 @@ function nextState(
   const before = isContinued
     ? previous.stats
     : { ...stats, responses: {}, connectErrors: 0, responseErrors: 0, servers: [] }
-  const window = isContinued ? previous.window : new ErrorWindow()
+  const window = previous?.window ?? new ErrorWindow()
+  if (!isContinued) window.retainTasks(new Set())
   const check = previous && previous.stats.checkPath === stats.checkPath ? previous.check : new RouteCheck(clock)
   // A check that passes must not hide the errors of a few visitors.
   const own = (previous?.check ?? check).takeResponses()
   const hasConnectErrors = stats.connectErrors > before.connectErrors
   const condition = isUnreachable ? 'unreachable' : check.error ? 'failing' : 'serving'
-  // The errors of an outage that is seen to be over need no visitor to disprove them.
-  const hasRecovered =
+  // The errors until now are those of an outage whose cause has ended.
+  const isCauseOver =
     (before.readyServers === 0 && stats.readyServers > 0 && !hasConnectErrors) ||
     (previous && previous.condition !== 'serving' && condition === 'serving' && stats.readyServers > 0)
-  if (hasRecovered) window.retainTasks(new Set())
+  if (isCauseOver) window.retainTasks(new Set())
   else
     window.add({
       timeMs: clock.monotonic(),

@@ -7,8 +7,8 @@ import { BUFFER_BYTES } from './options.js'
 import type { Backend } from './proxy-state.js'
 
 /**
- * Requests the backend's check path through HAProxy, whose sockets are in `dir`, with the headers that a client's request
- * gets. Resolves with the status; null without a response.
+ * Requests the backend's check path, or else its root, through HAProxy, whose sockets are in `dir`. It has the headers that
+ * a client's request gets. Resolves with the status; null without a response.
  */
 export async function sendCheck(
   { dir, backend, isHttps }: { readonly dir: string; readonly backend: Backend; readonly isHttps: boolean },
@@ -30,7 +30,7 @@ export async function sendCheck(
     const socketPath = `/proc/self/fd/${handle.fd}/${CHECK_SOCKET}`
     const request = get({
       socketPath,
-      path: backend.checkPath,
+      path: backend.checkPath ?? `${backend.path}/`,
       headers,
       agent: false,
       maxHeaderSize: BUFFER_BYTES,

@@ -173,7 +173,7 @@ export class Haproxy implements GatewayProxy {
   async check({ domain, path }: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal): Promise<number | null> {
     const state = this.#record?.state
     const backend = state?.backends.find((b) => b.domain === domain && b.path === path)
-    if (!backend?.checkPath) return null
+    if (!backend) return null
     const isHttps = state?.hosts.find((host) => host.name === domain)?.mode !== 'http'
     return sendCheck({ dir: this.modules.files.socketsDir, backend, isHttps }, signal)
   }

@@ -10,6 +10,7 @@ import {
   type ServedDomain,
 } from '#proto'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
+import { isPortOpen } from '../../common/rules/listening.js'
 import { SPARE_BACKENDS } from './options.js'
 
 /** What the managers want served. */
@@ -201,7 +202,10 @@ function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: Desir
   let { nextBackend } = current
   const backends = routesOf(desired).map((route): Backend => {
     const old = known.get(routeKey(route))
-    const servers = assignServers(old?.servers ?? [], byService.get(route.serviceId) ?? [])
+    const endpoints = (byService.get(route.serviceId) ?? []).map((e) =>
+      isPortOpen(e.listening, route.taskPorts?.[e.id] ?? route.port) ? e : { ...e, ready: false },
+    )
+    const servers = assignServers(old?.servers ?? [], endpoints)
     return { ...route, index: old?.index ?? nextBackend++, servers: servers.map((s) => withPort(s, route)) }
   })
   return {

@@ -5,7 +5,7 @@ const TIMEOUT_MS = 9000
 /** After this many failures in a row the check fails. */
 const FAILURES_MIN = 3
 
-/** The results of one route's `shoal.domain.check`. */
+/** The gateway's own requests to one route, and the result of its `shoal.domain.check`. */
 export class RouteCheck {
   /** Why it fails; "" if it does not. It stays as it began, since each change is a Raft write. */
   error = ''
@@ -15,9 +15,12 @@ export class RouteCheck {
 
   constructor(private readonly clock: Clock) {}
 
-  /** `request` resolves with the status, or with null if there is no response. */
-  async run(request: (signal: AbortSignal) => Promise<number | null>): Promise<void> {
-    if (this.#running) return
+  /**
+   * Sends a request, and returns whether its status is below 500. `request` resolves with the status, or with null if there
+   * is no response. Only with `isCheck` does the result count for `error`.
+   */
+  async run(request: (signal: AbortSignal) => Promise<number | null>, isCheck: boolean): Promise<boolean> {
+    if (this.#running) return false
     const abort = new AbortController()
     this.#running = abort
     const timer = this.clock.after(TIMEOUT_MS, () => abort.abort())
@@ -25,7 +28,11 @@ export class RouteCheck {
     timer.cancel()
     this.#running = null
     if (status !== null) this.#responses[status >= 500 ? 'errors' : 'others']++
-    else if (!abort.signal.aborted) return
+    if (isCheck && (status !== null || abort.signal.aborted)) this.#count(status)
+    return status !== null && status < 500
+  }
+
+  #count(status: number | null): void {
     this.#failures = status !== null && status < 400 ? 0 : this.#failures + 1
     if (this.#failures < FAILURES_MIN) this.error = ''
     else this.error ||= status === null ? `no response within ${TIMEOUT_MS / 1000} s` : `status ${status}`

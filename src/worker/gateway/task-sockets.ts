@@ -23,10 +23,12 @@ export function hasConnections(list: string, address: string): boolean {
   return parse(list).some((s) => OPEN_STATES.has(s.state) && s.local.includes(own) && !s.remote.includes(own))
 }
 
-/** Whether the list has a socket that listens on the IPv4 address, or on all addresses. Pure. */
-export function hasListener(list: string, address: string): boolean {
+/** The ports of the list's sockets that listen on the IPv4 address, or on all addresses. Pure. */
+export function listeningPorts(list: string, address: string): number[] {
   const own = listedForm(address)
-  return parse(list).some((s) => s.state === LISTEN_STATE && (s.local.includes(own) || /^0+:/.test(s.local)))
+  return parse(list)
+    .filter((s) => s.state === LISTEN_STATE && (s.local.includes(own) || /^0+:/.test(s.local)))
+    .map((s) => Number.parseInt(s.local.split(':')[1]!, 16))
 }
 
 function listedForm(address: string): string {

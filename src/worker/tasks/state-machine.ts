@@ -50,7 +50,10 @@ const END_REASONS: Readonly<Partial<Record<TaskState, TaskEndReason>>> = {
 
 /** What changes in a task's status beside its state. */
 export type StatusChange = Partial<
-  Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted' | 'endReason' | 'bootId' | 'blockingContainerId'>
+  Pick<
+    TaskStatus,
+    'err' | 'container' | 'ports' | 'isInterrupted' | 'endReason' | 'bootId' | 'blockingContainerId' | 'listening'
+  >
 >
 
 /** The task with a new observed state; null if that would be a step back. */

@@ -12,6 +12,7 @@ import {
 import type { Clock, Timer } from '../../common/index.js'
 import { isKind, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { awaitsPort } from '../../common/rules/listening.js'
 import { MONITOR_MAX_MS } from '../../common/rules/service-condition.js'
 import { VOLUME_HAS_WRITER } from '../../common/rules/volume-writers.js'
 import type { ReadinessListener, TaskController, TaskExit } from '../contract.js'
@@ -23,6 +24,7 @@ import {
   TRANSIENT_STATUS_DELAY_MS,
   VOLUME_RETRY_MS,
 } from '../options.js'
+import { isSameListening, listeningOf, watchPorts } from './port-watch.js'
 import { nextStep, type StatusChange, withState } from './state-machine.js'
 
 /** What a runner needs of the set of tasks. */
@@ -128,7 +130,11 @@ export class TaskRunner {
   repeatStatus(stored: TaskStatus | null): void {
     const reported = this.#reported
     if (!reported || !stored || reported.state < stored.state) return
-    const isHealthOutdated = (reported.isStable && !stored.isStable) || reported.readiness !== stored.readiness
+    // The managers store no ports while one of them is older.
+    const isHealthOutdated =
+      (reported.isStable && !stored.isStable) ||
+      reported.readiness !== stored.readiness ||
+      (stored.listening !== null && !isSameListening(reported.listening, stored.listening))
     if (reported.state > stored.state || (reported.state === TaskState.TASK_RUNNING && isHealthOutdated))
       this.modules.onStatus(this.#task.id, reported)
   }
@@ -223,7 +229,7 @@ export class TaskRunner {
           this.#updatePending = false
           if (!(await this.#call((c) => c.update(this.#task)))) return
         }
-        await this.#call(async (c, signal) => this.#handleExit(await c.wait(signal, this.#setReadiness)))
+        await this.#call(async (c, signal) => this.#handleExit(await this.#wait(c, signal)))
         return
       case 'stop':
         this.#monitorTimer?.cancel()
@@ -251,7 +257,33 @@ export class TaskRunner {
       await this.#transition(TaskState.TASK_RUNNING, {
         ...(await this.#containerStatus()),
         bootId: this.modules.bootId(),
+        listening: listeningOf(await this.#readPorts()),
       })
+  }
+
+  /** Waits until the container has ended, and reports its readiness and its ports meanwhile. */
+  async #wait(controller: TaskController, signal: AbortSignal): Promise<TaskExit> {
+    const ended = new AbortController()
+    watchPorts({
+      clock: this.modules.clock,
+      signal: ended.signal,
+      task: () => this.#task,
+      read: () => this.#readPorts(),
+      onChange: (listening) => {
+        this.#reportHealth({ listening })
+        this.#startMonitor()
+      },
+    }).catch(() => {}) // It rejects only when it is aborted.
+    try {
+      return await controller.wait(signal, this.#setReadiness)
+    } finally {
+      ended.abort()
+    }
+  }
+
+  /** After an error the ports count as open, so that the task is not kept from its requests. */
+  async #readPorts(): Promise<readonly number[] | null> {
+    return (await this.controller.listeningPorts?.().catch(() => null)) ?? null
   }
 
   /** Repeats a start that the engine refuses because of another writer. The task's status names that container. */
@@ -276,7 +308,8 @@ export class TaskRunner {
   /** A daemon that restarts within the period starts it again: nobody has checked the task's health meanwhile. */
   #startMonitor(): void {
     const { monitor, status } = this.#task
-    if (monitor !== null && !status?.isStable && !status?.readiness && this.#monitorTimer === null)
+    const isReady = !status?.readiness && !awaitsPort(this.#task)
+    if (monitor !== null && !status?.isStable && isReady && this.#monitorTimer === null)
       this.#markStableAfter(Math.min(monitor / 1e6, MONITOR_MAX_MS))
   }
 
@@ -302,7 +335,7 @@ export class TaskRunner {
   }
 
   /** The report does not wait for the disk: the managers keep `isStable`, and readiness is determined again. */
-  #reportHealth(change: Partial<Pick<TaskStatus, 'isStable' | 'readiness' | 'err'>>): void {
+  #reportHealth(change: Partial<Pick<TaskStatus, 'isStable' | 'readiness' | 'err' | 'listening'>>): void {
     const { logger, save } = this.modules
     this.#task = { ...this.#task, status: { ...this.#task.status!, ...change } }
     this.#reportStatus()

@@ -36,6 +36,7 @@ function gated(controller: TaskController, task: Task, volumes: VolumeAgent): Re
       }
     },
     wait: (signal, onReadiness) => controller.wait(signal, onReadiness),
+    listeningPorts: async () => (await controller.listeningPorts?.()) ?? null,
     drain: async (signal) => controller.drain?.(signal),
     shutdown: () => controller.shutdown(),
     remove: () => controller.remove(),

@@ -3,6 +3,7 @@ import { Readable } from 'node:stream'
 import test from 'ava'
 import type { Cli } from '../../../src/cli/command.js'
 import { changedRoutes, changedVolumeLabels } from '../../../src/cli/protect/changes.js'
+import { healthChanges } from '../../../src/cli/protect/health.js'
 import { askForFlags, Prompt } from '../../../src/cli/protect/questions.js'
 import { editLabels, type LabelEdit } from '../../../src/cli/protect/shoal-file.js'
 import { projectOf } from '../../compose/support.js'
@@ -126,4 +127,24 @@ test('data gets restore points with its size, unless they are turned off', (t) =
   t.throws(() => changedVolumeLabels({}, { restorePoints: 'yes' }), {
     message: /--restore-points "yes": give a duration/,
   })
+})
+
+test('unhealthy tasks are replaced for the services that are named, until that is undone', (t) => {
+  const p = projectOf(`
+services:
+  web: { image: a, healthcheck: { test: 'true' }, depends_on: { job: { condition: service_completed_successfully } } }
+  db: { image: a, deploy: { labels: { shoal.health: liveness } } }
+  off: { image: a, healthcheck: { disable: true } }
+  job: { image: a }`)
+  const { edits, lines, warnings } = healthChanges(p, { replaceUnhealthy: ['web'], keepUnhealthy: ['db', 'off'] })
+  t.like(projectOf(editLabels('services: { web: { image: a }, db: { image: a } }', edits)).services, {
+    web: { deploy: { labels: { 'shoal.health': 'liveness' } } },
+    db: { deploy: { labels: { 'shoal.health': 'readiness' } } },
+  })
+  t.regex(lines.join(), /unhealthy tasks of web are replaced/)
+  t.deepEqual(warnings, [])
+  t.regex(healthChanges(p, { replaceUnhealthy: ['db'] }).warnings.join(), /db has no `healthcheck`/)
+  for (const [name, message] of Object.entries({ www: /no such service/, job: /it is a job/, off: /disabled/ }))
+    t.throws(() => healthChanges(p, { replaceUnhealthy: [name] }), { message })
+  t.throws(() => healthChanges(p, { replaceUnhealthy: ['web'], keepUnhealthy: ['web'] }), { message: /choose one/ })
 })

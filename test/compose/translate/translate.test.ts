@@ -31,6 +31,16 @@ test('only a service that is no server, and is not always restarted, may complet
   for (const keys of ['', 'restart: no', 'restart: on-failure']) t.deepEqual(outcome(keys), ['on-failure', true])
   t.deepEqual(outcome('ports: ["80:80"]'), ['on-failure', undefined])
   t.deepEqual(outcome('restart: unless-stopped'), ['any', undefined])
+  t.deepEqual(outcome('healthcheck: {test: "true"}'), ['on-failure', undefined])
+  for (const check of ['disable: true', 'test: [NONE]'])
+    t.deepEqual(outcome(`healthcheck: {${check}}`), ['on-failure', true])
+  const awaited = translated('a: {image: a}, b: {image: a, depends_on: {a: {condition: service_healthy}}}')
+  t.falsy(awaited.services.a!.composeOptions!.MayComplete)
+})
+
+test('every service of a project has Compose options, also if none is set', (t) => {
+  const p = translated('a: {image: a, restart: always, deploy: {replicas: 2}}')
+  t.deepEqual(serviceSpec(p, 'a', find).TaskTemplate.ContainerSpec.HostConfig, { Compose: {} })
 })
 
 test('a name that is no DNS label is replaced, and stays an alias', (t) => {

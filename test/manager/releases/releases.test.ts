@@ -1,5 +1,5 @@
 import test from 'ava'
-import { ServiceAction, TaskState, UpdateOrder, UpdateState } from '#proto'
+import { Mount, MountType, ServiceAction, TaskState, UpdateOrder, UpdateState } from '#proto'
 import { RUNS } from '../support/cluster.js'
 import { serviceSpec } from '../support/service-spec.js'
 import { alarmsForGoodReleases, LIMIT, Site } from './site.js'
@@ -169,4 +169,38 @@ test('a limit that is no percentage, or has no domain, is refused', async (t) =>
     site.updateService(site.web, () => spec),
     { message: /add the label shoal.domain/ },
   )
+})
+
+test('the counts of the problem are those of the failure, also once a few requests have succeeded', async (t) => {
+  const site = await Site.create('v1:0')
+  await site.deploy('v2:100')
+  await site.run(90)
+  Object.assign(site.traffic, { errorRate: 0, perSecond: 0.2 })
+  const causes = new Set<string>()
+  for (let i = 0; i < 40; i++) {
+    await site.run(5)
+    for (const { cause } of site.problems()) causes.add(cause)
+  }
+  t.true(causes.size > 0)
+  for (const cause of causes) t.regex(cause, /^has failed [1-9]/)
+  t.deepEqual(site.problems(), [])
+})
+
+test('a proposed rollback says if it has other mounts, and is never the first step', async (t) => {
+  const site = await Site.create('v1:0')
+  for (const [image, source, isChanged] of [
+    ['v2:0', 'pg16', false],
+    ['v3:50', 'pg17', true],
+  ] as const) {
+    const mounts = [Mount.create({ type: MountType.VOLUME, source, target: '/data' })]
+    await site.updateService(site.web, (spec) => ({
+      ...spec,
+      task: { ...spec.task!, container: { ...spec.task!.container!, image, mounts } },
+    }))
+    await site.run(120)
+    t.is(site.problems().length, Number(isChanged))
+  }
+  const { remedySteps = [] } = site.problems()[0]!
+  t.deepEqual(remedySteps[0]!.command, ['service', 'logs', 'shop_web'])
+  t.regex(remedySteps.at(-1)!.text, /shoal service rollback shop_web, which discards .*pg17.*other mounts/)
 })

@@ -15,6 +15,9 @@ class Route {
   isReachable = true
   /** What the check gets; undefined if the route has none. */
   checkStatus: 200 | 404 | 500 | 'hang' | undefined
+  /** What the gateway's own request gets on a route without a check. */
+  rootStatus: 200 | 500 = 200
+  ownRequests = 0
 
   constructor() {
     const monitor = new FailingRouteMonitor({
@@ -31,7 +34,8 @@ class Route {
         return [{ domain: 'a.test', path: '', responseMs: 0, ...counters, checkPath: this.checkStatus && '/health' }]
       },
       check: async (_, signal) => {
-        const status = this.checkStatus!
+        this.ownRequests++
+        const status = this.checkStatus ?? this.rootStatus
         if (status === 'hang') return once(signal, 'abort').then(() => null)
         this.responses[({ 200: '2xx', 404: '4xx', 500: '5xx' } as const)[status]]++
         return status
@@ -79,7 +83,7 @@ test('invalid responses are told apart from those with a status 5xx', async (t) 
   t.deepEqual(route.reports, ['invalid'])
 })
 
-test('three failed connects are enough, and are forgotten after a long time without requests', async (t) => {
+test('three failed connects are enough, and are checked again after a long time without requests', async (t) => {
   const route = new Route()
   await route.serve(3, 'refused')
   await route.clock.advance(10 * 60_000)
@@ -141,15 +145,15 @@ test('a check that passes does not hide the errors of rare visitors, which end w
   t.deepEqual(route.reports, ['5xx', ''])
 })
 
-test('errors end without a further request when a task becomes ready, or the route gets new counters', async (t) => {
+test('errors end without a visitor when a task becomes ready, or the route gets new counters', async (t) => {
   const route = new Route()
   route.readyServers = 0
   await route.serve(25, '5xx')
   route.readyServers = 1
-  await route.clock.advance(5000)
+  await route.clock.advance(10_000)
   await route.serve(5, 'refused')
   Object.assign(route, { responses: { '2xx': 0, '4xx': 0, '5xx': 0 }, connectErrors: 0 })
-  await route.clock.advance(5000)
+  await route.clock.advance(10_000)
   t.deepEqual(route.reports, ['5xx', '', 'connect', ''])
 })
 
@@ -162,7 +166,7 @@ test('errors end with the task that caused them, and not with another', async (t
   t.deepEqual(route.reports, ['5xx'])
   await route.serve(3, 'refused')
   route.servers[0]!.taskId = 'd'
-  await route.clock.advance(5000)
+  await route.clock.advance(10_000)
   t.deepEqual(route.reports, ['5xx', ''])
 })
 
@@ -184,7 +188,7 @@ test('errors end without a visitor when their task is reachable again, or the ch
     await route.serve(60, 'refused')
     t.truthy(route.reports.at(-1))
     Object.assign(route, repaired)
-    await route.clock.advance(15_000)
+    await route.clock.advance(20_000)
     t.is(route.reports.at(-1), '')
   }
 })
@@ -197,7 +201,35 @@ test('a replacement that answers with the same errors fails with its first ones'
     await route.serve(5, '5xx')
     route.readyServers = 1
     route.servers[0]!.taskId = 'b'
-    await route.serve(10, '5xx')
+    await route.clock.advance(10_000)
+    await route.serve(5, '5xx')
     t.deepEqual(route.reports, ['5xx', '', '5xx'])
   }
+})
+
+test('an outage ends only with a good response, whatever else changes', async (t) => {
+  const changes: ((route: Route) => unknown)[] = [
+    (route) => Object.assign(route.servers[0]!, { taskId: 'b' }),
+    (route) => Object.assign(route, { responses: { '2xx': 0, '4xx': 0, '5xx': 0 }, connectErrors: 0 }),
+    (route) => route.clock.advance(20 * 60_000),
+  ]
+  for (const change of changes)
+    for (const hasVisitors of [true, false]) {
+      const route = Object.assign(new Route(), { rootStatus: 500 })
+      await route.serve(10, 'refused')
+      await change(route)
+      await (hasVisitors ? route.serve(120, 'refused') : route.clock.advance(120_000))
+      t.deepEqual(route.reports, ['connect'])
+      route.rootStatus = 200
+      await (hasVisitors ? route.serve(25, '2xx') : route.clock.advance(10_000))
+      t.deepEqual(route.reports, ['connect', ''])
+    }
+})
+
+test('a route without a check gets no request of the gateway while it works', async (t) => {
+  const route = new Route()
+  await route.serve(60, '2xx')
+  route.servers[0]!.taskId = 'b'
+  await route.clock.advance(20 * 60_000)
+  t.is(route.ownRequests, 0)
 })

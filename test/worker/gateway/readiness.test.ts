@@ -1,7 +1,19 @@
 import test from 'ava'
-import { Network, NetworkAttachment, NetworkSpec, Task } from '#proto'
+import {
+  DomainRoute,
+  GatewayAssignment,
+  Network,
+  NetworkAttachment,
+  NetworkEndpoint,
+  NetworkSpec,
+  ServedDomain,
+  Task,
+} from '#proto'
+import { hasVisiblePorts } from '../../../src/worker/executor/readiness.js'
 import { LISTEN_POLL_MS, LISTEN_TIMEOUT_MS } from '../../../src/worker/gateway/options.js'
+import { initialState } from '../../../src/worker/gateway/proxy-state.js'
 import { waitForListener } from '../../../src/worker/gateway/readiness.js'
+import { listeningPorts } from '../../../src/worker/gateway/task-sockets.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 const HEADER = '  sl  local_address rem_address   st\n'
@@ -37,4 +49,32 @@ test('a task with a domain is ready when gateways can connect to it, or when it 
 test('a task that never listens is ready after the timeout, and one without a domain at once', async (t) => {
   t.is(await waitedMs(STARTING), LISTEN_TIMEOUT_MS)
   t.is(await waitedMs(STARTING, false), 0)
+})
+
+test('only ports on the gateway address or on all addresses count, and only if sockets show them', (t) => {
+  const list = STARTING + socket('00000000:0016') + socket(`${'0'.repeat(32)}:0BB8`) + socket('0100007F:0050')
+  t.deepEqual(listeningPorts(list, '10.1.1.10'), [22, 3000])
+  t.true(hasVisiblePorts({ Runtime: 'shoal', CapAdd: ['CAP_CHOWN'] }))
+  for (const host of [{ Runtime: 'runsc' }, { Privileged: true }, { CapAdd: ['CAP_NET_ADMIN'] }])
+    t.false(hasVisiblePorts(host))
+})
+
+test('a route uses the tasks that have opened its port, and those that report no ports', (t) => {
+  const endpoints = Object.entries({ starting: [], web: [80], both: [80, 81], earlier: [8080], checked: null }).map(
+    ([id, ports]) =>
+      NetworkEndpoint.create({ id, serviceId: 's', ready: true, listening: ports && { ports, isOverdue: false } }),
+  )
+  const routes = [
+    DomainRoute.create({ serviceId: 's', port: 80, taskPorts: { earlier: 8080 } }),
+    DomainRoute.create({ serviceId: 's', port: 81, path: '/api' }),
+  ]
+  const domains = [ServedDomain.create({ name: 'a.test', routes })]
+  const { backends } = initialState({ assignment: GatewayAssignment.create(), domains, endpoints })
+  t.deepEqual(
+    backends.map(({ servers }) => servers.flatMap((s) => (s.isReady ? s.taskId : []))),
+    [
+      ['web', 'both', 'earlier', 'checked'],
+      ['both', 'checked'],
+    ],
+  )
 })

@@ -136,6 +136,7 @@ const CONDITION_STATUSES: Readonly<Record<string, Status>> = {
   stopped: { tone: 'neutral', label: 'stopped' },
   unschedulable: { tone: 'error', label: 'unschedulable' },
   volume_in_use: { tone: 'error', label: 'volume in use' },
+  port_closed: { tone: 'error', label: 'port closed' },
   task_failed: { tone: 'error', label: 'failed' },
   crash_loop: { tone: 'error', label: 'crash loop' },
 }

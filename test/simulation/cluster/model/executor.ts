@@ -18,6 +18,8 @@ export interface Behaviour {
   readonly startMs?: number
   /** From then until it exits. */
   readonly runMs?: number
+  /** From its start until it listens on port 80. Without it, the task reports no ports, as with a health check. */
+  readonly listenMs?: number
   readonly exitCode?: number
   readonly stopMs?: number
   readonly cpus?: number
@@ -32,6 +34,8 @@ export class Container {
   isRunning = false
   isHealthy = false
   isStarting = false
+  /** Since when it listens, in the simulation's time. */
+  listensFromMs = Number.POSITIVE_INFINITY
   /** By volume id: until when its packets pass, in the simulation's time. */
   readonly fences = new Map<string, number>()
   exit: TaskExit | null = null
@@ -156,7 +160,7 @@ function requireSoleWriter(container: Container, name: string): void {
 function controller(host: Host, process: Process, task: Task, dependencies: Dependencies): TaskController {
   const { sim, disk, containers } = host
   const { image = '', secrets = [] } = task.spec?.container ?? {}
-  const { failure, startMs = 500, runMs, exitCode = 0, stopMs = 1500 } = sim.images.get(image) ?? {}
+  const { failure, listenMs, startMs = 500, runMs, exitCode = 0, stopMs = 1500 } = sim.images.get(image) ?? {}
   const volumes = volumeUses(task).map((use) => use.name)
   const upTo = (ms: number, signal?: AbortSignal): Promise<void> => process.sleep(intBetween(sim.rng, 1, ms), signal)
   const prepare = async (signal: AbortSignal): Promise<void> => {
@@ -180,6 +184,7 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
     container.mounts = new Map(records.map((r) => [r!.name, sim.directories.get(r!.mountpoint)!]))
     container.groups = records.flatMap((r) => r!.group ?? [])
     container.isRunning = true
+    container.listensFromMs = sim.time.now + (listenMs ?? 0)
     const timers = [
       sim.clock.after(startMs, () => Object.assign(container, { isHealthy: failure === undefined })),
       ...(runMs === undefined ? [] : [sim.clock.after(startMs + runMs, () => container.end(exitCode))]),
@@ -238,6 +243,8 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
       containers.delete(task.id)
     },
     update: async () => {},
+    listeningPorts: async () =>
+      listenMs === undefined ? null : sim.time.now >= (containers.get(task.id)?.listensFromMs ?? Infinity) ? [80] : [],
     async status() {
       const container = containers.get(task.id)
       return {

@@ -25,6 +25,7 @@ import { replicaBackups } from './replica-backups.js'
 import { restarts } from './restarts.js'
 import { autoscaling, schedules } from './schedules.js'
 import { services } from './services.js'
+import { slowStarts } from './slow-starts.js'
 import { stacks } from './stacks.js'
 import { standby } from './standby.js'
 import { tasks } from './tasks.js'
@@ -72,6 +73,7 @@ export const WORKLOADS: readonly Workload[] = [
   restarts,
   schedules,
   services,
+  slowStarts,
   stacks,
   standby,
   teams,

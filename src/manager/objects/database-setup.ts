@@ -1,0 +1,43 @@
+// Which exits a deploy tolerates, because a database is being set up (docs/reference/projects.md, "Starts and exits"). Pure.
+import { DeploymentState, type Service, StepAction, type Task, TaskEndReason, TaskState } from '#proto'
+import { isOfProject } from '../../common/rules/listening.js'
+import type { ReadView } from '../store/contract.js'
+import { stackOf } from './stack.js'
+import { isJob, stateOf, statusMs } from './task.js'
+import { endReason, hasEndedByItself, isRunning } from './task-health.js'
+
+/** How long after its start a new database may be setting up its data, in ms. */
+const SETUP_MAX_MS = 5 * 60_000
+
+type View = Pick<ReadView, 'get' | 'list' | 'iterateTasksOfService'>
+
+/** Returns the name of the service whose setup may explain why this task has exited; undefined if there is none. */
+export function serviceInSetup(view: View, service: Service, exited: Task): string | undefined {
+  if (!isOfProject(exited.spec) || isJob(service) || endReason(exited) !== TaskEndReason.END_EXITED) return undefined
+  const isInSetup = (task: Task): boolean =>
+    isRunning(task)
+      ? statusMs(exited) < statusMs(task) + SETUP_MAX_MS
+      : stateOf(task) >= TaskState.TASK_ASSIGNED && stateOf(task) < TaskState.TASK_RUNNING
+  return newDatabases(view, service).find(({ id }) => {
+    const tasks = [...view.iterateTasksOfService(id)]
+    return tasks.some(isInSetup) && !tasks.some(hasEndedByItself)
+  })?.spec?.annotations?.name
+}
+
+/** The other services with a writable mount that the deploy in progress creates, unless they depend on this one. */
+function newDatabases(view: View, { spec }: Service): Service[] {
+  const own = spec?.annotations?.name
+  const deployment = view
+    .list('deployment')
+    .find(({ stack, state }) => stack === stackOf(spec) && state === DeploymentState.DEPLOYMENT_RUNNING)
+  if (!deployment) return []
+  const names = new Set<string | undefined>()
+  for (let i = 0; i < deployment.stepCount; i++) {
+    const { name, action, dependencies } = view.get('deploymentStep', `${deployment.id}/${i}`)!
+    if (action === StepAction.STEP_CREATE && name !== own && !dependencies.some((d) => d.name === own)) names.add(name)
+  }
+  return view
+    .list('service')
+    .filter((s) => names.has(s.spec?.annotations?.name) && !isJob(s) && !s.pendingDelete)
+    .filter((s) => s.spec?.task?.container?.mounts.some((mount) => !mount.readonly))
+}

@@ -1,0 +1,135 @@
+// What a deploy prints while it waits, and when it has failed.
+import { Readable } from 'node:stream'
+import test from 'ava'
+import type { Api } from '../../../src/cli/api.js'
+import type { DeployedStack } from '../../../src/cli/deploy/deployed-stack.js'
+import { withHeartbeat } from '../../../src/cli/deploy/heartbeat.js'
+import { unfinishedVolumesText } from '../../../src/cli/deploy/new-volumes.js'
+import { Poller } from '../../../src/cli/polling.js'
+import { StepLogs } from '../../../src/cli/stack/step-logs.js'
+import { followDeployment } from '../../../src/cli/stack/wait.js'
+import type { ServiceSpec } from '../../../src/compose/stack/index.js'
+import { FakeClock } from '../../manager/support/fake-clock.js'
+
+const PORT = 'waiting for a task to accept connections on port 80'
+const EXIT = 'task: non-zero exit (1)'
+
+/** A deployment of s_web, whose state each test sets. */
+class Deploy {
+  readonly clock = new FakeClock()
+  readonly lines: string[] = []
+  readonly deployment = { ID: 'd', CreatedAt: '2030-01-02T00:00:00Z', State: 'running', Error: '', RollbackError: '' }
+  readonly condition = { State: 'progressing', Reason: 'updating', Message: '', LastError: '', Running: 0, Desired: 1 }
+  readonly step = {
+    Name: 's_web',
+    Action: 'update',
+    State: 'applied',
+    DependsOn: [],
+    Message: '',
+    Condition: this.condition,
+  }
+  readonly logs: Record<string, string> = { old: 'GET /', new: '' }
+  tasks = [
+    { ID: 'old', CreatedAt: '2030-01-01T00:00:00Z', Status: { State: 'failed', ContainerStatus: {} } },
+    { ID: 'new', CreatedAt: '2030-01-02T00:00:01Z', Status: { State: 'running', ContainerStatus: {} } },
+  ]
+  readonly result: Promise<string>
+
+  constructor() {
+    const api = {
+      get: async (path: string) =>
+        structuredClone(path === '/tasks' ? this.tasks : { ...this.deployment, Services: [this.step] }),
+      stream: async (_: string, path: string) => Readable.from([Buffer.from(this.logs[path.split('/')[2]!]!)]),
+    } as unknown as Api
+    const progress = { report: (_: string, text: string) => void this.lines.push(text), warn() {} }
+    const options = { stack: 's', id: 'd', logs: new StepLogs(api, this.clock) }
+    this.result = followDeployment(new Poller(api, () => {}, this.clock), options, progress).then(
+      () => 'ok',
+      (error: Error) => error.message,
+    )
+  }
+
+  /** Streams need turns of the event loop between the clock's steps. */
+  async run(seconds: number): Promise<void> {
+    for (let i = 0; i < seconds; i++) {
+      await this.clock.advance(1000)
+      await new Promise(setImmediate)
+    }
+  }
+}
+
+test('progress repeats no line, quotes new lines of the task, and is silent for a minute at most', async (t) => {
+  const deploy = new Deploy()
+  for (const Message of ['1 task is waiting to be restarted', PORT, '1 task is waiting to be restarted', PORT]) {
+    deploy.condition.Message = Message
+    await deploy.run(5)
+  }
+  deploy.logs.new = 'start\nmigration 1 of 2\n'
+  await deploy.run(140)
+  t.deepEqual(
+    deploy.lines.map((line) => line.replace(/(\dm)?\d+s\b/, (_, minutes = '') => `${minutes}…`)),
+    [
+      'Updating',
+      '0/1 running the new spec',
+      '0/1 running the new spec: 1 task is waiting to be restarted',
+      `0/1 running the new spec: ${PORT}`,
+      `Still ${PORT}, after …; its last line: migration 1 of 2`,
+      `Still ${PORT}, after 1m…`,
+      `Still ${PORT}, after 2m…`,
+    ],
+  )
+})
+
+test('a failed deploy prints the lines of its task, although the rollback has removed it', async (t) => {
+  const deploy = new Deploy()
+  deploy.logs.new = 'start\npassword authentication failed\u001b[2J\n'
+  deploy.step.State = 'failed'
+  await deploy.run(3)
+  deploy.tasks = []
+  Object.assign(deploy.deployment, { State: 'rolled_back', Error: `service s_web: ${EXIT}` })
+  await deploy.run(2)
+  const message = await deploy.result
+  t.regex(message, /exit \(1\)\nThe last lines of s_web:\n {4}\| start\n {4}\| password authentication failed/)
+  t.false(message.includes('\u001b'))
+})
+
+test('a long step after the deployment prints a line each minute', async (t) => {
+  const clock = new FakeClock()
+  const lines: string[] = []
+  const done = withHeartbeat(
+    clock,
+    (line) => lines.push(line),
+    async (print) => {
+      await clock.sleep(50_000)
+      print('Copying image')
+      await clock.sleep(130_000)
+    },
+  )
+  await clock.advance(600_000)
+  await done
+  t.deepEqual(lines, ['Copying image', '  still in progress after 1m0s', '  still in progress after 2m0s'])
+})
+
+test('a rollback names only the new volumes that a removed service has written to', (t) => {
+  const spec = (Name: string, ...mounts: object[]) =>
+    ({
+      Name,
+      TaskTemplate: { ContainerSpec: { Mounts: mounts.map((m) => ({ Type: 'volume', ...m })) } },
+    }) as unknown as ServiceSpec
+  const stack = (volumes: string[], services: ServiceSpec[] = []) =>
+    ({
+      homes: new Map(volumes.map((name) => [name, null])),
+      services: services.map((Spec) => ({ Spec })),
+    }) as unknown as DeployedStack
+  const left = spec('s_left', { Source: 'used' })
+  const specs = [
+    spec('s_db', { Source: 'new' }, { Source: 'earlier' }, { Source: 'read', ReadOnly: true }),
+    spec('s_skipped', { Source: 'absent' }),
+    left,
+  ]
+  const text = unfinishedVolumesText(
+    specs.map((s) => ({ do: 'create', spec: s })),
+    { before: stack(['earlier']), after: stack(['earlier', 'new', 'read', 'used'], [left]) },
+  )
+  t.regex(text, /^\nThe rollback has stopped s_db, .* in new\. .* discards that data: shoal volume rm new$/)
+})
