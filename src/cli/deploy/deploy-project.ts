@@ -1,6 +1,7 @@
 // The steps of `shoal deploy`, in their order.
 
 import { relative } from 'node:path'
+import { STILL_STARTING } from '../../common/api/deployment.js'
 import { systemClock } from '../../common/clock.js'
 import { printable } from '../../common/printable.js'
 import { SHARED_BY_REPLICAS } from '../../common/rules/volume-writers.js'
@@ -104,6 +105,8 @@ async function applyStep(run: StackDeploy, step: PlannedStep, interrupt: AbortCo
     await applyChanges(run, planned, step.undo && undo)
   } catch (error) {
     await undo()
+    // Undoing a takeover has removed the task after all.
+    if (step.undo && error instanceof Exit) error.message = error.message.replace(`\n${STILL_STARTING}`, '')
     throw error
   }
   await step.finish?.()

@@ -30,6 +30,9 @@ export const LARGE_ACCEPT_TIMEOUT_MS = 15 * 60_000
 /** How long a deployment waits for a service that is blocked, in ms. A node may be about to return. */
 export const BLOCKED_TIMEOUT_MS = 30_000
 
+/** The last line of the error of a deployment that has failed only because a port is still closed. */
+export const STILL_STARTING = 'nothing is stopped or rolled back, since the task may be in a migration'
+
 /** These three lists are in the order of the enums in proto/stacks.proto. */
 export const DEPLOYMENT_STATES = [
   'running',

@@ -3,7 +3,7 @@ import { DeploymentState, type Service, StepAction, type Task, TaskEndReason, Ta
 import { isOfProject } from '../../common/rules/listening.js'
 import type { ReadView } from '../store/contract.js'
 import { stackOf } from './stack.js'
-import { isJob, stateOf, statusMs } from './task.js'
+import { createdMs, isJob, isTerminal, stateOf, statusMs } from './task.js'
 import { endReason, hasEndedByItself, isRunning } from './task-health.js'
 
 /** How long after its start a new database may be setting up its data, in ms. */
@@ -11,16 +11,21 @@ const SETUP_MAX_MS = 5 * 60_000
 
 type View = Pick<ReadView, 'get' | 'list' | 'iterateTasksOfService'>
 
-/** Returns the name of the service whose setup may explain why this task has exited; undefined if there is none. */
-export function serviceInSetup(view: View, service: Service, exited: Task): string | undefined {
-  if (!isOfProject(exited.spec) || isJob(service) || endReason(exited) !== TaskEndReason.END_EXITED) return undefined
+/**
+ * Returns the name of the service whose setup may explain an exit; undefined if there is none. `last` is the task that has
+ * ended or, if the task history no longer has it, its replacement.
+ */
+export function serviceInSetup(view: View, service: Service, last: Task): string | undefined {
+  if (!isOfProject(last.spec) || isJob(service)) return undefined
+  if (isTerminal(last) && endReason(last) !== TaskEndReason.END_EXITED) return undefined
+  const exitMs = isTerminal(last) ? statusMs(last) : createdMs(last)
   const isInSetup = (task: Task): boolean =>
     isRunning(task)
-      ? statusMs(exited) < statusMs(task) + SETUP_MAX_MS
+      ? exitMs < statusMs(task) + SETUP_MAX_MS
       : stateOf(task) >= TaskState.TASK_ASSIGNED && stateOf(task) < TaskState.TASK_RUNNING
   return newDatabases(view, service).find(({ id }) => {
     const tasks = [...view.iterateTasksOfService(id)]
-    return tasks.some(isInSetup) && !tasks.some(hasEndedByItself)
+    return tasks.some(isInSetup) && !tasks.some((task) => hasEndedByItself(task) || task.earlierFailures > 0)
   })?.spec?.annotations?.name
 }
 

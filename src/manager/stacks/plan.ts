@@ -124,10 +124,10 @@ function checked(
   const fail = (message: string): DeploymentStep => ({ ...step, state: StepState.STEP_FAILED, message })
   const condition = input.conditions.get(step.name)
   const service = serviceNamed(input.view, input.deployment.stack, step.name)
-  if (!condition || !service) return fail('it was removed during the deploy')
+  if (!condition) return fail('it was removed during the deploy')
   const { reason, message, lastError, running, desired } = condition
   if (reason === 'stopped' && isRequired) return fail(`it is stopped: run shoal service start ${step.name}`)
-  if (reason === 'completed' && desired > 0 && isServer(service, mustBeHealthy))
+  if (reason === 'completed' && desired > 0 && service && isServer(service, mustBeHealthy))
     return fail('task: exited with status 0, but it is a server: it has a health check or a domain')
   const next = judged(step, condition)
   const isIncomplete = mustComplete && (reason === 'job_running' || reason === 'stable')
@@ -136,7 +136,7 @@ function checked(
   const hasTimeout = timeoutMsOf(input.deployment) < Number.POSITIVE_INFINITY
   const isStillStarting =
     (isBlocked ? reason === 'port_closed' : hasFailure && isDeploy(input.deployment)) &&
-    input.view.tasksOfService(service.id).some((task) => isWanted(task) && awaitsPort(task))
+    input.view.tasksOfService(service?.id ?? '').some((task) => isWanted(task) && awaitsPort(task))
   // The rollback of another service's failure must not wait for a port, which may stay closed because of that failure.
   if (isStillStarting && (hasFailure || !hasTimeout)) return { ...fail(message), isStillStarting }
   if (isBlocked && !isStillStarting) return fail(message + downNodesText(input.view))

@@ -7,6 +7,7 @@ import {
   StepAction,
   StepState,
 } from '#proto'
+import { STILL_STARTING } from '../../common/api/deployment.js'
 import { isKind, KeyedMutex, Mutex, matchesStack, runInSlices, ShoalError, type Timer } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
 import { isOfProject } from '../../common/rules/listening.js'
@@ -44,7 +45,6 @@ const ENDED_MAX = 200
 const MESSAGE_LENGTH_MAX = 2000
 /** How long a rollback waits before it removes a project's failed service, in ms. The command reads its log meanwhile. */
 const LOG_READ_MS = 2000
-const STILL_STARTING = 'nothing is stopped or rolled back, since the task may be in a migration'
 
 /** Runs the deployments of all stacks, and stores the outcomes of revisions. Only on the leader. */
 export class DeploymentRunner {

@@ -9,6 +9,8 @@ import {
   UpdateOrder,
 } from '#proto'
 import { FEATURES } from '../../../src/common/rules/features.js'
+import { NetworkState } from '../../../src/manager/dispatcher/network-state.js'
+import { gatewayNetwork } from '../../../src/manager/objects/index.js'
 import { conditionOf, deployStack, imageOf, serviceSpec } from './commands.js'
 import { runStep, simulate } from './run.js'
 import type { Simulation } from './simulation.js'
@@ -38,6 +40,11 @@ test.serial('a deploy of a project waits for the port, and an old task that star
       serving: 1,
       message: 'waiting for a task to accept connections on port 80',
     })
+    const networks = new NetworkState()
+    networks.reset(sim.view(), 1)
+    const { endpoints } = networks.full(gatewayNetwork(sim.view())!.id)!
+    const own = endpoints.filter(({ serviceId }) => serviceId === sim.service('slow_web')!.id)
+    t.deepEqual(own.map(({ ready, listening }) => `${ready} [${listening?.ports}]`).sort(), ['true [80]', 'true []'])
     t.is((await deployed).state, SUCCEEDED)
     t.true(sim.time.now - beganMs > 2 * MINUTE + 5000, 'the monitor period begins when the port opens')
   }),
@@ -62,7 +69,9 @@ test.serial('a port that never opens fails a project after 15 minutes without a 
     t.true(plain.isRunning)
 
     // The migration ends at last.
-    sim.containers('slow_web')[0]!.listensFromMs = sim.time.now
+    const [migrating] = sim.containers('slow_web')
+    migrating!.listensFromMs = sim.time.now
+    sim.images.set(migrating!.image, { listenMs: 0 })
     await sim.until('it is available', () => conditionOf(sim, 'slow_web').state === 'available', MINUTE)
   }),
 )
@@ -118,7 +127,7 @@ test.serial("another service's failure is rolled back without waiting for a port
     const db = serviceSpec('slow_db', { image: 'crash', container: OF_PROJECT })
     const { state, error } = await deployStack(sim, 'slow', [web, db], { options })
     t.is(state, ROLLED_BACK)
-    t.regex(error, /^service slow_db: task: non-zero exit/)
+    t.regex(error, /^service slow_db: .*\nservice slow_web: waiting for/)
     t.true(sim.time.now - beganMs < MINUTE)
   }),
 )
@@ -126,7 +135,7 @@ test.serial("another service's failure is rolled back without waiting for a port
 test.serial('an application of a project may exit for minutes while a new database is set up', (t) =>
   simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
     const deploy = async (stack: string, { failsMs = NEVER, container = OF_PROJECT as object, volumes = ['data'] }) => {
-      const image = `app:${sim.next('app')}`
+      const image = `exits:${sim.next('exiting image')}`
       sim.images.set(image, { runMs: 100, exitCode: 1 })
       if (failsMs < NEVER) sim.clock.after(failsMs, () => sim.images.delete(image))
       const beganMs = sim.time.now

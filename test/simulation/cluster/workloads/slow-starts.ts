@@ -1,7 +1,7 @@
 // Services with a domain and no health check, whose port opens late or never.
 import { ComposeOptions, type Deployment, DeploymentOptions, DeploymentState, HostOptions } from '#proto'
 import { conflict } from '../../../../src/common/index.js'
-import { serves } from '../../../../src/manager/objects/index.js'
+import { isRunning, serves } from '../../../../src/manager/objects/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { deployStack, imageOf, type ServiceOptions, serviceSpec } from '../commands.js'
 import type { Workload } from '../contract.js'
@@ -78,7 +78,7 @@ export const slowStarts: Workload = {
       end(sim, fail) {
         for (const { task, service, listensFromMs } of STACKS.flatMap((stack) => sim.containers(`${stack}_web`))) {
           const stored = sim.view().get('task', task.id)
-          if (listensFromMs < sim.time.now - 10_000 && stored && !serves(stored, sim.service(service)!))
+          if (listensFromMs < sim.time.now - 10_000 && stored && isRunning(stored) && !serves(stored, sim.service(service)!))
             fail(`a task of ${service} listens, but does not serve`)
         }
       },
