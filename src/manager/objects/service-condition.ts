@@ -218,7 +218,9 @@ class SlotSummary {
     const failures = next?.earlierFailures ?? (failed ? failuresInRow(failed) : 0)
     const database = failures > 0 && serviceInSetup(this.view, this.service, failed ?? next!)
     this.lastError ||=
-      database && next ? `${error || 'its task has exited'}; it is restarted while ${database} may be setting up its data` : error
+      database && next
+        ? `${error || 'its task has exited'}; it is restarted while ${database} may be setting up its data`
+        : error
     const newest = slot.at(-1)!
     const restart = newest.spec?.restart
     const isLastAttempt =

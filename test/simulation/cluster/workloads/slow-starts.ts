@@ -78,7 +78,12 @@ export const slowStarts: Workload = {
       end(sim, fail) {
         for (const { task, service, listensFromMs } of STACKS.flatMap((stack) => sim.containers(`${stack}_web`))) {
           const stored = sim.view().get('task', task.id)
-          if (listensFromMs < sim.time.now - 10_000 && stored && isRunning(stored) && !serves(stored, sim.service(service)!))
+          if (
+            listensFromMs < sim.time.now - 10_000 &&
+            stored &&
+            isRunning(stored) &&
+            !serves(stored, sim.service(service)!)
+          )
             fail(`a task of ${service} listens, but does not serve`)
         }
       },
