@@ -233,8 +233,9 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   const closed = slots.flat().find((t) => isRunning(t) && closedDomainPort(t, service) !== undefined)
   const isOverdue = closed?.status?.listening?.isOverdue ?? false
   if (closed && (isOverdue || !exit)) {
-    const text = `a task has started, but ${closedPortText(closed, closedDomainPort(closed, service)!)}`
-    return [{ ...missing({ text, task: closed }, isOverdue), progressMs: updateProgressMs(state, [closed]) }]
+    const text = `a task runs, but ${closedPortText(closed, closedDomainPort(closed, service)!)}`
+    const cause = `${running} of ${wanted} tasks are ready: ${text}`
+    return [{ ...missing({ text, task: closed }, isOverdue), cause, progressMs: updateProgressMs(state, [closed]) }]
   }
   if (exit) return [missing(exit, exit.isFinal || history.keepsBeingRejected())]
   if (condition.desired === 0) return [missing({ text: 'its nodes are down' }, true)]
