@@ -10,9 +10,11 @@ import {
   UpdateState,
 } from '#proto'
 import { listOf } from '../../common/list-of.js'
+import { closedPortText } from '../../common/rules/listening.js'
 import { discarding, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
+  closedDomainPort,
   createdMs,
   equal,
   isAddressJob,
@@ -260,6 +262,13 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   if (blocked) return [missing({ text: blocked }, isStuck), ...(loop ? [crashing(loop)] : [])]
   if (loop) return [{ ...crashing(loop, count), shortage }]
   const exit = history.lastExit()
+  const closed = slots.flat().find((t) => isRunning(t) && closedDomainPort(t, service) !== undefined)
+  const isOverdue = closed?.status?.listening?.isOverdue ?? false
+  if (closed && (isOverdue || !exit)) {
+    const text = `a task runs, but ${closedPortText(closed, closedDomainPort(closed, service)!)}`
+    const cause = `${running} of ${wanted} tasks are ready: ${text}`
+    return [{ ...missing({ text, task: closed }, isOverdue), cause, progressMs: updateProgressMs(state, [closed]) }]
+  }
   if (exit) return [missing(exit, exit.isFinal || history.keepsBeingRejected())]
   if (condition.desired === 0) return [missing({ text: 'its nodes are down' }, true)]
   const unreachable = waiting.length === 0 && history.unreachable()

@@ -21,6 +21,8 @@ export interface Behaviour {
   readonly startMs?: number
   /** From then until it exits. */
   readonly runMs?: number
+  /** From its start until it listens on port 80. Without it, the task reports no ports, as with a health check. */
+  readonly listenMs?: number
   readonly exitCode?: number
   readonly stopMs?: number
   readonly cpus?: number
@@ -38,6 +40,8 @@ export class Container {
   isRunning = false
   isHealthy = false
   isStarting = false
+  /** Since when it listens, in the simulation's time. */
+  listensFromMs = Number.POSITIVE_INFINITY
   /** By volume id: until when its packets pass, in the simulation's time. */
   readonly fences = new Map<string, number>()
   exit: TaskExit | null = null
@@ -118,6 +122,12 @@ export class Container {
     return this.files.volumes
   }
 
+  /** Null if its ports are not judged. */
+  get listeningPorts(): number[] | null {
+    if (this.behaviour.listenMs === undefined) return null
+    return this.host.sim.time.now >= this.listensFromMs ? [80] : []
+  }
+
   get isFenced(): boolean {
     for (const untilMs of this.fences.values()) if (untilMs <= this.host.sim.time.now) return true
     return false
@@ -190,6 +200,7 @@ function run(container: Container): void {
   const { sim } = container.host
   const { failure, startMs = DEFAULT_START_MS, runMs, exitCode = 0 } = container.behaviour
   container.isRunning = true
+  container.listensFromMs = sim.time.now + (container.behaviour.listenMs ?? 0)
   container.startedMs = sim.clock.now()
   const timers = [
     sim.clock.after(startMs, () => Object.assign(container, { isHealthy: failure === undefined })),

@@ -134,6 +134,7 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
     },
     remove: () => removeTask(daemon, task.id),
     update: async () => {},
+    listeningPorts: async () => containers.get(task.id)?.listeningPorts ?? null,
     async status() {
       const container = containers.get(task.id)
       return {
