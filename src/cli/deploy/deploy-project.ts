@@ -26,6 +26,7 @@ import { loadDeployedProject, shoalFilePath } from './load.js'
 import { withFreeNetworkNames } from './local-networks.js'
 import { planMounts } from './mounts.js'
 import { renamedProjectWarnings } from './renamed-project.js'
+import { withStartFirst } from './start-first.js'
 import { buildAndTranslate } from './translate.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
@@ -95,7 +96,7 @@ const withoutSharingWarnings = (run: StackDeploy): StackDeploy => ({
 })
 
 async function checkAndPlan(run: StackDeploy, project: Project): Promise<PlannedStack> {
-  return planChanges(run, await checkStack(run, withLiteralText(project)))
+  return planChanges(run, await checkStack(run, withLiteralText(withStartFirst(project))))
 }
 
 /** The line that names the project and the files that were read. */

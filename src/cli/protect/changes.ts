@@ -19,6 +19,7 @@ import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
 /** What is absent stays as it is. */
 export interface ProtectFlags {
   readonly domain?: readonly string[]
+  readonly hold?: string
   readonly backup?: string
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
@@ -103,7 +104,7 @@ function parseBackupFlag(text: string): string {
 }
 
 /** Runs a label's parser, and reports its error as the flag's. */
-function checkFlag<T>(flag: string, value: string, parse: () => T): T {
+export function checkFlag<T>(flag: string, value: string, parse: () => T): T {
   try {
     return parse()
   } catch (error) {

@@ -20,6 +20,7 @@ import { writeOutputFile } from '../output-file.js'
 import { withSeccompProfiles } from '../stack/project.js'
 import { changedRoutes, changedVolumeLabels, lacksSize, type ProtectFlags, routesOf } from './changes.js'
 import { measureData } from './data-size.js'
+import { changedHolds, holdEdits } from './holds.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
@@ -40,11 +41,16 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
-  const summary = summaryLines(classified, protection)
+  const holds = changedHolds(declared, protection.routes, flags.hold)
+  const summary = summaryLines(classified, { ...protection, holds })
   const missing = await missingPrerequisites(api, classified.project, protection)
 
   const before = existsSync(path) ? readFileText(path) : ''
-  const after = editLabels(before, [...routeEdits(declared, protection), ...volumeEdits(declared, protection, before)])
+  const after = editLabels(before, [
+    ...routeEdits(declared, protection),
+    ...holdEdits(declared, holds),
+    ...volumeEdits(declared, protection, before),
+  ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
   printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
@@ -56,8 +62,16 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   else printLines(context, ['', `Wrote ${shown}. To apply it: shoal deploy`])
 }
 
-const hasSettings = ({ domain, backup, standby, standbyMaxInterval, size, restorePoints }: ProtectFlags): boolean =>
-  [domain, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined)
+const hasSettings = ({
+  domain,
+  hold,
+  backup,
+  standby,
+  standbyMaxInterval,
+  size,
+  restorePoints,
+}: ProtectFlags): boolean =>
+  [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

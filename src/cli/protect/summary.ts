@@ -23,6 +23,8 @@ import { containerPorts, KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
 export interface Protection {
   readonly labels: Labels
   readonly routes: ReadonlyMap<string, readonly string[]>
+  /** The value of `shoal.domain.hold`, by service. */
+  readonly holds?: ReadonlyMap<string, string>
 }
 
 /** The facts are those of docs/manual/standby.md. */
@@ -37,7 +39,7 @@ export const STANDBY_COSTS: readonly string[] = [
 const GATEWAY_PORTS = ['80', '443']
 
 /** One line for each setting. */
-export function summaryLines({ project, mounts }: Classification, { labels, routes }: Protection): string[] {
+export function summaryLines({ project, mounts }: Classification, { labels, routes, holds }: Protection): string[] {
   const domains = [...routes].flatMap(([service, entries]) =>
     entries.map(parseRoute).map(({ name, path, port }) => `${name}${path} -> ${service}, port ${port}`),
   )
@@ -54,6 +56,9 @@ export function summaryLines({ project, mounts }: Classification, { labels, rout
   const backups = `"${labels[BACKUP_LABEL]}" ${labels[TIME_ZONE_LABEL] ?? 'UTC'}, keeping ${labels[KEEP_LABEL] || 'all'}`
   return [
     ...(domains.length > 0 ? domains : ['none']).map((domain) => `Domain:   ${domain}`),
+    ...[...(holds ?? [])].map(
+      ([service, limit]) => `Hold:     requests for ${service} wait up to ${limit} in a restart`,
+    ),
     `Data:     ${[...new Set(data)].join(', ') || 'none yet'}; volumes that are added later are included`,
     `Backups:  ${labels[BACKUP_LABEL] ? backups : 'none'}`,
     ...(sizeBytes

@@ -98,12 +98,15 @@ const SINCE_0_5_0 = [
   'standby-max-interval',
 ] as const
 
+const SINCE_0_6_0 = ['request-holds'] as const
+
 /** The features by the release that added them, the oldest first. */
 const RELEASES = [
   ['0.2.0', SINCE_0_2_0],
   ['0.3.0', SINCE_0_3_0],
   ['0.4.0', SINCE_0_4_0],
   ['0.5.0', SINCE_0_5_0],
+  ['0.6.0', SINCE_0_6_0],
 ] as const
 
 /** The name of something that older versions do not support. */

@@ -9,6 +9,7 @@ import { extendedUnitLabels } from './extended-units.js'
 import type { FeatureName } from './features.js'
 import { LABELS, labelGroup } from './label-table.js'
 import { HEALTH_LABEL, usesReadiness } from './readiness.js'
+import { HOLD_LABEL, REQUEST_HOLDS } from './request-hold.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from './restore-points.js'
 import { SECRET_ENV_LABEL, usesSecretEnv } from './secret-env.js'
 import { labelledVersion, SOURCE_LABEL } from './source-label.js'
@@ -239,6 +240,15 @@ export const LABEL_GATES: readonly LabelGate[] = [
     usesIn: onService(
       'the label shoal.domain.max-error-rate',
       ({ service, container }) => 'shoal.domain.max-error-rate' in { ...container, ...service },
+    ),
+    // Any node may become a gateway.
+    nodes: 'all',
+  },
+  {
+    feature: REQUEST_HOLDS,
+    usesIn: onService(
+      `the label ${HOLD_LABEL}`,
+      ({ service, container }) => HOLD_LABEL in { ...container, ...service },
     ),
     // Any node may become a gateway.
     nodes: 'all',

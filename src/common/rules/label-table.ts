@@ -201,6 +201,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'A path that each gateway requests every 10 s. Three failures in a row are a problem',
     usage: { default: 'no check', example: '/health' },
   },
+  'shoal.domain.hold': {
+    places: ['service', 'container'],
+    role: 'deployer',
+    meaning:
+      'How long gateways [hold requests](holds.md) while the service or another one of its stack restarts: `1s` to `5m`. With `none`, its restarts hold no route',
+    usage: { default: 'its own routes are not held', example: '30s' },
+  },
   'shoal.domain.max-error-rate': {
     places: ['service', 'container'],
     role: 'deployer',

@@ -437,6 +437,12 @@ const DEFINITIONS = {
     meaning: 'Its version does not serve domains with a wildcard, h2c or access rules',
     remedy: 'Upgrade it, or take its address out of DNS',
   },
+  gateway_cannot_hold: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning: 'It ignores `shoal.domain.hold`, since its Shoal is older or its HAProxy was built without Lua',
+    remedy: "Upgrade Shoal there, or install the distribution's HAProxy",
+  },
   gateway_isolation_missing: {
     subjects: ['node'],
     severity: 'warning',
@@ -470,7 +476,8 @@ const DEFINITIONS = {
     subjects: ['domain'],
     severity: 'critical',
     isOutage: true,
-    meaning: 'A quarter or more of its responses have a status 5xx, or its `shoal.domain.check` fails',
+    meaning:
+      'A quarter or more of its responses have a status 5xx, its `shoal.domain.check` fails, or a [hold](holds.md) lasts over 15 s',
     remedy: "Check that the service listens on 0.0.0.0 and the route's port. See `shoal service logs SERVICE`",
   },
   certificate_failed: {

@@ -7,7 +7,7 @@ export {
   volumesOf,
   withDeployedVolumes,
 } from './conflicts.js'
-export { replacing } from './host-options.js'
+export { hostAddress, replacing } from './host-options.js'
 export { oneHostWarnings } from './one-host-warnings.js'
 export {
   type Existing,

@@ -1,6 +1,7 @@
 import { type DomainRoute, type FailingRoute, type Node, NodeState, type Service, TaskReadiness } from '#proto'
 import { printable } from '../../common/printable.js'
-import { desiredReplicas, isRunning } from '../objects/index.js'
+import { LONG_HOLD_MS } from '../../common/rules/request-hold.js'
+import { isRunning, isStopped } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { dependencyOutage, nodeFailure, problemKey, serviceOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
@@ -37,9 +38,11 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
   if (failure.checkError && tasks.some((task) => task.status?.readiness === TaskReadiness.READINESS_SUSPENDED))
     return null
   const nodeIds = tasks.map((task) => task.nodeId).filter((id) => missesHeartbeats(view.get('node', id)))
-  const what = failure.checkError
-    ? 'fails its check'
-    : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
+  const what = failure.hasLongHold
+    ? 'keeps requests waiting'
+    : failure.checkError
+      ? 'fails its check'
+      : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
   const errors = `${what}${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
   const { cause, remedy } = diagnose(failure, name, route)
   const [onlyGateway, ...otherGateways] = selectedNodes(view)
@@ -85,6 +88,11 @@ function diagnose(
   service: string,
   { port, checkPath }: DomainRoute,
 ): Pick<Problem, 'cause' | 'remedy'> {
+  if (failure.hasLongHold)
+    return {
+      cause: `service ${service}, or another one of its stack, has not been ready for over ${LONG_HOLD_MS / 1000} s`,
+      remedy: `see shoal service ps ${service}`,
+    }
   if (failure.hasConnectErrors)
     return {
       cause: `the gateway cannot connect to port ${port} of service ${service}`,
@@ -105,7 +113,3 @@ function diagnose(
 
 const missesHeartbeats = (node: Node | null): boolean =>
   node?.status?.state !== NodeState.NODE_READY || node.status.unresponsive
-
-/** An operator has stopped the service, so its errors are expected. */
-const isStopped = (service: Service): boolean =>
-  (service.halt?.all ?? false) || (service.spec?.mode?.replicated != null && desiredReplicas(service) === 0)

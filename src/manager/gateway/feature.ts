@@ -11,6 +11,8 @@ import { AddressReconciler } from './address-reconciler.js'
 import { DnsChecks, LegoMonitor } from './dns-checks.js'
 import { failingDomainProblems } from './failing-domains.js'
 import { GatewayControl } from './gateway-control.js'
+import { admitHold, holdProblems } from './hold-checks.js'
+import { HoldReconciler } from './hold-reconciler.js'
 import { CertificateIssuer } from './issuer.js'
 import { Lego } from './lego.js'
 import { gatewayProblems } from './problems.js'
@@ -32,6 +34,7 @@ export const gateway: Feature<GatewayControl> = {
       const { next, nowMs } = change
       admitAddressJob(tx, change)
       admitErrorLimit(next)
+      admitHold(next)
       admitDomains(tx, { id: next.id, spec: next.spec! }, nowMs)
     },
     validateNode: admitPublicAddress,
@@ -45,7 +48,7 @@ export const gateway: Feature<GatewayControl> = {
       checkFileRemoval(view, kind, name)
     },
   },
-  problems: [gatewayProblems, failingDomainProblems, releaseProblems, addressProblems],
+  problems: [gatewayProblems, failingDomainProblems, releaseProblems, addressProblems, holdProblems],
   api: {
     service: Gateway,
     create: (modules) => new GatewayControl(modules, new DnsChecks({ ...modules, solver: solverOf(modules) })),
@@ -61,6 +64,7 @@ export const gateway: Feature<GatewayControl> = {
         ...given.acme,
         solver: solverOf(modules),
       }),
+      new HoldReconciler(forComponent(given, 'holds')),
       new AddressReconciler(forComponent(given, 'addresses')),
       new LegoMonitor(dnsChecks!, modules),
     ]

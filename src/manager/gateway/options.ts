@@ -103,3 +103,7 @@ export const ADDRESS_RUN_TIMEOUT_MS = 2 * MINUTE_MS
 export const ADDRESS_REFRESH = { minMs: 15_000, maxMs: HOUR_MS } as const
 /** The length limit of an address job's stored error, in characters. */
 export const ADDRESS_ERROR_CHARS_MAX = 500
+/** How long a stop waits for the running requests of held routes, in ms. It takes at most a third of the hold. */
+export const HOLD_DRAIN_MAX_MS = 10_000
+/** How long a hold goes on after a task without a health check or a domain has started, in ms. */
+export const HOLD_START_MS = 5_000

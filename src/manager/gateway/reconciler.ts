@@ -17,6 +17,7 @@ import type { ReadView, Store, StoreEvent, Transaction } from '../store/index.js
 import { bindStoredSettings } from './binding.js'
 import { certificateOfSecret } from './certificate.js'
 import { sharedWildcards, usesDns } from './dns-settings.js'
+import { withStoredHold } from './hold-plan.js'
 import { secretOf } from './labels.js'
 import { ensureGatewayNetwork, reconcileAttachments } from './network.js'
 import { DAY_MS, HOUR_MS } from './options.js'
@@ -146,7 +147,7 @@ function nextDomain(view: ReadView, name: string, desired: PlannedDomain | null,
   const domain = {
     ...(stored.dnsSettings === desired.dnsSettings ? stored : withoutBackoff(stored)),
     ...desired,
-    routes: desired.routes.map((route) => withTaskPorts(view, route, stored.routes)),
+    routes: desired.routes.map((route) => withStoredHold(withTaskPorts(view, route, stored.routes), stored.routes)),
     ...(isSameMode ? {} : { order: null, failure: null, renewalRequested: false }),
   }
   if (domain.wildcard !== '') return withWildcard(view, domain, millis(now))

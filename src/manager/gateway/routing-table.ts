@@ -2,6 +2,7 @@ import { DomainRoute, type GatewaySpec, RouteAccess, type Service } from '#proto
 import { ShoalError } from '../../common/index.js'
 import { TLS_LABEL } from '../../common/rules/domain-labels.js'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
+import { holdLimitMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { defaultTls, usesDns } from './dns-settings.js'
 import { type DomainLabels, secretOf, storedDomainLabels } from './labels.js'
@@ -49,7 +50,8 @@ export class RoutingTable {
 
   /** Adds the routes and redirects that conflict with no others. Returns the first error; null if there is none. */
   add(service: Pick<Service, 'id' | 'spec'>, labels: DomainLabels): string | null {
-    const target = this.#targetOf(service, labels)
+    const stored = this.view.get('service', service.id)
+    const target = { ...this.#targetOf(service, labels), holdLimitMs: stored ? holdLimitMs(stored) : 0 }
     const conflicts = [
       ...labels.routes.map(({ name, path, port, checkPath = '' }) =>
         this.#addRoute(name, { ...target, path, port, checkPath }, this.tlsOf(service, labels, name)),

@@ -346,6 +346,7 @@ function sizeOf(view: ReadView, serviceId: string, limit: number): number {
 function concernsPlans(old: Task, task: Task): boolean {
   if (old.desiredState !== task.desiredState || old.nodeId !== task.nodeId || old.replace !== task.replace) return true
   if (old.status?.readiness !== task.status?.readiness) return true
+  if (old.hold?.isDrained !== task.hold?.isDrained) return true
   if (isWaitingForVolume(task)) return true
   // A stop-first update waits until this task is prepared.
   if (task.predecessorId !== '' && stateOf(old) < TaskState.TASK_READY && stateOf(task) >= TaskState.TASK_READY)

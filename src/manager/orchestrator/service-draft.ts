@@ -51,6 +51,7 @@ import { fenceConflict } from '../volume-model/fence-checks.js'
 import { hasLease, inheritedLocation, usesAtHome } from '../volume-model/policy.js'
 import { mountsNamedVolume } from '../volume-model/uses.js'
 import { isSharedInUpdate, isSoleWriter } from '../volume-model/writers.js'
+import { holdRequest, tasksToHold } from './held-stops.js'
 import { asOfTask, newTask, withRecoveryOf } from './new-task.js'
 import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
 import { PlannedStops } from './planned-stops.js'
@@ -428,12 +429,17 @@ export class ServiceDraft {
         present !== null && present.specVersion?.index === planned && present.pendingDelete === service.pendingDelete
       )
     }
+    const toHold = yield* tasksToHold(this.view, this, this.#desired)
     for (const slot of this.#slots.values()) {
       yield
       for (const task of slot) {
         const record = this.stops.recordOf(task)
         if (record) units.push(record)
+        const request = holdRequest(task, toHold.has(task.id))
+        if (request) units.push(request)
       }
+      // The slot stays as it is, and is planned again when the gateways are ready.
+      if (slot.some((task) => toHold.has(task.id) && !task.hold?.isDrained)) continue
       const created = slot.filter((t) => this.#created.has(t.id))
       const changed = slot.filter((t) => !this.#created.has(t.id) && this.#desired.has(t.id))
       if (created.length + changed.length === 0) continue

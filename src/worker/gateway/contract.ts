@@ -3,7 +3,8 @@ import type { BackendStats } from './haproxy-socket.js'
 import type { DesiredState, Server } from './proxy-state.js'
 
 /** What a proxy that serves reports. */
-export type ProxyStatus = Omit<GatewayStatus, 'error' | 'failingRoutes' | 'unreachableRoutes'>
+export type ProxyStatus = Pick<GatewayStatus, 'revision' | 'domainsVersion' | 'proxyVersion' | 'rejected'> &
+  Partial<Pick<GatewayStatus, 'lacksLua'>>
 
 /** What /.shoal/health answers. `partial` fails only the strict check. */
 export type GatewayHealth = 'ok' | 'partial' | 'unreachable'
@@ -22,6 +23,19 @@ export interface RouteStats extends BackendStats {
   /** Set if the route has a check. */
   readonly checkPath?: string
   readonly servers?: readonly ServerStats[]
+  /** Set while there is a reason to hold the route, also after the hold has expired. */
+  readonly hold?: HoldStats
+}
+
+/** The hold of one route. */
+export interface HoldStats {
+  /** The id of the leader's hold; "" if it has expired here, or the route only lacks a ready task. */
+  readonly id: string
+  readonly elapsedMs: number
+  /** How many requests have waited in it. */
+  readonly heldRequests: number
+  /** How many requests the route's tasks are still answering. */
+  readonly runningRequests: number
 }
 
 /** The reverse proxy of a gateway node. Calls of `apply` and `remove` must not overlap. */

@@ -3,6 +3,7 @@ import type { Clock, Timer } from '../../common/index.js'
 import type { GatewayProxy, RouteStats } from './contract.js'
 import { ErrorWindow } from './error-window.js'
 import type { RouteCounts } from './health.js'
+import { isLongHold } from './holds.js'
 import { RouteCheck } from './route-check.js'
 import { findUnreachable, type Ping } from './task-probes.js'
 
@@ -84,8 +85,9 @@ export class FailingRouteMonitor {
       if (stats.readyServers > 0) counts[state.condition]++
       states.set(domain + path, state)
       const { window, check } = state
-      if ((window.failure || check.error) && routes.length < ROUTES_MAX)
-        routes.push(FailingRoute.create({ domain, path, ...window.failure, checkError: check.error }))
+      const hasLongHold = !window.failure && isLongHold(stats.hold)
+      if ((window.failure || check.error || hasLongHold) && routes.length < ROUTES_MAX)
+        routes.push(FailingRoute.create({ domain, path, ...window.failure, checkError: check.error, hasLongHold }))
     }
     this.#states = states
     this.modules.onPolled?.(counts)

@@ -21,8 +21,9 @@ export function runtimeCommands(from: ProxyState, to: ProxyState, pemOf: (name: 
   const certificates = certificateCommands(from, to, pemOf)
   return [
     ...servers.added,
-    ...servers.removed,
+    // A route is held before it loses its last server.
     ...maps.added,
+    ...servers.removed,
     ...certificates.added,
     ...maps.removed,
     ...servers.ofRemovedRoutes,

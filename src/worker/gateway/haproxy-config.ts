@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
 import { ACCESS_RULES, accessSections, clientAddressRules } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
+import { FRONTEND_DEFAULTS, HOLD_FILE, HOLD_RULES, HOLD_SCRIPT, holdSections } from './haproxy-hold.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
 import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, HEADERS_MAX } from './options.js'
@@ -19,6 +20,7 @@ export const SOCKETS_DIR = '/run/haproxy'
 export const ADMIN_SOCKET = 'admin.sock'
 export const MASTER_SOCKET = 'master.sock'
 export const CHECK_SOCKET = 'check.sock'
+const HOLD_SOCKET = 'hold.sock'
 /** Names the backend of a request on that socket. */
 export const CHECK_BACKEND_HEADER = 'x-shoal-backend'
 
@@ -57,6 +59,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
     [CERTIFICATE_LIST, text(certificates)],
     [HEALTH_MAP, 'health ok\n'],
     [APR1_FILE, APR1_SCRIPT],
+    [HOLD_FILE, HOLD_SCRIPT],
     [
       CONFIG_FILE,
       text([
@@ -65,6 +68,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
         CHECK_FRONTEND,
         ...accessSections(state),
         ...RESPONSE_SECTIONS,
+        ...holdSections(`${SOCKETS_DIR}/${HOLD_SOCKET}`),
         ...backendSections(state),
       ]),
     ],
@@ -92,6 +96,7 @@ global
   tune.http.maxhdr ${HEADERS_MAX + 1}
 .if feature(LUA)
   lua-load ${APR1_FILE}
+  lua-load ${HOLD_FILE}
 .endif
 
 defaults base
@@ -175,9 +180,10 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
       ['x-forwarded-host', '%[req.hdr(host)]'],
     ].map(([name, value]) => `http-request add-header ${name} ${value} unless { req.hdr(${name}) -m found }`),
     ...RESPONSE_RULES,
+    ...HOLD_RULES,
     `use_backend %[${routeField('backend')}]`,
   ]
-  return ['frontend gateway from base', ...rules.map((rule) => `  ${rule}`), '']
+  return [...FRONTEND_DEFAULTS, 'frontend gateway from gateway', ...rules.map((rule) => `  ${rule}`), '']
 }
 
 function backendSections({ backendCount, backends, files = [] }: ProxyState): string[] {

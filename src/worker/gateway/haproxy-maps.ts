@@ -10,7 +10,7 @@ export const ROUTES_MAP = 'routes.map'
 export const CLOSED_BACKEND = 'closed'
 
 /** The fields of a value in the routes' map, separated by colons. One lookup gives all, so that they change together. */
-const ROUTE_FIELDS = ['backend', 'service', 'rules', 'scope'] as const
+const ROUTE_FIELDS = ['backend', 'service', 'rules', 'hold', 'scope'] as const
 
 /** The sample expression for a field of the request's route. */
 export const routeField = (name: (typeof ROUTE_FIELDS)[number]): string =>
@@ -51,6 +51,8 @@ function routeEntry(route: Backend, backend: string): [string, string] {
     backend,
     service: route.serviceId,
     rules: [...(route.allow ? ['allow'] : []), ...(route.usersId ? ['auth'] : [])].join('+') || 'none',
+    // When its hold expires, in ms since 1970; 0 while it is not held.
+    hold: route.holdLimitMs && backend !== CLOSED_BACKEND ? (route.heldUntilMs ?? 0) : 'none',
     scope: route.path === '' ? 'root' : 'prefix',
   }
   return [`${route.domain}${route.path}/`, ROUTE_FIELDS.map((name) => fields[name]).join(':')]

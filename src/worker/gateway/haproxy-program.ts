@@ -16,6 +16,8 @@ export interface Program {
   readonly version: string
   /** The paths of its shared libraries. Absent from the records of 0.2.0. */
   readonly libraries?: readonly string[]
+  /** Absent from the records of 0.5.0. */
+  readonly hasLua?: boolean
   /** Changes when the program or one of its libraries is upgraded. */
   readonly stamp: string
 }
@@ -25,9 +27,12 @@ export async function findProgram(dirs: readonly string[], known: Program | null
   for (const dir of dirs.filter(isAbsolute)) {
     const path = await realpath(join(dir, 'haproxy')).catch(() => null)
     if (path === null) continue
-    if (known?.libraries && known.stamp === (await stampOf([path, ...known.libraries]))) return known
+    if (known?.libraries && known.hasLua !== undefined && known.stamp === (await stampOf([path, ...known.libraries])))
+      return known
     const libraries = await librariesOf(path)
-    return { path, libraries, stamp: await stampOf([path, ...libraries]), version: await versionOf(path) }
+    const version = await versionOf(path)
+    const { isOk: hasLua } = await run(path, ['-cc', 'feature(LUA)'], '/')
+    return { path, libraries, hasLua, stamp: await stampOf([path, ...libraries]), version }
   }
   throw unavailable('noProxy', 'HAProxy is not installed: install it (apt install haproxy, or dnf install haproxy)')
 }

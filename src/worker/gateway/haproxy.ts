@@ -6,10 +6,12 @@ import type { GatewayHealth, GatewayProxy, ProxyStatus, RouteStats } from './con
 import { sendCheck } from './haproxy-check.js'
 import { closeCommand, healthCommand, runtimeCommands } from './haproxy-commands.js'
 import { ADMIN_SOCKET, certificateFile, MASTER_SOCKET, renderFiles } from './haproxy-config.js'
+import { parseHeldRequests, SHOW_HOLDS } from './haproxy-hold.js'
 import { backendName } from './haproxy-maps.js'
 import { checkConfig, findProgram, type Program } from './haproxy-program.js'
 import { parseResponses } from './haproxy-responses.js'
 import { parseStats, sendCommand } from './haproxy-socket.js'
+import { holdStats, withHolds } from './holds.js'
 import { LOAD_POLL_MS, LOAD_TIMEOUT_MS } from './options.js'
 import { hasIpv6, type ProxyContainer } from './proxy-container.js'
 import type { ProxyFiles } from './proxy-files.js'
@@ -128,13 +130,17 @@ export class Haproxy implements GatewayProxy {
     const state = this.#record?.state
     if (!state || !this.isRunning) return []
     const stats = parseStats(await this.#send(ADMIN_SOCKET, { line: 'show stat -1 6 -1' }))
-    return state.backends.flatMap(({ index, domain, path, checkPath, servers: slots }) => {
+    const hasHolds = this.#record?.program.hasLua && state.backends.some((b) => b.heldUntilMs)
+    const held = hasHolds ? parseHeldRequests(await this.#send(ADMIN_SOCKET, { line: SHOW_HOLDS })) : null
+    return state.backends.flatMap((backend) => {
+      const { index, domain, path, checkPath, servers: slots } = backend
       const own = stats.get(backendName(index))
       const servers = slots.map((server, slot) => {
         const s = stats.get(`${backendName(index)}/s${slot}`)
         return { ...server, errors: s ? (s.responses['5xx'] ?? 0) + s.connectErrors + s.responseErrors : 0 }
       })
-      return own ? [{ domain, path, ...(checkPath && { checkPath }), ...own, servers }] : []
+      const hold = own && held && holdStats(backend, { held, running: own.active, nowMs: this.modules.clock.now() })
+      return own ? [{ domain, path, ...(checkPath && { checkPath }), ...own, servers, ...(hold && { hold }) }] : []
     })
   }
 
@@ -202,8 +208,9 @@ export class Haproxy implements GatewayProxy {
 
   /** Changes the running process. Null if that takes a reload. */
   async #update(current: ProxyState, desired: DesiredState): Promise<ProxyState | null> {
-    const next = nextState(current, desired)
-    if (!next) return null
+    const advanced = nextState(current, desired)
+    if (!advanced) return null
+    const next = this.#withHolds(advanced)
     // A slot keeps its counters when it loses its task.
     const nextTasks = tasksByServer(next)
     if ([...tasksByServer(current)].some(([server, taskId]) => nextTasks.get(server) !== taskId))
@@ -240,7 +247,7 @@ export class Haproxy implements GatewayProxy {
     for (;;) {
       signal.throwIfAborted()
       const desired = this.#rejected.substitute(given)
-      const state = initialState(desired)
+      const state = this.#withHolds(initialState(desired))
       await this.#writeFiles(state, desired.domains)
       const alerts = await checkConfig(program, this.modules.files.configDir)
       if (alerts.length === 0) {
@@ -250,6 +257,10 @@ export class Haproxy implements GatewayProxy {
       if (!this.#rejected.reject(given.domains, alerts, previous))
         throw unavailable('proxyConfig', `HAProxy refuses its configuration: ${printable(alerts[0]!, 400)}`)
     }
+  }
+
+  #withHolds(state: ProxyState): ProxyState {
+    return withHolds(state, this.#record?.state ?? null, this.modules.clock.now())
   }
 
   async #writeFiles(state: ProxyState, domains: readonly ServedDomain[]): Promise<void> {
@@ -323,6 +334,7 @@ export class Haproxy implements GatewayProxy {
       domainsVersion: record.domainsVersion,
       proxyVersion: record.program.version,
       rejected: this.#rejected.reasons,
+      ...(record.program.hasLua === false && { lacksLua: true }),
     }
   }
 }

@@ -36,3 +36,9 @@ export const LISTEN_POLL_MS = 100
 export const DRAIN_POLL_MS = 100
 /** How long a task is drained if its service has no stop grace period, in ms. */
 export const DRAIN_DEFAULT_MS = 10_000
+/** How many requests may wait in the hold of one route, and in all holds. An upload fills about five buffers. */
+export const HELD_REQUESTS_MAX = { route: 1_000, total: 2_000 } as const
+/** How often a waiting request checks its hold, and the daemon counts the running requests of a held route, in ms. */
+export const HOLD_POLL_MS = 100
+/** The interval between two requests that a route's hold releases, in ms. */
+export const RELEASE_INTERVAL_MS = 5

@@ -49,12 +49,18 @@ export interface Route {
   readonly usersId?: string
   readonly errorPageId?: string
   readonly checkPath?: string
+  /** How long its requests may be held, in ms. */
+  readonly holdLimitMs?: number
+  /** The id of the leader's hold. */
+  readonly holdId?: string
 }
 
 /** The backend of one route. */
 export interface Backend extends Route {
   readonly index: number
   readonly servers: readonly Server[]
+  /** When its hold expires or has expired, in ms since 1970. */
+  readonly heldUntilMs?: number
 }
 
 export interface Host {
@@ -141,7 +147,7 @@ function routesOf({ domains, files = [] }: DesiredState): Route[] {
 }
 
 function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string>): Route {
-  const { path, serviceId, port, taskPorts, h2c, h2cOnly, access, errorPageId, checkPath } = given
+  const { path, serviceId, port, taskPorts, h2c, h2cOnly, access, errorPageId, checkPath, holdLimitMs, hold } = given
   const route: Route = {
     domain,
     path,
@@ -149,6 +155,7 @@ function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string
     port,
     ...(Object.keys(taskPorts).length > 0 ? { taskPorts } : {}),
     ...(checkPath ? { checkPath } : {}),
+    ...(holdLimitMs > 0 ? { holdLimitMs, ...(hold && { holdId: hold.id }) } : {}),
     ...(h2c ? { isH2c: true } : {}),
     ...(h2cOnly ? { isH2cOnly: true } : {}),
     ...(fileIds.has(errorPageId) ? { errorPageId } : {}),

@@ -15,6 +15,7 @@ import { printable } from '../../common/printable.js'
 import type { GatewayHealth, GatewayProxy, RouteStats } from './contract.js'
 import { FailingRouteMonitor } from './failing-routes.js'
 import { HealthTracker, type RouteCounts } from './health.js'
+import { HoldMonitor } from './hold-monitor.js'
 import { RETRY, STATUS_INTERVAL_MS, UPGRADE_CHECK_MS } from './options.js'
 import type { DesiredState } from './proxy-state.js'
 import type { Ping } from './task-probes.js'
@@ -55,12 +56,14 @@ export class GatewaySupervisor {
   readonly #mutex = new Mutex()
   readonly #stop = new AbortController()
   readonly #failing: FailingRouteMonitor
+  readonly #holds: HoldMonitor
 
   constructor(
     private readonly proxy: GatewayProxy,
     private readonly modules: SupervisorModules,
   ) {
     const { clock } = modules
+    this.#holds = new HoldMonitor({ clock, stats: () => proxy.stats(), onChange: () => this.#report() })
     this.#failing = new FailingRouteMonitor({
       clock,
       stats: () => proxy.stats(),
@@ -84,6 +87,7 @@ export class GatewaySupervisor {
   async stop(): Promise<void> {
     this.#stop.abort()
     this.#failing.stop()
+    this.#holds.stop()
     await this.#mutex.idle()
     this.#timer?.cancel()
     this.#reportTimer?.cancel()
@@ -106,6 +110,7 @@ export class GatewaySupervisor {
         ...this.#status,
         failingRoutes: this.#failing.routes,
         unreachableRoutes: this.#unreachableRoutes,
+        drainedHoldIds: this.#holds.drainedIds,
       }
     )
   }
@@ -199,6 +204,7 @@ export class GatewaySupervisor {
       if (!isGateway) await this.proxy.remove()
       const status = isGateway ? await this.proxy.apply(this.#desired(), signal) : null
       this.#setStatus(status && GatewayStatus.create(status))
+      this.#holds.update([...this.#domains.values()])
       this.#failures = 0
       this.#timer?.cancel()
       if (status) this.#watch()

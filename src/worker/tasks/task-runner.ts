@@ -481,6 +481,7 @@ function sameForContainer(a: Task, b: Task): boolean {
       monitor: null,
       earlierFailures: 0,
       blockedStop: null,
+      hold: null,
       spec: t.spec?.container ? { ...t.spec, container: { ...t.spec.container, pullOptions: null } } : t.spec,
     })
   return Buffer.compare(bare(a), bare(b)) === 0

@@ -73,6 +73,8 @@ export class ProxyKit {
   log = ''
   /** Appended to the configuration. */
   extraConfig = ''
+  /** Changes the configuration before it is written. */
+  editConfig = (text: string): string => text
   readonly dir = mkdtempSync(join(tmpdir(), 'shoal-proxy-'))
   proxy: Haproxy
   #errors = ''
@@ -218,7 +220,7 @@ export class ProxyKit {
       .replace(/ *bind :::.*\n/g, '')
       .replace('bind :80', `bind 127.0.0.1:${this.ports.http}`)
       .replace('bind :443', `bind 127.0.0.1:${this.ports.https}`)
-    return local + this.extraConfig
+    return this.editConfig(local) + this.extraConfig
   }
 
   async stop(): Promise<void> {

@@ -8,6 +8,7 @@ import { volumeName } from '../../../../src/manager/volume-model/lookup.js'
 import { volumeUses } from '../../../../src/manager/volume-model/uses.js'
 import type { FencedContainer } from '../../../../src/worker/failover/contract.js'
 import type { Dependencies, Executor, TaskController, TaskExit } from '../../../../src/worker/index.js'
+import { GatewayHolds } from './gateway-holds.js'
 import type { Host } from './host.js'
 import type { Process } from './process.js'
 
@@ -92,6 +93,7 @@ export function createExecutor(host: Host, process: Process): Executor {
   const { sim, containers } = host
   const nothing = async (): Promise<void> => {}
   let gateway: GatewayStatus | null = null
+  const holds = new GatewayHolds(host, process)
   return {
     describe: async () =>
       NodeDescription.create({
@@ -100,7 +102,7 @@ export function createExecutor(host: Host, process: Process): Executor {
         resources: { nanoCpus: 8e9, memoryBytes: 2 ** 34, generic: [], pids: 0 },
         features: [...FEATURES],
         dataPathAddress: host.address,
-        gateway,
+        gateway: gateway && { ...gateway, drainedHoldIds: holds.drainedIds },
         disk: host.raftDisk.full > 0 ? FULL_DISK : null,
         ...host.description,
       }),
@@ -118,7 +120,9 @@ export function createExecutor(host: Host, process: Process): Executor {
       containers.get(id)?.end(137)
       containers.delete(id)
     },
-    applyGatewayUpdate({ assignment, domains }, onChange) {
+    applyGatewayUpdate(update, onChange) {
+      const { assignment, domains } = update
+      holds.apply(update, onChange)
       const domainsVersion = Math.max(gateway?.domainsVersion ?? 0, ...domains.map((d) => d.version))
       gateway = assignment && GatewayStatus.create({ revision: assignment.revision, domainsVersion })
       onChange()

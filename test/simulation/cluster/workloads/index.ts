@@ -10,6 +10,7 @@ import { faults } from './faults.js'
 import { forecast } from './forecast.js'
 import { gateway } from './gateway.js'
 import { groups } from './groups.js'
+import { holds } from './holds.js'
 import { hungJobs } from './hung-jobs.js'
 import { incidents } from './incidents.js'
 import { leaderLoops } from './leader-loops.js'
@@ -58,6 +59,7 @@ export const WORKLOADS: readonly Workload[] = [
   forecast,
   gateway,
   groups,
+  holds,
   hungJobs,
   replicaBackups,
   incidents,

@@ -1,0 +1,39 @@
+// What keeps the label shoal.domain.hold from working.
+import type { Service } from '#proto'
+import { badLabel } from '../../common/rules/domain-route.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { remedy } from '../../common/rules/remedy.js'
+import { checkHoldValue, HOLD_LABEL, isNoHold, REQUEST_HOLDS } from '../../common/rules/request-hold.js'
+import { hasFeature, holdLabelOf, usesGateway } from '../objects/index.js'
+import type { Problem, ProblemRule } from '../problems/contract.js'
+import { nodeName, selectedNodes } from './gateway-nodes.js'
+
+/** Checks the label of a service. @throws invalid `badLabel` */
+export function admitHold(service: Service): void {
+  const value = holdLabelOf(service)
+  if (value === undefined || isNoHold(value)) return
+  checkHoldValue(value)
+  if (!usesGateway(service))
+    throw badLabel(HOLD_LABEL, 'only the requests of a domain are held: set it on the service that has shoal.domain')
+}
+
+/** Gateways that cannot hold requests, while a route asks for that. */
+export const holdProblems: ProblemRule = (view) => {
+  const domain = view.list('domain').find(({ routes }) => routes.some((route) => route.holdLimitMs > 0))
+  if (!domain) return []
+  return selectedNodes(view).flatMap((node): Problem[] => {
+    const status = node.description?.gateway
+    if (!status || (hasFeature(node, REQUEST_HOLDS) && !status.lacksLua)) return []
+    const [cause, fix] = status.lacksLua
+      ? ['its HAProxy was built without Lua', "install the distribution's package haproxy there"]
+      : ['it has an older Shoal', `upgrade it to ${versionNeededFor(REQUEST_HOLDS)}`]
+    return [
+      {
+        kind: 'gateway_cannot_hold',
+        subject: { type: 'node', name: nodeName(node), id: node.id },
+        cause: `cannot hold the requests of ${domain.id} in a restart because ${cause}`,
+        ...remedy(fix),
+      },
+    ]
+  })
+}

@@ -1,0 +1,136 @@
+// When the leader begins and ends the hold of a route, and when a task that waits for one may be stopped. Pure.
+import type { DomainRoute, RouteHold, Service, Task } from '#proto'
+import { REQUEST_HOLDS } from '../../common/rules/request-hold.js'
+import {
+  clusterMs,
+  equal,
+  hasFeature,
+  holdLimitMs,
+  isAwaitedInHolds,
+  isLostNode,
+  isReady,
+  isRunning,
+  stackOf,
+  statusMs,
+  usesGateway,
+} from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { currentStatus, selectedNodes } from './gateway-nodes.js'
+import { HOLD_DRAIN_MAX_MS, HOLD_START_MS } from './options.js'
+import { serviceIdOf } from './routing-table.js'
+
+export interface HoldPlan {
+  readonly writes: readonly ((tx: Transaction) => void)[]
+  /** The cluster time at which the plan changes by itself; Infinity if no route is held. */
+  readonly wakeAtMs: number
+}
+
+/** Returns the route with the hold that it has in the store. Only `planHolds` changes that. */
+export function withStoredHold(route: DomainRoute, stored: readonly DomainRoute[]): DomainRoute {
+  const hold = route.holdLimitMs > 0 && stored.find((r) => serviceIdOf(r) === serviceIdOf(route))?.hold
+  return hold ? { ...route, hold } : route
+}
+
+/**
+ * Returns the next step of all holds.
+ *
+ *   a task asks ─> routes held ─> gateways drained ─> task stopped ─> its service ready again ─> routes released
+ *
+ * @param requests the tasks that have `hold`, and still run
+ * @param nowMs in cluster time
+ */
+export function planHolds(view: ReadView, requests: readonly Task[], nowMs: number): HoldPlan {
+  const waiting = requests.filter((task) => !task.hold!.isDrained)
+  const times: number[] = []
+  const hasPassed = (timeMs: number): boolean => {
+    if (timeMs > nowMs) times.push(timeMs)
+    return timeMs <= nowMs
+  }
+  const holds = new Map<Service, RouteHold | null>()
+  const writes: HoldPlan['writes'][number][] = []
+  for (const domain of view.list('domain')) {
+    const wanted = new Map<string, RouteHold | null>()
+    for (const route of domain.routes) {
+      const service = route.holdLimitMs > 0 ? view.get('service', serviceIdOf(route)) : null
+      if (!service) continue
+      if (!holds.has(service)) holds.set(service, nextHold(view, { service, route, waiting, nowMs }, hasPassed))
+      if (!equal(holds.get(service), route.hold)) wanted.set(service.id, holds.get(service)!)
+    }
+    if (wanted.size > 0) writes.push((tx) => setHolds(tx, domain.id, wanted))
+  }
+  // Gateways report only on holds that are stored.
+  for (const task of writes.length > 0 ? [] : waiting) {
+    const own = [...holds].filter(([, hold]) => hold?.serviceIds.includes(task.serviceId))
+    const isOver = ([service, hold]: (typeof own)[number]): boolean =>
+      isDrained(view, hold!) ||
+      hasPassed(clusterMs(task.hold!.since) + Math.min(HOLD_DRAIN_MAX_MS, holdLimitMs(service) / 3))
+    if (own.every(isOver)) writes.push((tx) => markDrained(tx, task.id))
+  }
+  return { writes, wakeAtMs: Math.min(...times) }
+}
+
+interface HoldInput {
+  readonly service: Service
+  /** One of its stored routes. */
+  readonly route: DomainRoute
+  readonly waiting: readonly Task[]
+  readonly nowMs: number
+}
+
+function nextHold(view: ReadView, input: HoldInput, hasPassed: (timeMs: number) => boolean): RouteHold | null {
+  const { service, route, waiting, nowMs } = input
+  const hold = route.hold && !hasPassed(route.hold.sinceMs + route.holdLimitMs) ? route.hold : null
+  const stack = stackOf(service.spec)
+  // Gateways hold for the service's own tasks without the leader.
+  const asking = waiting
+    .map((task) => task.serviceId)
+    .filter((id) => id !== service.id && stackOf(view.get('service', id)?.spec) === stack)
+  const restarting = (hold?.serviceIds ?? []).filter((id) => isRestarting(view, id, hasPassed))
+  const serviceIds = [...new Set([...restarting, ...asking])].sort()
+  if (serviceIds.length === 0) return null
+  const sinceMs = hold?.sinceMs ?? Math.floor(nowMs)
+  return { id: `${service.id}/${sinceMs}`, sinceMs, serviceIds }
+}
+
+/** Whether the service has no task that works, apart from those that are about to be stopped. */
+function isRestarting(view: ReadView, serviceId: string, hasPassed: (timeMs: number) => boolean): boolean {
+  const service = view.get('service', serviceId)
+  if (!service || !isAwaitedInHolds(service)) return false
+  return !view
+    .tasksOfService(serviceId)
+    .some(
+      (task) =>
+        isReady(task) &&
+        task.hold === null &&
+        (usesGateway(service) || hasHealthCheck(task) || hasPassed(statusMs(task) + HOLD_START_MS)),
+    )
+}
+
+/** The leader does not know the health check of an image. */
+function hasHealthCheck({ spec }: Task): boolean {
+  const [kind = 'NONE'] = spec?.container?.healthcheck?.test ?? []
+  return kind !== 'NONE'
+}
+
+/** Whether each gateway that can hold requests has reported that none runs. */
+const isDrained = (view: ReadView, { id }: RouteHold): boolean =>
+  selectedNodes(view).every((node) => {
+    const status = currentStatus(view, node)
+    if (isLostNode(node) || node.status?.unresponsive || !hasFeature(node, REQUEST_HOLDS)) return true
+    return status !== null && (status.error !== '' || status.lacksLua || status.drainedHoldIds.includes(id))
+  })
+
+function setHolds(tx: Transaction, name: string, holds: ReadonlyMap<string, RouteHold | null>): void {
+  const domain = tx.get('domain', name)
+  if (!domain) return
+  const routes = domain.routes.map((route) => {
+    const hold = holds.get(serviceIdOf(route))
+    return hold === undefined || route.holdLimitMs === 0 ? route : { ...route, hold }
+  })
+  tx.update('domain', { ...domain, routes })
+}
+
+function markDrained(tx: Transaction, taskId: string): void {
+  const task = tx.get('task', taskId)
+  if (task?.hold && isRunning(task)) tx.update('task', { ...task, hold: { ...task.hold, isDrained: true } })
+}

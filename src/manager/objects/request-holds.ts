@@ -1,0 +1,38 @@
+// Which services have their requests held, and for which restarts (docs/internals/gateway.md, "Holds"). Pure.
+import type { Service } from '#proto'
+import { HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
+import type { ReadView } from '../store/contract.js'
+import { usesGateway } from './gateway.js'
+import { desiredReplicas } from './replicas.js'
+import { stackOf } from './stack.js'
+import { isJob } from './task.js'
+
+/** The value of the service's label `shoal.domain.hold`. */
+export const holdLabelOf = ({ spec }: Pick<Service, 'spec'>): string | undefined =>
+  spec?.annotations?.labels[HOLD_LABEL] ?? spec?.task?.container?.labels[HOLD_LABEL]
+
+/** Whether an operator has stopped all tasks of the service, or scaled it to 0. */
+export const isStopped = (service: Service): boolean =>
+  (service.halt?.all ?? false) ||
+  (service.spec?.mode?.replicated != null && desiredReplicas(service) <= (service.halt?.places.length ?? 0))
+
+/** How long gateways may hold the service's requests, in ms; 0 if they must not. */
+export function holdLimitMs(service: Service): number {
+  const limitMs = holdMsOf(holdLabelOf(service))
+  return limitMs > 0 && usesGateway(service) && !service.pendingDelete && !isStopped(service) ? limitMs : 0
+}
+
+/** Whether the routes of the service's stack wait for it while it restarts. */
+export const isAwaitedInHolds = (service: Service): boolean =>
+  stackOf(service.spec) !== '' &&
+  !service.pendingDelete &&
+  !isJob(service) &&
+  !isStopped(service) &&
+  !isNoHold(holdLabelOf(service))
+
+/** Returns the other services whose requests are held while this one restarts. */
+export function servicesHeldFor(view: Pick<ReadView, 'list'>, service: Service): Service[] {
+  if (!isAwaitedInHolds(service)) return []
+  const stack = stackOf(service.spec)
+  return view.list('service').filter((s) => s.id !== service.id && stackOf(s.spec) === stack && holdLimitMs(s) > 0)
+}

@@ -1,0 +1,66 @@
+// The holds of a host's gateway. The rules and the reports are the real ones; HAProxy's requests are modelled.
+import { type GatewayUpdate, NetworkEndpoint, type ServedDomain } from '#proto'
+import { intBetween } from '../../../../src/common/index.js'
+import type { RouteStats } from '../../../../src/worker/gateway/contract.js'
+import { HoldMonitor } from '../../../../src/worker/gateway/hold-monitor.js'
+import { holdStats, withHolds } from '../../../../src/worker/gateway/holds.js'
+import { initialState, type ProxyState } from '../../../../src/worker/gateway/proxy-state.js'
+import type { Host } from './host.js'
+import type { Process } from './process.js'
+
+/** How long the requests that run at the start of a hold take, in ms. */
+const REQUEST_MAX_MS = 3000
+
+/** The gateways of all hosts, for `sim.state`. */
+export class Gateways {
+  readonly byHost = new Map<Host, GatewayHolds>()
+}
+
+export class GatewayHolds {
+  readonly #domains = new Map<string, ServedDomain>()
+  /** By hold: when its running requests have finished. */
+  readonly #drainedMs = new Map<string, number>()
+  readonly #monitor: HoldMonitor
+  #state: ProxyState | null = null
+  #report = (): void => {}
+
+  constructor(
+    private readonly host: Host,
+    private readonly process: Process,
+  ) {
+    this.#monitor = new HoldMonitor({ clock: process, stats: async () => this.stats(), onChange: () => this.#report() })
+    host.sim.state(Gateways).byHost.set(host, this)
+  }
+
+  get drainedIds(): string[] {
+    return this.#monitor.drainedIds
+  }
+
+  /** Each route has a ready task here, so only the leader's holds apply. */
+  apply({ assignment, full, domains, removedDomains }: GatewayUpdate, report: () => void): void {
+    this.#report = report
+    if (full || !assignment) this.#domains.clear()
+    for (const domain of domains) this.#domains.set(domain.name, { ...domain, pem: '' })
+    for (const name of removedDomains) this.#domains.delete(name)
+    const all = [...this.#domains.values()].filter(({ routes }) => routes.some((route) => route.holdLimitMs > 0))
+    const endpoints = all.flatMap(({ routes }) =>
+      routes.map(({ serviceId }) => NetworkEndpoint.create({ id: serviceId, serviceId, ready: true })),
+    )
+    const nowMs = this.process.now()
+    this.#state = assignment && withHolds(initialState({ assignment, domains: all, endpoints }), this.#state, nowMs)
+    for (const { holdId } of this.#state?.backends ?? [])
+      if (holdId && !this.#drainedMs.has(holdId))
+        this.#drainedMs.set(holdId, nowMs + intBetween(this.host.sim.rng, 0, REQUEST_MAX_MS))
+    this.#monitor.update(all)
+  }
+
+  stats(): RouteStats[] {
+    const nowMs = this.process.now()
+    return (this.#state?.backends ?? []).map((backend) => {
+      const running = Number(nowMs < (this.#drainedMs.get(backend.holdId ?? '') ?? 0))
+      const hold = holdStats(backend, { held: new Map(), running, nowMs })
+      const counters = { responses: {}, connectErrors: 0, responseErrors: 0, responseMs: 0, readyServers: 1 }
+      return { domain: backend.domain, path: backend.path, ...counters, ...(hold && { hold }) }
+    })
+  }
+}
