@@ -20,6 +20,7 @@ import { writeOutputFile } from '../output-file.js'
 import { withSeccompProfiles } from '../stack/project.js'
 import { changedRoutes, changedVolumeLabels, lacksSize, type ProtectFlags, routesOf } from './changes.js'
 import { measureData } from './data-size.js'
+import { healthChanges } from './health.js'
 import { changedHolds, holdEdits } from './holds.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
@@ -33,6 +34,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const prompt = process.stdin.isTTY ? new Prompt(context.cli, process.stdin) : null
   if (!prompt && !hasSettings(flags) && !existsSync(path))
     throw new Exit(1, 'nothing to add: give --domain, --backup or --standby, or run the command on a terminal')
+  const health = healthChanges(declared, flags)
   const api = await context.api()
   const classified = await classifyProject(
     api,
@@ -42,19 +44,21 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     prompt?.close(),
   )
   const holds = changedHolds(declared, protection.routes, flags.hold)
-  const summary = summaryLines(classified, { ...protection, holds })
+  const summary = [...summaryLines(classified, { ...protection, holds }), ...health.lines]
   const missing = await missingPrerequisites(api, classified.project, protection)
 
   const before = existsSync(path) ? readFileText(path) : ''
   const after = editLabels(before, [
     ...routeEdits(declared, protection),
     ...holdEdits(declared, holds),
+    ...health.edits,
     ...volumeEdits(declared, protection, before),
   ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
   printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
-  for (const warning of projectWarnings(declared, classified, protection)) context.warn(printable(warning))
+  for (const warning of [...projectWarnings(declared, classified, protection), ...health.warnings])
+    context.warn(printable(warning))
   if (missing.length > 0) printLines(context, ['', 'Still missing:', ...missing.map((line) => `  - ${line}`)])
   const shown = relative('.', path)
   if (after === before) printLines(context, ['', `No change to ${shown}.`])
@@ -70,8 +74,10 @@ const hasSettings = ({
   standbyMaxInterval,
   size,
   restorePoints,
+  ...flags
 }: ProtectFlags): boolean =>
-  [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined)
+  [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined) ||
+  Boolean(flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
