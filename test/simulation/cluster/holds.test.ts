@@ -22,6 +22,8 @@ test.serial('the route is held from before the database stops until the next one
     }
 
     // The next leader continues the same hold.
+    if (sim.containers(DB)[0]!.host === sim.leader()) await runStep(sim, { name: 'election' })
+    await sim.until('another manager leads', () => sim.leader() && sim.leader() !== sim.containers(DB)[0]!.host)
     await runStep(sim, { name: 'update held database' })
     await sim.until('the route is held', () => storedHold(sim))
     const { id } = storedHold(sim)!
@@ -30,7 +32,7 @@ test.serial('the route is held from before the database stops until the next one
     await sim.leader()!.powerOff(20_000)
     await untilReleased(sim)
     await untilAvailable(sim, DB)
-    t.true(ids.size <= 2, 'only a database on the lost host is restarted twice')
+    t.deepEqual([...ids], [id])
     t.is(sim.containers(DB)[0]?.image, imageOf(sim.service(DB)!.spec))
   })
 })
