@@ -32,7 +32,9 @@ test('a bad flag is refused with its remedy', (t) => {
 
 test('a held service starts first, unless it has data, a port of its host, or an order of its own', (t) => {
   const orders = (settings: string, deploy = HELD): string => {
-    const project = projectOf(`services: { web: { image: a, deploy: { ${deploy} }, ${settings} } }\nvolumes: { data: {} }`)
+    const project = projectOf(
+      `services: { web: { image: a, deploy: { ${deploy} }, ${settings} } }\nvolumes: { data: {} }`,
+    )
     const { update_config, rollback_config } = withStartFirst(project).services.web!.deploy!
     return `${update_config?.order} ${rollback_config?.order}`
   }
