@@ -33,6 +33,7 @@ import { withFreeNetworkNames } from './local-networks.js'
 import { planMounts } from './mounts.js'
 import { unfinishedVolumesText } from './new-volumes.js'
 import { renamedProjectWarnings } from './renamed-project.js'
+import { withStartFirst } from './start-first.js'
 import { buildAndTranslate } from './translate.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
@@ -121,7 +122,7 @@ const withoutSharingWarnings = (run: StackDeploy): StackDeploy => ({
 })
 
 async function checkAndPlan(run: StackDeploy, project: Project): Promise<PlannedStack> {
-  return planChanges(run, await checkStack(run, withLiteralText(project)))
+  return planChanges(run, await checkStack(run, withLiteralText(withStartFirst(project))))
 }
 
 /** The line that names the project and the files that were read. */

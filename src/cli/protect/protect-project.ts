@@ -21,6 +21,7 @@ import { withSeccompProfiles } from '../stack/project.js'
 import { changedRoutes, changedVolumeLabels, lacksSize, type ProtectFlags, routesOf } from './changes.js'
 import { measureData } from './data-size.js'
 import { healthChanges } from './health.js'
+import { changedHolds, holdEdits } from './holds.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
@@ -42,12 +43,14 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
-  const summary = [...summaryLines(classified, protection), ...health.lines]
+  const holds = changedHolds(declared, protection.routes, flags.hold)
+  const summary = [...summaryLines(classified, { ...protection, holds }), ...health.lines]
   const missing = await missingPrerequisites(api, classified.project, protection)
 
   const before = existsSync(path) ? readFileText(path) : ''
   const after = editLabels(before, [
     ...routeEdits(declared, protection),
+    ...holdEdits(declared, holds),
     ...health.edits,
     ...volumeEdits(declared, protection, before),
   ])
@@ -65,6 +68,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
 
 const hasSettings = ({
   domain,
+  hold,
   backup,
   standby,
   standbyMaxInterval,
@@ -72,7 +76,7 @@ const hasSettings = ({
   restorePoints,
   ...flags
 }: ProtectFlags): boolean =>
-  [domain, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined) ||
+  [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined) ||
   Boolean(flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>

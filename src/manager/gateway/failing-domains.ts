@@ -2,7 +2,8 @@ import { type DomainRoute, type FailingRoute, type Node, NodeState, type Service
 import { printable } from '../../common/printable.js'
 import { isPortOpen } from '../../common/rules/listening.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
-import { desiredReplicas, isRunning } from '../objects/index.js'
+import { LONG_HOLD_MS } from '../../common/rules/request-hold.js'
+import { isRunning, isStopped } from '../objects/index.js'
 import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
 import { dependencyOutage, nodeFailure, problemKey, serviceOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
@@ -39,9 +40,11 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
   if (failure.checkError && tasks.some((task) => task.status?.readiness === TaskReadiness.READINESS_SUSPENDED))
     return null
   const nodeIds = tasks.map((task) => task.nodeId).filter((id) => missesHeartbeats(view.get('node', id)))
-  const what = failure.checkError
-    ? 'fails its check'
-    : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
+  const what = failure.hasLongHold
+    ? 'keeps requests waiting'
+    : failure.checkError
+      ? 'fails its check'
+      : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
   const errors = `${what}${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
   const isClosed =
     tasks.length > 0 && !tasks.some((t) => isPortOpen(t.status?.listening, route.taskPorts[t.id] ?? route.port))
@@ -93,6 +96,11 @@ function replacedTasksRemedy(view: ReadView, service: Service, failure: FailingR
 }
 
 function diagnose(failure: FailingRoute, service: string, { port, checkPath }: DomainRoute): Finding {
+  if (failure.hasLongHold)
+    return {
+      cause: `service ${service}, or another one of its stack, has not been ready for over ${LONG_HOLD_MS / 1000} s`,
+      ...remedy(step`see shoal service ps ${service}`),
+    }
   if (failure.hasConnectErrors)
     return {
       cause: `the gateway cannot connect to port ${port} of service ${service}`,
@@ -117,7 +125,3 @@ function diagnose(failure: FailingRoute, service: string, { port, checkPath }: D
 
 const missesHeartbeats = (node: Node | null): boolean =>
   node?.status?.state !== NodeState.NODE_READY || node.status.unresponsive
-
-/** An operator has stopped the service, so its errors are expected. */
-const isStopped = (service: Service): boolean =>
-  (service.halt?.all ?? false) || (service.spec?.mode?.replicated != null && desiredReplicas(service) === 0)

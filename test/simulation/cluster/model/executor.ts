@@ -8,6 +8,7 @@ import { volumeUses } from '../../../../src/manager/volume-model/uses.js'
 import type { Dependencies, Executor, TaskController } from '../../../../src/worker/index.js'
 import { Container, DEFAULT_START_MS, startContainer, stopContainer } from './container.js'
 import type { Daemon } from './daemon.js'
+import { GatewayHolds } from './gateway-holds.js'
 
 export type { Behaviour, Container } from './container.js'
 
@@ -25,6 +26,7 @@ export function createExecutor(daemon: Daemon): Executor {
   const { sim, containers } = host
   const nothing = async (): Promise<void> => {}
   let gateway: GatewayStatus | null = null
+  const holds = new GatewayHolds(host, process)
   return {
     describe: async () =>
       NodeDescription.create({
@@ -33,7 +35,7 @@ export function createExecutor(daemon: Daemon): Executor {
         resources: { nanoCpus: 8e9, memoryBytes: 2 ** 34, generic: [], pids: 0 },
         features: [...FEATURES],
         dataPathAddress: host.address,
-        gateway,
+        gateway: gateway && { ...gateway, drainedHoldIds: holds.drainedIds },
         disk: host.raftDisk.full > 0 ? FULL_DISK : null,
         ...host.description,
       }),
@@ -51,7 +53,9 @@ export function createExecutor(daemon: Daemon): Executor {
     controller: (task, dependencies) => controller(daemon, task, dependencies),
     knownTasks: async () => [...containers.values()].flatMap(({ isTask, id }) => (isTask ? id : [])),
     removeTask: (id) => removeTask(daemon, id),
-    applyGatewayUpdate({ assignment, domains }, onChange) {
+    applyGatewayUpdate(update, onChange) {
+      const { assignment, domains } = update
+      holds.apply(update, onChange)
       const domainsVersion = Math.max(gateway?.domainsVersion ?? 0, ...domains.map((d) => d.version))
       gateway = assignment && GatewayStatus.create({ revision: assignment.revision, domainsVersion })
       onChange()
