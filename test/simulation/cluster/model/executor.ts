@@ -26,7 +26,7 @@ export function createExecutor(daemon: Daemon): Executor {
   const { sim, containers } = host
   const nothing = async (): Promise<void> => {}
   let gateway: GatewayStatus | null = null
-  const holds = new GatewayHolds(host, process)
+  const holds = new GatewayHolds(host, daemon.process)
   return {
     describe: async () =>
       NodeDescription.create({
