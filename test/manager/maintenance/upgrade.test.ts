@@ -142,11 +142,10 @@ testOn(
     await c.until(() => c.node('m2').status!.unresponsive)
     await c.elect()
     await c.skip(14 * MINUTE_MS)
-    const alertDelayMs = (): number =>
-      (c.sim.problems().find(({ subject }) => subject.name === 'm2')!.progressMs ?? 0) - c.now()
-    t.true(alertDelayMs() > 0)
+    const work = () => c.sim.problems().find(({ subject }) => subject.name === 'm2')!.work
+    t.is(work()?.kind, 'upgrade')
     t.is(await c.finish({ hasElections: true }), PAUSED)
-    t.true(alertDelayMs() < 0)
+    t.is(work(), undefined)
     t.regex(c.operation.message, /^node m2: after 15 minutes, it has not returned.*dpkg --configure -a$/)
     await c.disconnect('m2')
     await t.throwsAsync(c.api.start(NEXT), { message: /node m2 is down/ })

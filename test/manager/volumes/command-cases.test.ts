@@ -358,7 +358,7 @@ testTable('a manual failover needs a lost home and a standby with a snapshot', [
     moving('db', 'w3'),
     moving('logs', 'w3'),
   ],
-  'and no other': [/are lost$/, home('logs', 'w1'), moving('logs', 'w3')],
+  'and no other': [/were lost$/, home('logs', 'w1'), moving('logs', 'w3')],
 })
 testTable('a dry run of a failover changes nothing', [standby(), down('w1')], failover({ dryRun: true }), {
   ready: ['db on w1'],
@@ -401,7 +401,7 @@ testTable(
       down('w1'),
       job('db', { runs: [endedRun({ ...restoreOf('db'), snapshot: null })] }),
     ],
-    'a retired copy': [/of unknown age with `shoal volume adopt --retired db w2/, down('w1'), retired('a')],
+    'a retired copy': [/`shoal volume adopt --retired db w2`, which .* unknown time/, down('w1'), retired('a')],
     'whose node is down': [/lost, start empty/, down('w1'), retired('a'), down('w2')],
     'which is incomplete': [/lost, start empty/, down('w1'), retired('a'), job('db', { incompleteCopies: ['db/1'] })],
     'which is not retired yet': [/lost, start empty/, down('w1'), formerHomeOn(FormerCopyReason.FORMER_MOVE)],

@@ -27,7 +27,7 @@ class Episodes {
         const problem = problems.get(key)
         const episode = this.#current.get(key) ?? { presentMs: 0, absentMs: 0, isCounted: false }
         const isRollingUpdate = problem?.shortage && problem.progressMs !== undefined && problem.severity !== 'critical'
-        episode.presentMs = problem && !isRollingUpdate ? episode.presentMs + POLL_MS : 0
+        episode.presentMs = problem && !isRollingUpdate && !problem.work ? episode.presentMs + POLL_MS : 0
         // It has not ended while the node that reports it is down.
         const isUnknown = status.incidents?.some(({ members }) => members.some((m) => m.key === key && m.isUnknown))
         episode.absentMs = problem || isUnknown ? 0 : episode.absentMs + POLL_MS
