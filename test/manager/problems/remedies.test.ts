@@ -302,6 +302,10 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', h2c: true })] }),
     s.lacks('m1', ROUTE_OPTIONS_FEATURE),
   ),
+  gateway_cannot_hold: all(
+    domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', holdLimitMs: 30_000 })] }),
+    reports('m1', { gateway: proto.GatewayStatus.create({ lacksLua: true }) }),
+  ),
   gateway_isolation_missing: all(
     gateway(),
     labelled({ 'shoal.domain': 'a.test:80' }),
@@ -449,7 +453,7 @@ for (const kind of PROBLEM_KINDS)
     const example = EXAMPLES[kind]
     const problem = example && problemsOf(example).find((p) => p.kind === kind)
     if (!problem) return t.fail('this kind has no example in which it is found')
-    const steps = problem.remedySteps ?? (kind === 'release_failing' ? storedRemedy(problem.remedy).remedySteps! : [])
+    const steps = problem.remedySteps ?? []
     const commands = steps.flatMap(({ command }) => (command ? [command] : []))
     t.is(commands.length, problem.remedy.match(/\bshoal /g)?.length ?? 0, `each command is a step: ${problem.remedy}`)
     for (const command of commands) await checkCommand(['shoal', ...command.map((word) => VALUES[word] ?? word)])
