@@ -1,0 +1,95 @@
+// Removing a stack, the commands of Compose, one-off containers, restarts, remedies and faults.
+import { pick } from '../../../../integration/operations/generator.js'
+import { changesState } from '../checks/remedies.js'
+import { ONE_OFF_COMMAND, oneOffContainers } from '../containers.js'
+import { chance } from '../draw-project.js'
+import { deploy, edit, isDeployed } from './releases.js'
+import { type Action, drawFault, type Team } from './team.js'
+
+const hasOneOff = ({ cluster, name }: Team): boolean => oneOffContainers(cluster.operator.sim, name).length > 0
+/** The host that the laptop's context names. */
+const contextOf = (team: Team): { on?: string } => (chance(team.rng, 0.7) ? {} : { on: pick(team.rng, team.hosts) })
+
+export async function composeUp(team: Team): Promise<boolean> {
+  const context = contextOf(team)
+  const isUp = (await team.admin('compose up -d', context))?.status === 0
+  await team.write('compose')
+  if (chance(team.rng, 0.2)) await team.admin(team.stack.composeReleases.length > 0 ? 'compose stop' : 'compose down', context)
+  return isUp
+}
+
+export async function composeRun(team: Team): Promise<boolean> {
+  const { rng } = team
+  const line = `compose run ${chance(rng, 0.5) ? '--rm ' : ''}${chance(rng, 0.7) ? '--no-deps ' : ''}web ${ONE_OFF_COMMAND}`
+  const hasRun = await team.perform({ shoal: line, in: team.checkouts.at(-1)!, ...contextOf(team), background: true })
+  if (chance(rng, 0.8)) await team.perform({ exit: team.name })
+  return !!hasRun
+}
+
+export const restart = (team: Team, service: string): Promise<boolean> =>
+  team.admin(`service restart ${team.name}_${service}`).then((command) => command?.status === 0)
+
+export const HABIT_ACTIONS: readonly Action[] = [
+  {
+    name: 'stack rm',
+    weight: (team) => isDeployed(team) && 3,
+    run: (team) => team.succeeds(`stack rm ${chance(team.rng, 0.2) ? '--volumes ' : ''}${team.name}`),
+  },
+  { name: 'compose up', weight: (team) => (isDeployed(team) ? 0.7 : 12), run: composeUp },
+  { name: 'compose run', weight: (team) => (isDeployed(team) ? 0.7 : 6), run: composeRun },
+  {
+    name: 'take over',
+    weight: (team) => team.stack.composeReleases.length > 0 && 30,
+    async run(team) {
+      if (chance(team.rng, 0.3)) await edit(team)
+      const command = await deploy(team, '', { as: undefined })
+      return command?.status === 0 && command.stdout.includes('Takeover')
+    },
+  },
+  {
+    name: 'start a one-off container',
+    weight: (team) => isDeployed(team) && !hasOneOff(team) && 3,
+    async run(team) {
+      const flags = pick(team.rng, ['', '', '', '--volumes ro '])
+      const shoal = `service run ${flags}${team.name}_${pick(team.rng, team.servers)} ${ONE_OFF_COMMAND}`
+      return !!(await team.perform({ shoal, in: team.checkouts.at(-1)!, ...team.caller(), background: true }))
+    },
+  },
+  {
+    name: 'write in a one-off container',
+    weight: (team) => hasOneOff(team) && 8,
+    async run(team) {
+      const hasWritten = await team.write('one-off')
+      if (chance(team.rng, 0.6)) await team.perform({ exit: team.name })
+      return hasWritten
+    },
+  },
+  {
+    name: 'run a remedy',
+    weight: ({ cluster: { operator } }) => operator.remedies.length > 0 && (operator.remedies.some(changesState) ? 40 : 10),
+    async run({ cluster: { operator }, rng, perform }) {
+      const { line } = pick(rng, operator.remedies)
+      // Without the IDs, which depend on earlier steps.
+      const command = await perform({ remedy: line.replace(/ --(point|copy) .*/, ' --$1') })
+      return typeof command !== 'boolean' && command.status === 0
+    },
+  },
+  {
+    name: 'fault',
+    weight: (team) => team.cluster.rates.fault > 0 && isDeployed(team) && 1.5,
+    run: async (team) => !!(await team.perform({ fault: drawFault(team.rng) })),
+  },
+  {
+    name: 'fault during a deploy',
+    weight: (team) => team.cluster.rates.fault > 0 && 2,
+    async run(team) {
+      await edit(team)
+      return (await deploy(team, '', { meanwhile: team.disturbance('deploy', 'fault') }))?.isDisturbed ?? false
+    },
+  },
+  {
+    name: 'wait for a periodic point',
+    weight: (team) => team.hasPoints && 0.3,
+    run: async (team) => !!(await team.perform({ wait: 310 })),
+  },
+]

@@ -1,0 +1,65 @@
+// Finds the commands that Shoal prints as remedies, and checks what happens if a person types one.
+import type { Command } from '../terminal.js'
+import { lastLines } from '../terminal.js'
+import { Violation } from '../violation.js'
+
+/** A problem of `status --json`. */
+export interface Problem {
+  readonly Kind: string
+  readonly Subject: { readonly Name: string }
+  readonly Cause: string
+  readonly Remedy: string
+}
+
+export interface Remedy {
+  /** Without "shoal". */
+  readonly line: string
+  /** The line of the output that has it. */
+  readonly text: string
+  /** The command that has printed it, or the last one if `status` has. */
+  readonly after: Command
+  readonly problem?: Problem
+}
+
+const QUOTED = /[`"]shoal ([^`"]+)[`"]/g
+const AT_END = /[:;] shoal ([^;`"]+)/g
+/** The commands whose effects the model knows, and those that have none. */
+const CHANGING =
+  /^(deploy|compose (up|down|rm|create)|stack (rollback|rm|cancel|allow|quota)|service (rollback|restart|scale)|backup (run|cancel)|volume (restore|adopt|move|prune|failover|rm|abandon)|gateway enable)\b/
+const READING = /^(status|stack (history|wait|ps)|service (explain|ps|inspect)|volume (cp|files|points|ls|inspect)|node what-if)\b/
+/** These ask for confirmation on a terminal. */
+const ASKING = /--with-data|^volume (restore|adopt|prune|failover|abandon)/
+const USAGE_ERROR = /unknown (flag|command|shorthand)|requires .* argument|accepts no argument|invalid argument|^Usage: /m
+
+export function findRemedies(text: string, after: Command, problem?: Problem): Remedy[] {
+  return text.split('\n').flatMap((row) =>
+    [...row.matchAll(QUOTED), ...row.matchAll(AT_END)].flatMap(([, found = '']) => {
+      const line = found.trim().replace(/\.$/, '').replace('DIRECTORY', 'downloads')
+      // Text such as "restore a backup with `shoal volume restore`" names a command, and leaves the arguments to the reader.
+      const isTemplate = /\b[A-Z]{2,}\b|\.\.\./.test(line) || /^(volume (?!ls|prune)|service |stack )[a-z]+( --\S+)*$/.test(line)
+      return isTemplate ? [] : { line, text: row.trim(), after, ...(problem && { problem }) }
+    }),
+  )
+}
+
+/** The line to type. Of a command that the simulation lacks, only the name and the flags are checked. */
+export function typedLine({ line }: Remedy): string {
+  if (!CHANGING.test(line) && !READING.test(line)) return `${line} --help`
+  return ASKING.test(line) && !line.includes('--force') ? line.replace(/^\S+ \S+/, '$& --force') : line
+}
+
+export const changesState = (remedy: Remedy): boolean => CHANGING.test(remedy.line)
+
+/** @param mayFail whether the user's own release may be the reason for a failure */
+export function checkRemedyRuns(remedy: Remedy, { line, status, output, checkout }: Command, mayFail: boolean): void {
+  if (status === 0) return
+  const fail = (what: string): Violation =>
+    new Violation('remedy', `shoal ${line} ${what}: ${lastLines(output)}. It was printed as: ${remedy.text}`, checkout.project.name)
+  if (USAGE_ERROR.test(output)) throw fail('does not parse')
+  const reportsFailure = /^(status|stack wait|service explain|node what-if)/.test(line)
+  // A refusal with a remedy of its own is a further step.
+  const hasNext = findRemedies(output, remedy.after).some((next) => next.line !== remedy.line && changesState(next))
+  if (!mayFail && !reportsFailure && !hasNext) throw fail('fails')
+}
+
+export const isSameProblem = (a: Problem, b: Problem): boolean => a.Kind === b.Kind && a.Subject.Name === b.Subject.Name

@@ -1,0 +1,44 @@
+import { isDeploying, isUpdating } from '../../../../../src/manager/objects/index.js'
+import type { Simulation } from '../../simulation.js'
+import { Violation } from '../violation.js'
+
+/** As docs/manual/guarantees.md promises after a fault, with time for one more failed attempt. In ms. */
+export const RECOVERY_MS = 180_000
+const OPERATION_MS = 20 * 60_000
+
+/** What goes on without a command. It tells when to look, and never what to expect. */
+function* operations(sim: Simulation): Iterable<string> {
+  const view = sim.view()
+  if (!sim.leader()?.daemon?.manager) yield 'the election'
+  for (const host of sim.hosts) if (!host.isConnected) yield `the connection of ${host.name}`
+  for (const service of view.list('service')) if (isUpdating(service)) yield `the update of ${service.spec?.annotations?.name}`
+  for (const deployment of view.list('deployment')) if (isDeploying(deployment)) yield `the deploy of ${deployment.stack}`
+  for (const { move, queuedMove, spec } of view.list('volume')) if (move || queuedMove) yield `the move of ${spec?.annotations?.name}`
+  for (const { id, runs } of view.list('backupJob')) if (runs.some((run) => !run.ended)) yield `the backup or restore of ${id}`
+}
+
+/** Waits until no operation has been in progress for `quietMs`. @throws Violation if one does not end */
+export async function settle(sim: Simulation, stack: string, quietMs: number): Promise<void> {
+  const endMs = sim.time.now + OPERATION_MS
+  for (let sinceMs = sim.time.now; ; await sim.clock.sleep(500)) {
+    const [operation] = operations(sim)
+    if (operation) sinceMs = sim.time.now
+    else if (sim.time.now - sinceMs >= quietMs) return
+    if (operation && sim.time.now > endMs) throw new Violation('operation-end', `${operation} does not end`, stack)
+  }
+}
+
+/** Repeats a check at growing intervals until it finds nothing. @throws its last violation after `limitMs` */
+export async function eventually(
+  sim: Simulation,
+  limitMs: number,
+  find: () => Violation | undefined | Promise<Violation | undefined>,
+): Promise<void> {
+  const endMs = sim.time.now + limitMs
+  for (let intervalMs = 500; ; intervalMs = Math.min(2 * intervalMs, 15_000)) {
+    const violation = await find()
+    if (!violation) return
+    if (sim.time.now >= endMs) throw violation
+    await sim.clock.sleep(intervalMs)
+  }
+}

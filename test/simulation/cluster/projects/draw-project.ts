@@ -1,0 +1,121 @@
+// Draws projects, and the changes that a release makes to one.
+import { intBetween, type Rng } from '../../../../src/common/index.js'
+import { pick, shuffled } from '../../../integration/operations/generator.js'
+import { GOOD_TAGS } from './containers.js'
+import { OWN_VOLUME } from './model/stack.js'
+import type { Project, ServiceDefinition } from './project.js'
+
+export const chance = (rng: Rng, probability: number): boolean => rng.random() < probability
+
+/** The mounts below /etc/app have configuration, and those below /data have data. STACK stands for the project's name. */
+const CONFIGURATION_MOUNTS = [
+  './site:/etc/app/site:ro',
+  './site/assets:/etc/app/assets:ro',
+  './site/media:/etc/app/site/media',
+  './certs:/etc/app/certs:ro',
+  './proxy.conf:/etc/app/proxy.conf:ro',
+  './conf:/etc/app/conf',
+  './conf:/etc/app/conf',
+  './conf:/etc/app/conf:ro',
+  './conf/extra:/etc/app/extra',
+  './app.conf:/etc/app/app.conf',
+]
+const DATA_MOUNTS = [
+  './data:/data/all',
+  './data/db:/data/db',
+  './data/db:/data/db',
+  './data/db:/data/db:ro',
+  './uploads:/data/uploads',
+  './state.db:/data/state.db',
+  'db:/data/named',
+  'db:/data/named',
+  `${OWN_VOLUME}:/data/index`,
+  '/srv/STACK/db:/data/host',
+  '/data/cache',
+]
+/** Keys that the deploy translates, and that leave the files alone. */
+const FURTHER_KEYS = [
+  { healthcheck: { test: 'true', interval: '1s' } },
+  { pull_policy: 'missing' },
+  { networks: ['default'], hostname: 'app' },
+  { tmpfs: ['/scratch'] },
+  { stop_grace_period: '2s' },
+]
+const SERVERS = ['web', 'db', 'worker']
+
+const targetOf = (mount: string): string => mount.split(':')[1] ?? mount
+
+/** Adds a mount, in place of one with the same target. An anonymous volume is kept only for one task that lasts. */
+function withMount(service: ServiceDefinition, mount: string): ServiceDefinition {
+  if (!mount.includes(':') && (service.kind || service.replicas)) return service
+  return { ...service, mounts: [...(service.mounts ?? []).filter((other) => targetOf(other) !== targetOf(mount)), mount] }
+}
+
+function drawService(rng: Rng, mounts: readonly string[], base: ServiceDefinition, mayBuild: boolean): ServiceDefinition {
+  const order = chance(rng, 0.15) && !base.kind ? { order: 'start-first' } : {}
+  // The default of 5 s would take most of the simulated time.
+  const monitor = { update_config: { monitor: '1s', ...order }, rollback_config: { monitor: '1s' } }
+  const more = { ...(!base.kind && chance(rng, 0.3) && pick(rng, FURTHER_KEYS)), ...(!base.kind && chance(rng, 0.8) && { deploy: monitor }) }
+  const service: ServiceDefinition = {
+    ...base,
+    ...(mayBuild && chance(rng, 0.15) && { build: pick(rng, ['unnamed', 'named'] as const) }),
+    ...(chance(rng, 0.6) && { env: true }),
+    ...(chance(rng, 0.15) && { secret: true }),
+    ...(chance(rng, 0.15) && { config: true }),
+    ...(!base.kind && chance(rng, 0.15) && { replicas: 2 }),
+    ...(Object.keys(more).length > 0 && { more }),
+  }
+  return mounts.filter(() => chance(rng, 0.65)).reduce(withMount, service)
+}
+
+const forStack = (mount: string, stack: string): string => mount.replace('STACK', stack)
+
+/** The services draw from a few mounts, so that they share most of them. A deployer's project needs no admin. */
+export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly isOfDeployer: boolean }): Project {
+  const some = (all: readonly string[]): string[] => shuffled(rng, all).slice(0, intBetween(rng, 1, 3))
+  const mounts = [...some(CONFIGURATION_MOUNTS), ...some(DATA_MOUNTS)].map((mount) => forStack(mount, name))
+  const draw = (base: ServiceDefinition): ServiceDefinition => drawService(rng, mounts, base, !isOfDeployer)
+  const services: Record<string, ServiceDefinition> = {}
+  if (chance(rng, 0.35)) services.migrate = draw({ kind: 'job' })
+  for (const server of SERVERS.slice(0, pick(rng, [1, 2, 2, 3]))) {
+    const earlier = Object.keys(services)
+    services[server] = draw(earlier.length > 0 && chance(rng, 0.6) ? { dependsOn: pick(rng, earlier) } : {})
+  }
+  if (chance(rng, 0.15)) services.report = draw({ kind: 'scheduled job' })
+  if (!isOfDeployer && chance(rng, 0.15)) services.dns = { kind: 'address job', env: true }
+  const labels = isOfDeployer || chance(rng, 0.5) ? { 'shoal.size': '256M' } : { 'shoal.group': 'none' }
+  return { name, services, volumes: { [OWN_VOLUME]: { labels } } }
+}
+
+/** Changes one service of a project. */
+export function withService(project: Project, name: string, change: (service: ServiceDefinition) => ServiceDefinition): Project {
+  return { ...project, services: { ...project.services, [name]: change(project.services[name] ?? {}) } }
+}
+
+/** Another image, another mount or mode, or a service more or less. */
+export function drawChange(rng: Rng, project: Project): Project {
+  const names = Object.keys(project.services)
+  const name = pick(rng, names)
+  const { kind, mounts = [] } = project.services[name]!
+  const used = Object.values(project.services).flatMap((service) => service.mounts ?? [])
+  const kinds = kind === 'address job' ? ['image'] : ['image', 'image', 'mount', 'mount', 'unmount', 'mode', 'add', 'remove']
+  const mount = pick(rng, mounts) ?? ''
+  switch (pick(rng, kinds)) {
+    case 'mount':
+      return withService(project, name, (s) => withMount(s, forStack(pick(rng, [...CONFIGURATION_MOUNTS, ...DATA_MOUNTS]), project.name)))
+    case 'unmount':
+      return withService(project, name, (s) => ({ ...s, mounts: mounts.filter((other) => other !== mount) }))
+    case 'mode':
+      if (!mount.startsWith('./')) break
+      return withService(project, name, (s) => withMount(s, mount.endsWith(':ro') ? mount.slice(0, -3) : `${mount}:ro`))
+    case 'add': {
+      const added = [...SERVERS, 'migrate'].find((other) => !names.includes(other))
+      if (!added) break
+      return withService(project, added, () => drawService(rng, used, added === 'migrate' ? { kind: 'job' } : {}, false))
+    }
+    case 'remove':
+      if (name === 'web') break
+      return { ...project, services: Object.fromEntries(Object.entries(project.services).filter(([other]) => other !== name)) }
+  }
+  return withService(project, name, (service) => ({ ...service, tag: pick(rng, GOOD_TAGS) }))
+}

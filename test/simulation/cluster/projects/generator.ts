@@ -1,0 +1,111 @@
+// Draws the steps of a run. Each action is chosen by what the model expects at that time, so that most have something to act on.
+import { type Rng, seededRng } from '../../../../src/common/index.js'
+import { pick } from '../../../integration/operations/generator.js'
+import { composeRun, composeUp, HABIT_ACTIONS, restart } from './actions/habits.js'
+import { deploy, RELEASE_ACTIONS } from './actions/releases.js'
+import { type Action, type Rates, Team } from './actions/team.js'
+import { DEPLOYER_ACTIONS, SIZE_FLAGS, VOLUME_ACTIONS } from './actions/volumes.js'
+import { deployerOf } from './checks/deployers.js'
+import { chance, drawProject } from './draw-project.js'
+import { type Result, type RunOptions, runScript } from './run.js'
+
+export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
+
+const ACTIONS_PER_RUN = 30
+const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 w1', 'm1 m2 m3', 'm1 w1', 'm1', 'm1 m2 m3 w1']
+/** The name of the second begins with that of the first, as do the names of their volumes. */
+const STACKS = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
+
+/** How often each action has run, and how often it has taken effect. */
+export class Tally {
+  readonly counts = new Map(ACTIONS.map(({ name }) => [name, { runs: 0, effects: 0 }]))
+
+  get total(): number {
+    return [...this.counts.values()].reduce((sum, { runs }) => sum + runs, 0)
+  }
+
+  get withoutEffect(): string[] {
+    return [...this.counts].filter(([, { effects }]) => effects === 0).map(([name]) => name)
+  }
+}
+
+export interface GeneratorOptions extends RunOptions {
+  readonly tally: Tally
+  /** The names of actions that are drawn far more often. */
+  readonly favoured?: () => readonly string[]
+}
+
+/** Runs the actions of a seed. A seed has its own weights and rates, so that its actions meet often. */
+export function runSeed(seed: number, { tally, favoured, ...options }: GeneratorOptions): Promise<Result> {
+  const rng = seededRng(seed ^ 0x5eed)
+  const factors = new Map(ACTIONS.map(({ name }) => [name, pick(rng, [0.1, 1, 1, 4])]))
+  const rate = (): number => pick(rng, [0, 0.03, 0.12])
+  const rates: Rates = { fault: rate(), signal: rate(), command: rate(), writes: pick(rng, [0, 0.2, 0.6]) }
+  const teamCount = pick(rng, [1, 2, 2])
+  return runScript(
+    { seed, hosts: pick(rng, TOPOLOGIES) },
+    async (perform, operator) => {
+      const names = [...STACKS]
+      let teams: Team[] = []
+      for (let i = 0; i < ACTIONS_PER_RUN; i++) {
+        teams = teams.filter((team) => team.checkout)
+        if (teams.length < teamCount && names.length > 0) {
+          const isFirst = names.length === STACKS.length
+          teams.push(new Team(names.shift()!, chance(rng, 0.4), { operator, perform, rng, rates }))
+          await begin(teams.at(-1)!, isFirst)
+          continue
+        }
+        // The team of the last action mostly goes on.
+        if (chance(rng, 0.25)) teams.reverse()
+        const [team] = teams
+        if (!team) return
+        const more = favoured?.() ?? []
+        const action = drawWeighted(rng, ACTIONS, (a) => (a.weight(team) || 0) * (more.includes(a.name) ? 100 : factors.get(a.name)!))
+        const count = tally.counts.get(action.name)!
+        count.runs++
+        if (await action.run(team)) count.effects++
+        // A further command would replace the remedies.
+        if (operator.remedies.length === 0 || chance(rng, 0.3)) await use(team)
+      }
+      for (const team of teams) for (const service of team.checkout ? team.servers : []) await restart(team, service)
+    },
+    options,
+  )
+}
+
+/** Between two actions, the application writes and a task is restarted. */
+async function use(team: Team): Promise<void> {
+  const { rng } = team
+  if (team.checkout && chance(rng, 0.7)) await team.write()
+  if (team.checkout && team.servers.length > 0 && !team.stack.mayBeBroken && chance(rng, 0.4)) await restart(team, pick(rng, team.servers))
+}
+
+/** Creates a project and its deployer, and deploys it or starts it with Compose. */
+async function begin(team: Team, isFirst: boolean): Promise<void> {
+  const { rng, name, hasDeployer } = team
+  await team.setProject(drawProject(rng, name, { isOfDeployer: hasDeployer }))
+  if (isFirst) {
+    await team.admin('access enable --ssh-only')
+    await team.admin('backup target add main /mnt/backups')
+    await team.admin('gateway enable')
+  }
+  if (team.project.services.dns)
+    for (const [i, host] of team.hosts.entries()) await team.admin(`node update --label-add shoal.public-address=203.0.113.${i + 1} ${host}`)
+  if (hasDeployer) {
+    await team.admin(`user create ${deployerOf(name)} --role deployer --stack ${name}`)
+    const grants = `--backup-target default --backup-target main --bind /srv/${name}/db --domain ${name.replace('_', '-')}.internal`
+    if (chance(rng, 0.85)) await team.admin(`stack allow ${name} ${grants}`)
+  }
+  if (chance(rng, hasDeployer ? 0.85 : 0.5)) await team.admin(`protect ${SIZE_FLAGS}${chance(rng, 0.3) ? ' --backup daily' : ''}`)
+  if (chance(rng, 0.2)) await (chance(rng, 0.7) ? composeUp(team) : composeRun(team))
+  else await deploy(team).then(() => use(team))
+}
+
+function drawWeighted<T>(rng: Rng, items: readonly T[], weightOf: (item: T) => number): T {
+  const weights = items.map(weightOf)
+  let rest = rng.random() * weights.reduce((sum, weight) => sum + weight)
+  return items.find((_, i) => {
+    rest -= weights[i]!
+    return rest < 0
+  })!
+}

@@ -1,0 +1,13 @@
+// The expected failures. After a fix, move the scenario to scenarios/, where it has to pass.
+import test from 'ava'
+import { knownFaultOf, readKnownFaults } from './known-faults.js'
+import { runScenario } from './run.js'
+
+const knownFaults = readKnownFaults()
+
+for (const { name, title, scenario } of knownFaults)
+  test.serial(`expected to fail: ${title}`, async (t) => {
+    const { violation, commands } = await runScenario(scenario)
+    if (!violation) return t.fail(`${name} passes: it is no longer a known fault`)
+    t.is(knownFaultOf(knownFaults, violation, commands)?.name, name, `${violation.check}: ${violation.message}`)
+  })

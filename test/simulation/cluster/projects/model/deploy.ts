@@ -1,0 +1,149 @@
+// What `shoal deploy` and `stack rollback` promise (docs/reference/project-data.md, project-mounts.md and stacks.md).
+import type { Checkout } from '../checkout.js'
+import { isRelative, isWithin, mountsOf } from '../project.js'
+import type { Command } from '../terminal.js'
+import { Contents } from './contents.js'
+import { isData, type Release, volumePathOf } from './release.js'
+import { anyOf, isWritten, markedAsData, type Revision, type Services, type StackModel } from './stack.js'
+
+const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!)
+const valuesOf = ({ args }: Command, flag: string): string[] => args.filter((_, i) => args[i - 1] === flag)
+
+/** The releases that a checkout describes. */
+export function releasesOf(checkout: Checkout, volumePaths: readonly string[], files: Contents): Release[] {
+  const { labels: protection, domains } = checkout.protection()
+  return Object.entries(checkout.project.services).map(([service, definition]) => {
+    const version = definition.env ? checkout.version : ''
+    return { service, definition, version, domain: domains[service] ?? '', protection, files, volumePaths }
+  })
+}
+
+export function afterDeploy(stack: StackModel, command: Command): void {
+  const { args, checkout, status, stdout, stderr } = command
+  // Nothing is sent before the plan is printed. A project without mounts has none.
+  const hasMounts = Object.values(checkout.project.services).some(({ mounts }) => mounts?.length)
+  if (args.includes('--dry-run') || (hasMounts && !/^Mount /m.test(stdout))) return
+  noteVolumes(stack, command)
+  const volumePaths = matches(stdout, /^Data (\.\/\S+): /gm)
+  const local = Contents.of(checkout.files())
+  const releases = releasesOf(checkout, volumePaths, withMissingPaths(stack, checkout, local))
+  const orphans = args.includes('--prune') ? [] : [...stack.services]
+  const services: Services = new Map([...orphans, ...releases.map((r) => [r.service, [r]] as const)])
+  const data = volumePaths.reduce((all, path) => deployPath(all, { stack, command, local, volumePaths, path }), stack.data)
+  const mounted = stack.current.flatMap((release) => release.volumePaths)
+  const isNew = (path: string): boolean => volumePathOf(path, mounted) === undefined
+  const before = stack.data
+  const stable = revisionOf(stack, stack.history.findLast(({ Outcome }) => Outcome === 'succeeded')?.Revision)
+  stack.releases.push(...releases)
+
+  if (status === 0 && !args.includes('--detach')) {
+    Object.assign(stack, { services, data, composeReleases: [] })
+    if (args.includes('--replace')) stack.replaced = before
+  } else if (stderr.includes('the deploy failed and was rolled back') && stable) {
+    const jobs = anyOf(stack.services, services)
+    stack.data = before.or(data, isNew)
+    returnTo(stack, stable, jobs)
+    // The user who is told where the former files are knows that they are not in place.
+    if (/--retired/.test(stdout + stderr) || command.rows > 0) stack.data = stack.data.or(data)
+  } else if (status === 1 && !command.isDisturbed && !/^ ?(Service|Container) /m.test(stdout + stderr)) {
+    stack.data = before.or(data, isNew)
+  } else {
+    const unchanged = stack.services
+    if (stable) returnTo(stack, stable, unchanged)
+    stack.services = anyOf(stack.services, unchanged, services, ...(stable ? [] : [new Map()]))
+    stack.data = Contents.anyOf([stack.data, before, data])
+    stack.promisedSpecs = new Map()
+  }
+  // A write may have come before the new files, and has then kept them out.
+  if (command.rows > 0) stack.data = stack.data.or(before, (path) => !valuesOf(command, '--replace').some((p) => isWithin(path, p)))
+}
+
+/** Reads the names of the volumes from the plan. */
+function noteVolumes(stack: StackModel, { stdout, checkout }: Command): void {
+  const volumePaths = matches(stdout, /^Data (\.\/\S+): /gm)
+  for (const [, service = '', target, volume = ''] of stdout.matchAll(/^Mount (\S+) \S*:(\/\S+) {2}volume (\S+) /gm)) {
+    const { source = '' } = mountsOf(service, checkout.project.services[service] ?? {}).find((m) => m.target === target) ?? {}
+    stack.volumes.set(volume, volumePathOf(source, volumePaths) ?? source)
+  }
+}
+
+/** A read-only path that the checkout lacks stays as it was deployed. */
+function withMissingPaths(stack: StackModel, checkout: Checkout, local: Contents): Contents {
+  const sources = Object.entries(checkout.project.services).flatMap(([name, service]) => mountsOf(name, service))
+  let files = local
+  for (const { source } of sources.filter(({ source }) => isRelative(source) && !checkout.has(source))) {
+    const mounts = (release: Release): boolean =>
+      !isData(release, source) && mountsOf(release.service, release.definition).some((mount) => mount.source === source)
+    const deployed = stack.isCertain ? stack.current.filter(mounts) : []
+    const isNested = sources.some((other) => other.source !== source && (isWithin(source, other.source) || isWithin(other.source, source)))
+    const versions = deployed.length > 0 && !isNested ? deployed.map((r) => r.files) : [local, ...stack.releases.map((r) => r.files)]
+    files = files.with(Contents.anyOf(versions), (path) => isWithin(path, source))
+  }
+  return files
+}
+
+interface PathDeploy {
+  readonly stack: StackModel
+  readonly command: Command
+  readonly local: Contents
+  readonly volumePaths: readonly string[]
+  readonly path: string
+}
+
+/** The data after a successful deploy of one writable path. */
+function deployPath(data: Contents, { stack, command, local, volumePaths, path }: PathDeploy): Contents {
+  const where = (file: string): boolean => volumePathOf(file, volumePaths) === path
+  if (valuesOf(command, '--replace').includes(path)) return data.with(local, where)
+  const written = isWritten(data, where)
+  const isEmpty = data.paths(where).every((file) => data.texts(file).includes(null))
+  // The path has what the containers of `compose up` had, and may count as data.
+  if (stack.composeReleases.length > 0 && command.stdout.includes('Takeover from'))
+    return written === 'yes' ? data : data.or(markedAsData(path), where).or(local, where)
+  if (written === 'yes' || local.paths(where).length === 0) return data
+  if (isEmpty && valuesOf(command, '--data').includes('empty')) return data.or(markedAsData(path), where).or(local, where)
+  const isKept = command.stderr.split('\n').some((line) => line.includes(`${path} `) && /lacks.*keeps its own/.test(line))
+  const mayBeKept = valuesOf(command, '--data').includes('empty') || written === 'maybe' || isKept
+  return mayBeKept ? data.or(local, where) : data.with(local, where)
+}
+
+/** A revision of `stack history`. Of one that the user has not seen, anything is expected. */
+export function revisionOf(stack: StackModel, number: number | undefined): Revision | undefined {
+  if (number === undefined) return undefined
+  const services = anyOf(new Map(), ...stack.releases.map((release) => new Map([[release.service, [release]]])))
+  return stack.revisions.get(number) ?? { services, data: stack.dataBetween(0, Infinity), specs: new Map() }
+}
+
+/** Expects a revision's services, and its files in the paths that no container has changed. Jobs that run once stay as in `jobs`. */
+function returnTo(stack: StackModel, revision: Revision, jobs: Services): void {
+  const runsOnce = (all: readonly (Release | null)[]): boolean => all.some((r) => r?.definition.kind === 'job')
+  const kept = [...anyOf(jobs, revision.services)].filter(([, all]) => runsOnce(all))
+  stack.services = new Map([...revision.services, ...kept])
+  stack.promisedSpecs = new Map([...revision.specs].filter(([name]) => !kept.some(([job]) => job === name)))
+  const servers = [...revision.services.values()].flat().filter((r) => r !== null && r.definition.kind !== 'job')
+  const volumePaths = [...new Set(stack.current.flatMap((release) => release.volumePaths))]
+  for (const path of volumePaths) {
+    const where = (file: string): boolean => volumePathOf(file, volumePaths) === path
+    const isServed = servers.some((r) => mountsOf(r!.service, r!.definition).some(({ source }) => isWithin(source, path) || isWithin(path, source)))
+    const written = isWritten(stack.data, where)
+    if (written === 'yes') continue
+    // The revision's own version is unknown if the path was data then.
+    if (isWritten(revision.data, where) !== 'no') stack.data = stack.data.or(stack.dataBetween(0, Infinity), where)
+    else if (written === 'maybe' || stack.mayLackVersions || !isServed) stack.data = stack.data.or(revision.data, where)
+    else stack.data = stack.data.with(revision.data, where)
+  }
+}
+
+/** The services and the files of `stack rollback`. With data, `afterPointRestore` has the rest. */
+export function afterRollback(stack: StackModel, command: Command): void {
+  const { args, status, stderr } = command
+  const isRefused = status === 1 && !command.isDisturbed && !/^ ?(Service|Volume) /m.test(command.output)
+  if (args.includes('--dry-run') || isRefused) return
+  const number = /^\d+$/.test(args.at(-1)!) ? args.at(-1) : /returning to revision (\d+)/.exec(stderr)?.[1]
+  const revision = revisionOf(stack, number ? Number(number) : stack.history.at(-2)?.Revision)
+  if (!revision) return
+  const { services, data } = stack
+  returnTo(stack, revision, args.includes('--with-data') ? anyOf(services, new Map()) : services)
+  if (command.rows > 0) stack.data = stack.data.or(data)
+  if (status === 0 && !args.includes('--detach')) return
+  Object.assign(stack, { services: anyOf(stack.services, services), data: stack.data.or(data), promisedSpecs: new Map() })
+}

@@ -1,0 +1,107 @@
+import { isAbsolute, isWithin } from '../project.js'
+import { Contents } from './contents.js'
+import { DATA_MARK, mayBeBroken, type Release, volumePathOf } from './release.js'
+
+/** The releases that each service may have, by its name in the project. Null: it may not exist. */
+export type Services = ReadonlyMap<string, readonly (Release | null)[]>
+
+/** A state that a rollback can return to. */
+export interface Revision {
+  readonly services: Services
+  readonly data: Contents
+  /** What `service inspect` has printed then, by service. Empty if the revision was not seen complete. */
+  readonly specs: ReadonlyMap<string, string>
+}
+
+/** A line of `stack history`. */
+export interface HistoryLine {
+  readonly Revision: number
+  readonly Outcome: string
+}
+
+/** Each text that the application writes begins with this. */
+export const ROW = 'row-'
+
+/** Allows whatever one of them does. */
+export function anyOf(...all: readonly Services[]): Services {
+  const names = new Set(all.flatMap((services) => [...services.keys()]))
+  return new Map([...names].map((name) => [name, [...new Set(all.flatMap((s) => s.get(name) ?? [null]))]]))
+}
+
+/** What a user knows about a stack, from their files, their commands and the output. */
+export class StackModel {
+  services: Services = new Map()
+  /** The files in its volumes and absolute paths, by their paths in the project. */
+  data = Contents.EMPTY
+  /** The project's path, or the name in the file, of each volume that a plan has named. */
+  readonly volumes = new Map<string, string>()
+  readonly revisions = new Map<number, Revision>()
+  history: readonly HistoryLine[] = []
+  /** Every release that was deployed or may have been. */
+  readonly releases: Release[] = []
+  /** The specifications that a rollback has just promised. */
+  promisedSpecs: ReadonlyMap<string, string> = new Map()
+  /** The data that the last command has replaced, of which it has kept a retired copy. */
+  replaced: Contents | null = null
+  /** Whether a restore may have dropped the earlier versions of its writable paths. */
+  mayLackVersions = false
+  /** The releases of the containers that `compose up` has started, if the project has never been a stack. */
+  composeReleases: readonly Release[] = []
+  /** The stacks whose data an admin has copied into it. */
+  readonly copiedFrom = new Set<string>()
+  hasQuota = false
+  /** The values that `data` has had, with the time from which each has held, in ms since 1970. */
+  readonly #past: { readonly sinceMs: number; readonly data: Contents }[] = [{ sinceMs: 0, data: Contents.EMPTY }]
+
+  constructor(readonly name: string) {}
+
+  get group(): string {
+    return `${this.name}_data.group`
+  }
+
+  /** The releases that its services may have now. */
+  get current(): Release[] {
+    return [...this.services.values()].flat().filter((release) => release !== null)
+  }
+
+  /** Whether each command so far has had a known result. */
+  get isCertain(): boolean {
+    return [...this.services.values()].every((all) => all.length === 1 || all.some((r) => r?.definition.kind === 'job'))
+  }
+
+  get mayBeBroken(): boolean {
+    return this.current.some((release) => mayBeBroken(release, this.data))
+  }
+
+  /** Notes that the volumes may have had this data since that time. */
+  record(sinceMs: number, data = this.data): void {
+    const during = this.#past.filter((entry) => entry.sinceMs > sinceMs)
+    this.#past.length -= during.length
+    this.#past.push({ sinceMs, data: Contents.anyOf([data, ...during.map((entry) => entry.data)]) })
+  }
+
+  /** Allows whatever the volumes may have had between two times. */
+  dataBetween(fromMs: number, toMs: number): Contents {
+    const first = this.#past.findLastIndex(({ sinceMs }) => sinceMs <= fromMs)
+    return Contents.anyOf(this.#past.filter(({ sinceMs }, i) => i >= first && sinceMs <= toMs).map(({ data }) => data))
+  }
+
+  /** Returns a filter for the files of a volume or of the group. */
+  filesOf(volume: string): (path: string) => boolean {
+    if (volume === this.group) return (path) => !isAbsolute(path) && !isWithin(path, OWN_VOLUME)
+    const [source, sources] = [this.volumes.get(volume), [...this.volumes.values()]]
+    return (path) => source !== undefined && volumePathOf(path, sources) === source
+  }
+}
+
+/** The named volume that the generator keeps out of the group. */
+export const OWN_VOLUME = 'index'
+
+/** Whether a container has changed the files that pass the filter, so that no deploy touches them. */
+export function isWritten(data: Contents, where: (path: string) => boolean): 'yes' | 'no' | 'maybe' {
+  const rows = data.paths(where).map((path) => data.texts(path).map((text) => text?.startsWith(ROW) === true))
+  return rows.some((row) => row.every(Boolean)) ? 'yes' : rows.flat().some(Boolean) ? 'maybe' : 'no'
+}
+
+/** The contents of a path that counts as data from the start. */
+export const markedAsData = (path: string): Contents => Contents.of([[`${path}/${DATA_MARK}`, ROW]])

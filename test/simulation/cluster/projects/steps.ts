@@ -1,0 +1,118 @@
+// The steps of a scenario: what a person does on a laptop, what the application writes, and faults.
+import { Document, isSeq, parse, visit } from 'yaml'
+import type { Project } from './project.js'
+
+/** Everything that determines a run. */
+export interface Scenario {
+  /** For ids and delays. */
+  readonly seed: number
+  /** Separated by spaces. Names that begin with m are managers. */
+  readonly hosts: string
+  readonly steps: readonly Step[]
+}
+
+/** A step that has nothing to act on is skipped, so any step can be removed. A checkout is written LAPTOP/DIRECTORY. */
+export type Step = ComposeStep | EditStep | CloneStep | CommandStep | WriteStep | RemedyStep | FaultStep | WaitStep | ExitStep
+
+/** Writes the compose.yaml of a checkout. A new checkout also gets `FIRST_FILES`. */
+export interface ComposeStep extends Project {
+  readonly compose: string
+}
+
+/** Writes a file of a checkout. Without `text` and `megabytes`, it removes a file or directory. */
+export interface EditStep {
+  readonly edit: string
+  readonly in: string
+  readonly text?: string
+  readonly megabytes?: number
+}
+
+export interface CloneStep {
+  readonly clone: string
+  readonly to: string
+  /** The paths that are not in git. */
+  readonly without?: readonly string[]
+}
+
+export interface CommandStep {
+  /** The arguments, separated by spaces. `POINT:N:VOLUME` stands for the ID in line N of `volume points -q VOLUME`. */
+  readonly shoal: string
+  readonly in: string
+  /** The manager; by default m1. */
+  readonly on?: string | undefined
+  /** A deployer; by default root. */
+  readonly as?: string | undefined
+  /** The API version of an older client. */
+  readonly api?: string
+  /** The following steps do not wait for the command. */
+  readonly background?: boolean
+  /** Whether the application writes to its data every second meanwhile. */
+  readonly writes?: boolean | undefined
+  readonly meanwhile?: Disturbance | undefined
+}
+
+/** What happens just before a command sends one of its requests. */
+export interface Disturbance {
+  /** Counts from 1. */
+  readonly request: number
+  readonly signal?: 'INT' | 'KILL'
+  readonly fault?: Fault
+  /** Another command, by root. */
+  readonly shoal?: string
+}
+
+/** A fault of workloads/faults.ts. */
+export interface Fault {
+  readonly name: string
+  readonly seconds: number
+  readonly victim: 'leader' | 'any'
+  readonly seed: number
+}
+
+/** A container writes a row to one of its mounts. */
+export interface WriteStep {
+  /** The mount's target. */
+  readonly write: string
+  readonly stack: string
+  readonly service: string
+  /** By default a task. */
+  readonly by?: 'one-off' | 'compose'
+  readonly megabytes?: number | undefined
+}
+
+/** Runs the first remedy that begins with these words, of those that the last command and `shoal status` have printed. */
+export interface RemedyStep {
+  readonly remedy: string
+}
+
+export interface FaultStep {
+  readonly fault: Fault
+}
+
+/** In seconds. */
+export interface WaitStep {
+  readonly wait: number
+}
+
+/** The one-off containers of this stack exit. */
+export interface ExitStep {
+  readonly exit: string
+}
+
+/** Returns YAML with one line for each step. */
+export function formatScenario(scenario: Scenario): string {
+  const document = new Document(scenario, { aliasDuplicateObjects: false })
+  visit(document, {
+    Map(_, node, path) {
+      node.flow = isSeq(path.at(-1))
+    },
+  })
+  return document.toString({ lineWidth: 0 })
+}
+
+export function parseScenario(text: string): Scenario {
+  const { seed, hosts, steps } = parse(text) ?? {}
+  if (!Number.isInteger(seed) || typeof hosts !== 'string' || !Array.isArray(steps))
+    throw new Error('a scenario needs the keys seed, hosts and steps')
+  return { seed, hosts, steps }
+}

@@ -1,0 +1,92 @@
+import type { CommandResult, RunningCommand } from '../operator/contract.js'
+import { runStep } from '../run.js'
+import type { Simulation } from '../simulation.js'
+import type { Checkout } from './checkout.js'
+import type { CommandStep, Fault } from './steps.js'
+import { Violation } from './violation.js'
+
+/** A command that has not ended by then waits without a limit. In ms. */
+const COMMAND_LIMIT_MS = 15 * 60_000
+
+/** A command that has ended. */
+export interface Command extends CommandResult {
+  readonly line: string
+  readonly args: readonly string[]
+  readonly checkout: Checkout
+  readonly host: string
+  readonly user: string | undefined
+  /** Both streams. */
+  readonly output: string
+  readonly beganMs: number
+  readonly requests: number
+  /** Whether a signal, a fault or another command has come in between. */
+  readonly isDisturbed: boolean
+  /** How many rows the application has written meanwhile. */
+  readonly rows: number
+}
+
+type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile'>
+
+/** Runs command lines on laptops. */
+export class Terminal {
+  /** The faults and commands that have begun during a command. */
+  readonly #concurrent: Promise<unknown>[] = []
+
+  constructor(private readonly sim: Simulation) {}
+
+  start(line: string, checkout: Checkout, { on = 'm1', as, api }: Options, onRequest?: () => void): RunningCommand {
+    return checkout.laptop.start(line.split(' '), {
+      cwd: checkout.directory,
+      host: on,
+      ...(as && { user: as }),
+      ...(api && { apiVersion: api }),
+      ...(onRequest && { onRequest }),
+    })
+  }
+
+  /** @throws Violation if the command does not end */
+  async run(line: string, checkout: Checkout, options: Options = {}): Promise<Command> {
+    const { clock } = this.sim
+    const { meanwhile, on: host = 'm1', as: user } = options
+    const beganMs = clock.now()
+    let requests = 0
+    const running: RunningCommand = this.start(line, checkout, options, () => {
+      if (++requests !== meanwhile?.request) return
+      if (meanwhile.signal) running[meanwhile.signal === 'INT' ? 'interrupt' : 'kill']()
+      if (meanwhile.fault) this.beginFault(meanwhile.fault)
+      if (meanwhile.shoal) this.#concurrent.push(this.start(meanwhile.shoal, checkout, {}).ended)
+    })
+    let isLate = false
+    const timer = clock.after(COMMAND_LIMIT_MS, () => {
+      isLate = true
+      running.kill()
+    })
+    const result = await running.ended
+    timer.cancel()
+    const output = result.stdout + result.stderr
+    if (isLate) {
+      const message = `shoal ${line} has not ended after ${COMMAND_LIMIT_MS / 60_000} minutes: ${lastLines(output)}`
+      throw new Violation('command-end', message, checkout.project.name)
+    }
+    const isDisturbed = requests >= (meanwhile?.request ?? Infinity)
+    return { ...result, line, args: line.split(' '), checkout, host, user, output, beganMs, requests, isDisturbed, rows: 0 }
+  }
+
+  /** Runs a command that prints a JSON value on each line, or one in all. Returns none if it prints nothing. */
+  async query<T>(line: string, checkout: Checkout): Promise<T[]> {
+    const { stdout } = await this.run(line, checkout)
+    if (/^[[{]\n/.test(stdout)) return [JSON.parse(stdout)].flat()
+    return stdout.split('\n').flatMap((text) => (text ? JSON.parse(text) : []))
+  }
+
+  beginFault({ name, seconds, victim, seed }: Fault): void {
+    this.#concurrent.push(runStep(this.sim, { name, durationS: seconds, victim, seed }))
+  }
+
+  /** Waits for the end of the faults and commands that have begun during commands. */
+  async awaitConcurrent(): Promise<void> {
+    await Promise.all(this.#concurrent.splice(0))
+  }
+}
+
+export const lastLines = (output: string): string => output.trim().split('\n').slice(-3).join(' | ')
