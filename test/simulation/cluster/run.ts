@@ -90,7 +90,8 @@ function actionNamed(name: string): Action {
 
 const withNeeds = (workload: Workload): Workload[] => [...(workload.needs ?? []).flatMap(withNeeds), workload]
 
-async function execute(
+/** The same as `simulate`, with the result in place of an error. */
+export async function execute(
   { hasStacks = true, ...options }: RunOptions & { readonly hasStacks?: boolean },
   script: (sim: Simulation) => Promise<void>,
 ): Promise<Omit<Result, 'succeeded'>> {
@@ -114,12 +115,13 @@ async function execute(
   }
   const onCrash = (error: unknown): void => sim.crash(error)
   sim.clock.after(0, () => void main().catch(onCrash))
-  const { time, clock, files, violations } = sim
+  const { time, clock, kernel, violations } = sim
   const rng = seededRng(~sim.options.seed)
   // Most errors are refusals, whose stack traces would take much of the time.
   const { stackTraceLimit } = Error
   if (!hasStacks) Error.stackTraceLimit = 0
-  await runEventLoop({ time, clock, files, rng, onCrash, isDone: () => isDone || violations.length > 0 })
+  const replaceIo = kernel.replaceIo.bind(kernel)
+  await runEventLoop({ time, clock, rng, replaceIo, onCrash, isDone: () => isDone || violations.length > 0 })
   Error.stackTraceLimit = stackTraceLimit
   return { violations, digest: digest.digest('hex'), simulatedMs: time.now }
 }

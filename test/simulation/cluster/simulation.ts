@@ -13,12 +13,16 @@ import type { Violation, Workload } from './contract.js'
 import { AcmeServer } from './model/acme.js'
 import type { StoredBackup } from './model/backup-node.js'
 import { firstIdentity } from './model/certificates.js'
-import type { Directories } from './model/disk.js'
-import type { Behaviour, Container } from './model/executor.js'
-import type { Files } from './model/files.js'
+import type { Behaviour, Container } from './model/container.js'
+import { Registry } from './model/engine/registry.js'
+import { SimulatedLaptop } from './model/laptop/laptop.js'
+import type { Laptop } from './operator/contract.js'
+import { FileSystem } from './model/file-system.js'
 import { Grpc } from './model/grpc.js'
 import { Host } from './model/host.js'
+import { Kernel } from './model/kernel.js'
 import { Network, OUTSIDE } from './model/network.js'
+import { ROOT } from './model/node-fs.js'
 import { Process } from './model/process.js'
 import { RaftGroup } from './model/raft.js'
 import { Receiver } from './model/receiver.js'
@@ -52,10 +56,15 @@ export class Simulation {
   readonly grpc: Grpc
   readonly raft: RaftGroup
   readonly hosts: Host[] = []
-  /** By reference. Other images have the default behaviour. */
+  readonly registry = new Registry(this)
+  /** The behaviour of images without contents, by reference. Others have the default. */
   readonly images = new Map<string, Behaviour>()
-  readonly directories: Directories = new Map()
-  readonly files: Files = new Map()
+  /** Called at each start of a container, with its files mounted. What they return overrides the behaviour of its image. */
+  readonly programs: ((container: Container) => Behaviour | undefined)[] = []
+  /** The directory of the run. Its files are in memory, and node:fs works on them while the run lasts. */
+  readonly directory = ROOT
+  readonly files = new FileSystem(this.clock)
+  readonly kernel = new Kernel(this)
   readonly transfers = new Transfers(this)
   /** The backups on all targets, by the repository's URL, oldest first. */
   readonly repositories = new Map<string, StoredBackup[]>()
@@ -72,9 +81,11 @@ export class Simulation {
   readonly violations: Violation[] = []
   readonly #committed = createStore({ clock: this.clock })
   readonly #states = new Map<unknown, unknown>()
+  readonly #laptops = new Map<string, Laptop>()
   readonly #down: Dependency[] = []
 
   constructor(readonly options: SimulationOptions) {
+    this.files.makeDirectory(this.directory)
     this.rng = seededRng(options.seed)
     this.network = new Network(this.rng)
     this.grpc = new Grpc(this.network)
@@ -163,6 +174,12 @@ export class Simulation {
     return this.hosts.find((host) => host.name === reference || host.nodeId === reference)
   }
 
+  /** The same one for each name. */
+  laptop(name: string): Laptop {
+    if (!this.#laptops.has(name)) this.#laptops.set(name, new SimulatedLaptop(this, name))
+    return this.#laptops.get(name)!
+  }
+
   leader(): Host | undefined {
     return this.host(this.raft.leader?.process.host.name)
   }
@@ -171,12 +188,17 @@ export class Simulation {
     return this.view().byName('service', name)
   }
 
-  /** The containers that really run, whatever the managers know. */
+  /** The containers of tasks that really run, whatever the managers know. */
   containers(service?: string): Container[] {
     const found: Container[] = []
     for (const host of this.hosts)
-      for (const c of host.containers.values()) if (c.isRunning && c.service === (service ?? c.service)) found.push(c)
+      for (const c of host.containers.values()) if (c.isRunning && c.isTask && c.service === (service ?? c.service)) found.push(c)
     return found
+  }
+
+  /** The running containers of `run` and `compose`. */
+  standaloneContainers(): Container[] {
+    return this.hosts.flatMap((host) => host.running().filter(({ isTask }) => !isTask))
   }
 
   /** What `shoal status` shows on the leader. */

@@ -3,14 +3,14 @@ import { type ClusterVolume, listVolumes } from '../../../../src/manager/index.j
 import { hostnameOf, isRunning, isWanted, millis } from '../../../../src/manager/objects/index.js'
 import type { Contents, RunningTask, StackStatus, VolumeStatus } from '../../../integration/copies/driver.js'
 import type { Container } from '../model/executor.js'
+import { appendWrite, writesIn } from '../model/writes.js'
 import type { Simulation } from '../simulation.js'
-import { servicesOf } from './commands.js'
 
 /** What the manager says about a stack. */
 export function stackStatus(sim: Simulation, stack: string): StackStatus {
   const view = sim.view()
   const isOwn = ({ name }: { readonly name: string }): boolean => name.startsWith(`${stack}_`)
-  const tasks = servicesOf(sim, stack).map((name) => view.tasksOfService(sim.service(name)!.id).find(isWanted))
+  const tasks = view.list('service').filter(({ spec }) => isOwn(spec!.annotations!)).map(({ id }) => view.tasksOfService(id).find(isWanted))
   const ready = view.list('node').filter(({ status }) => status?.state === NodeState.NODE_READY)
   const problems = sim.problems().filter(({ subject }) => isOwn(subject))
   return {
@@ -25,7 +25,8 @@ export function stackStatus(sim: Simulation, stack: string): StackStatus {
 }
 
 /** A copy of what a container has in its volumes. */
-export const contentsOf = ({ mounts }: Container): Contents => structuredClone(Object.fromEntries(mounts))
+export const contentsOf = ({ mounts }: Container): Contents =>
+  Object.fromEntries([...mounts].map(([name, directory]) => [name, writesIn(directory)]))
 
 function runningTask(sim: Simulation, task: Task): RunningTask | null {
   const container = sim.host(task.nodeId)?.containers.get(task.id)
@@ -34,7 +35,7 @@ function runningTask(sim: Simulation, task: Task): RunningTask | null {
   return {
     async write(id) {
       if (!container.isRunning) return null
-      for (const writes of container.mounts.values()) writes.push(id)
+      for (const directory of container.mounts.values()) appendWrite(directory, id)
       return contentsOf(container)
     },
   }

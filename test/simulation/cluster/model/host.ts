@@ -3,12 +3,13 @@ import { intBetween, parseWithChecksum, unavailable } from '../../../../src/comm
 import type { NodeAddresses } from '../../../../src/node/addresses.js'
 import type { ClusterNode } from '../../../../src/node/index.js'
 import type { NodeState } from '../../../../src/node/node-state-store.js'
+import type { NetworkRecord } from '../../../../src/overlay/index.js'
 import type { JobStatus, MaintenanceHost, PackageJob } from '../../../../src/worker/maintenance/contract.js'
 import type { Simulation } from '../simulation.js'
+import type { Container } from './container.js'
 import { Daemon } from './daemon.js'
-import { SimulatedDisk } from './disk.js'
-import type { Container } from './executor.js'
-import { ROOT } from './files.js'
+import { Disk } from './disk.js'
+import { ImageDisk } from './engine/images.js'
 import { Leases } from './leases.js'
 import { LogNode } from './log-node.js'
 import type { RaftDisk } from './raft.js'
@@ -37,14 +38,18 @@ export class Host implements MaintenanceHost {
   /** What its gateway reports of the responses of tasks. */
   takeResponses: () => TaskResponses[] = () => []
   readonly raftDisk: RaftDisk = { raftId: 0, saved: null, full: 0, stalled: 0 }
-  readonly disk: SimulatedDisk
+  readonly disk: Disk
   readonly leases: Leases = new Leases(this)
-  /** By task id, like `records`. */
+  /** By id. That of a task's container is the task's, which is also the key of `records`. */
   readonly containers = new Map<string, Container>()
   readonly records = new Map<string, Task>()
   /** What its manager has written through `ManagerIo.disk`, by path. */
   readonly files = new Map<string, Uint8Array>()
+  /** The names of its images without contents. */
   readonly images = new Set<string>()
+  readonly imageDisk = new ImageDisk()
+  /** Its local networks, by id. */
+  readonly networks = new Map<string, NetworkRecord>()
   /** How many reasons there are for the daemon not to run. */
   #holds = 0
   #reconnect: (() => void) | null = null
@@ -59,7 +64,8 @@ export class Host implements MaintenanceHost {
     readonly address: string,
   ) {
     this.version = sim.options.version ?? '0.3.0'
-    this.disk = new SimulatedDisk(name, sim.directories)
+    sim.files.makeDirectory(this.swarmDir)
+    this.disk = new Disk(this)
   }
 
   get managerAddress(): string {
@@ -71,13 +77,13 @@ export class Host implements MaintenanceHost {
   }
 
   get swarmDir(): string {
-    return `${ROOT}/${this.name}/swarm`
+    return `${this.sim.directory}/${this.name}/swarm`
   }
 
   /** 0 unless it has the log of a voter. */
   get raftId(): number {
     const { raftId } = this.raftDisk
-    return this.sim.files.has(`${this.swarmDir}/raft/keys.json`) && !this.sim.raft.isLearner(raftId) ? raftId : 0
+    return this.sim.files.find(`${this.swarmDir}/raft/keys.json`) && !this.sim.raft.isLearner(raftId) ? raftId : 0
   }
 
   /** The managers that it knows of. */
@@ -92,7 +98,7 @@ export class Host implements MaintenanceHost {
 
   /** @param path relative to `swarmDir` */
   readFile(path: string): string | undefined {
-    return this.sim.files.get(`${this.swarmDir}/${path}`)?.data.toString()
+    return this.sim.files.find(`${this.swarmDir}/${path}`)?.data.toString()
   }
 
   /** A request to this host's daemon. @throws unavailable if that does not run, or exits meanwhile */
@@ -146,6 +152,7 @@ export class Host implements MaintenanceHost {
     const off = Promise.all([this.isolate(duration), this.killDaemon(duration)])
     this.boots++
     this.leases.kill()
+    this.disk.powerOff()
     this.rebootRequiredSinceMs = 0
     this.#installing = null
     if (this.#job.state === 'running') this.#job = { state: 'lost' }
