@@ -3,7 +3,7 @@ import { intBetween, type Rng } from '../../../../src/common/index.js'
 import { pick, shuffled } from '../../../integration/operations/generator.js'
 import { GOOD_TAGS } from './containers.js'
 import { OWN_VOLUME } from './model/stack.js'
-import type { Project, ServiceDefinition } from './project.js'
+import type { Labels, Project, ServiceDefinition } from './project.js'
 
 export const chance = (rng: Rng, probability: number): boolean => rng.random() < probability
 
@@ -83,7 +83,7 @@ export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly
   }
   if (chance(rng, 0.15)) services.report = draw({ kind: 'scheduled job' })
   if (!isOfDeployer && chance(rng, 0.15)) services.dns = { kind: 'address job', env: true }
-  const labels = isOfDeployer || chance(rng, 0.5) ? { 'shoal.size': '256M' } : { 'shoal.group': 'none' }
+  const labels: Labels = isOfDeployer || chance(rng, 0.5) ? { 'shoal.size': '256M' } : { 'shoal.group': 'none' }
   return { name, services, volumes: { [OWN_VOLUME]: { labels } } }
 }
 
