@@ -1,10 +1,11 @@
 // The writable paths of `shoal deploy`, and the takeover from `compose up`, on two hosts.
+// Later deploys are in test/simulation/cluster/projects/variants.test.ts.
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import test from 'ava'
 import { succeeds } from './backup-kit.js'
-import { type LabHost, lab, swarm, until, webImage } from './support.js'
+import { type LabHost, lab, swarm, webImage } from './support.js'
 import { shoal } from './updates.js'
 
 const top = mkdtempSync(join(tmpdir(), 'shoal-project-data-'))
@@ -36,10 +37,9 @@ function write(directory: string, files: Record<string, string | object>): strin
   return ['-f', join(top, directory, 'compose.yaml')]
 }
 
-/** A service that fails if its configuration is "bad". */
 const service = (volumes: string[], more: object = {}): object => ({
   image,
-  command: ['sh', '-c', 'grep -q bad /app.conf && exit 1; exec sleep 9000'],
+  command: ['sleep', '9000'],
   stop_signal: 'KILL',
   restart: 'always',
   volumes: ['./app.conf:/app.conf', ...volumes],
@@ -55,40 +55,18 @@ const volumeAt = async (name: string, target: string): Promise<string> =>
     (mount: { Target: string }) => mount.Target === target,
   ).Source
 
-test.serial('a path follows the project and its rollbacks until a container has written to it', async (t) => {
+test.serial('a path starts as a copy, and --replace keeps the former data', async (t) => {
   t.timeout(600_000)
-  const file = { services: { db: service(['./db:/db']), web: service([], { depends_on: ['db'] }) } }
+  const file = { services: { db: service(['./db:/db']) } }
   const flags = write('shop', { 'compose.yaml': file, 'app.conf': 'one\n', 'db/rows': 'seed\n' })
-  const read = (): Promise<string> => inside('shop_db.1', 'cat /app.conf /db/rows')
   await succeeds(m1, ['deploy', ...flags])
   await inside('shop_db.1', 'echo row >>/db/rows')
-  const volume = await volumeAt('shop_db', '/db')
-  const { Home } = JSON.parse(await succeeds(m1, ['volume', 'inspect', '--cluster', volume]))[0]
-  const home = Home.Hostname === 'm1' ? 'w1' : 'm1'
-  await succeeds(m1, ['volume', 'move', volume, home])
 
   write('shop', { 'app.conf': 'two\n', 'db/rows': 'local\n' })
-  const updated = await shoal(m1, 'deploy', ...flags)
-  t.regex(updated.stderr, /\.\/db has changed both here and in the cluster.*--replace \.\/db/)
-  t.is(await read(), 'two seed row')
-  t.is(await inside('shop_web.1', 'cat /app.conf'), 'two')
-
-  write('shop', { 'app.conf': 'bad\n' })
-  const failed = await shoal(m1, 'deploy', ...flags)
-  t.is(failed.status, 1, failed.stderr)
-  t.is(await read(), 'two seed row')
-
-  const container = await inside('shop_db.1', 'hostname')
-  await succeeds(m1, ['deploy', ...write('clone/shop', { 'compose.yaml': file })])
-  t.is(await inside('shop_db.1', 'hostname'), container, 'a clone without the paths changes nothing')
-
-  write('shop', { 'app.conf': 'two\n' })
   await succeeds(m1, ['deploy', ...flags, '--replace', './db'])
-  t.is(await read(), 'two local')
-  await succeeds(m1, ['volume', 'cp', '--retired', `${volume}:/rows`, join(top, 'former')])
+  t.is(await inside('shop_db.1', 'cat /app.conf /db/rows'), 'two local')
+  await succeeds(m1, ['volume', 'cp', '--retired', `${await volumeAt('shop_db', '/db')}:/rows`, join(top, 'former')])
   t.is(readFileSync(join(top, 'former'), 'utf8'), 'seed\nrow\n')
-  await succeeds(m1, ['volume', 'adopt', '--force', '--retired', volume, home])
-  await until('the task has the former data', 60, async () => (await read().catch(() => '')) === 'two seed row')
 })
 
 test.serial("a takeover gets the host's data, is undone after a failure, and has a way back", async (t) => {
@@ -113,9 +91,7 @@ test.serial("a takeover gets the host's data, is undone after a failure, and has
   write('laptop/wiki', { 'compose.yaml': file() })
   await succeeds(m1, ['deploy', ...onLaptop])
   t.is(await succeeds(w1, ['compose', ...onHost, 'ps', '-aq']), '')
-  write('laptop/wiki', { 'app.conf': 'two\n' })
-  await succeeds(m1, ['deploy', ...onLaptop])
-  t.is(await inside('wiki_app.1', 'cat /app.conf /uploads/f /db/f /cache/f'), 'two a b a b a b')
+  t.is(await inside('wiki_app.1', 'cat /app.conf /uploads/f /db/f /cache/f'), 'one a b a b a b')
 
   await inside('wiki_app.1', append('c'))
   const volume = await volumeAt('wiki_app', '/uploads')

@@ -1,5 +1,6 @@
 // Project files on a real swarm: a deployer sends them, a worker mounts them, and every manager keeps them.
-import { chmodSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+// Later deploys are in test/simulation/cluster/projects/variants.test.ts.
+import { chmodSync, mkdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import type { ProjectFilesJson } from '../../src/common/rules/project-files.js'
@@ -54,6 +55,7 @@ test.before(async (t) => {
   mkdirSync(join(folder.path, 'pages'), 0o750)
   folder.write('pages/index.html', 'welcome')
   folder.write('app.conf', 'release 1')
+  chmodSync(join(folder.path, 'app.conf'), 0o755)
 })
 
 test.after.always(async () => {
@@ -67,31 +69,7 @@ test.serial("a deployer's files reach a worker and the second manager", async (t
   t.is(await read('web', '/pages/index.html'), 'welcome')
   t.is(statSync(await pathIn('web', '/pages')).mode & 0o777, 0o750)
   t.is(await read('app', '/etc/app.conf'), 'release 1')
-})
-
-test.serial('only a changed path is sent, and only its service is replaced', async (t) => {
-  const web = await taskOf('web')
-  folder.write('pages/index.html', 'welcome')
-  folder.write('app.conf', 'release 2')
-  await deploy()
-  t.is(await read('app', '/etc/app.conf'), 'release 2')
-  t.is((await taskOf('web')).ID, web.ID)
-  t.is(await storedOn(m1), 3)
-})
-
-test.serial('a changed mode is deployed, and a path that this checkout lacks stays', async (t) => {
-  chmodSync(join(folder.path, 'app.conf'), 0o755)
-  rmSync(join(folder.path, 'pages'), { recursive: true })
-  t.regex(await deploy(), /missing here, so the deployed version stays/)
   t.is(statSync(await pathIn('app', '/etc/app.conf')).mode & 0o777, 0o755)
-  t.is(await read('web', '/pages/index.html'), 'welcome')
-})
-
-test.serial('the files of the first revision survive a prune, and come back with a rollback', async (t) => {
-  await ok(m1, 'image', 'prune', '--all', '--force')
-  t.is(await storedOn(m1), 4)
-  await asDeployer('stack', 'rollback', 'shop', '1')
-  t.is(await read('app', '/etc/app.conf'), 'release 1')
 })
 
 test.serial('a service outside the stack cannot mount the files, and the audit log lacks their checksum', async (t) => {

@@ -7,7 +7,7 @@ import { call, lab, swarm, until, webImage } from './support.js'
 
 test.before(requireBtrfs)
 
-test('an interrupted conversion is finished by the next deploy, and a later volume is protected too', async (t) => {
+test('an interrupted conversion is finished by the next deploy', async (t) => {
   t.timeout(400_000)
   const l = await lab('iprot', '10.108.41', 1, 0)
   const m1 = l.host('m1')
@@ -19,11 +19,8 @@ test('an interrupted conversion is finished by the next deploy, and a later volu
   const image = await webImage(l, m1)
   await swarm(l)
   const inspect = (name: string) => call<ClusterVolumeJson>(m1.socket, 'GET', `/shoal/volumes/${name}`)
-  const release = (...volumes: string[]): void => {
-    const db = { image, stop_signal: 'SIGKILL', volumes, deploy: { update_config: { monitor: '100ms' } } }
-    folder.write('compose.yaml', JSON.stringify({ services: { db }, volumes: { db: {}, index: {} } }))
-  }
-  release('db:/db')
+  const db = { image, stop_signal: 'SIGKILL', volumes: ['db:/db'], deploy: { update_config: { monitor: '100ms' } } }
+  folder.write('compose.yaml', JSON.stringify({ services: { db }, volumes: { db: {} } }))
   await folder.shoal('deploy')
   await folder.shoal('exec', 'shop_db.1', 'sh', '-c', 'echo kept >/db/row')
 
@@ -40,10 +37,7 @@ test('an interrupted conversion is finished by the next deploy, and a later volu
   t.regex(stdout, /Convert shop_data.group on m1 to a size of 256MiB\n.*stop for about/)
   t.notRegex(stderr, /volume move/)
   t.regex(await folder.shoal('deploy'), /If m1 fails: stack shop needs an operator/)
-
-  release('db:/db', 'index:/index')
-  t.notRegex(await folder.shoal('deploy'), /Convert/)
-  const { Labels, Copies } = await inspect('shop_index')
+  const { Labels, Copies } = await inspect('shop_db')
   t.is(Labels['shoal.backup'], '0 3 * * *')
   t.is(Copies.find(({ State }) => State === 'active')?.FileSystem?.Size, 256 * 1024 ** 2)
   t.is(await folder.shoal('exec', 'shop_db.1', 'cat', '/db/row'), 'kept')

@@ -1,4 +1,4 @@
-// The expected failures. After a fix, move the scenario to scenarios/, where it has to pass.
+// The expected failures. After a fix, turn the scenario into a test of variants.test.ts.
 import test from 'ava'
 import { knownFaultOf, readKnownFaults } from './known-faults.js'
 import { runScenario } from './run.js'

@@ -10,7 +10,7 @@ import { checkSpecs, inspectServices, protectionDifference, specText } from './c
 import { oneOffContainers, publishImages } from './containers.js'
 import { afterFailover, Model } from './model/model.js'
 import type { HistoryLine, StackModel } from './model/stack.js'
-import { type Line, Transcript } from './transcript.js'
+import { type CommandLine, type Line, Transcript } from './transcript.js'
 import type { CommandStep, RemedyStep, Step } from './steps.js'
 import { type Command, lastLines, Terminal } from './terminal.js'
 import { Violation } from './violation.js'
@@ -27,7 +27,7 @@ const CONVERGENCE_MS = 60_000
 export class Operator {
   readonly model = new Model()
   readonly checkouts = new Map<string, Checkout>()
-  readonly transcript: Transcript
+  readonly transcript = new Transcript()
   /** Those of the last command, and of the status after it. */
   remedies: readonly Remedy[] = []
   readonly #terminal: Terminal
@@ -39,7 +39,6 @@ export class Operator {
   constructor(readonly sim: Simulation) {
     this.#terminal = new Terminal(sim)
     this.#application = new Application(sim)
-    this.transcript = new Transcript(sim)
     publishImages(sim)
   }
 
@@ -134,10 +133,10 @@ export class Operator {
     const rows: Row[] = []
     const next = Object.entries(checkout.project.services).map(([service, definition]) => ({ service, definition }))
     const load = step.writes ? this.sim.clock.every(1000, () => rows.length < 40 && rows.push(...this.#application.writeAll(stack, next))) : null
-    const entry = this.transcript.add({ stack: stack.name, step: { ...step, shoal: typed } })
+    const entry: CommandLine = this.transcript.add({ stack: stack.name, step: { ...step, shoal: typed } })
     const ended = await this.#terminal.run(step.shoal, checkout, step).finally(() => load?.cancel())
     const command = { ...ended, rows: rows.length }
-    this.transcript.end(entry, command)
+    entry.command = command
     const before = new Map([...this.model.stacks.values()].map((other) => [other, other.data]))
     // A row may have come before the command has compared the files.
     for (const row of rows) stack.data = withRow(stack.data, row, { isCertain: false })

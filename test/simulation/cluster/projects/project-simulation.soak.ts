@@ -40,7 +40,7 @@ if (unknown) throw new Error(`no action "${unknown}": choose from ${ACTIONS.map(
 const given = values.file ? parseScenario(readFileSync(values.file, 'utf8')) : null
 const first = soakSeed(values.seed ?? given?.seed)
 const knownFaults = given ? [] : readKnownFaults().filter(({ name }) => !values.report.includes(name))
-const options = { knownFaults, trace: values.trace ? (line: string) => !line.includes('   ') || line.includes('\n') ? console.log(line) : undefined : undefined }
+const options = { knownFaults, trace: values.trace ? console.log : undefined }
 const tally = new Tally()
 const known = new Map<string, number[]>()
 let [seeds, failures] = [0, 0]

@@ -1,6 +1,5 @@
 // What has happened in a run, and the shell script that repeats it in a lab.
 import { dirname } from 'node:path'
-import type { Simulation } from '../simulation.js'
 import type { Row } from './application.js'
 import type { CloneStep, CommandStep, ExitStep, Fault, FaultStep, WaitStep } from './steps.js'
 import type { Command } from './terminal.js'
@@ -14,7 +13,7 @@ export type Line =
   | { readonly stack: string; readonly row: Row }
   | CommandLine
 
-interface CommandLine {
+export interface CommandLine {
   readonly stack: string
   readonly step: CommandStep
   command?: Command
@@ -26,17 +25,9 @@ const HEADER = `# Run this in an empty directory. It needs a lab with these host
 export class Transcript {
   readonly #lines: Line[] = []
 
-  constructor(private readonly sim: Simulation) {}
-
   add<T extends Line>(line: T): T {
     this.#lines.push(line)
-    if (this.sim.options.trace) this.sim.log(`$ ${shellText(line)}`)
     return line
-  }
-
-  end(line: CommandLine, command: Command): void {
-    line.command = command
-    this.sim.log(`${command.output}status ${command.status} after ${command.requests} requests`)
   }
 
   /** The commands of one stack, each as "$ shoal LINE" with its output, and "$ write TARGET" for a write. */

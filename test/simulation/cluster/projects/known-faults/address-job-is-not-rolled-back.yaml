@@ -1,0 +1,14 @@
+# a rollback returns an address job to its earlier specification
+# Cause: compose/stack/rollback-plan.ts and manager/stacks/rollback.ts take each job without a schedule for one that runs once.
+violation: '^revision: the address job \S+ has '
+commands: ['_dns +Skipped: jobs are not run againLAST']
+seed: 1
+hosts: m1
+steps:
+  - { compose: ann/shop, name: shop, services: { dns: { kind: address job, env: true } } }
+  - { shoal: gateway enable, in: ann/shop }
+  - { shoal: node update --label-add shoal.public-address=203.0.113.1 m1, in: ann/shop }
+  - { shoal: deploy, in: ann/shop }
+  - { edit: ./.env, in: ann/shop, text: VERSION=2 }
+  - { shoal: deploy, in: ann/shop }
+  - { shoal: stack rollback shop, in: ann/shop }

@@ -1,0 +1,12 @@
+# a rollback brings back the files of a writable path that a job mounts too
+# Cause: manager/stacks/rollback.ts skips jobs, and manager/volume-model/sources.ts follows the label that has changed last.
+violation: '^(files: .*\(\./|running: )'
+commands: ['\nMount migrate \./\S+  volume ', '_migrate +Skipped: jobs are not run againLAST']
+seed: 1
+hosts: m1
+steps:
+  - { compose: ann/shop, name: shop, services: { migrate: { kind: job, env: true, mounts: [./conf:/etc/app/conf] }, web: { dependsOn: migrate, mounts: [./conf:/etc/app/conf] } } }
+  - { shoal: deploy, in: ann/shop }
+  - { edit: ./conf/main.conf, in: ann/shop, text: v2 }
+  - { edit: ./.env, in: ann/shop, text: VERSION=broken }
+  - { shoal: deploy, in: ann/shop }
