@@ -8,7 +8,10 @@ import { describeEvent } from './trace.js'
 import { ALWAYS, WORKLOADS } from './workloads/index.js'
 import { awaitRecovery } from './workloads/recovery.js'
 
-export type RunOptions = Partial<SimulationOptions>
+export interface RunOptions extends Partial<SimulationOptions> {
+  /** Whether errors get stack traces, as they do by default. */
+  readonly hasStacks?: boolean
+}
 
 export interface Result {
   readonly violations: readonly Violation[]
@@ -92,7 +95,7 @@ const withNeeds = (workload: Workload): Workload[] => [...(workload.needs ?? [])
 
 /** The same as `simulate`, with the result in place of an error. */
 export async function execute(
-  { hasStacks = true, ...options }: RunOptions & { readonly hasStacks?: boolean },
+  { hasStacks = true, ...options }: RunOptions,
   script: (sim: Simulation) => Promise<void>,
 ): Promise<Omit<Result, 'succeeded'>> {
   const workloads = [...new Set(options.workloads?.flatMap(withNeeds))]

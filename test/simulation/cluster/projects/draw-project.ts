@@ -15,7 +15,6 @@ const CONFIGURATION_MOUNTS = [
   './certs:/etc/app/certs:ro',
   './proxy.conf:/etc/app/proxy.conf:ro',
   './conf:/etc/app/conf',
-  './conf:/etc/app/conf',
   './conf:/etc/app/conf:ro',
   './conf/extra:/etc/app/extra',
   './app.conf:/etc/app/app.conf',
@@ -30,6 +29,7 @@ const DATA_MOUNTS = [
   'db:/data/named',
   'db:/data/named',
   `${OWN_VOLUME}:/data/index`,
+  '/srv/STACK/db:/data/host',
   '/srv/STACK/db:/data/host',
   '/data/cache',
 ]
@@ -65,7 +65,7 @@ function drawService(rng: Rng, mounts: readonly string[], base: ServiceDefinitio
     ...(!base.kind && chance(rng, 0.15) && { replicas: 2 }),
     ...(Object.keys(more).length > 0 && { more }),
   }
-  return mounts.filter(() => chance(rng, 0.65)).reduce(withMount, service)
+  return mounts.filter(() => chance(rng, 0.75)).reduce(withMount, service)
 }
 
 const forStack = (mount: string, stack: string): string => mount.replace('STACK', stack)
@@ -73,16 +73,18 @@ const forStack = (mount: string, stack: string): string => mount.replace('STACK'
 /** The services draw from a few mounts, so that they share most of them. A deployer's project needs no admin. */
 export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly isOfDeployer: boolean }): Project {
   const some = (all: readonly string[]): string[] => shuffled(rng, all).slice(0, intBetween(rng, 1, 3))
-  const mounts = [...some(CONFIGURATION_MOUNTS), ...some(DATA_MOUNTS)].map((mount) => forStack(mount, name))
+  // Most projects have a directory of configuration without :ro.
+  const usual = chance(rng, 0.5) ? ['./conf:/etc/app/conf'] : []
+  const mounts = [...some(CONFIGURATION_MOUNTS), ...usual, ...some(DATA_MOUNTS)].map((mount) => forStack(mount, name))
   const draw = (base: ServiceDefinition): ServiceDefinition => drawService(rng, mounts, base, !isOfDeployer)
   const services: Record<string, ServiceDefinition> = {}
-  if (chance(rng, 0.35)) services.migrate = draw({ kind: 'job' })
+  if (chance(rng, 0.45)) services.migrate = draw({ kind: 'job' })
   for (const server of SERVERS.slice(0, pick(rng, [1, 2, 2, 3]))) {
     const earlier = Object.keys(services)
     services[server] = draw(earlier.length > 0 && chance(rng, 0.6) ? { dependsOn: pick(rng, earlier) } : {})
   }
   if (chance(rng, 0.15)) services.report = draw({ kind: 'scheduled job' })
-  if (!isOfDeployer && chance(rng, 0.15)) services.dns = { kind: 'address job', env: true }
+  if (!isOfDeployer && chance(rng, 0.25)) services.dns = { kind: 'address job', env: true }
   const labels: Labels = isOfDeployer || chance(rng, 0.5) ? { 'shoal.size': '256M' } : { 'shoal.group': 'none' }
   return { name, services, volumes: { [OWN_VOLUME]: { labels } } }
 }

@@ -12,7 +12,7 @@ import { type Result, type RunOptions, runScript } from './run.js'
 export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
 
 const ACTIONS_PER_RUN = 30
-const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 w1', 'm1 m2 m3', 'm1 w1', 'm1', 'm1 m2 m3 w1']
+const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 w1', 'm1 w1', 'm1', 'm1']
 /** The name of the second begins with that of the first, as do the names of their volumes. */
 const STACKS = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
 

@@ -52,7 +52,7 @@ export async function runScript(
       return false
     }
   }
-  await simulate({ seed, hosts: hosts.split(' '), workloads: [], trace }, async (sim) => {
+  await simulate({ seed, hosts: hosts.split(' '), workloads: [], trace, hasStacks: !!trace }, async (sim) => {
     operator = new Operator(sim)
     await script(perform, operator).catch((error: unknown) => {
       if (!(error instanceof Violation)) throw error

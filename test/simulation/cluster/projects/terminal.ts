@@ -6,7 +6,7 @@ import type { CommandStep, Fault } from './steps.js'
 import { Violation } from './violation.js'
 
 /** A command that has not ended by then waits without a limit. In ms. */
-const COMMAND_LIMIT_MS = 15 * 60_000
+const COMMAND_LIMIT_MS = 6 * 60_000
 
 /** A command that has ended. */
 export interface Command extends CommandResult {

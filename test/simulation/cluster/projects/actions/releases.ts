@@ -29,7 +29,7 @@ export async function edit(team: Team): Promise<void> {
   if (team.checkout?.has('./.env') && chance(team.rng, 0.5))
     await team.edit('./.env', `VERSION=v${team.cluster.operator.sim.next('edit')}`)
   do await editOnce(team)
-  while (chance(team.rng, 0.4))
+  while (chance(team.rng, 0.65))
 }
 
 /** Makes the release fail: by its image, its environment, or a file. */
@@ -73,6 +73,8 @@ const hasRevisions = (team: Team): boolean => team.stack.history.length > 1
 export async function replaceFlag(team: Team): Promise<string> {
   const path = pick(team.rng, team.writablePaths)
   if (!path) return ''
+  // What happens to the former data depends on its size.
+  if (chance(team.rng, 0.35)) await team.write(undefined, 1)
   if (!team.checkout?.has(path)) await team.edit(/\.\w+$/.test(path) ? path : `${path}/import`, 'import')
   return `--replace ${path}`
 }
@@ -115,7 +117,7 @@ export const RELEASE_ACTIONS: readonly Action[] = [
     async run(team) {
       if (chance(team.rng, 0.6)) await edit(team)
       await spoil(team)
-      const flags = [chance(team.rng, 0.25) && '--no-rollback', chance(team.rng, 0.25) && (await replaceFlag(team))]
+      const flags = [chance(team.rng, 0.2) && '--no-rollback', chance(team.rng, 0.35) && (await replaceFlag(team))]
       const command = await deploy(team, flags.filter(Boolean).join(' '))
       if (chance(team.rng, 0.7)) for (const correct of team.corrections.splice(0)) await correct()
       return command?.stderr.includes('rolled back') ?? false

@@ -167,7 +167,7 @@ export class Team {
   }
 
   /** Has the tasks write to their data, and seldom to their configuration. */
-  async write(by?: 'one-off' | 'compose'): Promise<boolean> {
+  async write(by?: 'one-off' | 'compose', largeShare = 0.003): Promise<boolean> {
     const { rng, name, stack } = this
     let hasWritten = false
     const written = new Set<string>()
@@ -176,7 +176,7 @@ export class Team {
         const isData = target.startsWith('/data/') || target.endsWith('/media')
         if (isReadOnly || definition.kind || written.has(source) || !chance(rng, isData ? 0.9 : 0.03)) continue
         written.add(source)
-        const megabytes = isData && chance(rng, 0.04) ? { megabytes: 11 } : {}
+        const megabytes = isData && chance(rng, largeShare) ? { megabytes: 11 } : {}
         hasWritten = !!(await this.perform({ write: target, stack: name, service, ...(by && { by }), ...megabytes })) || hasWritten
       }
     return hasWritten

@@ -49,7 +49,8 @@ export function* differences(stack: StackModel, release: Release, container: Con
 export function observeData(sim: Simulation, stack: StackModel): void {
   for (const release of stack.current)
     for (const container of taskContainers(sim, `${stack.name}_${release.service}`)) {
-      const matching = stack.services.get(release.service)!.filter((r) => r && [...differences(stack, r, container)].length === 0)
+      const possible = stack.services.get(release.service)!
+      const matching = possible.filter((r) => r && (possible.length === 1 || [...differences(stack, r, container)].length === 0))
       // Only what every possible release has in a volume is known to be there.
       const [first = [], ...others] = matching.map((r) => compareFiles(r!, stack.data, container.files).filter((f) => f.isData))
       const seen = new Map(first.filter(({ path }) => others.every((files) => files.some((f) => f.path === path))).map((f) => [f.path, f.found]))

@@ -4,7 +4,7 @@ import { Violation } from '../violation.js'
 
 /** As docs/manual/guarantees.md promises after a fault, with time for one more failed attempt. In ms. */
 export const RECOVERY_MS = 180_000
-const OPERATION_MS = 20 * 60_000
+const OPERATION_MS = 8 * 60_000
 
 /** What goes on without a command. It tells when to look, and never what to expect. */
 function* operations(sim: Simulation): Iterable<string> {
