@@ -19,6 +19,7 @@ const CONFIGURATION_MOUNTS = [
   './conf/extra:/etc/app/extra',
   './app.conf:/etc/app/app.conf',
 ]
+const ABSOLUTE_MOUNT = '/srv/STACK/db:/data/host'
 const DATA_MOUNTS = [
   './data:/data/all',
   './data/db:/data/db',
@@ -29,8 +30,7 @@ const DATA_MOUNTS = [
   'db:/data/named',
   'db:/data/named',
   `${OWN_VOLUME}:/data/index`,
-  '/srv/STACK/db:/data/host',
-  '/srv/STACK/db:/data/host',
+  ABSOLUTE_MOUNT,
   '/data/cache',
 ]
 /** Keys that the deploy translates, and that leave the files alone. */
@@ -73,15 +73,18 @@ const forStack = (mount: string, stack: string): string => mount.replace('STACK'
 /** The services draw from a few mounts, so that they share most of them. A deployer's project needs no admin. */
 export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly isOfDeployer: boolean }): Project {
   const some = (all: readonly string[]): string[] => shuffled(rng, all).slice(0, intBetween(rng, 1, 3))
-  // Most projects have a directory of configuration without :ro.
-  const usual = chance(rng, 0.5) ? ['./conf:/etc/app/conf'] : []
-  const mounts = [...some(CONFIGURATION_MOUNTS), ...usual, ...some(DATA_MOUNTS)].map((mount) => forStack(mount, name))
+  // Many projects have a directory of configuration without :ro, and some have no volume at all.
+  const usual = chance(rng, 0.6) ? ['./conf:/etc/app/conf'] : []
+  const drawn = chance(rng, 0.2)
+    ? [...some(CONFIGURATION_MOUNTS.filter((mount) => mount.endsWith(':ro'))), ABSOLUTE_MOUNT]
+    : [...some(CONFIGURATION_MOUNTS), ...usual, ...some(DATA_MOUNTS)]
+  const mounts = drawn.map((mount) => forStack(mount, name))
   const draw = (base: ServiceDefinition): ServiceDefinition => drawService(rng, mounts, base, !isOfDeployer)
   const services: Record<string, ServiceDefinition> = {}
   if (chance(rng, 0.45)) services.migrate = draw({ kind: 'job' })
   for (const server of SERVERS.slice(0, pick(rng, [1, 2, 2, 3]))) {
     const earlier = Object.keys(services)
-    services[server] = draw(earlier.length > 0 && chance(rng, 0.6) ? { dependsOn: pick(rng, earlier) } : {})
+    services[server] = draw(earlier.length > 0 && chance(rng, services.migrate ? 0.9 : 0.5) ? { dependsOn: pick(rng, earlier) } : {})
   }
   if (chance(rng, 0.15)) services.report = draw({ kind: 'scheduled job' })
   if (!isOfDeployer && chance(rng, 0.25)) services.dns = { kind: 'address job', env: true }

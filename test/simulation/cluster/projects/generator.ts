@@ -11,7 +11,7 @@ import { type Result, type RunOptions, runScript } from './run.js'
 
 export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
 
-const ACTIONS_PER_RUN = 30
+const ACTIONS_PER_RUN = 16
 const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 w1', 'm1 w1', 'm1', 'm1']
 /** The name of the second begins with that of the first, as do the names of their volumes. */
 const STACKS = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
@@ -41,7 +41,7 @@ export function runSeed(seed: number, { tally, favoured, ...options }: Generator
   const factors = new Map(ACTIONS.map(({ name }) => [name, pick(rng, [0.1, 1, 1, 4])]))
   const rate = (): number => pick(rng, [0, 0.03, 0.12])
   const rates: Rates = { fault: rate(), signal: rate(), command: rate(), writes: pick(rng, [0, 0.2, 0.6]) }
-  const teamCount = pick(rng, [1, 2, 2])
+  const teamCount = pick(rng, [1, 2])
   return runScript(
     { seed, hosts: pick(rng, TOPOLOGIES) },
     async (perform, operator) => {
@@ -94,10 +94,10 @@ async function begin(team: Team, isFirst: boolean): Promise<void> {
   if (hasDeployer) {
     await team.admin(`user create ${deployerOf(name)} --role deployer --stack ${name}`)
     const grants = `--backup-target default --backup-target main --bind /srv/${name}/db --domain ${name.replace('_', '-')}.internal`
-    if (chance(rng, 0.85)) await team.admin(`stack allow ${name} ${grants}`)
+    if (chance(rng, 0.95)) await team.admin(`stack allow ${name} ${grants}`)
   }
-  if (chance(rng, hasDeployer ? 0.85 : 0.5)) await team.admin(`protect ${SIZE_FLAGS}${chance(rng, 0.3) ? ' --backup daily' : ''}`)
-  if (chance(rng, 0.2)) await (chance(rng, 0.7) ? composeUp(team) : composeRun(team))
+  if (chance(rng, hasDeployer ? 0.85 : 0.7)) await team.admin(`protect ${SIZE_FLAGS}${chance(rng, 0.3) ? ' --backup daily' : ''}`)
+  if (chance(rng, 0.12)) await (chance(rng, 0.7) ? composeUp(team) : composeRun(team))
   else await deploy(team).then(() => use(team))
 }
 

@@ -258,7 +258,8 @@ export class Operator {
 
   /** Removes a stack whose state the model no longer knows. Nothing is checked. */
   async abandon(stack: string): Promise<void> {
-    await this.#terminal.awaitConcurrent()
+    // A command that waits for the same cause is no further finding.
+    await this.#terminal.awaitConcurrent().catch(() => {})
     for (const container of oneOffContainers(this.sim, stack)) container.end(0)
     const own = [...this.checkouts.values()].filter(({ project }) => project.name === stack)
     if (own[0]) await this.#terminal.run(`stack rm --volumes ${stack}`, own[0])

@@ -10,7 +10,7 @@ import type { Result } from './run.js'
 /** The code that fills volumes and restores them. */
 const VOLUME_CODE = /^(runtime\/volume\/(source|image-points|point)|worker\/volumes\/(source|point|restore-point))/
 /** Fewer seeds do not reach every action. */
-const SEEDS_FOR_ALL_ACTIONS = 40
+const SEEDS_FOR_ALL_ACTIONS = 100
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -88,5 +88,4 @@ async function printCoverage(measured: Coverage): Promise<void> {
   }
   for (const folder of measured.folders) print(folder, new RegExp(`^${folder}/`))
   print('the code that fills and restores volumes', VOLUME_CODE)
-  if (process.env.FILES) for (const f of measured.files) if (VOLUME_CODE.test(f) || f.startsWith('cli/deploy/')) print(f, new RegExp(`^${f}$`))
 }

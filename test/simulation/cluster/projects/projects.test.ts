@@ -4,7 +4,7 @@ import { runSeed, Tally } from './generator.js'
 import { readKnownFaults } from './known-faults.js'
 
 /** The seeds go on until each action has taken effect. */
-const SEEDS_MAX = 20
+const SEEDS_MAX = 30
 
 test.serial('under generated actions, only known faults violate a check, and each action takes effect', async (t) => {
   t.timeout(900_000)

@@ -54,7 +54,7 @@ export class Terminal {
       if (++requests !== meanwhile?.request) return
       if (meanwhile.signal) running[meanwhile.signal === 'INT' ? 'interrupt' : 'kill']()
       if (meanwhile.fault) this.beginFault(meanwhile.fault)
-      if (meanwhile.shoal) this.#concurrent.push(this.start(meanwhile.shoal, checkout, {}).ended)
+      if (meanwhile.shoal) this.#concurrent.push(this.run(meanwhile.shoal, checkout).catch((error) => error))
     })
     let isLate = false
     const timer = clock.after(COMMAND_LIMIT_MS, () => {
@@ -83,9 +83,10 @@ export class Terminal {
     this.#concurrent.push(runStep(this.sim, { name, durationS: seconds, victim, seed }))
   }
 
-  /** Waits for the end of the faults and commands that have begun during commands. */
+  /** Waits for the end of the faults and commands that have begun during commands. @throws like `run` */
   async awaitConcurrent(): Promise<void> {
-    await Promise.all(this.#concurrent.splice(0))
+    const error = (await Promise.all(this.#concurrent.splice(0))).find((result) => result instanceof Error)
+    if (error) throw error
   }
 }
 

@@ -13,23 +13,25 @@ const IGNORED = ['./data', './uploads', './certs', './state.db', './site/media',
 const editable = ({ checkout }: Team): string[] =>
   (checkout?.files() ?? []).map(([path]) => path).filter((path) => !/\.yaml$|Dockerfile|\.gitkeep/.test(path))
 
+const rewrite = (team: Team, path: string): Promise<void> =>
+  team.edit(path, `${path === './.env' ? 'VERSION=' : ''}v${team.cluster.operator.sim.next('edit')}`)
+
 /** Edits a file, .env or compose.yaml, or adds or removes a file. */
 async function editOnce(team: Team): Promise<void> {
   const { rng } = team
   const path = pick(rng, editable(team))
-  const text = `v${team.cluster.operator.sim.next('edit')}`
   if (!path || chance(rng, 0.35)) return team.setProject(drawChange(rng, team.project))
-  if (path === './.env') return team.edit(path, `VERSION=${text}`)
-  if (path.lastIndexOf('/') === 1 || chance(rng, 0.7)) return team.edit(path, text)
-  return chance(rng, 0.5) ? team.edit(`${path}.new`, text) : team.edit(path)
+  if (path.lastIndexOf('/') === 1 || chance(rng, 0.7)) return rewrite(team, path)
+  return chance(rng, 0.5) ? rewrite(team, `${path}.new`) : team.edit(path)
 }
 
+/** Corrects a bad release, and changes few files or many. */
 export async function edit(team: Team): Promise<void> {
   for (const correct of team.corrections.splice(0)) await correct()
-  if (team.checkout?.has('./.env') && chance(team.rng, 0.5))
-    await team.edit('./.env', `VERSION=v${team.cluster.operator.sim.next('edit')}`)
+  const share = pick(team.rng, [0, 0.5, 1])
+  for (const path of editable(team)) if (chance(team.rng, share)) await rewrite(team, path)
   do await editOnce(team)
-  while (chance(team.rng, 0.65))
+  while (chance(team.rng, 0.3))
 }
 
 /** Makes the release fail: by its image, its environment, or a file. */
@@ -71,10 +73,11 @@ const hasRevisions = (team: Team): boolean => team.stack.history.length > 1
 
 /** The flag that replaces one writable path, which is created if the checkout lacks it. */
 export async function replaceFlag(team: Team): Promise<string> {
-  const path = pick(team.rng, team.writablePaths)
+  const dataPaths = team.writablePaths.filter((other) => !other.includes('conf'))
+  const path = pick(team.rng, dataPaths.length > 0 && chance(team.rng, 0.8) ? dataPaths : team.writablePaths)
   if (!path) return ''
   // What happens to the former data depends on its size.
-  if (chance(team.rng, 0.35)) await team.write(undefined, 1)
+  if (chance(team.rng, 0.5)) await team.write(undefined, 1)
   if (!team.checkout?.has(path)) await team.edit(/\.\w+$/.test(path) ? path : `${path}/import`, 'import')
   return `--replace ${path}`
 }
@@ -108,7 +111,7 @@ async function interrupt(team: Team, signal: 'INT' | 'KILL'): Promise<boolean> {
 export const RELEASE_ACTIONS: readonly Action[] = [
   {
     name: 'release',
-    weight: (team) => (isDeployed(team) && hasRevisions(team) && team.corrections.length === 0 ? 6 : 25),
+    weight: (team) => (isDeployed(team) && hasRevisions(team) && team.corrections.length === 0 ? 6 : 18),
     run: (team) => edit(team).then(() => deploys(team)),
   },
   {

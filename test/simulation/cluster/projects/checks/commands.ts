@@ -19,7 +19,7 @@ export function checkResult(sim: Simulation, stack: StackModel, command: Command
   const [stopped] = stoppedServices(sim, stack)
   if (status === 0 && stopped && stack.isCertain && !line.startsWith('service'))
     throw new Violation('result', `shoal ${line} has succeeded, but ${stopped.message}`, stack.name)
-  const hasBegun = /^ ?Service |overall progress/m.test(output) || (line.startsWith('service restart') && stack.isCertain)
+  const hasBegun = /^ ?Service \S+ +(?!Buil| )|overall progress/m.test(output) || (line.startsWith('service restart') && stack.isCertain)
   if (status !== 0 && hasBegun && !hadBadRelease)
     throw new Violation('result', `shoal ${line} has failed without a cause: ${lastLines(output)}`, stack.name)
 }

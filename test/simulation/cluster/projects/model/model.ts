@@ -12,7 +12,7 @@ const POINT_TOLERANCE_MS = 1500
 /** `shoal protect --standby` accepts the loss of two minutes of writes, before a failure that lasts up to 90 s. In ms. */
 const FAILOVER_LOSS_MS = 240_000
 
-const valueOf = ({ args }: Command, flag: string): string | undefined => args.find((_, i) => args[i - 1] === flag)
+const flagValue = ({ args }: Command, flag: string): string | undefined => args.find((_, i) => args[i - 1] === flag)
 
 export class Model {
   readonly stacks = new Map<string, StackModel>()
@@ -32,7 +32,7 @@ export class Model {
   apply(command: Command): void {
     const { args, checkout, line } = command
     const named = args.slice(2).flatMap((arg) => this.ownerOf(arg) ?? [])
-    const stack = named[0] ?? this.stack(valueOf(command, '-p') ?? checkout.project.name)
+    const stack = named[0] ?? this.stack(flagValue(command, '-p') ?? checkout.project.name)
     const { replaced, data } = stack
     stack.replaced = null
     if (args[0] === 'deploy') afterDeploy(stack, command)
@@ -57,7 +57,7 @@ export class Model {
   /** A restore from a backup, or into another volume. The user does not know the backup's time exactly. */
   #afterRestore(command: Command): void {
     const volume = command.args.at(-1)!
-    const into = valueOf(command, '--into') ?? valueOf(command, '--as')
+    const into = flagValue(command, '--into') ?? flagValue(command, '--as')
     const [source, target] = [this.ownerOf(volume), this.ownerOf(into ?? volume)]
     if (!source || !target || (!into && command.args.includes('--point')) || isRefused(command)) return
     if (into && command.args.includes('--as') && into !== target.group && !target.volumes.has(into)) return
@@ -92,8 +92,8 @@ function afterServiceUpdate(stack: StackModel, command: Command): void {
     stack.services = new Map([...stack.services, [service, [...new Set([...before, ...earlier])]]])
     return allowEarlierFiles(stack)
   }
-  const tag = valueOf(command, '--image')?.slice(REPOSITORY.length + 1)
-  const version = valueOf(command, '--env-add')?.replace('VERSION=', '')
+  const tag = flagValue(command, '--image')?.slice(REPOSITORY.length + 1)
+  const version = flagValue(command, '--env-add')?.replace('VERSION=', '')
   if (tag === undefined && version === undefined) return
   const update = (old: Release): Release => ({
     ...old,

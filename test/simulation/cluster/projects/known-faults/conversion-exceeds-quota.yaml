@@ -1,0 +1,16 @@
+# a deployer whose stack is above its quota and has a retired copy cannot make a further one by a conversion
+# A restore is refused in that state. Each smaller size leaves one more copy of the data.
+violation: '^quota: .* a further retired copy above the quota: shoal deploy'
+commands: ['converted and verifiedLAST']
+seed: 1
+hosts: m1
+steps:
+  - { compose: ann/shop, name: shop, services: { db: { mounts: [db:/data/named] } } }
+  - { shoal: access enable --ssh-only, in: ann/shop }
+  - { shoal: user create ci-shop --role deployer --stack shop, in: ann/shop }
+  - { shoal: deploy, in: ann/shop }
+  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: deploy, in: ann/shop }
+  - { shoal: stack quota set shop --volume-size 256M, in: ann/shop }
+  - { shoal: protect --size 400M, in: ann/shop }
+  - { shoal: deploy, in: ann/shop, as: ci-shop }
