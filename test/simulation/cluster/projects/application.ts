@@ -29,7 +29,10 @@ export class Application {
   noteOneOffs(stack: StackModel): void {
     for (const container of oneOffContainers(this.sim, stack.name))
       if (!this.#releases.has(container))
-        this.#releases.set(container, stack.current.filter(({ service }) => container.service === `${stack.name}_${service}`))
+        this.#releases.set(
+          container,
+          stack.current.filter(({ service }) => container.service === `${stack.name}_${service}`),
+        )
   }
 
   /** Returns null if there is no such container, or the write is not acknowledged. */
@@ -41,8 +44,11 @@ export class Application {
       compose: () => composeContainers(this.sim, stack.name, service),
     }[by ?? 'task']()
     if (!container) return null
-    const possible = by === 'compose' ? stack.composeReleases : by ? (this.#releases.get(container) ?? []) : stack.current
-    const releases = possible.filter((r) => r.service === service && (by || [...differences(stack, r, container)].length === 0))
+    const possible =
+      by === 'compose' ? stack.composeReleases : by ? (this.#releases.get(container) ?? []) : stack.current
+    const releases = possible.filter(
+      (r) => r.service === service && (by || [...differences(stack, r, container)].length === 0),
+    )
     const mount = commonMount(releases, target)
     return mount ? this.#write(stack, container, mount, megabytes) : null
   }
@@ -53,7 +59,9 @@ export class Application {
       const releases = [...stack.releases, ...next].filter((release) => release.service === service)
       const [container] = taskContainers(this.sim, `${stack.name}_${service}`)
       const targets = releases[0] ? mountsOf(service, releases[0].definition).map(({ target }) => target) : []
-      const mounts = targets.filter((t) => t.startsWith('/data/')).flatMap((target) => commonMount(releases, target) ?? [])
+      const mounts = targets
+        .filter((t) => t.startsWith('/data/'))
+        .flatMap((target) => commonMount(releases, target) ?? [])
       return container ? mounts.flatMap((mount) => this.#write(stack, container, mount) ?? []) : []
     })
   }
@@ -74,8 +82,12 @@ export class Application {
 
 /** The writable mount that all releases have at a target. */
 function commonMount(releases: readonly Pick<Release, 'service' | 'definition'>[], target: string): Mount | null {
-  const mounts = releases.map(({ service, definition }) => mountsOf(service, definition).find((m) => m.target === target))
-  return mounts.every((mount) => mount && !mount.isReadOnly && mount.source === mounts[0]!.source) ? (mounts[0] ?? null) : null
+  const mounts = releases.map(({ service, definition }) =>
+    mountsOf(service, definition).find((m) => m.target === target),
+  )
+  return mounts.every((mount) => mount && !mount.isReadOnly && mount.source === mounts[0]!.source)
+    ? (mounts[0] ?? null)
+    : null
 }
 
 /** The data with a row that has to be there, or may be. */

@@ -27,7 +27,8 @@ function behaviourOf(container: Container): Behaviour | undefined {
 export const versionOf = ({ env }: Container): string =>
   env.find((variable) => variable.startsWith('VERSION='))?.slice('VERSION='.length) ?? ''
 
-const isOneOff = ({ command }: Container): boolean => command.join(' ').endsWith(ONE_OFF_COMMAND) && !command.includes('sh')
+const isOneOff = ({ command }: Container): boolean =>
+  command.join(' ').endsWith(ONE_OFF_COMMAND) && !command.includes('sh')
 
 /** The running containers of a service's tasks. */
 export const taskContainers = (sim: Simulation, service: string): Container[] =>

@@ -24,18 +24,22 @@ export class Coverage {
     for (const script of result) {
       const file = /^file:.*\/build\/src\/(.*)\.js$/.exec(script.url)?.[1]
       if (script.url === bundle.url) this.#add(script, bundle.source, null)
-      else if (file && !file.startsWith('cli/')) this.#add(script, readFileSync(fileURLToPath(script.url), 'utf8'), file)
+      else if (file && !file.startsWith('cli/'))
+        this.#add(script, readFileSync(fileURLToPath(script.url), 'utf8'), file)
     }
   }
 
   #add({ functions }: Profiler.ScriptCoverage, source: string, only: string | null): void {
     const hasRun = new Uint8Array(source.length)
-    const ranges = functions.flatMap((f) => f.ranges).sort((a, b) => b.endOffset - b.startOffset - (a.endOffset - a.startOffset))
+    const ranges = functions
+      .flatMap((f) => f.ranges)
+      .sort((a, b) => b.endOffset - b.startOffset - (a.endOffset - a.startOffset))
     for (const { startOffset, endOffset, count } of ranges) hasRun.fill(count > 0 ? 1 : 0, startOffset, endOffset)
     let [file, offset] = [only, 0]
     for (const [number, line] of source.split('\n').entries()) {
       // Other packages are counted in the daemons only.
-      if (!only && /^\s*\/\/ \S+\.[cm]?js$/.test(line)) file = /src\/(cli\/.*|compose\/.*)\.js$/.exec(line.includes('node_modules') ? '' : line)?.[1] ?? null
+      if (!only && /^\s*\/\/ \S+\.[cm]?js$/.test(line))
+        file = /src\/(cli\/.*|compose\/.*)\.js$/.exec(line.includes('node_modules') ? '' : line)?.[1] ?? null
       if (file && !NO_CODE.test(line) && !(only && file.startsWith('compose/'))) {
         if (!this.#files.has(file)) this.#files.set(file, new Map())
         const lines = this.#files.get(file)!
@@ -57,7 +61,9 @@ export class Coverage {
 
   /** The folders of src, down to the second level. */
   get folders(): string[] {
-    return [...new Set([...this.#files.keys()].map((file) => file.split('/').slice(0, -1).slice(0, 2).join('/')))].sort()
+    return [
+      ...new Set([...this.#files.keys()].map((file) => file.split('/').slice(0, -1).slice(0, 2).join('/'))),
+    ].sort()
   }
 
   get files(): string[] {

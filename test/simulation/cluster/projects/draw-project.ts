@@ -48,14 +48,25 @@ const targetOf = (mount: string): string => mount.split(':')[1] ?? mount
 /** Adds a mount, in place of one with the same target. An anonymous volume is kept only for one task that lasts. */
 function withMount(service: ServiceDefinition, mount: string): ServiceDefinition {
   if (!mount.includes(':') && (service.kind || service.replicas)) return service
-  return { ...service, mounts: [...(service.mounts ?? []).filter((other) => targetOf(other) !== targetOf(mount)), mount] }
+  return {
+    ...service,
+    mounts: [...(service.mounts ?? []).filter((other) => targetOf(other) !== targetOf(mount)), mount],
+  }
 }
 
-function drawService(rng: Rng, mounts: readonly string[], base: ServiceDefinition, mayBuild: boolean): ServiceDefinition {
+function drawService(
+  rng: Rng,
+  mounts: readonly string[],
+  base: ServiceDefinition,
+  mayBuild: boolean,
+): ServiceDefinition {
   const order = chance(rng, 0.15) && !base.kind ? { order: 'start-first' } : {}
   // The default of 5 s would take most of the simulated time.
   const monitor = { update_config: { monitor: '1s', ...order }, rollback_config: { monitor: '1s' } }
-  const more = { ...(!base.kind && chance(rng, 0.3) && pick(rng, FURTHER_KEYS)), ...(!base.kind && chance(rng, 0.8) && { deploy: monitor }) }
+  const more = {
+    ...(!base.kind && chance(rng, 0.3) && pick(rng, FURTHER_KEYS)),
+    ...(!base.kind && chance(rng, 0.8) && { deploy: monitor }),
+  }
   const service: ServiceDefinition = {
     ...base,
     ...(mayBuild && chance(rng, 0.15) && { build: pick(rng, ['unnamed', 'named'] as const) }),
@@ -84,7 +95,9 @@ export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly
   if (chance(rng, 0.45)) services.migrate = draw({ kind: 'job' })
   for (const server of SERVERS.slice(0, pick(rng, [1, 2, 2, 3]))) {
     const earlier = Object.keys(services)
-    services[server] = draw(earlier.length > 0 && chance(rng, services.migrate ? 0.9 : 0.5) ? { dependsOn: pick(rng, earlier) } : {})
+    services[server] = draw(
+      earlier.length > 0 && chance(rng, services.migrate ? 0.9 : 0.5) ? { dependsOn: pick(rng, earlier) } : {},
+    )
   }
   if (chance(rng, 0.15)) services.report = draw({ kind: 'scheduled job' })
   if (!isOfDeployer && chance(rng, 0.25)) services.dns = { kind: 'address job', env: true }
@@ -93,7 +106,11 @@ export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly
 }
 
 /** Changes one service of a project. */
-export function withService(project: Project, name: string, change: (service: ServiceDefinition) => ServiceDefinition): Project {
+export function withService(
+  project: Project,
+  name: string,
+  change: (service: ServiceDefinition) => ServiceDefinition,
+): Project {
   return { ...project, services: { ...project.services, [name]: change(project.services[name] ?? {}) } }
 }
 
@@ -103,11 +120,14 @@ export function drawChange(rng: Rng, project: Project): Project {
   const name = pick(rng, names)
   const { kind, mounts = [] } = project.services[name]!
   const used = Object.values(project.services).flatMap((service) => service.mounts ?? [])
-  const kinds = kind === 'address job' ? ['image'] : ['image', 'image', 'mount', 'mount', 'unmount', 'mode', 'add', 'remove']
+  const kinds =
+    kind === 'address job' ? ['image'] : ['image', 'image', 'mount', 'mount', 'unmount', 'mode', 'add', 'remove']
   const mount = pick(rng, mounts) ?? ''
   switch (pick(rng, kinds)) {
     case 'mount':
-      return withService(project, name, (s) => withMount(s, forStack(pick(rng, [...CONFIGURATION_MOUNTS, ...DATA_MOUNTS]), project.name)))
+      return withService(project, name, (s) =>
+        withMount(s, forStack(pick(rng, [...CONFIGURATION_MOUNTS, ...DATA_MOUNTS]), project.name)),
+      )
     case 'unmount':
       return withService(project, name, (s) => ({ ...s, mounts: mounts.filter((other) => other !== mount) }))
     case 'mode':
@@ -116,11 +136,16 @@ export function drawChange(rng: Rng, project: Project): Project {
     case 'add': {
       const added = [...SERVERS, 'migrate'].find((other) => !names.includes(other))
       if (!added) break
-      return withService(project, added, () => drawService(rng, used, added === 'migrate' ? { kind: 'job' } : {}, false))
+      return withService(project, added, () =>
+        drawService(rng, used, added === 'migrate' ? { kind: 'job' } : {}, false),
+      )
     }
     case 'remove':
       if (name === 'web') break
-      return { ...project, services: Object.fromEntries(Object.entries(project.services).filter(([other]) => other !== name)) }
+      return {
+        ...project,
+        services: Object.fromEntries(Object.entries(project.services).filter(([other]) => other !== name)),
+      }
   }
   return withService(project, name, (service) => ({ ...service, tag: pick(rng, GOOD_TAGS) }))
 }

@@ -60,7 +60,11 @@ export function runSeed(seed: number, { tally, favoured, ...options }: Generator
         const [team] = teams
         if (!team) return
         const more = favoured?.() ?? []
-        const action = drawWeighted(rng, ACTIONS, (a) => (a.weight(team) || 0) * (more.includes(a.name) ? 100 : factors.get(a.name)!))
+        const action = drawWeighted(
+          rng,
+          ACTIONS,
+          (a) => (a.weight(team) || 0) * (more.includes(a.name) ? 100 : factors.get(a.name)!),
+        )
         const count = tally.counts.get(action.name)!
         count.runs++
         if (await action.run(team)) count.effects++
@@ -77,7 +81,8 @@ export function runSeed(seed: number, { tally, favoured, ...options }: Generator
 async function use(team: Team): Promise<void> {
   const { rng } = team
   if (team.checkout && chance(rng, 0.7)) await team.write()
-  if (team.checkout && team.servers.length > 0 && !team.stack.mayBeBroken && chance(rng, 0.4)) await restart(team, pick(rng, team.servers))
+  if (team.checkout && team.servers.length > 0 && !team.stack.mayBeBroken && chance(rng, 0.4))
+    await restart(team, pick(rng, team.servers))
 }
 
 /** Creates a project and its deployer, and deploys it or starts it with Compose. */
@@ -90,13 +95,15 @@ async function begin(team: Team, isFirst: boolean): Promise<void> {
     await team.admin('gateway enable')
   }
   if (team.project.services.dns)
-    for (const [i, host] of team.hosts.entries()) await team.admin(`node update --label-add shoal.public-address=203.0.113.${i + 1} ${host}`)
+    for (const [i, host] of team.hosts.entries())
+      await team.admin(`node update --label-add shoal.public-address=203.0.113.${i + 1} ${host}`)
   if (hasDeployer) {
     await team.admin(`user create ${deployerOf(name)} --role deployer --stack ${name}`)
     const grants = `--backup-target default --backup-target main --bind /srv/${name}/db --domain ${name.replace('_', '-')}.internal`
     if (chance(rng, 0.95)) await team.admin(`stack allow ${name} ${grants}`)
   }
-  if (chance(rng, hasDeployer ? 0.85 : 0.7)) await team.admin(`protect ${SIZE_FLAGS}${chance(rng, 0.3) ? ' --backup daily' : ''}`)
+  if (chance(rng, hasDeployer ? 0.85 : 0.7))
+    await team.admin(`protect ${SIZE_FLAGS}${chance(rng, 0.3) ? ' --backup daily' : ''}`)
   if (chance(rng, 0.12)) await (chance(rng, 0.7) ? composeUp(team) : composeRun(team))
   else await deploy(team).then(() => use(team))
 }

@@ -32,5 +32,12 @@ export function readKnownFaults(): KnownFault[] {
   })
 }
 
-export const knownFaultOf = (faults: readonly KnownFault[], { check, message }: Violation, commands: string): KnownFault | undefined =>
-  faults.find((fault) => fault.violation.test(`${check}: ${message}`) && fault.commands.every((pattern) => pattern.test(commands)))
+export const knownFaultOf = (
+  faults: readonly KnownFault[],
+  { check, message }: Violation,
+  commands: string,
+): KnownFault | undefined =>
+  faults.find(
+    (fault) =>
+      fault.violation.test(`${check}: ${message}`) && fault.commands.every((pattern) => pattern.test(commands)),
+  )

@@ -3,16 +3,24 @@ import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './checks/commands.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage } from './checks/deployers.js'
-import { changesState, checkRemedyRuns, findRemedies, isSameProblem, type Problem, type Remedy, typedLine } from './checks/remedies.js'
+import {
+  changesState,
+  checkRemedyRuns,
+  findRemedies,
+  isSameProblem,
+  type Problem,
+  type Remedy,
+  typedLine,
+} from './checks/remedies.js'
 import { observeData, stoppedServices, wrongTasks } from './checks/services.js'
 import { eventually, RECOVERY_MS, settle } from './checks/settle.js'
 import { checkSpecs, inspectServices, protectionDifference, specText } from './checks/specifications.js'
 import { oneOffContainers, publishImages } from './containers.js'
 import { afterFailover, Model } from './model/model.js'
 import type { HistoryLine, StackModel } from './model/stack.js'
-import { type CommandLine, type Line, Transcript } from './transcript.js'
 import type { CommandStep, RemedyStep, Step } from './steps.js'
 import { type Command, lastLines, Terminal } from './terminal.js'
+import { type CommandLine, type Line, Transcript } from './transcript.js'
 import { Violation } from './violation.js'
 
 /** The commands after which no service and no data can have changed. */
@@ -91,8 +99,14 @@ export class Operator {
       source.setProject(project)
       this.model.stack(project.name)
     } else if (step.text === undefined && !step.megabytes) source.remove(step.edit)
-    else source.write(step.edit, step.text === '' ? '' : `${step.text ?? 'large'}\n${'x'.repeat((step.megabytes ?? 0) * 1e6)}`)
-    const lines: Line[] = source.files().flatMap(([path, text]) => (before.get(path) === text ? [] : { checkout: source.name, path, text }))
+    else
+      source.write(
+        step.edit,
+        step.text === '' ? '' : `${step.text ?? 'large'}\n${'x'.repeat((step.megabytes ?? 0) * 1e6)}`,
+      )
+    const lines: Line[] = source
+      .files()
+      .flatMap(([path, text]) => (before.get(path) === text ? [] : { checkout: source.name, path, text }))
     if ('edit' in step && !source.has(step.edit)) lines.push({ checkout: source.name, path: step.edit, text: null })
     for (const line of lines) this.transcript.add(line)
     return true
@@ -105,10 +119,15 @@ export class Operator {
     const stack = this.model.stack(checkout.project.name)
     if (step.background) return this.#startOneOff(stack, checkout, step)
     const isChange = !READ_ONLY.test(line)
-    const usage = step.as && stack.hasQuota && isChange ? await measureUsage(this.#terminal, this.model, checkout) : null
+    const usage =
+      step.as && stack.hasQuota && isChange ? await measureUsage(this.#terminal, this.model, checkout) : null
     // A restore point's time is printed in seconds.
     if (isChange) await this.sim.clock.sleep(2000)
-    const [before, previous, hadBadRelease] = [snapshot(this.sim, stack), this.#lastChange.get(stack.name), stack.mayBeBroken]
+    const [before, previous, hadBadRelease] = [
+      snapshot(this.sim, stack),
+      this.#lastChange.get(stack.name),
+      stack.mayBeBroken,
+    ]
     const releases = stack.releases.length
     const command = await this.#run(stack, checkout, { ...step, shoal: line }, step.shoal)
     checkIsolation(this.model, command)
@@ -121,10 +140,12 @@ export class Operator {
 
     this.#lastChange.set(stack.name, command)
     await this.#checkAfterCommand(stack, command, step)
-    const isPlain = (other: Command | undefined): boolean => other?.line === 'deploy' && other.status === 0 && !other.isDisturbed
+    const isPlain = (other: Command | undefined): boolean =>
+      other?.line === 'deploy' && other.status === 0 && !other.isDisturbed
     if (isPlain(previous) && isPlain(command) && !/^Data .*(copy|changed)/m.test(command.stdout))
       checkRepeatedDeploy(command, before, snapshot(this.sim, stack))
-    if (usage && !command.isDisturbed) checkQuota(command, usage, await measureUsage(this.#terminal, this.model, checkout))
+    if (usage && !command.isDisturbed)
+      checkQuota(command, usage, await measureUsage(this.#terminal, this.model, checkout))
     return command
   }
 
@@ -132,7 +153,9 @@ export class Operator {
   async #run(stack: StackModel, checkout: Checkout, step: CommandStep, typed: string): Promise<Command> {
     const rows: Row[] = []
     const next = Object.entries(checkout.project.services).map(([service, definition]) => ({ service, definition }))
-    const load = step.writes ? this.sim.clock.every(1000, () => rows.length < 40 && rows.push(...this.#application.writeAll(stack, next))) : null
+    const load = step.writes
+      ? this.sim.clock.every(1000, () => rows.length < 40 && rows.push(...this.#application.writeAll(stack, next)))
+      : null
     const entry: CommandLine = this.transcript.add({ stack: stack.name, step: { ...step, shoal: typed } })
     const ended = await this.#terminal.run(step.shoal, checkout, step).finally(() => load?.cancel())
     const command = { ...ended, rows: rows.length }
@@ -178,7 +201,10 @@ export class Operator {
     for (const other of this.model.stacks.values()) await this.#checkTasks(other, CONVERGENCE_MS)
     await this.#checkRevision(stack, command)
     await this.#readStatus(command.checkout)
-    this.remedies = [...this.remedies, ...this.#problems.flatMap((problem) => findRemedies(problem.Remedy, command, problem))]
+    this.remedies = [
+      ...this.remedies,
+      ...this.#problems.flatMap((problem) => findRemedies(problem.Remedy, command, problem)),
+    ]
   }
 
   async #checkAfterFault(beganMs: number): Promise<void> {
@@ -212,7 +238,10 @@ export class Operator {
       return difference ? new Violation('protection', `${stack.group} ${difference}`, stack.name) : undefined
     })
     const last = stack.history.at(-1)?.Revision
-    stack.history = specs.size > 0 ? await this.#terminal.query<HistoryLine>(`stack history --format json ${stack.name}`, checkout) : []
+    stack.history =
+      specs.size > 0
+        ? await this.#terminal.query<HistoryLine>(`stack history --format json ${stack.name}`, checkout)
+        : []
     const number = stack.history.at(-1)?.Revision
     if (number === undefined) return stack.revisions.clear()
     if (number === last && stack.isCertain && stack.revisions.has(number)) return
@@ -229,26 +258,39 @@ export class Operator {
     const remedy = this.remedies.find(({ line }) => line.startsWith(step.remedy))
     if (!remedy) return false
     const { after, text, problem } = remedy
-    const owner = [problem?.Subject.Name ?? '', ...remedy.line.split(' ')].flatMap((name) => this.model.ownerOf(name) ?? [])[0]
+    const owner = [problem?.Subject.Name ?? '', ...remedy.line.split(' ')].flatMap(
+      (name) => this.model.ownerOf(name) ?? [],
+    )[0]
     const stack = owner ?? this.model.stack(after.checkout.project.name)
     const checkout = this.#lastChange.get(stack.name)?.checkout ?? after.checkout
     // The status is that of root.
     const as = problem || /admin/i.test(text) ? undefined : after.user
     const on = /^compose /.test(remedy.line) ? (/\b[mw]\d\b/.exec(text)?.[0] ?? after.host) : after.host
     const releases = stack.releases.length
-    const command = await this.#command({ shoal: typedLine(remedy), in: (problem ? checkout : after.checkout).name, on, as })
+    const command = await this.#command({
+      shoal: typedLine(remedy),
+      in: (problem ? checkout : after.checkout).name,
+      on,
+      as,
+    })
     if (typeof command === 'boolean') return command
     const mayFail = stack.mayBeBroken || this.model.mayHaveDeployedBadRelease(stack, releases, checkout)
     checkRemedyRuns(remedy, command, mayFail)
     if (command.status !== 0 || !changesState(remedy) || mayFail) return command
-    const remains = (what: string): Violation => new Violation('remedy', `after shoal ${command.line}, ${what}`, stack.name)
+    const remains = (what: string): Violation =>
+      new Violation('remedy', `after shoal ${command.line}, ${what}`, stack.name)
     if (problem)
       await eventually(this.sim, RECOVERY_MS, async () => {
         await this.#readStatus(checkout)
         const same = this.#problems.find((other) => isSameProblem(other, problem) && other.Remedy === problem.Remedy)
         return same && remains(`the status still has ${same.Kind}: ${same.Cause}`)
       })
-    else if (after.status !== 0 && !after.isDisturbed && after.line !== command.line && !/^ ?Service /m.test(after.output)) {
+    else if (
+      after.status !== 0 &&
+      !after.isDisturbed &&
+      after.line !== command.line &&
+      !/^ ?Service /m.test(after.output)
+    ) {
       const again = await this.#command({ shoal: after.line, in: after.checkout.name, on: after.host, as: after.user })
       if (typeof again !== 'boolean' && again.status !== 0 && again.output.includes(text))
         throw remains(`shoal ${after.line} is still refused: ${lastLines(again.output)}`)

@@ -46,7 +46,9 @@ const known = new Map<string, number[]>()
 let [seeds, failures] = [0, 0]
 
 for (let seed = first; seed < first + count; seed++) {
-  const result = await (given ? runScenario({ ...given, seed }, options) : runSeed(seed, { ...options, tally, favoured: () => values.with }))
+  const result = await (given
+    ? runScenario({ ...given, seed }, options)
+    : runSeed(seed, { ...options, tally, favoured: () => values.with }))
   seeds++
   for (const name of result.known) known.set(name, [...(known.get(name) ?? []), seed])
   if (!result.violation) continue
@@ -59,7 +61,8 @@ for (let seed = first; seed < first + count; seed++) {
 
 const { user, system } = process.cpuUsage()
 const cpuS = (user + system) / 1e6
-if (count > 1) for (const [name, { runs, effects }] of tally.counts) console.log(`${name}: ${effects} of ${runs} took effect`)
+if (count > 1)
+  for (const [name, { runs, effects }] of tally.counts) console.log(`${name}: ${effects} of ${runs} took effect`)
 if (coverage) await printCoverage(coverage)
 for (const [name, all] of known) console.log(`known fault ${name}: ${all.length} times, first with seed ${all[0]}`)
 const idle = seeds >= SEEDS_FOR_ALL_ACTIONS && !given ? tally.withoutEffect : []
@@ -77,7 +80,9 @@ async function printShrunk(failed: Result): Promise<void> {
     last = result
     return true
   })
-  console.log(`\n${formatScenario(last.scenario)}\n${last.script}\n# ${last.violation!.check}: ${last.violation!.message}\n`)
+  console.log(
+    `\n${formatScenario(last.scenario)}\n${last.script}\n# ${last.violation!.check}: ${last.violation!.message}\n`,
+  )
 }
 
 async function printCoverage(measured: Coverage): Promise<void> {

@@ -5,7 +5,9 @@ export interface Project {
   readonly name: string
   readonly services: Readonly<Record<string, ServiceDefinition>>
   /** The definitions of named volumes. One that is only mounted needs none. */
-  readonly volumes?: Readonly<Record<string, { readonly labels?: Labels; readonly external?: true; readonly name?: string }>>
+  readonly volumes?: Readonly<
+    Record<string, { readonly labels?: Labels; readonly external?: true; readonly name?: string }>
+  >
 }
 
 export type Labels = Readonly<Record<string, string>>
@@ -69,7 +71,8 @@ export function composeFile({ name, services, volumes = {} }: Project): string {
   const file = {
     name,
     services: Object.fromEntries(all.map(([key, service]) => [key, serviceKeys({ name, services }, key, service)])),
-    volumes: named.length > 0 ? Object.fromEntries(named.map(({ source }) => [source, volumes[source] ?? {}])) : undefined,
+    volumes:
+      named.length > 0 ? Object.fromEntries(named.map(({ source }) => [source, volumes[source] ?? {}])) : undefined,
     secrets: all.some(([, { secret }]) => secret) ? { token: { file: SECRET.source } } : undefined,
     configs: all.some(([, { config }]) => config) ? { settings: { file: CONFIG.source } } : undefined,
   }

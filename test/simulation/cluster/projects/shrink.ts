@@ -16,12 +16,18 @@ export async function shrink(scenario: Scenario, fails: (scenario: Scenario) => 
   const changeAll = (change: (step: Step) => Step): Promise<void> => attempt({ steps: best.steps.map(change) })
 
   for (const stack of new Set(best.steps.flatMap((step) => ('compose' in step ? step.name : []))))
-    await attempt({ steps: best.steps.filter((step) => !new RegExp(`["/]${stack}(-\\d+)?"`).test(JSON.stringify(step))) })
+    await attempt({
+      steps: best.steps.filter((step) => !new RegExp(`["/]${stack}(-\\d+)?"`).test(JSON.stringify(step))),
+    })
   for (const key of ['meanwhile', 'writes', 'as', 'on']) await changeAll((step) => without(step, key))
   await attempt({ hosts: 'm1' })
   await removeSteps(Math.ceil(best.steps.length / 4))
-  const definitions = (): [string, ServiceDefinition][] => best.steps.flatMap((s) => ('compose' in s ? Object.entries(s.services) : []))
-  const changeService = (name: string, change: (service: ServiceDefinition) => ServiceDefinition | null): Promise<void> =>
+  const definitions = (): [string, ServiceDefinition][] =>
+    best.steps.flatMap((s) => ('compose' in s ? Object.entries(s.services) : []))
+  const changeService = (
+    name: string,
+    change: (service: ServiceDefinition) => ServiceDefinition | null,
+  ): Promise<void> =>
     changeAll((step) => {
       if (!('compose' in step) || !step.services[name]) return step
       const service = change(step.services[name])

@@ -12,7 +12,16 @@ export interface Scenario {
 }
 
 /** A step that has nothing to act on is skipped, so any step can be removed. A checkout is written LAPTOP/DIRECTORY. */
-export type Step = ComposeStep | EditStep | CloneStep | CommandStep | WriteStep | RemedyStep | FaultStep | WaitStep | ExitStep
+export type Step =
+  | ComposeStep
+  | EditStep
+  | CloneStep
+  | CommandStep
+  | WriteStep
+  | RemedyStep
+  | FaultStep
+  | WaitStep
+  | ExitStep
 
 /** Writes the compose.yaml of a checkout. A new checkout also gets `FIRST_FILES`. */
 export interface ComposeStep extends Project {

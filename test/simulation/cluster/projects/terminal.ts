@@ -69,7 +69,19 @@ export class Terminal {
       throw new Violation('command-end', message, checkout.project.name)
     }
     const isDisturbed = requests >= (meanwhile?.request ?? Infinity)
-    return { ...result, line, args: line.split(' '), checkout, host, user, output, beganMs, requests, isDisturbed, rows: 0 }
+    return {
+      ...result,
+      line,
+      args: line.split(' '),
+      checkout,
+      host,
+      user,
+      output,
+      beganMs,
+      requests,
+      isDisturbed,
+      rows: 0,
+    }
   }
 
   /** Runs a command that prints a JSON value on each line, or one in all. Returns none if it prints nothing. */

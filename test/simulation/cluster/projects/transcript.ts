@@ -48,12 +48,17 @@ export class Transcript {
   }
 }
 
-const faultText = ({ name, seconds, victim }: Fault): string => `${name} for ${seconds} s, at ${victim === 'leader' ? 'the leader' : 'one host'}`
+const faultText = ({ name, seconds, victim }: Fault): string =>
+  `${name} for ${seconds} s, at ${victim === 'leader' ? 'the leader' : 'one host'}`
 
 /** A command that prints the text. Large files are a line and padding. */
 function printing(text: string): string {
   const [first = ''] = text.split('\n')
-  return text.length > 100_000 ? `{ echo ${first}; head -c ${text.length} /dev/zero; }` : text ? `echo ${first}` : 'true'
+  return text.length > 100_000
+    ? `{ echo ${first}; head -c ${text.length} /dev/zero; }`
+    : text
+      ? `echo ${first}`
+      : 'true'
 }
 
 function shellText(line: Line): string {
@@ -67,7 +72,10 @@ function shellText(line: Line): string {
   if ('path' in line) {
     const path = line.checkout + line.path.slice(1)
     if (line.text === null) return `rm -rf ${path}`
-    const write = line.path.endsWith('.yaml') || line.path.endsWith('Dockerfile') ? `cat >${path} <<'END'\n${line.text}END` : `${printing(line.text)} >${path}`
+    const write =
+      line.path.endsWith('.yaml') || line.path.endsWith('Dockerfile')
+        ? `cat >${path} <<'END'\n${line.text}END`
+        : `${printing(line.text)} >${path}`
     return `mkdir -p ${dirname(path)} && ${write}`
   }
   if ('row' in line) {
@@ -78,7 +86,11 @@ function shellText(line: Line): string {
   }
   const { shoal, in: checkout, on = 'm1', as, api, background, writes, meanwhile } = line.step
   const args = shoal.replace(/POINT:(\d+):(\S+)/, `$(on ${on} volume points -q $2 | sed -n $1p)`)
-  const event = meanwhile?.signal ? `SIG${meanwhile.signal}` : meanwhile?.fault ? faultText(meanwhile.fault) : `shoal ${meanwhile?.shoal}`
+  const event = meanwhile?.signal
+    ? `SIG${meanwhile.signal}`
+    : meanwhile?.fault
+      ? faultText(meanwhile.fault)
+      : `shoal ${meanwhile?.shoal}`
   const notes = [
     line.command && `status ${line.command.status}`,
     api && `with a client of API ${api}`,

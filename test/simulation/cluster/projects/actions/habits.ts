@@ -14,7 +14,8 @@ export async function composeUp(team: Team): Promise<boolean> {
   const context = contextOf(team)
   const isUp = (await team.admin('compose up -d', context))?.status === 0
   await team.write('compose')
-  if (chance(team.rng, 0.2)) await team.admin(team.stack.composeReleases.length > 0 ? 'compose stop' : 'compose down', context)
+  if (chance(team.rng, 0.2))
+    await team.admin(team.stack.composeReleases.length > 0 ? 'compose stop' : 'compose down', context)
   return isUp
 }
 
@@ -66,7 +67,8 @@ export const HABIT_ACTIONS: readonly Action[] = [
   },
   {
     name: 'run a remedy',
-    weight: ({ cluster: { operator } }) => operator.remedies.length > 0 && (operator.remedies.some(changesState) ? 40 : 10),
+    weight: ({ cluster: { operator } }) =>
+      operator.remedies.length > 0 && (operator.remedies.some(changesState) ? 40 : 10),
     async run({ cluster: { operator }, rng, perform }) {
       const { line } = pick(rng, operator.remedies)
       // Without the IDs, which depend on earlier steps.

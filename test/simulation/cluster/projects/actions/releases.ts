@@ -39,7 +39,8 @@ async function spoil(team: Team): Promise<void> {
   const { rng, project, checkout } = team
   const mounts = Object.entries(project.services).flatMap(([name, service]) => mountsOf(name, service))
   const isRead = (path: string): boolean =>
-    mounts.some(({ source, target }) => isWithin(path, source) && target.startsWith('/etc/app')) || /^\.\/(\.env|token|settings|app\/)/.test(path)
+    mounts.some(({ source, target }) => isWithin(path, source) && target.startsWith('/etc/app')) ||
+    /^\.\/(\.env|token|settings|app\/)/.test(path)
   const path = pick(rng, editable(team).filter(isRead))
   if (path && chance(rng, 0.65)) {
     const text = checkout!.read(path).trim()
@@ -48,7 +49,8 @@ async function spoil(team: Team): Promise<void> {
   }
   const name = pick(rng, Object.keys(project.services))
   const setTag = async (tag: string): Promise<void> => {
-    if (team.project.services[name]) await team.setProject(withService(team.project, name, (service) => ({ ...service, tag })))
+    if (team.project.services[name])
+      await team.setProject(withService(team.project, name, (service) => ({ ...service, tag })))
   }
   team.corrections.push(() => setTag(pick(rng, GOOD_TAGS)))
   await setTag(pick(rng, Object.keys(BAD_TAGS)))
@@ -60,11 +62,14 @@ export async function deploy(team: Team, flags = '', options?: Partial<CommandSt
   const hasOrphans = [...stack.services.keys()].some((name) => !project.services[name])
   const more = [
     hasOrphans && chance(rng, 0.7) && '--prune',
-    chance(rng, 0.2) && pick(rng, ['--detach', '--build', '--cancel-on-interrupt', '--data copy', '--data empty', '--wait-timeout 120']),
+    chance(rng, 0.2) &&
+      pick(rng, ['--detach', '--build', '--cancel-on-interrupt', '--data copy', '--data empty', '--wait-timeout 120']),
   ]
   const line = ['deploy', flags, ...more].filter(Boolean).join(' ')
   const command = await team.shoal(line, options)
-  return command?.stderr.includes('use --data copy') ? team.shoal(`${line} --data ${pick(rng, ['copy', 'empty'])}`) : command
+  return command?.stderr.includes('use --data copy')
+    ? team.shoal(`${line} --data ${pick(rng, ['copy', 'empty'])}`)
+    : command
 }
 
 const deploys = async (team: Team, flags?: string): Promise<boolean> => (await deploy(team, flags))?.status === 0
@@ -91,11 +96,17 @@ async function rollBack(team: Team, flags: string): Promise<boolean> {
 async function clone(team: Team, laptop: string): Promise<boolean> {
   const { rng, checkouts } = team
   const to = `${laptop}/${team.name}-${checkouts.length}`
-  const without = [...IGNORED, ...(chance(rng, 0.2) ? ['./compose.shoal.yaml'] : [])].filter((path) => team.checkout?.has(path))
+  const without = [...IGNORED, ...(chance(rng, 0.2) ? ['./compose.shoal.yaml'] : [])].filter((path) =>
+    team.checkout?.has(path),
+  )
   await team.perform({ clone: checkouts.at(-1)!, to, without })
   checkouts.push(to)
-  const path = pick(rng, team.writablePaths.filter((other) => without.includes(other) && !other.endsWith('.db')))
-  if (path && chance(rng, 0.6)) await (chance(rng, 0.5) ? team.edit(`${path}/.gitkeep`, '') : team.edit(`${path}/sample`, 'sample'))
+  const path = pick(
+    rng,
+    team.writablePaths.filter((other) => without.includes(other) && !other.endsWith('.db')),
+  )
+  if (path && chance(rng, 0.6))
+    await (chance(rng, 0.5) ? team.edit(`${path}/.gitkeep`, '') : team.edit(`${path}/sample`, 'sample'))
   if (chance(rng, 0.5)) await edit(team)
   return deploys(team)
 }
@@ -183,7 +194,10 @@ export const RELEASE_ACTIONS: readonly Action[] = [
     async run(team) {
       const { rng, name } = team
       const { service, definition } = pick(rng, team.stack.current)
-      const flag = definition.build || chance(rng, 0.5) ? '--env-add VERSION=patch' : `--image ${REPOSITORY}:${pick(rng, GOOD_TAGS)}`
+      const flag =
+        definition.build || chance(rng, 0.5)
+          ? '--env-add VERSION=patch'
+          : `--image ${REPOSITORY}:${pick(rng, GOOD_TAGS)}`
       const isUpdated = await team.succeeds(`service update ${flag} ${name}_${service}`)
       if (chance(rng, 0.3)) await team.shoal(`service rollback ${name}_${service}`)
       return isUpdated
@@ -194,13 +208,18 @@ export const RELEASE_ACTIONS: readonly Action[] = [
     weight: (team) => isDeployed(team) && 1,
     run(team) {
       const service = `${team.name}_${pick(team.rng, team.servers)}`
-      const line = pick(team.rng, [`service scale ${service}=2`, `service update --label-add team=a ${service}`, `service update --force ${service}`])
+      const line = pick(team.rng, [
+        `service scale ${service}=2`,
+        `service update --label-add team=a ${service}`,
+        `service update --force ${service}`,
+      ])
       return team.succeeds(line, { api: '1.41' })
     },
   },
   {
     name: 'scale',
     weight: (team) => isDeployed(team) && 1,
-    run: (team) => team.succeeds(`service scale ${team.name}_${pick(team.rng, team.servers)}=${pick(team.rng, [1, 2, 3])}`),
+    run: (team) =>
+      team.succeeds(`service scale ${team.name}_${pick(team.rng, team.servers)}=${pick(team.rng, [1, 2, 3])}`),
   },
 ]

@@ -28,7 +28,17 @@ export interface Rates {
 }
 
 const FAULTS = [
-  ...['election', 'election', 'power-off', 'power-off', 'daemon crash', 'freeze', 'isolation', 'partition', 'one-way partition'],
+  ...[
+    'election',
+    'election',
+    'power-off',
+    'power-off',
+    'daemon crash',
+    'freeze',
+    'isolation',
+    'partition',
+    'one-way partition',
+  ],
   ...['packet loss', 'full disk', 'full disk', 'stalled disk', 'container exit', 'dead registry'],
 ]
 
@@ -53,7 +63,12 @@ export class Team {
     readonly name: string,
     /** Whether most of its commands are those of a deployer. */
     readonly hasDeployer: boolean,
-    readonly cluster: { readonly operator: Operator; readonly perform: Perform; readonly rng: Rng; readonly rates: Rates },
+    readonly cluster: {
+      readonly operator: Operator
+      readonly perform: Perform
+      readonly rng: Rng
+      readonly rates: Rates
+    },
   ) {
     this.checkouts = [`ann/${name}`]
   }
@@ -85,7 +100,9 @@ export class Team {
 
   /** The other stacks that have volumes. */
   get others(): StackModel[] {
-    return [...this.cluster.operator.model.stacks.values()].filter((other) => other.name !== this.name && other.volumes.size > 0)
+    return [...this.cluster.operator.model.stacks.values()].filter(
+      (other) => other.name !== this.name && other.volumes.size > 0,
+    )
   }
 
   /** The deployed services that run until they are stopped, by their names in the project. */
@@ -100,13 +117,18 @@ export class Team {
   }
 
   get hasPoints(): boolean {
-    return this.volumes.length > 0 && this.stack.current.some(({ protection }) => /^\d/.test(protection['shoal.restore-points'] ?? ''))
+    return (
+      this.volumes.length > 0 &&
+      this.stack.current.some(({ protection }) => /^\d/.test(protection['shoal.restore-points'] ?? ''))
+    )
   }
 
   /** The relative paths that the checkout's project mounts writable. */
   get writablePaths(): string[] {
     const mounts = Object.entries(this.project.services).flatMap(([name, service]) => mountsOf(name, service))
-    const paths = mounts.filter((m) => !m.isReadOnly && !isAbsolute(m.source) && m.source.startsWith('./')).map((m) => m.source)
+    const paths = mounts
+      .filter((m) => !m.isReadOnly && !isAbsolute(m.source) && m.source.startsWith('./'))
+      .map((m) => m.source)
     return paths.filter((path) => !paths.some((other) => path.startsWith(`${other}/`)))
   }
 
@@ -115,7 +137,12 @@ export class Team {
   }
 
   async edit(path: string, text?: string, megabytes?: number): Promise<void> {
-    await this.perform({ edit: path, in: this.checkouts.at(-1)!, ...(text !== undefined && { text }), ...(megabytes && { megabytes }) })
+    await this.perform({
+      edit: path,
+      in: this.checkouts.at(-1)!,
+      ...(text !== undefined && { text }),
+      ...(megabytes && { megabytes }),
+    })
   }
 
   /** Runs a command as root, without any disturbance. Returns null if it was skipped. */
@@ -140,13 +167,25 @@ export class Team {
 
   /** A manager and a user. */
   caller(): Pick<CommandStep, 'on' | 'as'> {
-    const on = chance(this.rng, 0.6) ? 'm1' : pick(this.rng, this.hosts.filter((name) => name.startsWith('m')))
-    return { ...(on !== 'm1' && { on }), ...(this.hasDeployer && chance(this.rng, 0.9) && { as: deployerOf(this.name) }) }
+    const on = chance(this.rng, 0.6)
+      ? 'm1'
+      : pick(
+          this.rng,
+          this.hosts.filter((name) => name.startsWith('m')),
+        )
+    return {
+      ...(on !== 'm1' && { on }),
+      ...(this.hasDeployer && chance(this.rng, 0.9) && { as: deployerOf(this.name) }),
+    }
   }
 
   disturbance(line: string, kind: 'fault' | 'signal' | 'command'): Disturbance {
     const { rng, name } = this
-    const request = intBetween(rng, 1, this.#requests.get(line.split(' ', 2).join().replace(/,-.*/, '')) ?? (line.startsWith('deploy') ? 40 : 8))
+    const request = intBetween(
+      rng,
+      1,
+      this.#requests.get(line.split(' ', 2).join().replace(/,-.*/, '')) ?? (line.startsWith('deploy') ? 40 : 8),
+    )
     if (kind === 'fault') return { request, fault: drawFault(rng) }
     if (kind === 'signal') return { request, signal: pick(rng, ['INT', 'KILL']) }
     const commands = [
@@ -177,7 +216,8 @@ export class Team {
         if (isReadOnly || definition.kind || written.has(source) || !chance(rng, isData ? 0.9 : 0.03)) continue
         written.add(source)
         const megabytes = isData && chance(rng, largeShare) ? { megabytes: 11 } : {}
-        hasWritten = !!(await this.perform({ write: target, stack: name, service, ...(by && { by }), ...megabytes })) || hasWritten
+        hasWritten =
+          !!(await this.perform({ write: target, stack: name, service, ...(by && { by }), ...megabytes })) || hasWritten
       }
     return hasWritten
   }

@@ -9,8 +9,10 @@ import type { Action, Team } from './team.js'
 
 const hasVolumes = (team: Team): boolean => team.volumes.length > 0
 /** The group as often as all its members together. */
-const anyVolume = ({ rng }: Team, { group, volumes }: StackModel): string => (chance(rng, 0.5) ? group : pick(rng, [...volumes.keys()]))
-const anyPoint = (team: Team, volume: string): string => (chance(team.rng, 0.6) ? 'latest' : `POINT:${intBetween(team.rng, 1, 3)}:${volume}`)
+const anyVolume = ({ rng }: Team, { group, volumes }: StackModel): string =>
+  chance(rng, 0.5) ? group : pick(rng, [...volumes.keys()])
+const anyPoint = (team: Team, volume: string): string =>
+  chance(team.rng, 0.6) ? 'latest' : `POINT:${intBetween(team.rng, 1, 3)}:${volume}`
 
 /** The flags of `shoal protect` for the size of the data, which also turns restore points on. */
 export const SIZE_FLAGS = '--size 512M'
@@ -38,7 +40,9 @@ async function restoreAs(team: Team, fromPoint: boolean): Promise<boolean> {
   const volume = fromPoint ? anyVolume(team, team.stack) : team.stack.group
   const name = `${team.name}_copy${team.cluster.operator.sim.next('copy')}`
   if (!fromPoint) await backUp(team)
-  const isRestored = await team.succeeds(`volume restore ${fromPoint ? `--point ${anyPoint(team, volume)} ` : ''}--as ${name} ${volume}`)
+  const isRestored = await team.succeeds(
+    `volume restore ${fromPoint ? `--point ${anyPoint(team, volume)} ` : ''}--as ${name} ${volume}`,
+  )
   if (isRestored && chance(team.rng, 0.3)) await team.shoal(`volume rm --cluster ${name}`)
   return isRestored
 }
@@ -50,7 +54,10 @@ const COPIES: readonly ((team: Team) => Promise<unknown>)[] = [
   (team) => restoreAs(team, false),
   (team) => restoreAs(team, true),
   (team) => protect(team, `--size ${pick(team.rng, ['256M', '300M', '400M'])}`),
-  (team) => team.shoal(`volume restore --force --point latest --into ${pick(team.rng, team.volumes)} ${pick(team.rng, team.volumes)}`),
+  (team) =>
+    team.shoal(
+      `volume restore --force --point latest --into ${pick(team.rng, team.volumes)} ${pick(team.rng, team.volumes)}`,
+    ),
   (team) => team.shoal(`volume adopt --force --retired ${anyVolume(team, team.stack)} ${pick(team.rng, team.hosts)}`),
   (team) => team.shoal(`volume move ${anyVolume(team, team.stack)} ${pick(team.rng, team.hosts)}`),
 ]
@@ -63,7 +70,12 @@ export const VOLUME_ACTIONS: readonly Action[] = [
       const { rng, name } = team
       const flags = [
         ...[SIZE_FLAGS, SIZE_FLAGS, '--size 1G', '--size 256M', '--backup daily', '--backup weekly', '--backup none'],
-        ...['--restore-points none', `${SIZE_FLAGS} --restore-points 1h`, `--domain web=${name.replace('_', '-')}.internal:80`, '--domain web=none'],
+        ...[
+          '--restore-points none',
+          `${SIZE_FLAGS} --restore-points 1h`,
+          `--domain web=${name.replace('_', '-')}.internal:80`,
+          '--domain web=none',
+        ],
       ]
       return protect(team, pick(rng, flags))
     },
@@ -71,7 +83,8 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   {
     name: 'add or remove a standby',
     weight: (team) => team.hosts.length > 1 && hasVolumes(team) && 1.5,
-    run: (team) => protect(team, team.checkout?.protection().labels['shoal.standby'] ? '--no-standby' : `--standby ${SIZE_FLAGS}`),
+    run: (team) =>
+      protect(team, team.checkout?.protection().labels['shoal.standby'] ? '--no-standby' : `--standby ${SIZE_FLAGS}`),
   },
   {
     name: 'fail over',
@@ -81,7 +94,8 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   {
     name: 'move',
     weight: (team) => team.hosts.length > 1 && hasVolumes(team) && 2,
-    run: (team) => team.succeeds(`volume move ${anyVolume(team, team.stack)} ${pick(team.rng, team.hosts)}`, { as: undefined }),
+    run: (team) =>
+      team.succeeds(`volume move ${anyVolume(team, team.stack)} ${pick(team.rng, team.hosts)}`, { as: undefined }),
   },
   {
     name: 'restore a point',
@@ -100,19 +114,30 @@ export const VOLUME_ACTIONS: readonly Action[] = [
       return team.succeeds(`volume restore --force ${anyVolume(team, team.stack)}`)
     },
   },
-  { name: 'restore to a new volume', weight: (team) => hasVolumes(team) && 1, run: (team) => restoreAs(team, team.hasPoints) },
+  {
+    name: 'restore to a new volume',
+    weight: (team) => hasVolumes(team) && 1,
+    run: (team) => restoreAs(team, team.hasPoints),
+  },
   {
     name: 'restore into another stack',
     weight: (team) => team.hasPoints && team.others.length > 0 && 1,
     run: (team) =>
-      team.succeeds(`volume restore --force --point latest --into ${pick(team.rng, team.others).group} ${team.stack.group}`, { as: undefined }),
+      team.succeeds(
+        `volume restore --force --point latest --into ${pick(team.rng, team.others).group} ${team.stack.group}`,
+        { as: undefined },
+      ),
   },
   {
     name: 'adopt a retired copy',
     weight: (team) => hasVolumes(team) && (team.stack.replaced ? 6 : 0.3),
     async run(team) {
-      const home = /kept on (\w+): .*--retired (\S+):/.exec(team.cluster.operator.remedies.map(({ text }) => text).join('\n'))
-      return team.succeeds(`volume adopt --force --retired ${home?.[2] ?? team.stack.group} ${home?.[1] ?? pick(team.rng, team.hosts)}`)
+      const home = /kept on (\w+): .*--retired (\S+):/.exec(
+        team.cluster.operator.remedies.map(({ text }) => text).join('\n'),
+      )
+      return team.succeeds(
+        `volume adopt --force --retired ${home?.[2] ?? team.stack.group} ${home?.[1] ?? pick(team.rng, team.hosts)}`,
+      )
     },
   },
   {
@@ -130,13 +155,21 @@ export const VOLUME_ACTIONS: readonly Action[] = [
     weight: () => 2,
     async run(team) {
       const hosts = chance(team.rng, 0.5) ? team.hosts : [pick(team.rng, team.hosts)]
-      const line = pick(team.rng, ['volume prune --all --force', 'volume prune --force', 'system prune --all --volumes --force'])
+      const line = pick(team.rng, [
+        'volume prune --all --force',
+        'volume prune --force',
+        'system prune --all --volumes --force',
+      ])
       let isPruned = false
       for (const on of hosts) isPruned = (await team.admin(line, { on }))?.status === 0
       return isPruned
     },
   },
-  { name: 'prune retired copies', weight: (team) => hasVolumes(team) && 1.5, run: (team) => team.succeeds('volume prune --retired --force') },
+  {
+    name: 'prune retired copies',
+    weight: (team) => hasVolumes(team) && 1.5,
+    run: (team) => team.succeeds('volume prune --retired --force'),
+  },
   {
     name: 'prune images',
     weight: () => 1,
@@ -156,7 +189,8 @@ export const DEPLOYER_ACTIONS: readonly Action[] = [
   {
     name: 'read a restore point as a deployer',
     weight: (team) => team.hasDeployer && team.hasPoints && 3,
-    run: async (team) => (await team.admin(readCommand(team, team.stack, 'point'), { as: deployerOf(team.name) }))?.status === 0,
+    run: async (team) =>
+      (await team.admin(readCommand(team, team.stack, 'point'), { as: deployerOf(team.name) }))?.status === 0,
   },
   {
     name: "read another team's data",
@@ -164,7 +198,8 @@ export const DEPLOYER_ACTIONS: readonly Action[] = [
     async run(team) {
       const other = pick(team.rng, team.others)
       const results: boolean[] = []
-      for (const from of ['point', 'retired', 'present'] as const) results.push(await isRefused(team, readCommand(team, other, from)))
+      for (const from of ['point', 'retired', 'present'] as const)
+        results.push(await isRefused(team, readCommand(team, other, from)))
       // The ID of another stack's point, with one's own volume.
       const own = pick(team.rng, team.volumes)
       if (own) await isRefused(team, `volume cp --point POINT:1:${other.group} ${own}:/ ${DOWNLOADS}`)
@@ -189,8 +224,14 @@ export const DEPLOYER_ACTIONS: readonly Action[] = [
         `stack rollback --with-data --force ${other.name}`,
       ]
       if (chance(rng, 0.75)) return isRefused(team, pick(rng, lines))
-      const mounting = withService(project, 'web', (web) => ({ ...web, mounts: [...(web.mounts ?? []), 'theirs:/theirs'] }))
-      const theirs = { name: pick(rng, [...other.volumes.keys()]), ...(chance(rng, 0.5) && { external: true as const }) }
+      const mounting = withService(project, 'web', (web) => ({
+        ...web,
+        mounts: [...(web.mounts ?? []), 'theirs:/theirs'],
+      }))
+      const theirs = {
+        name: pick(rng, [...other.volumes.keys()]),
+        ...(chance(rng, 0.5) && { external: true as const }),
+      }
       await team.setProject({ ...mounting, volumes: { ...project.volumes, theirs } })
       return isRefused(team, 'deploy').finally(() => team.setProject(project))
     },
@@ -200,7 +241,9 @@ export const DEPLOYER_ACTIONS: readonly Action[] = [
     weight: (team) => team.hasDeployer && hasVolumes(team) && isDeployed(team) && 6,
     async run(team) {
       const { rng, name } = team
-      await team.admin(`stack quota set ${name} --volume-size ${pick(rng, ['256M', '512M', '768M'])} --replicas ${intBetween(rng, 3, 8)}`)
+      await team.admin(
+        `stack quota set ${name} --volume-size ${pick(rng, ['256M', '512M', '768M'])} --replicas ${intBetween(rng, 3, 8)}`,
+      )
       const copy = pick(rng, COPIES)
       for (let i = 0; i < 3 && team.checkout; i++) {
         await team.write()

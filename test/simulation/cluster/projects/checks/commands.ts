@@ -19,7 +19,9 @@ export function checkResult(sim: Simulation, stack: StackModel, command: Command
   const [stopped] = stoppedServices(sim, stack)
   if (status === 0 && stopped && stack.isCertain && !line.startsWith('service'))
     throw new Violation('result', `shoal ${line} has succeeded, but ${stopped.message}`, stack.name)
-  const hasBegun = /^ ?Service \S+ +(?!Buil| )|overall progress/m.test(output) || (line.startsWith('service restart') && stack.isCertain)
+  const hasBegun =
+    /^ ?Service \S+ +(?!Buil| )|overall progress/m.test(output) ||
+    (line.startsWith('service restart') && stack.isCertain)
   if (status !== 0 && hasBegun && !hadBadRelease)
     throw new Violation('result', `shoal ${line} has failed without a cause: ${lastLines(output)}`, stack.name)
 }
@@ -31,10 +33,22 @@ export interface Snapshot {
 }
 
 export function snapshot(sim: Simulation, stack: StackModel): Snapshot {
-  const inputsOf = ({ files, ...others }: Release): unknown[] => [others, files.paths().sort().map((path) => [path, files.texts(path)])]
+  const inputsOf = ({ files, ...others }: Release): unknown[] => [
+    others,
+    files
+      .paths()
+      .sort()
+      .map((path) => [path, files.texts(path)]),
+  ]
   const releases = stack.current.sort((a, b) => a.service.localeCompare(b.service))
   const containers = releases.flatMap(({ service }) => taskContainers(sim, `${stack.name}_${service}`))
-  return { tasks: containers.map((c) => `${c.service}.${c.task.id}`).sort().join(' '), inputs: JSON.stringify(releases.map(inputsOf)) }
+  return {
+    tasks: containers
+      .map((c) => `${c.service}.${c.task.id}`)
+      .sort()
+      .join(' '),
+    inputs: JSON.stringify(releases.map(inputsOf)),
+  }
 }
 
 /** A deploy of the project that has just been deployed restarts nothing (docs/manual/deploy.md, "Update"). */
@@ -55,7 +69,10 @@ export function checkListing(stack: StackModel, { line, args, status, stdout }: 
   const listed = stdout.split('\n').filter((name) => name.startsWith('row-'))
   const expected = data.paths((path) => path.startsWith(`${source}/row-`))
   const unknown = listed.find((name) => !expected.includes(`${source}/${name}`))
-  const lost = expected.find((path) => !data.texts(path).includes(null) && !listed.includes(path.slice(source.length + 1)))
-  if (unknown) throw new Violation('files', `shoal ${line} lists ${unknown}, which ${source} should not have`, stack.name)
+  const lost = expected.find(
+    (path) => !data.texts(path).includes(null) && !listed.includes(path.slice(source.length + 1)),
+  )
+  if (unknown)
+    throw new Violation('files', `shoal ${line} lists ${unknown}, which ${source} should not have`, stack.name)
   if (lost) throw new Violation('writes', `shoal ${line} does not list ${lost}`, stack.name)
 }

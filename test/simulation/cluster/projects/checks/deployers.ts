@@ -19,9 +19,13 @@ export function checkIsolation(model: Model, command: Command): void {
   const fail = (text: string): Violation => new Violation('isolation', `${user} ${text}: shoal ${line}`, own.name)
   const seen = [command.output, ...checkout.files(DOWNLOADS).flat()].join('\n')
   for (const { name } of model.stacks.values())
-    if (name !== own.name && !own.copiedFrom.has(name) && seen.includes(`${ROW}${name}-`)) throw fail(`has read rows of ${name}`)
-  const external = args[0] === 'deploy' ? Object.values(checkout.project.volumes ?? {}).flatMap(({ name }) => name ?? []) : []
-  const other = [...args, ...external].map((arg) => model.ownerOf(arg.replace(/^POINT:\d+:|:.*/g, ''))).find((s) => s && s !== own)
+    if (name !== own.name && !own.copiedFrom.has(name) && seen.includes(`${ROW}${name}-`))
+      throw fail(`has read rows of ${name}`)
+  const external =
+    args[0] === 'deploy' ? Object.values(checkout.project.volumes ?? {}).flatMap(({ name }) => name ?? []) : []
+  const other = [...args, ...external]
+    .map((arg) => model.ownerOf(arg.replace(/^POINT:\d+:|:.*/g, '')))
+    .find((s) => s && s !== own)
   if (other && status === 0 && command.stdout !== '') throw fail(`has used ${other.name}`)
 }
 
@@ -47,7 +51,8 @@ export async function measureUsage(terminal: Terminal, model: Model, checkout: C
   const listed = (await terminal.run('volume ls --cluster -q', checkout)).stdout.split('\n')
   const names = listed.filter((name) => model.ownerOf(name)?.name === stack)
   type Volume = { readonly Copies: readonly { readonly ID: string; readonly State: string }[] }
-  const volumes = names.length > 0 ? await terminal.query<Volume>(`volume inspect --cluster ${names.join(' ')}`, checkout) : []
+  const volumes =
+    names.length > 0 ? await terminal.query<Volume>(`volume inspect --cluster ${names.join(' ')}`, checkout) : []
   const retired = volumes.flatMap(({ Copies }) => Copies).filter(({ State }) => State === 'retired')
   return {
     replicas: parseUsage(quota?.Replicas),
@@ -59,9 +64,11 @@ export async function measureUsage(terminal: Terminal, model: Model, checkout: C
 
 /** A deployer cannot raise the usage above the limit. One copy may exceed it, since a restore must be possible. */
 export function checkQuota({ line, status, user, checkout }: Command, before: Usage, after: Usage): void {
-  const fail = (text: string): Violation => new Violation('quota', `${user} ${text}: shoal ${line}`, checkout.project.name)
+  const fail = (text: string): Violation =>
+    new Violation('quota', `${user} ${text}: shoal ${line}`, checkout.project.name)
   const [[replicas, replicasMax], [bytes, bytesMax]] = [after.replicas, after.bytes]
-  if (status === 0 && replicas > replicasMax && replicas > before.replicas[0]) throw fail(`has ${replicas} of ${replicasMax} replicas`)
+  if (status === 0 && replicas > replicasMax && replicas > before.replicas[0])
+    throw fail(`has ${replicas} of ${replicasMax} replicas`)
   if (before.bytes[0] <= before.bytes[1]) {
     const isCopy = after.retiredCopies > before.retiredCopies || line.startsWith('volume')
     if (bytes > bytesMax && !isCopy) throw fail(`has raised the size of the volumes to ${bytes} of ${bytesMax} bytes`)

@@ -26,17 +26,20 @@ const AT_END = /[:;] shoal ([^;`"]+)/g
 /** The commands whose effects the model knows, and those that have none. */
 const CHANGING =
   /^(deploy|compose (up|down|rm|create)|stack (rollback|rm|cancel|allow|quota)|service (rollback|restart|scale)|backup (run|cancel)|volume (restore|adopt|move|prune|failover|rm|abandon)|gateway enable)\b/
-const READING = /^(status|stack (history|wait|ps)|service (explain|ps|inspect)|volume (cp|files|points|ls|inspect)|node what-if)\b/
+const READING =
+  /^(status|stack (history|wait|ps)|service (explain|ps|inspect)|volume (cp|files|points|ls|inspect)|node what-if)\b/
 /** These ask for confirmation on a terminal. */
 const ASKING = /--with-data|^volume (restore|adopt|prune|failover|abandon)/
-const USAGE_ERROR = /unknown (flag|command|shorthand)|requires .* argument|accepts no argument|invalid argument|^Usage: /m
+const USAGE_ERROR =
+  /unknown (flag|command|shorthand)|requires .* argument|accepts no argument|invalid argument|^Usage: /m
 
 export function findRemedies(text: string, after: Command, problem?: Problem): Remedy[] {
   return text.split('\n').flatMap((row) =>
     [...row.matchAll(QUOTED), ...row.matchAll(AT_END)].flatMap(([, found = '']) => {
       const line = found.trim().replace(/\.$/, '').replace('DIRECTORY', 'downloads')
       // Text such as "restore a backup with `shoal volume restore`" names a command, and leaves the arguments to the reader.
-      const isTemplate = /\b[A-Z]{2,}\b|\.\.\./.test(line) || /^(volume (?!ls|prune)|service |stack )[a-z]+( --\S+)*$/.test(line)
+      const isTemplate =
+        /\b[A-Z]{2,}\b|\.\.\./.test(line) || /^(volume (?!ls|prune)|service |stack )[a-z]+( --\S+)*$/.test(line)
       return isTemplate ? [] : { line, text: row.trim(), after, ...(problem && { problem }) }
     }),
   )
@@ -54,7 +57,11 @@ export const changesState = (remedy: Remedy): boolean => CHANGING.test(remedy.li
 export function checkRemedyRuns(remedy: Remedy, { line, status, output, checkout }: Command, mayFail: boolean): void {
   if (status === 0) return
   const fail = (what: string): Violation =>
-    new Violation('remedy', `shoal ${line} ${what}: ${lastLines(output)}. It was printed as: ${remedy.text}`, checkout.project.name)
+    new Violation(
+      'remedy',
+      `shoal ${line} ${what}: ${lastLines(output)}. It was printed as: ${remedy.text}`,
+      checkout.project.name,
+    )
   if (USAGE_ERROR.test(output)) throw fail('does not parse')
   const reportsFailure = /^(status|stack wait|service explain|node what-if)/.test(line)
   // A refusal with a remedy of its own is a further step.

@@ -8,7 +8,11 @@ import { ROW, type StackModel } from '../model/stack.js'
 import { Violation } from '../violation.js'
 
 /** The violations of the services that do not run although they should. */
-export function* stoppedServices(sim: Simulation, stack: StackModel, { excusesBroken = true } = {}): Iterable<Violation> {
+export function* stoppedServices(
+  sim: Simulation,
+  stack: StackModel,
+  { excusesBroken = true } = {},
+): Iterable<Violation> {
   for (const [service, releases] of stack.services) {
     const name = `${stack.name}_${service}`
     const isExcused = releases.some((r) => !r || r.definition.kind || (excusesBroken && mayBeBroken(r, stack.data)))
@@ -35,7 +39,9 @@ export function* differences(stack: StackModel, release: Release, container: Con
   const wrong = compareFiles(release, stack.data, container.files).filter((file) => !file.expected.includes(file.found))
   const isLost = ({ expected }: (typeof wrong)[number]): boolean => expected.every((text) => text?.startsWith(ROW))
   for (const file of [...wrong.filter(isLost), ...wrong.filter((other) => !isLost(other))]) {
-    const [found, ...expected] = [file.found, ...file.expected].map((text) => (text === null ? 'nothing' : JSON.stringify(text)))
+    const [found, ...expected] = [file.found, ...file.expected].map((text) =>
+      text === null ? 'nothing' : JSON.stringify(text),
+    )
     const message = `${name} has ${found} in ${file.target} (${file.path}), and should have ${expected.join(' or ')}`
     yield new Violation(isLost(file) ? 'writes' : 'files', message, stack.name)
   }
@@ -50,10 +56,18 @@ export function observeData(sim: Simulation, stack: StackModel): void {
   for (const release of stack.current)
     for (const container of taskContainers(sim, `${stack.name}_${release.service}`)) {
       const possible = stack.services.get(release.service)!
-      const matching = possible.filter((r) => r && (possible.length === 1 || [...differences(stack, r, container)].length === 0))
+      const matching = possible.filter(
+        (r) => r && (possible.length === 1 || [...differences(stack, r, container)].length === 0),
+      )
       // Only what every possible release has in a volume is known to be there.
-      const [first = [], ...others] = matching.map((r) => compareFiles(r!, stack.data, container.files).filter((f) => f.isData))
-      const seen = new Map(first.filter(({ path }) => others.every((files) => files.some((f) => f.path === path))).map((f) => [f.path, f.found]))
+      const [first = [], ...others] = matching.map((r) =>
+        compareFiles(r!, stack.data, container.files).filter((f) => f.isData),
+      )
+      const seen = new Map(
+        first
+          .filter(({ path }) => others.every((files) => files.some((f) => f.path === path)))
+          .map((f) => [f.path, f.found]),
+      )
       stack.data = stack.data.with(Contents.of(seen), (path) => seen.has(path))
     }
 }

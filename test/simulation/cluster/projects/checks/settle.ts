@@ -11,10 +11,14 @@ function* operations(sim: Simulation): Iterable<string> {
   const view = sim.view()
   if (!sim.leader()?.daemon?.manager) yield 'the election'
   for (const host of sim.hosts) if (!host.isConnected) yield `the connection of ${host.name}`
-  for (const service of view.list('service')) if (isUpdating(service)) yield `the update of ${service.spec?.annotations?.name}`
-  for (const deployment of view.list('deployment')) if (isDeploying(deployment)) yield `the deploy of ${deployment.stack}`
-  for (const { move, queuedMove, spec } of view.list('volume')) if (move || queuedMove) yield `the move of ${spec?.annotations?.name}`
-  for (const { id, runs } of view.list('backupJob')) if (runs.some((run) => !run.ended)) yield `the backup or restore of ${id}`
+  for (const service of view.list('service'))
+    if (isUpdating(service)) yield `the update of ${service.spec?.annotations?.name}`
+  for (const deployment of view.list('deployment'))
+    if (isDeploying(deployment)) yield `the deploy of ${deployment.stack}`
+  for (const { move, queuedMove, spec } of view.list('volume'))
+    if (move || queuedMove) yield `the move of ${spec?.annotations?.name}`
+  for (const { id, runs } of view.list('backupJob'))
+    if (runs.some((run) => !run.ended)) yield `the backup or restore of ${id}`
 }
 
 /** Waits until no operation has been in progress for `quietMs`. @throws Violation if one does not end */

@@ -21,7 +21,11 @@ interface Volume {
 const PROTECTION_LABELS = ['shoal.backup', 'shoal.backup.keep', 'shoal.restore-points']
 
 /** The specifications of the services that a stack has or may have had, by their names in the project. */
-export async function inspectServices(terminal: Terminal, stack: StackModel, checkout: Checkout): Promise<Map<string, Spec>> {
+export async function inspectServices(
+  terminal: Terminal,
+  stack: StackModel,
+  checkout: Checkout,
+): Promise<Map<string, Spec>> {
   const names = [...new Set(stack.releases.map(({ service }) => `${stack.name}_${service}`))]
   if (names.length === 0) return new Map()
   const services = await terminal.query<{ Spec: Spec }>(`service inspect ${names.join(' ')}`, checkout)
@@ -30,7 +34,8 @@ export async function inspectServices(terminal: Terminal, stack: StackModel, che
 
 /** One line for each value, without those that scaling and restarts change. */
 export function specText(spec: unknown, path = ''): string {
-  if (typeof spec !== 'object' || spec === null) return /\.(ForceUpdate|Replicas)$/.test(path) ? '' : `${path}=${spec}\n`
+  if (typeof spec !== 'object' || spec === null)
+    return /\.(ForceUpdate|Replicas)$/.test(path) ? '' : `${path}=${spec}\n`
   return Object.entries(spec)
     .map(([key, value]) => specText(value, `${path}.${key}`))
     .sort()
@@ -43,14 +48,21 @@ function specDifference({ Labels, TaskTemplate }: Spec, { definition, version, d
   const found = Env.find((variable) => variable.startsWith('VERSION=')) ?? 'VERSION='
   if (!definition.build && Image.split('@')[0] !== image) return `the image ${Image.split('@')[0]}, not ${image}`
   if (found !== `VERSION=${version}`) return `${found}, not ${version}`
-  return (Labels['shoal.domain'] ?? '') === domain ? '' : `the domain "${Labels['shoal.domain'] ?? ''}", not "${domain}"`
+  return (Labels['shoal.domain'] ?? '') === domain
+    ? ''
+    : `the domain "${Labels['shoal.domain'] ?? ''}", not "${domain}"`
 }
 
 export function checkSpecs(stack: StackModel, specs: ReadonlyMap<string, Spec>): void {
   for (const service of new Set([...specs.keys(), ...stack.services.keys()])) {
-    const [spec, releases = [null], promised] = [specs.get(service), stack.services.get(service), stack.promisedSpecs.get(service)]
+    const [spec, releases = [null], promised] = [
+      specs.get(service),
+      stack.services.get(service),
+      stack.promisedSpecs.get(service),
+    ]
     const kind = releases.find(Boolean)?.definition.kind ?? 'service'
-    const fail = (text: string): Violation => new Violation('revision', `the ${kind} ${stack.name}_${service} ${text}`, stack.name)
+    const fail = (text: string): Violation =>
+      new Violation('revision', `the ${kind} ${stack.name}_${service} ${text}`, stack.name)
     if (!spec) {
       if (!releases.includes(null)) throw fail('does not exist')
       continue
@@ -59,7 +71,8 @@ export function checkSpecs(stack: StackModel, specs: ReadonlyMap<string, Spec>):
     if (differences.every(Boolean)) throw fail(`has ${differences[0]}`)
     if (promised === undefined || promised === specText(spec)) continue
     const [now, then] = [specText(spec).split('\n'), promised.split('\n')]
-    const only = (lines: string[], others: string[]): string => lines.filter((line) => !others.includes(line)).join(', ') || 'nothing'
+    const only = (lines: string[], others: string[]): string =>
+      lines.filter((line) => !others.includes(line)).join(', ') || 'nothing'
     throw fail(`has ${only(now, then)}, where the revision had ${only(then, now)}`)
   }
 }
@@ -68,14 +81,17 @@ export function checkSpecs(stack: StackModel, specs: ReadonlyMap<string, Spec>):
 export async function protectionDifference(terminal: Terminal, stack: StackModel, checkout: Checkout): Promise<string> {
   const isInGroup = ({ service, definition, volumePaths }: Release): boolean =>
     volumePaths.length > 0 &&
-    mountsOf(service, definition).some(({ source, isReadOnly }) => !isReadOnly && !isAbsolute(source) && source !== OWN_VOLUME)
+    mountsOf(service, definition).some(
+      ({ source, isReadOnly }) => !isReadOnly && !isAbsolute(source) && source !== OWN_VOLUME,
+    )
   const releases = stack.current.filter((release) => release.definition.kind !== 'job' && isInGroup(release))
   const [wanted, ...others] = releases.map(({ protection }) => protection)
   if (!wanted || !stack.isCertain || others.some((other) => JSON.stringify(other) !== JSON.stringify(wanted))) return ''
   const [group] = await terminal.query<Volume>(`volume inspect --cluster ${stack.group}`, checkout)
   if (!group) return ''
   for (const key of PROTECTION_LABELS)
-    if (group.Labels[key] !== wanted[key]?.toString()) return `has ${key}=${group.Labels[key] ?? ''}, not "${wanted[key] ?? ''}"`
+    if (group.Labels[key] !== wanted[key]?.toString())
+      return `has ${key}=${group.Labels[key] ?? ''}, not "${wanted[key] ?? ''}"`
   if (!group.Standby === !wanted['shoal.standby']) return ''
   return group.Standby ? 'has a standby that its revision lacks' : 'has no standby'
 }

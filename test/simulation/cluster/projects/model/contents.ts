@@ -9,7 +9,9 @@ const SHORT_TEXT_LENGTH = 200
 
 /** Shortens a file's text for comparisons and messages. An empty file counts as none, since mount points are such files. */
 export const summarize = (text: Text): Text =>
-  text && text.length > SHORT_TEXT_LENGTH ? `${text.slice(0, text.indexOf('\n'))} (${text.length} bytes)` : text?.trim() || null
+  text && text.length > SHORT_TEXT_LENGTH
+    ? `${text.slice(0, text.indexOf('\n'))} (${text.length} bytes)`
+    : text?.trim() || null
 
 /** The files that a user expects, by path. A file has several possible texts if a command has left its result open. Immutable. */
 export class Contents {

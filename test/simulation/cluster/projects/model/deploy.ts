@@ -29,7 +29,10 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   const releases = releasesOf(checkout, volumePaths, withMissingPaths(stack, checkout, local))
   const orphans = args.includes('--prune') ? [] : [...stack.services]
   const services: Services = new Map([...orphans, ...releases.map((r) => [r.service, [r]] as const)])
-  const data = volumePaths.reduce((all, path) => deployPath(all, { stack, command, local, volumePaths, path }), stack.data)
+  const data = volumePaths.reduce(
+    (all, path) => deployPath(all, { stack, command, local, volumePaths, path }),
+    stack.data,
+  )
   const mounted = stack.current.flatMap((release) => release.volumePaths)
   const isNew = (path: string): boolean => volumePathOf(path, mounted) === undefined
   const before = stack.data
@@ -55,14 +58,16 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     stack.promisedSpecs = new Map()
   }
   // A write may have come before the new files, and has then kept them out.
-  if (command.rows > 0) stack.data = stack.data.or(before, (path) => !valuesOf(command, '--replace').some((p) => isWithin(path, p)))
+  if (command.rows > 0)
+    stack.data = stack.data.or(before, (path) => !valuesOf(command, '--replace').some((p) => isWithin(path, p)))
 }
 
 /** Reads the names of the volumes from the plan. */
 function noteVolumes(stack: StackModel, { stdout, checkout }: Command): void {
   const volumePaths = matches(stdout, /^Data (\.\/\S+): /gm)
   for (const [, service = '', target, volume = ''] of stdout.matchAll(/^Mount (\S+) \S*:(\/\S+) {2}volume (\S+) /gm)) {
-    const { source = '' } = mountsOf(service, checkout.project.services[service] ?? {}).find((m) => m.target === target) ?? {}
+    const { source = '' } =
+      mountsOf(service, checkout.project.services[service] ?? {}).find((m) => m.target === target) ?? {}
     stack.volumes.set(volume, volumePathOf(source, volumePaths) ?? source)
   }
 }
@@ -75,8 +80,11 @@ function withMissingPaths(stack: StackModel, checkout: Checkout, local: Contents
     const mounts = (release: Release): boolean =>
       !isData(release, source) && mountsOf(release.service, release.definition).some((mount) => mount.source === source)
     const deployed = stack.isCertain ? stack.current.filter(mounts) : []
-    const isNested = sources.some((other) => other.source !== source && (isWithin(source, other.source) || isWithin(other.source, source)))
-    const versions = deployed.length > 0 && !isNested ? deployed.map((r) => r.files) : [local, ...stack.releases.map((r) => r.files)]
+    const isNested = sources.some(
+      (other) => other.source !== source && (isWithin(source, other.source) || isWithin(other.source, source)),
+    )
+    const versions =
+      deployed.length > 0 && !isNested ? deployed.map((r) => r.files) : [local, ...stack.releases.map((r) => r.files)]
     files = files.with(Contents.anyOf(versions), (path) => isWithin(path, source))
   }
   return files
@@ -100,8 +108,11 @@ function deployPath(data: Contents, { stack, command, local, volumePaths, path }
   if (stack.composeReleases.length > 0 && command.stdout.includes('Takeover from'))
     return written === 'yes' ? data : data.or(markedAsData(path), where).or(local, where)
   if (written === 'yes' || local.paths(where).length === 0) return data
-  if (isEmpty && valuesOf(command, '--data').includes('empty')) return data.or(markedAsData(path), where).or(local, where)
-  const isKept = command.stderr.split('\n').some((line) => line.includes(`${path} `) && /lacks.*keeps its own/.test(line))
+  if (isEmpty && valuesOf(command, '--data').includes('empty'))
+    return data.or(markedAsData(path), where).or(local, where)
+  const isKept = command.stderr
+    .split('\n')
+    .some((line) => line.includes(`${path} `) && /lacks.*keeps its own/.test(line))
   const mayBeKept = valuesOf(command, '--data').includes('empty') || written === 'maybe' || isKept
   return mayBeKept ? data.or(local, where) : data.with(local, where)
 }
@@ -123,7 +134,9 @@ function returnTo(stack: StackModel, revision: Revision, jobs: Services): void {
   const volumePaths = [...new Set(stack.current.flatMap((release) => release.volumePaths))]
   for (const path of volumePaths) {
     const where = (file: string): boolean => volumePathOf(file, volumePaths) === path
-    const isServed = servers.some((r) => mountsOf(r!.service, r!.definition).some(({ source }) => isWithin(source, path) || isWithin(path, source)))
+    const isServed = servers.some((r) =>
+      mountsOf(r!.service, r!.definition).some(({ source }) => isWithin(source, path) || isWithin(path, source)),
+    )
     const written = isWritten(stack.data, where)
     if (written === 'yes') continue
     // The revision's own version is unknown if the path was data then.
@@ -145,5 +158,9 @@ export function afterRollback(stack: StackModel, command: Command): void {
   returnTo(stack, revision, args.includes('--with-data') ? anyOf(services, new Map()) : services)
   if (command.rows > 0) stack.data = stack.data.or(data)
   if (status === 0 && !args.includes('--detach')) return
-  Object.assign(stack, { services: anyOf(stack.services, services), data: stack.data.or(data), promisedSpecs: new Map() })
+  Object.assign(stack, {
+    services: anyOf(stack.services, services),
+    data: stack.data.or(data),
+    promisedSpecs: new Map(),
+  })
 }

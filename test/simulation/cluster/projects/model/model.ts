@@ -44,8 +44,10 @@ export class Model {
     else if (line.startsWith('volume restore')) this.#afterRestore(command)
     else if (line.startsWith('volume adopt')) afterAdoption(stack, command, replaced)
     else if (line.startsWith('volume failover')) afterFailover(stack, command.beganMs)
-    else if (/^volume (rm|abandon)/.test(line)) change(stack, command, stack.data.with(Contents.EMPTY, stack.filesOf(args.at(-1)!)))
-    if (/--with-data|^volume restore.*--point/.test(line) && !args.includes('--dry-run')) afterPointRestore(stack, command, data)
+    else if (/^volume (rm|abandon)/.test(line))
+      change(stack, command, stack.data.with(Contents.EMPTY, stack.filesOf(args.at(-1)!)))
+    if (/--with-data|^volume restore.*--point/.test(line) && !args.includes('--dry-run'))
+      afterPointRestore(stack, command, data)
   }
 
   /** Whether a bad release may be among those after the first `count`, with the cluster's files or the checkout's. */
@@ -79,7 +81,12 @@ function change(stack: StackModel, { status, args }: Command, data: Contents): v
 function afterRemoval(stack: StackModel, command: Command): void {
   stack.services = command.status === 0 ? new Map() : anyOf(stack.services, new Map())
   stack.revisions.clear()
-  if (command.args.includes('--volumes')) change(stack, command, stack.data.with(Contents.EMPTY, (path) => !isAbsolute(path)))
+  if (command.args.includes('--volumes'))
+    change(
+      stack,
+      command,
+      stack.data.with(Contents.EMPTY, (path) => !isAbsolute(path)),
+    )
 }
 
 function afterServiceUpdate(stack: StackModel, command: Command): void {
@@ -90,7 +97,8 @@ function afterServiceUpdate(stack: StackModel, command: Command): void {
     // The previous specification may be any earlier one, and may bring its files back.
     const earlier = stack.releases.filter((release) => release.service === service)
     stack.services = new Map([...stack.services, [service, [...new Set([...before, ...earlier])]]])
-    return allowEarlierFiles(stack)
+    allowEarlierFiles(stack)
+    return
   }
   const tag = flagValue(command, '--image')?.slice(REPOSITORY.length + 1)
   const version = flagValue(command, '--env-add')?.replace('VERSION=', '')
@@ -135,7 +143,9 @@ export function afterFailover(stack: StackModel, failedMs: number): void {
 
 /** The volumes return to the times that the command has printed, except for those that it warns of. */
 function afterPointRestore(stack: StackModel, command: Command, before: Contents): void {
-  const warned = [...stack.volumes.keys()].filter((name) => new RegExp(`\\b${name}(?![\\w-])`).test(warningsOf(command)))
+  const warned = [...stack.volumes.keys()].filter((name) =>
+    new RegExp(`\\b${name}(?![\\w-])`).test(warningsOf(command)),
+  )
   for (const [, volume = '', time = ''] of command.stdout.matchAll(/^Volume (\S+) returns to (\S+) /gm)) {
     const atMs = Date.parse(time)
     const point = stack.dataBetween(atMs - POINT_TOLERANCE_MS, atMs + POINT_TOLERANCE_MS)
@@ -143,10 +153,15 @@ function afterPointRestore(stack: StackModel, command: Command, before: Contents
     const isOpen = (path: string): boolean => command.status !== 0 || warned.some((name) => stack.filesOf(name)(path))
     const byRollback = stack.data
     stack.data = stack.data.with(point, where)
-    stack.data = stack.data.or(before, (path) => where(path) && isOpen(path)).or(byRollback, (path) => where(path) && isOpen(path))
+    stack.data = stack.data
+      .or(before, (path) => where(path) && isOpen(path))
+      .or(byRollback, (path) => where(path) && isOpen(path))
     // Without a rollback of the services, the paths that are no data follow the present release again.
     if (!command.args.includes('--with-data'))
-      stack.data = stack.data.or(before, (path) => where(path) && !before.texts(path).some((text) => text?.startsWith('row-')))
+      stack.data = stack.data.or(
+        before,
+        (path) => where(path) && !before.texts(path).some((text) => text?.startsWith('row-')),
+      )
     stack.mayLackVersions = true
   }
 }

@@ -61,7 +61,10 @@ export function sourcesOf({ service, definition }: Release): Mount[] {
 
 /** The files that a container of the release may have, by their paths in it. */
 function expectedFiles(release: Release, data: Contents): Map<string, string> {
-  const paths = [...data.paths((path) => isData(release, path)), ...release.files.paths((path) => !isData(release, path))]
+  const paths = [
+    ...data.paths((path) => isData(release, path)),
+    ...release.files.paths((path) => !isData(release, path)),
+  ]
   const files = new Map<string, string>()
   const mounts = sourcesOf(release)
   for (const mount of mounts)
