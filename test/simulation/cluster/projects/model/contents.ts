@@ -39,15 +39,15 @@ export class Contents {
 
   /** Replaces the files that pass the filter with those of `other`. */
   with(other: Contents, where: Filter): Contents {
-    return this.#merge(other, where, (path) => other.texts(path))
+    return this.merge(other, where, (path) => other.texts(path))
   }
 
   /** Also allows the files of `other` that pass the filter. */
   or(other: Contents, where = everywhere): Contents {
-    return this.#merge(other, where, (path) => [...new Set([...this.texts(path), ...other.texts(path)])])
+    return this.merge(other, where, (path) => [...new Set([...this.texts(path), ...other.texts(path)])])
   }
 
-  #merge(other: Contents, where: Filter, textsOf: (path: string) => readonly Text[]): Contents {
+  private merge(other: Contents, where: Filter, textsOf: (path: string) => readonly Text[]): Contents {
     const files = new Map(this.files)
     for (const path of [...this.files.keys(), ...other.files.keys()]) if (where(path)) files.set(path, textsOf(path))
     return new Contents(files)
