@@ -7,13 +7,16 @@ import { readKnownFaults } from './known-faults.js'
 const REQUIRED = ['release', 'bad release', 'replace', 'rollback', 'rollback with data', 'stack rm', 'kill']
 const SEEDS_MAX = 8
 
-test.serial('under generated actions, only known faults violate a check, and the main actions take effect', async (t) => {
-  t.timeout(900_000)
-  const [tally, knownFaults] = [new Tally(), readKnownFaults()]
-  const favoured = (): string[] => tally.withoutEffect.filter((name) => REQUIRED.includes(name))
-  for (let i = 0; i < SEEDS_MAX && favoured().length > 0; i++) {
-    const { violation, script } = await runSeed(testSeed() + i, { tally, knownFaults, favoured })
-    t.is(violation && `${violation.check}: ${violation.message}`, null, script)
-  }
-  t.deepEqual(favoured(), [])
-})
+test.serial(
+  'under generated actions, only known faults violate a check, and the main actions take effect',
+  async (t) => {
+    t.timeout(900_000)
+    const [tally, knownFaults] = [new Tally(), readKnownFaults()]
+    const favoured = (): string[] => tally.withoutEffect.filter((name) => REQUIRED.includes(name))
+    for (let i = 0; i < SEEDS_MAX && favoured().length > 0; i++) {
+      const { violation, script } = await runSeed(testSeed() + i, { tally, knownFaults, favoured })
+      t.is(violation && `${violation.check}: ${violation.message}`, null, script)
+    }
+    t.deepEqual(favoured(), [])
+  },
+)

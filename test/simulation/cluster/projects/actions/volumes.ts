@@ -250,7 +250,7 @@ export const DEPLOYER_ACTIONS: readonly Action[] = [
         await (chance(rng, 0.7) ? copy : pick(rng, COPIES))(team)
       }
       if (chance(rng, 0.6)) await team.admin(`stack quota set ${name} --volume-size 4G --replicas 12`)
-      return team.cluster.operator.transcript.textOf(name).includes('quota:')
+      return team.cluster.operator.transcript.textOf(name).includes('its quota')
     },
   },
 ]
