@@ -19,11 +19,14 @@ import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
 /** What is absent stays as it is. */
 export interface ProtectFlags {
   readonly domain?: readonly string[]
+  readonly hold?: string
   readonly backup?: string
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
   readonly size?: string
   readonly restorePoints?: string
+  readonly replaceUnhealthy?: readonly string[]
+  readonly keepUnhealthy?: readonly string[]
   readonly dryRun?: boolean
 }
 
@@ -103,7 +106,7 @@ function parseBackupFlag(text: string): string {
 }
 
 /** Runs a label's parser, and reports its error as the flag's. */
-function checkFlag<T>(flag: string, value: string, parse: () => T): T {
+export function checkFlag<T>(flag: string, value: string, parse: () => T): T {
   try {
     return parse()
   } catch (error) {

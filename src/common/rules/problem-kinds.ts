@@ -1,7 +1,16 @@
 // All kinds of problems. Metrics and role filters read this table, and docs/reference/problems.md is generated from it.
 
 /** What a problem can be about. */
-export type SubjectType = 'swarm' | 'node' | 'service' | 'container' | 'volume' | 'domain' | 'network' | 'user'
+export type SubjectType =
+  | 'swarm'
+  | 'node'
+  | 'stack'
+  | 'service'
+  | 'container'
+  | 'volume'
+  | 'domain'
+  | 'network'
+  | 'user'
 
 /** Critical: clients or data are affected, or the cluster cannot react to a failure. */
 export type Severity = 'warning' | 'critical'
@@ -41,7 +50,7 @@ const DEFINITIONS = {
     subjects: ['swarm'],
     severity: 'critical',
     meaning:
-      "The leader's disk is full and no other manager can take over, the quorum needs a manager with a full disk, or none of the leader's writes has succeeded for 10 s (only the leader shows that)",
+      "The leader's disk is full and no other manager can take over, the quorum needs a manager with a full disk, or none of the leader's writes has succeeded for 10 s",
     remedy:
       "Free space as `shoal status` proposes: stopping, scaling down and removing work on a full disk. Check the managers' disks and load",
     isPublic: true,
@@ -326,12 +335,20 @@ const DEFINITIONS = {
     meaning: 'An update or a rollback has failed',
     remedy: 'Correct the service, or run `shoal service rollback --stable SERVICE`',
   },
+  deploy_failed: {
+    subjects: ['stack'],
+    severity: 'warning',
+    isPast: true,
+    meaning: 'A deploy has failed, and a rollback has followed. It is one message, sent when the rollback has ended',
+    remedy: 'See `shoal timeline --logs --stack STACK`. Correct the cause, and deploy again',
+    onlyIn: 'alerts',
+  },
   release_failing: {
     subjects: ['service'],
     severity: 'critical',
     meaning:
       'Its current version [fails clearly more requests](release-errors.md) than earlier ones, or than its `shoal.domain.max-error-rate` allows',
-    remedy: 'Run the rollback that `shoal status` names. See `shoal service logs SERVICE`',
+    remedy: 'See `shoal service logs SERVICE`. Then correct the service, or run the rollback that `shoal status` names',
   },
   update_blocked: {
     subjects: ['service'],
@@ -437,6 +454,12 @@ const DEFINITIONS = {
     meaning: 'Its version does not serve domains with a wildcard, h2c or access rules',
     remedy: 'Upgrade it, or take its address out of DNS',
   },
+  gateway_cannot_hold: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning: 'It ignores `shoal.domain.hold`, since its Shoal is older or its HAProxy was built without Lua',
+    remedy: "Upgrade Shoal there, or install the distribution's HAProxy",
+  },
   gateway_isolation_missing: {
     subjects: ['node'],
     severity: 'warning',
@@ -470,7 +493,8 @@ const DEFINITIONS = {
     subjects: ['domain'],
     severity: 'critical',
     isOutage: true,
-    meaning: 'A quarter or more of its responses have a status 5xx, or its `shoal.domain.check` fails',
+    meaning:
+      'A quarter or more of its responses have a status 5xx, its `shoal.domain.check` fails, or a [hold](holds.md) lasts over 15 s',
     remedy: "Check that the service listens on 0.0.0.0 and the route's port. See `shoal service logs SERVICE`",
   },
   certificate_failed: {
@@ -530,6 +554,12 @@ const DEFINITIONS = {
     criticalIf: '95 % are used',
     meaning: '80 % of its `shoal.size` are used, or 80 % of the space for its metadata, which cannot grow',
     remedy: 'Raise the label, or delete files',
+  },
+  restore_points_missing: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'It has `shoal.restore-points`, but gets no new ones: it is 78 % full, or the last snapshot has failed',
+    remedy: 'Raise its size with `shoal protect --size` or the label `shoal.size`, or delete files',
   },
   volume_not_reserved: {
     subjects: ['volume'],

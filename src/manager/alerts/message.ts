@@ -1,6 +1,7 @@
-import { type AlertEvent, AlertFormat, type AlertReceiver, type EmailSettings } from '#proto'
+import { type Alert, type AlertEvent, AlertFormat, type AlertReceiver, type EmailSettings } from '#proto'
 import { humanDuration, timeText } from '../../common/index.js'
 import { printable, truncated } from '../../common/printable.js'
+import { type IncidentItem, problemText } from '../../common/rules/incidents.js'
 import { millis } from '../objects/index.js'
 
 /** The size of a message's text in bytes. ntfy turns a body of more than 4096 into an attachment. */
@@ -39,6 +40,8 @@ export interface EmailRequest {
   readonly email: EmailSettings
   readonly subject: string
   readonly body: string
+  /** What identifies the message across retries. Absent for a test, which is never repeated. */
+  readonly identity?: string
 }
 
 export type AlertRequest = WebhookRequest | EmailRequest
@@ -46,7 +49,7 @@ export type AlertRequest = WebhookRequest | EmailRequest
 /** The beginning or the end of an alert in a message. */
 export interface NotifiedEvent
   extends Pick<AlertEvent, 'alert' | 'resolvedAt'>,
-    Partial<Pick<AlertEvent, 'text' | 'isDowngrade'>> {
+    Partial<Pick<AlertEvent, 'text' | 'isDowngrade' | 'sequence'>> {
   /** Set for a beginning that is sent after the alert's end. */
   readonly hasEnded?: boolean
 }
@@ -98,11 +101,13 @@ export function requestFor(receiver: AlertReceiver, notification: Notification):
   const body = textOf(notification, PLAIN)
   // A command that is cut off can be another valid command.
   const summary = printable(body.split('\n')[0]!, SUBJECT_SUMMARY_LENGTH).replace(/`?\bshoal .*\u2026$/, '…')
+  const events = notification.events.map(({ sequence, alert }) => [sequence, alert?.key, alert?.since])
   return {
     url: email.serverUrl,
     email,
     subject: `${titleOf(notification)}${urgencyOf(notification)}: ${summary}`,
     body,
+    ...(events.length > 0 && { identity: JSON.stringify([receiver.id, events, body]) }),
   }
 }
 
@@ -212,10 +217,16 @@ function eventLines(events: readonly NotifiedEvent[], format: TextFormat): strin
   return lines
 }
 
+export const subjectOf = ({ subjectType, subjectName, subjectTitle }: Alert): IncidentItem['subject'] => ({
+  type: subjectType,
+  name: subjectName,
+  title: subjectTitle,
+})
+
 export function eventText({ alert, resolvedAt, text, isDowngrade }: NotifiedEvent): string {
   if (text) return text
-  const { subjectType, subjectName, cause, remedy, since } = alert!
-  const problem = `${subjectType}${subjectName ? ` ${subjectName}` : ''}: ${cause}`
+  const { cause, remedy, since } = alert!
+  const problem = problemText({ subject: subjectOf(alert!), cause })
   if (!resolvedAt) return `${problem}\n  ${remedy}`
   return `${isDowngrade ? 'No longer critical' : 'Resolved'} after ${humanDuration(Math.max(0, millis(resolvedAt) - millis(since))).toLowerCase()}: ${problem}`
 }

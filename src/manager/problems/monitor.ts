@@ -2,11 +2,12 @@ import type { Incident, Timestamp } from '#proto'
 import { type Clock, Emitter, isKind, runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { severityOf } from '../../common/rules/problem-kinds.js'
+import { remedy } from '../../common/rules/remedy.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
 import { clusterMs, managersSupport, millis } from '../objects/index.js'
 import type { Commit, ReadView, ReplicatedStore } from '../store/index.js'
-import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, ServiceSummary, StatusSource } from './contract.js'
+import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
 import { nextIncidents, withStored } from './incident-state.js'
 import { STORED_INCIDENTS } from './incident-writer.js'
 import { nodeProblems } from './node-rules.js'
@@ -21,6 +22,7 @@ import { problemKey } from './problem-key.js'
 import { ServiceCache } from './service-cache.js'
 import { withSilences } from './silences.js'
 import { commitProblems, quorumProblems, swarmProblems } from './swarm-rules.js'
+import { withVolumeTitles } from './volume-titles.js'
 
 /** The interval of evaluations while nothing changes, in ms. Some problems begin or end with time alone. */
 const INTERVAL_MS = 2000
@@ -38,7 +40,7 @@ export interface MonitorModules {
   readonly catchUp: () => Promise<void>
   readonly clock: Clock
   readonly logger: Logger
-  /** Why this manager's proposals fail; null if they do not. */
+  /** Why the leader's proposals fail; null if they do not. */
   readonly commitFailure?: () => string | null
   /** How long after its last heartbeat a node is marked unresponsive. */
   readonly unresponsiveMs?: () => number
@@ -65,6 +67,8 @@ export class StatusMonitor implements StatusSource {
   #firstTerm: FirstTerm | null = null
   /** When the leader was lost, by both clocks; null while there is one. */
   #leaderLost: { readonly wallMs: number; readonly monotonicMs: number } | null = null
+  /** The same for failing commits, while the store has not caught up. */
+  #commitsFailed: { readonly wallMs: number; readonly monotonicMs: number } | null = null
   #isFollowing = false
   /** Set while the store is being read in slices, with the commits that have come since. */
   #backlog: { readonly commit: Commit; readonly view: ReadView }[] | null = null
@@ -128,28 +132,23 @@ export class StatusMonitor implements StatusSource {
     // An election is no loss of the quorum.
     if (lost && this.modules.clock.monotonic() - lost.monotonicMs >= NO_LEADER_MS) return this.#withoutQuorum()
     if (!this.#isFollowing || this.#backlog !== null)
-      return { hasLeader: !lost, isCurrent: false, nodes: [], services: [], problems: [] }
+      return { hasLeader: !lost, isCurrent: false, nodes: [], services: [], problems: this.#beforeCatchUp() }
     const view = this.modules.store.view()
     const now = this.modules.store.now()
     const nodes = view.list('node')
     const evaluated = this.#services.evaluate(view, clusterMs(now))
     const services = evaluated.map((s) => s.summary)
-    let tasksByNode: Map<string, number> | undefined
-    const tasksOn = (id: string): number => {
-      tasksByNode ??= runningByNode(services)
-      return tasksByNode.get(id) ?? 0
-    }
     const unresponsiveMs = this.modules.unresponsiveMs?.()
     const found = [
       ...commitProblems(this.modules.raft.status(), nodes, this.modules.commitFailure?.() ?? null),
       ...swarmProblems(nodes),
-      ...nodes.flatMap((node) => nodeProblems(node, () => tasksOn(node.id), unresponsiveMs)),
+      ...nodes.flatMap((node) => nodeProblems(node, unresponsiveMs)),
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ]
     const acknowledged = new Set(view.list('alertState').flatMap((state) => state.acknowledged))
     const unacknowledged = found.filter((problem) => !acknowledged.has(problemKey(problem)))
-    const problems = withSilences(this.#activate(unacknowledged, view, now), view, now)
+    const problems = withSilences(this.#activate(withVolumeTitles(unacknowledged, view), view, now), view, now)
     return {
       hasLeader: !lost,
       isCurrent: true,
@@ -166,6 +165,7 @@ export class StatusMonitor implements StatusSource {
     try {
       await this.modules.catchUp()
     } catch (e) {
+      if (isKind(e, 'unavailable') && this.modules.commitFailure?.()) return this.current()
       if (!isKind(e, 'unavailable') || this.#isStopped || !this.#leaderLost) throw e
       return this.#withoutQuorum()
     }
@@ -202,8 +202,31 @@ export class StatusMonitor implements StatusSource {
 
   #withoutQuorum(): ClusterStatus {
     const { store, raft } = this.modules
-    const { wallMs, monotonicMs: observedMs } = this.#leaderLost!
-    const problems = quorumProblems(raft.status(), store.view(), wallMs).map((p) => ({
+    const lost = this.#leaderLost!
+    const problems = this.#withoutIncidents(quorumProblems(raft.status(), store.view(), lost.wallMs), lost)
+    return { hasLeader: false, isCurrent: false, nodes: [], services: [], problems }
+  }
+
+  /** A store cannot catch up with a leader that commits nothing, so that is reported without it. */
+  #beforeCatchUp(): readonly ActiveProblem[] {
+    const { store, raft, clock, commitFailure } = this.modules
+    const failure = commitFailure?.() ?? null
+    this.#commitsFailed = failure
+      ? (this.#commitsFailed ?? { wallMs: clock.now(), monotonicMs: clock.monotonic() })
+      : null
+    if (!this.#commitsFailed) return []
+    return this.#withoutIncidents(
+      commitProblems(raft.status(), store.view().list('node'), failure),
+      this.#commitsFailed,
+    )
+  }
+
+  #withoutIncidents(
+    found: readonly Problem[],
+    { wallMs, monotonicMs: observedMs }: { readonly wallMs: number; readonly monotonicMs: number },
+  ): readonly ActiveProblem[] {
+    const { store } = this.modules
+    const problems = found.map((p) => ({
       ...p,
       key: problemKey(p),
       incidentKey: problemKey(p),
@@ -211,13 +234,7 @@ export class StatusMonitor implements StatusSource {
       sinceMs: wallMs,
       observedMs,
     }))
-    return {
-      hasLeader: false,
-      isCurrent: false,
-      nodes: [],
-      services: [],
-      problems: withSilences(problems, store.view(), store.now()),
-    }
+    return withSilences(problems, store.view(), store.now())
   }
 
   #observeLeader(): void {
@@ -231,14 +248,18 @@ export class StatusMonitor implements StatusSource {
   #activate(problems: readonly Problem[], view: ReadView, now: Timestamp): ActiveProblem[] {
     this.#readStoredIncidents(view)
     const powerFailure = this.#detectPowerFailure(view, now)
-    const { incidents, present } = nextIncidents(this.#incidents, { problems, view, now, powerFailure })
+    const { incidents, present, work } = nextIncidents(this.#incidents, { problems, view, now, powerFailure })
     this.#incidents = incidents
     const offsetMs = this.modules.clock.monotonic() - clusterMs(now)
     return problems.concat(present.get(POWER_FAILURE_KEY)?.problem ?? []).map((problem) => {
       const { member, incidentKey, cause } = present.get(problemKey(problem))!
+      const handledBy = work.get(member.key)
+      const source = problem.inheritsRemedy && cause?.subject.type === problem.subject.type ? cause : problem
       return {
         ...problem,
-        ...(problem.inheritsRemedy && cause?.subject.type === problem.subject.type && { remedy: cause.remedy }),
+        ...(handledBy
+          ? { ...remedy(`no action needed: ${handledBy.message}`), work: handledBy }
+          : { remedy: source.remedy, remedySteps: source.remedySteps }),
         key: member.key,
         severity: severityOf(problem),
         incidentKey,
@@ -311,10 +332,4 @@ export class StatusMonitor implements StatusSource {
     this.#durationMs = this.#evaluatedMs - startMs
     this.#evaluated.emit(status)
   }
-}
-
-function runningByNode(services: readonly ServiceSummary[]): Map<string, number> {
-  const counts = new Map<string, number>()
-  for (const { tasksByNode } of services) for (const [id, n] of tasksByNode) counts.set(id, (counts.get(id) ?? 0) + n)
-  return counts
 }

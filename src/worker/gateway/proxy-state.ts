@@ -10,6 +10,7 @@ import {
   type ServedDomain,
 } from '#proto'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
+import { isPortOpen } from '../../common/rules/listening.js'
 import { SPARE_BACKENDS } from './options.js'
 
 /** What the managers want served. */
@@ -49,12 +50,18 @@ export interface Route {
   readonly usersId?: string
   readonly errorPageId?: string
   readonly checkPath?: string
+  /** How long its requests may be held, in ms. */
+  readonly holdLimitMs?: number
+  /** The id of the leader's hold. */
+  readonly holdId?: string
 }
 
 /** The backend of one route. */
 export interface Backend extends Route {
   readonly index: number
   readonly servers: readonly Server[]
+  /** When its hold expires or has expired, in ms since 1970. */
+  readonly heldUntilMs?: number
 }
 
 export interface Host {
@@ -141,7 +148,7 @@ function routesOf({ domains, files = [] }: DesiredState): Route[] {
 }
 
 function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string>): Route {
-  const { path, serviceId, port, taskPorts, h2c, h2cOnly, access, errorPageId, checkPath } = given
+  const { path, serviceId, port, taskPorts, h2c, h2cOnly, access, errorPageId, checkPath, holdLimitMs, hold } = given
   const route: Route = {
     domain,
     path,
@@ -149,6 +156,7 @@ function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string
     port,
     ...(Object.keys(taskPorts).length > 0 ? { taskPorts } : {}),
     ...(checkPath ? { checkPath } : {}),
+    ...(holdLimitMs > 0 ? { holdLimitMs, ...(hold && { holdId: hold.id }) } : {}),
     ...(h2c ? { isH2c: true } : {}),
     ...(h2cOnly ? { isH2cOnly: true } : {}),
     ...(fileIds.has(errorPageId) ? { errorPageId } : {}),
@@ -201,7 +209,10 @@ function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: Desir
   let { nextBackend } = current
   const backends = routesOf(desired).map((route): Backend => {
     const old = known.get(routeKey(route))
-    const servers = assignServers(old?.servers ?? [], byService.get(route.serviceId) ?? [])
+    const endpoints = (byService.get(route.serviceId) ?? []).map((e) =>
+      isPortOpen(e.listening, route.taskPorts?.[e.id] ?? route.port) ? e : { ...e, ready: false },
+    )
+    const servers = assignServers(old?.servers ?? [], endpoints)
     return { ...route, index: old?.index ?? nextBackend++, servers: servers.map((s) => withPort(s, route)) }
   })
   return {

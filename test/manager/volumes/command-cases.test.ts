@@ -340,7 +340,7 @@ const failover =
       .join('; ')
   }
 testTable('a manual failover needs a lost home and a standby with a snapshot', [standby(), down('w1')], failover({}), {
-  both: ['db on w2; has failed over from w1 to w2: the writes of at most 4s are lost'],
+  both: ['db on w2; has failed over from w1 to w2: up to 4s of writes were lost'],
   'the age is of an earlier standby': [
     /after the standby's last snapshot/,
     standby({ copyId: 'b' }),
@@ -358,7 +358,7 @@ testTable('a manual failover needs a lost home and a standby with a snapshot', [
     moving('db', 'w3'),
     moving('logs', 'w3'),
   ],
-  'and no other': [/are lost$/, home('logs', 'w1'), moving('logs', 'w3')],
+  'and no other': [/were lost$/, home('logs', 'w1'), moving('logs', 'w3')],
 })
 testTable('a dry run of a failover changes nothing', [standby(), down('w1')], failover({ dryRun: true }), {
   ready: ['db on w1'],
@@ -383,7 +383,10 @@ testTable(
   (tx) => volumes.admission!.validateNodeRemoval!(tx, tx.get('node', 'w1')!),
   {
     up: [/move the data with/],
-    none: [/bring w1 back; if the data is lost, start empty with `shoal volume abandon db`; with --force/, down('w1')],
+    none: [
+      /bring w1 back; if the data is lost, start empty with `shoal volume abandon db`, which discards all data of db; with --force/,
+      down('w1'),
+    ],
     'a standby': [/shoal volume failover db/, down('w1'), standby()],
     'a backup': [/lost, restore a backup with/, down('w1'), backedUp('db')],
     'a rebuild': [/restore a backup/, down('w1'), job('db', { rebuiltMs: 1 })],
@@ -398,7 +401,7 @@ testTable(
       down('w1'),
       job('db', { runs: [endedRun({ ...restoreOf('db'), snapshot: null })] }),
     ],
-    'a retired copy': [/of unknown age with `shoal volume adopt --retired db w2/, down('w1'), retired('a')],
+    'a retired copy': [/`shoal volume adopt --retired db w2`, which .* unknown time/, down('w1'), retired('a')],
     'whose node is down': [/lost, start empty/, down('w1'), retired('a'), down('w2')],
     'which is incomplete': [/lost, start empty/, down('w1'), retired('a'), job('db', { incompleteCopies: ['db/1'] })],
     'which is not retired yet': [/lost, start empty/, down('w1'), formerHomeOn(FormerCopyReason.FORMER_MOVE)],

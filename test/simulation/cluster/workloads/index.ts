@@ -10,6 +10,7 @@ import { faults } from './faults.js'
 import { forecast } from './forecast.js'
 import { gateway } from './gateway.js'
 import { groups } from './groups.js'
+import { holds } from './holds.js'
 import { hungJobs } from './hung-jobs.js'
 import { incidents } from './incidents.js'
 import { leaderLoops } from './leader-loops.js'
@@ -21,10 +22,12 @@ import { nodes } from './nodes.js'
 import { oneOff } from './one-off.js'
 import { operations } from './operations.js'
 import { recovery } from './recovery.js'
+import { remedies } from './remedies.js'
 import { replicaBackups } from './replica-backups.js'
 import { restarts } from './restarts.js'
 import { autoscaling, schedules } from './schedules.js'
 import { services } from './services.js'
+import { slowStarts } from './slow-starts.js'
 import { stacks } from './stacks.js'
 import { standby } from './standby.js'
 import { tasks } from './tasks.js'
@@ -58,6 +61,7 @@ export const WORKLOADS: readonly Workload[] = [
   forecast,
   gateway,
   groups,
+  holds,
   hungJobs,
   replicaBackups,
   incidents,
@@ -69,9 +73,11 @@ export const WORKLOADS: readonly Workload[] = [
   nodes,
   oneOff,
   operations,
+  remedies,
   restarts,
   schedules,
   services,
+  slowStarts,
   stacks,
   standby,
   teams,
