@@ -127,7 +127,7 @@ const waitText = ({ Name, Condition: c }: StepJson): string => printable(`servic
 /** Returns a line that names the rollback with data, if a failed deployment has a restore point. */
 const dataRemedy = (stack: string, { DataRevision, DataRestore }: DeploymentJson): string =>
   DataRevision && !DataRestore
-    ? `\nIf the deploy has damaged data, this returns to the data from before it: shoal stack rollback --with-data ${stack} ${DataRevision}`
+    ? `\nIf the deploy has damaged data, this returns to the data from before it, and discards the writes since then: shoal stack rollback --with-data ${stack} ${DataRevision}`
     : ''
 
 function failureText(stack: string, { State, Error: cause, RollbackError }: DeploymentJson): string {

@@ -3,6 +3,7 @@ import type { Service } from '#proto'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { isJob, stackOf } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
+import { projectOf } from '../problems/projects.js'
 import { type Check, failed, unknown } from './contract.js'
 
 /** Whether the service is meant to keep running. */
@@ -20,15 +21,20 @@ export const healthChecks: Check = ({ services, imageHealthChecks }) => {
   return servers.flatMap((service) => {
     const name = serviceName(service)
     const hasCheck = hasOwnHealthCheck(service) ?? imageHealthChecks.get(service.id)
+    const project = projectOf(service)
     const advice = stackOf(service.spec)
-      ? remedy('add `healthcheck` in the Compose file, and deploy again')
+      ? remedy(
+          'add `healthcheck` in the Compose file, and deploy again',
+          project &&
+            step`to have unhealthy tasks replaced too, first run shoal protect --replace-unhealthy ${name.slice(project.length + 1)}`,
+        )
       : remedy(step`add one with shoal service update --health-cmd COMMAND ${name}`)
     if (hasCheck === undefined)
       return unknown(
         `service ${name} has no health check of its own, and no task shows whether its image has one`,
         advice,
       )
-    return hasCheck ? [] : failed(`service ${name} has no health check, so a task that hangs is not replaced`, advice)
+    return hasCheck ? [] : failed(`service ${name} has no health check, so a task that hangs is not noticed`, advice)
   })
 }
 

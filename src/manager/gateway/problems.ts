@@ -160,7 +160,7 @@ function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
       causedBy: nodeFailure(node.id),
       subject: { type: 'node', name: nodeName(node) },
       cause: `does not serve as a gateway: ${error}`,
-      ...remedy(`correct that${alternative}`, step`see: shoal gateway ls`),
+      ...remedy(`${isLostNode(node) ? 'bring it back' : 'correct that'}${alternative}`, step`see: shoal gateway ls`),
     },
   ]
 }

@@ -80,7 +80,7 @@ scenario(
       await fault
       await sim.clock.sleep(60_000)
       const firing = sim.receiver.notifications.slice(sent).filter(({ status }) => status === 'firing')
-      t.regex(firing.map(({ cause }) => cause).join('\n'), /automatically .* at most \d+s/, name)
+      t.regex(firing.map(({ cause }) => cause).join('\n'), /automatically .* up to \d+s/, name)
       await untilArmed(sim)
     }
   },
