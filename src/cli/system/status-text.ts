@@ -135,16 +135,14 @@ function incidentText(incident: IncidentOf<Member>, nowMs: number, showAll: bool
   return [...head, ...lines].join('\n') + more(listed, showAll)
 }
 
-function details({ Since, Remedy, Log, SilencedUntil, severity, kind, subject }: Member, nowMs: number): string[] {
+function details({ Since, Remedy, Log, SilencedUntil, severity }: Member, nowMs: number): string[] {
   const duration = (ms: number): string => humanDuration(Math.max(0, ms)).toLowerCase()
   const facts = [
     `for ${duration(nowMs - Date.parse(Since))}`,
     severity === 'critical' && severity,
     SilencedUntil && `silenced (${duration(Date.parse(SilencedUntil) - nowMs)} left)`,
   ]
-  const hint =
-    kind === 'volume_failed_over' ? [`    to acknowledge it: shoal alert ack ${printable(subject.name)}`] : []
-  return [...quotedLog(Log), `    ${facts.filter(Boolean).join(', ')}; ${printable(Remedy)}`, ...hint]
+  return [...quotedLog(Log), `    ${facts.filter(Boolean).join(', ')}; ${printable(Remedy)}`]
 }
 
 /** The column STATE; "" if all tasks run. */

@@ -145,13 +145,13 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
 function failedOver(index: VolumeIndex, volume: Volume, failover: VolumeFailover): Problem {
   const [name, sinceMs, host] = [volumeName(volume), millis(failover.time), failover.fromHostname]
   const hasCopy = formerCopies(index, volume).some(({ former }) => former.hostname === host)
-  const recovery = step`the copy on ${host} may have those of the lost writes that were flushed to its disk: when ${host} is back, read them with \`shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST\``
+  const recovery = step`the copy on ${host} may have those of the lost writes that were flushed to its disk: while ${host} is up, read them with \`shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST\``
   return {
     kind: 'volume_failed_over',
     // Each failover has its own alert.
     subject: { type: 'volume', name, id: `${name}/${Math.floor(sinceMs)}` },
     cause: failoverText(failover),
-    ...remedy("check the application's data", hasCopy && recovery),
+    ...remedy("check the application's data", hasCopy && recovery, step`then acknowledge it: shoal alert ack ${name}`),
     sinceMs,
     remedies: [
       problemKey({ kind: 'volume_unavailable', subject: { type: 'volume', name } }),

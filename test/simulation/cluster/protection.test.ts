@@ -128,7 +128,7 @@ scenario('a failover stores the former copy until its node has removed it', asyn
   for (const [id, { state }] of home.disk.inactive)
     if (state === 'retired') await home.daemon!.storage.volumes.copies.remove(id)
   await sim.until('the copy is gone', () => carts(sim).formerCopies.length === 0, 30_000)
-  t.is(remedy(), "check the application's data")
+  t.is(remedy(), "check the application's data, then acknowledge it: shoal alert ack carts")
 })
 
 scenario('while a manager is older, nothing is stored, and readers get the same condition', async (t, sim) => {

@@ -105,10 +105,5 @@ const Problem = ({ problem }: { problem: ProblemView }): VNode => (
           i % 2 === 1 ? <code key={part}>{part.replaceAll('`', '')}</code> : i === 0 ? capitalized(part) : part,
         )}
     </p>
-    {problem.kind === 'volume_failed_over' && (
-      <p class="muted">
-        To acknowledge it: <code>shoal alert ack {problem.subject.name}</code>
-      </p>
-    )}
   </div>
 )
