@@ -17,6 +17,6 @@ test.serial('a manager proposes no recovery while it is cut off only from the le
     t.notRegex(remedy, /recover/)
     t.is(sim.leader(), leader)
     t.regex(sim.problems().find(({ kind }) => kind === 'manager_unreachable')!.cause, /^the leader cannot reach it/)
-    t.regex(await remedyWithout(other!.name), /shoal swarm recover$/)
+    t.regex(await remedyWithout(other!.name), /shoal swarm recover, which discards/)
   }),
 )
