@@ -11,8 +11,11 @@ import type { Transitions } from './state.js'
 const TASK_KINDS: readonly ProblemKind[] = ['tasks_missing', 'crash_loop']
 
 /** The keys of the problems that keep the alert firing. */
-const holdingKeys = ({ key, kind }: Alert): string[] =>
-  TASK_KINDS.some((other) => other === kind) ? TASK_KINDS.map((other) => key.replace(kind, other)) : [key]
+function holdingKeys({ key, kind }: Alert): string[] {
+  // A task that is not ready is replaced by one that has yet to start.
+  const isOfTasks = kind === 'task_not_ready' || TASK_KINDS.some((other) => other === kind)
+  return [...new Set([key, ...(isOfTasks ? TASK_KINDS : []).map((other) => key.replace(kind, other))])]
+}
 
 interface Beginning {
   readonly problem: ActiveProblem

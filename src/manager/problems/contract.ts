@@ -65,6 +65,8 @@ export interface Work {
   readonly kind: 'deploy' | 'conversion' | 'move' | 'arming' | 'restore' | 'rebuild' | 'reboot' | 'upgrade'
   /** "stack shop is being deployed". */
   readonly message: string
+  /** Set if the operator does the work. The problem then keeps its remedy, and is only not alerted. */
+  readonly isByOperator?: boolean
 }
 
 /**

@@ -257,9 +257,10 @@ export class StatusMonitor implements StatusSource {
       const source = problem.inheritsRemedy && cause?.subject.type === problem.subject.type ? cause : problem
       return {
         ...problem,
-        ...(handledBy
-          ? { ...remedy(`no action needed: ${handledBy.message}`), work: handledBy }
+        ...(handledBy && !handledBy.isByOperator
+          ? remedy(`no action needed: ${handledBy.message}`)
           : { remedy: source.remedy, remedySteps: source.remedySteps }),
+        ...(handledBy && { work: handledBy }),
         key: member.key,
         severity: severityOf(problem),
         incidentKey,

@@ -125,7 +125,9 @@ export function findWork(present: ReadonlyMap<string, Present>, view: ReadView, 
   return new Map(
     [...present].flatMap(([key, entry]) => {
       const work = workOf(entry)
-      return work ? [[key, { kind: work.kind, message: work.message }]] : []
+      return work
+        ? [[key, { kind: work.kind, message: work.message, ...(work.isByOperator && { isByOperator: true }) }]]
+        : []
     }),
   )
 }
@@ -311,7 +313,8 @@ function* rebuilds({ is, problem }: Target, { view, now, rebuild }: Context): It
   if (rebuild.beganMs === 0 || !(isFormerNode || is(PROTECTION_KINDS))) return
   yield {
     kind: 'rebuild',
-    message: 'the swarm is being rebuilt, which ends when its former hosts are replaced',
+    message: 'the swarm has been rebuilt, and its former hosts have yet to be replaced',
+    isByOperator: true,
     deadlineMs: fromWall(rebuild.endedMs, now) + REBUILD_MS,
     overridesCause: true,
   }

@@ -110,11 +110,22 @@ scenario('a rebuild with a slow restore asks for nothing', ['m1'], async (t, sim
   await sim.clock.sleep(12 * MINUTE)
   t.true(sim.containers('forge_server')[0]!.isHealthy)
   t.deepEqual([chatMessages(sim), [...requests]], [[], []])
+  t.regex(sim.problems().find(({ kind }) => kind === 'node_down')!.remedy, /shoal node rm/)
   // The former host has not been removed, which is alerted in the end.
   await sim.clock.sleep(30 * MINUTE)
   t.regex(chatMessages(sim).join(), /node m1 is .*shoal node rm/s)
   await followRemedy(forge, 'node_down')
   t.deepEqual(await reportedProblems(forge), [])
+})
+
+scenario('the alert of a task that is not ready ends only when its replacement is', ['m1'], async (t, sim, forge) => {
+  await forge.succeed('deploy')
+  sim.containers('forge_server')[0]!.setReady(false)
+  await sim.until('it is alerted', () => /service restart/.test(chatMessages(sim).join()))
+  const restart = forge.succeed('service restart forge_server.1')
+  await sim.until('it is resolved', () => /Resolved/.test(chatMessages(sim).join()))
+  t.true(sim.containers('forge_server').some(({ isHealthy, isUnready }) => isHealthy && !isUnready))
+  await restart
 })
 
 scenario('a deploy that is stuck is alerted after ten minutes', ['m1'], async (t, sim, forge) => {

@@ -312,9 +312,7 @@ test.serial('the remedy does not date a copy by the return of its host', (t) =>
     await sim.clock.sleep(60_000)
     const { remedy } = unavailability(new VolumeIndex(sim.view()), volumeOf(sim))!
     const [, time] =
-      new RegExp(`adopt --retired files ${former.name}\`, .*? its home failed at about ([^;]+)`).exec(
-        remedy,
-      ) ?? []
+      new RegExp(`adopt --retired files ${former.name}\`, .*? its home failed at about ([^;]+)`).exec(remedy) ?? []
     t.true(Math.abs(Date.parse(time!) - failedMs) < 30_000, remedy)
     await off
   }),
