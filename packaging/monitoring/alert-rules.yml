@@ -28,7 +28,7 @@ groups:
           description: Containers keep running, but nothing is rescheduled. See shoal status, and the managers' disks.
 
       - alert: ShoalNodeDown
-        expr: count by (job, name) (shoal_problem_start_timestamp_seconds{kind="node_down"})
+        expr: count by (job, name) (shoal_problem_start_timestamp_seconds{kind="node_down"} unless shoal_problem_handled == 1)
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -36,7 +36,7 @@ groups:
           description: Check the host, its network and shoald.
 
       - alert: ShoalCrashLoop
-        expr: count by (job, name) (shoal_problem_start_timestamp_seconds{kind="crash_loop"})
+        expr: count by (job, name) (shoal_problem_start_timestamp_seconds{kind="crash_loop"} unless shoal_problem_handled == 1)
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -54,7 +54,7 @@ groups:
 
       - alert: ShoalManagerUnreachable
         expr: |
-          count by (job, name) (shoal_problem_start_timestamp_seconds{kind="manager_unreachable"})
+          count by (job, name) (shoal_problem_start_timestamp_seconds{kind="manager_unreachable"} unless shoal_problem_handled == 1)
           unless count by (job, name) (shoal_problem_start_timestamp_seconds{kind="node_down"})
         for: 1m
         labels: { severity: warning }
@@ -74,6 +74,7 @@ groups:
         expr: |
           count by (job, kind, type, name) (
             shoal_problem_start_timestamp_seconds{kind!~"quorum_lost|node_down|crash_loop|tasks_missing|manager_unreachable|commits_failing|disk_nearly_full"}
+            unless shoal_problem_handled == 1
           )
         for: 1m
         labels: { severity: warning }

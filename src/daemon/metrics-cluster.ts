@@ -21,13 +21,21 @@ export function collectCluster(status: ClusterStatus, registry: Registry): void 
     'type',
     'name',
   )
+  const handled = gauge(
+    'shoal_problem_handled',
+    'Whether an operation is about to end each problem (1) or not (0)',
+    'kind',
+    'type',
+    'name',
+  )
   const incidents = gauge('shoal_incidents', 'Groups of problems with one cause, by severity', 'severity')
   for (const { severity } of incidentsOf(status.problems)) incidents.inc({ severity })
-  for (const { kind, subject, sinceMs, severity } of status.problems) {
+  for (const { kind, subject, sinceMs, severity, work } of status.problems) {
     const labels = { kind, type: subject.type, name: printable(subject.name) }
     problems.inc({ kind })
     starts.set(labels, sinceMs / 1000)
     critical.set(labels, Number(severity === 'critical'))
+    handled.set(labels, Number(work !== undefined))
   }
   // Without a quorum the rest is unknown, which is not the same as zero.
   if (!status.isCurrent) return

@@ -18,6 +18,15 @@ tests:
         values: 1x8 stale
       - series: shoal_problem_start_timestamp_seconds{job="a",instance="m1",kind="job_failed",type="service",name="report"}
         values: 1x8 stale
+      # These two must add no alert.
+      - series: shoal_problem_start_timestamp_seconds{job="a",instance="m1",kind="node_down",type="node",name="rebooting"}
+        values: 1x8 stale
+      - series: shoal_problem_handled{job="a",instance="m1",kind="node_down",type="node",name="rebooting"}
+        values: 1x100
+      - series: shoal_problem_start_timestamp_seconds{job="a",instance="m1",kind="standby_missing",type="volume",name="converting"}
+        values: 1x8 stale
+      - series: shoal_problem_handled{job="a",instance="m1",kind="standby_missing",type="volume",name="converting"}
+        values: 1x100
       - series: shoal_problem_start_timestamp_seconds{job="a",instance="m1",kind="disk_nearly_full",type="node",name="w1"}
         values: 1x8 stale
       - series: shoal_problem_start_timestamp_seconds{job="a",instance="m1",kind="commits_failing",type="swarm",name=""}

@@ -6,6 +6,7 @@ import {
   standbyAgeMaxMs,
   standbyMaxIntervalMs,
 } from '../../common/index.js'
+import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { conversionStep } from '../../common/rules/conversion-remedy.js'
 import { versionNeededFor } from '../../common/rules/features.js'
@@ -29,7 +30,7 @@ import { isHomeWorking } from '../volume-model/availability.js'
 import { VOLUME_STANDBY } from '../volume-model/contract.js'
 import { formerCopies } from '../volume-model/former-copies.js'
 import { hostnames } from '../volume-model/homes.js'
-import { listHomed, volumeName } from '../volume-model/lookup.js'
+import { listHomed, memberNames, volumeName } from '../volume-model/lookup.js'
 import { chooseStandby, type StandbyChoice, standbyObstacle } from '../volume-model/standby-placement.js'
 import { failoverText, standbyStatus, wantsStandby } from '../volume-model/standby-state.js'
 import { VolumeIndex } from '../volume-model/volume-index.js'
@@ -145,13 +146,18 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
 function failedOver(index: VolumeIndex, volume: Volume, failover: VolumeFailover): Problem {
   const [name, sinceMs, host] = [volumeName(volume), millis(failover.time), failover.fromHostname]
   const hasCopy = formerCopies(index, volume).some(({ former }) => former.hostname === host)
-  const recovery = step`the copy on ${host} may have those of the lost writes that were flushed to its disk: while ${host} is up, read them with \`shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST\``
+  const recovery = step`the old copy on ${host} may still have the lost writes, if they were flushed to its disk: while ${host} is up, read its files with \`shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST\``
   return {
     kind: 'volume_failed_over',
     // Each failover has its own alert.
     subject: { type: 'volume', name, id: `${name}/${Math.floor(sinceMs)}` },
     cause: failoverText(failover),
-    ...remedy("check the application's data", hasCopy && recovery, step`then acknowledge it: shoal alert ack ${name}`),
+    ...remedy(
+      "check the application's data",
+      hasCopy && recovery,
+      hasCopy && isGroup(volume) && `VOLUME is one of ${listOf(memberNames(index.view, volume))}`,
+      step`then acknowledge it: shoal alert ack ${name}`,
+    ),
     sinceMs,
     remedies: [
       problemKey({ kind: 'volume_unavailable', subject: { type: 'volume', name } }),
