@@ -110,8 +110,12 @@ export class MountedFiles implements ContainerFiles {
   }
 
   read(path: string): string | null {
+    return this.readBytes(path)?.toString() ?? null
+  }
+
+  readBytes(path: string): Buffer | null {
     const file = this.#find(normalized(path))
-    return file?.type === 'file' ? file.data.toString() : null
+    return file?.type === 'file' ? file.data : null
   }
 
   list(path: string): string[] {

@@ -43,6 +43,8 @@ export interface CommandResult {
 export interface ContainerFiles {
   /** Null if there is no such file. */
   read(path: string): string | null
+  /** The same, without decoding the file. */
+  readBytes(path: string): Buffer | null
   /** The files at any depth below a directory, relative to it and sorted. Empty if it does not exist. */
   list(path: string): string[]
   /**

@@ -68,7 +68,7 @@ export class Application {
 
   #write(stack: StackModel, container: Container, { source, target }: Mount, megabytes = 0): Row | null {
     const name = `${ROW}${stack.name}-${this.sim.next('row')}`
-    const file = container.files.read(target) === null ? `/${name}` : ''
+    const file = container.files.readBytes(target) === null ? `/${name}` : ''
     const text = `${name}\n${'x'.repeat(megabytes * 1e6)}`
     try {
       container.files.write(target + file, text)

@@ -19,7 +19,7 @@ function behaviourOf(container: Container): Behaviour | undefined {
   const { command, files } = container
   if (!command.includes('sh')) return undefined
   const paths = CONFIGURATION.flatMap((directory) => files.list(directory).map((name) => `${directory}/${name}`))
-  if ([versionOf(container), ...paths.map((path) => files.read(path))].some((text) => text?.includes(BROKEN)))
+  if ([versionOf(container), ...paths.map((path) => files.readBytes(path))].some((text) => text?.includes(BROKEN)))
     return { runMs: 100, exitCode: 1 }
   return command.at(-1)!.endsWith(SERVER_COMMAND) ? undefined : { runMs: 100 }
 }

@@ -76,7 +76,7 @@ function drawService(
     ...(!base.kind && chance(rng, 0.15) && { replicas: 2 }),
     ...(Object.keys(more).length > 0 && { more }),
   }
-  return mounts.filter(() => chance(rng, 0.75)).reduce(withMount, service)
+  return mounts.filter(() => chance(rng, 0.85)).reduce(withMount, service)
 }
 
 const forStack = (mount: string, stack: string): string => mount.replace('STACK', stack)
@@ -86,7 +86,7 @@ export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly
   const some = (all: readonly string[]): string[] => shuffled(rng, all).slice(0, intBetween(rng, 1, 3))
   // Many projects have a directory of configuration without :ro, and some have no volume at all.
   const usual = chance(rng, 0.6) ? ['./conf:/etc/app/conf'] : []
-  const drawn = chance(rng, 0.2)
+  const drawn = chance(rng, 0.25)
     ? [...some(CONFIGURATION_MOUNTS.filter((mount) => mount.endsWith(':ro'))), ABSOLUTE_MOUNT]
     : [...some(CONFIGURATION_MOUNTS), ...usual, ...some(DATA_MOUNTS)]
   const mounts = drawn.map((mount) => forStack(mount, name))
@@ -100,7 +100,7 @@ export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly
     )
   }
   if (chance(rng, 0.15)) services.report = draw({ kind: 'scheduled job' })
-  if (!isOfDeployer && chance(rng, 0.25)) services.dns = { kind: 'address job', env: true }
+  if (!isOfDeployer && chance(rng, 0.4)) services.dns = { kind: 'address job', env: true }
   const labels: Labels = isOfDeployer || chance(rng, 0.5) ? { 'shoal.size': '256M' } : { 'shoal.group': 'none' }
   return { name, services, volumes: { [OWN_VOLUME]: { labels } } }
 }

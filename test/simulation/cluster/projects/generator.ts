@@ -12,7 +12,7 @@ import { type Result, type RunOptions, runScript } from './run.js'
 export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
 
 const ACTIONS_PER_RUN = 16
-const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 w1', 'm1 w1', 'm1', 'm1']
+const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 m2', 'm1 w1', 'm1', 'm1']
 /** The name of the second begins with that of the first, as do the names of their volumes. */
 const STACKS = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
 
@@ -68,8 +68,7 @@ export function runSeed(seed: number, { tally, favoured, ...options }: Generator
         const count = tally.counts.get(action.name)!
         count.runs++
         if (await action.run(team)) count.effects++
-        // A further command would replace the remedies.
-        if (operator.remedies.length === 0 || chance(rng, 0.3)) await use(team)
+        await use(team, action.restartChance)
       }
       for (const team of teams) for (const service of team.checkout ? team.servers : []) await restart(team, service)
     },
@@ -78,10 +77,10 @@ export function runSeed(seed: number, { tally, favoured, ...options }: Generator
 }
 
 /** Between two actions, the application writes and a task is restarted. */
-async function use(team: Team): Promise<void> {
+async function use(team: Team, restartChance = 0.15): Promise<void> {
   const { rng } = team
   if (team.checkout && chance(rng, 0.7)) await team.write()
-  if (team.checkout && team.servers.length > 0 && !team.stack.mayBeBroken && chance(rng, 0.4))
+  if (team.checkout && team.servers.length > 0 && !team.stack.mayBeBroken && chance(rng, restartChance))
     await restart(team, pick(rng, team.servers))
 }
 

@@ -193,7 +193,7 @@ export class Operator {
   }
 
   async #checkAfterCommand(stack: StackModel, command: Command, step: CommandStep): Promise<void> {
-    if (command.isDisturbed && step.meanwhile?.fault) await this.#checkAfterFault(command.beganMs)
+    if (command.isDisturbed && (step.meanwhile?.fault || step.whileOff)) await this.#checkAfterFault(command.beganMs)
     await this.#terminal.awaitConcurrent()
     const hasEnded = command.status === 0 && !command.isDisturbed && !command.args.includes('--detach')
     await settle(this.sim, stack.name, hasEnded ? 0 : 5000)

@@ -1,7 +1,7 @@
 // npm run soak -- project-simulation [SEEDS] [--seed N] [--with ACTION]... [--file SCENARIO] [--trace] [--no-shrink]
 //   [--no-coverage] [--report FAULT]...
 // See docs/internals/project-simulation.md.
-import { readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { soakSeed } from '../../../support/seed.js'
 import { Coverage } from './coverage.js'
@@ -11,6 +11,8 @@ import type { Result } from './run.js'
 const VOLUME_CODE = /^(runtime\/volume\/(source|image-points|point)|worker\/volumes\/(source|point|restore-point))/
 /** Fewer seeds do not reach every action. */
 const SEEDS_FOR_ALL_ACTIONS = 100
+/** Gets the scenario of each seed that fails, and its stack's commands with their output. */
+const FAILURES_DIR = 'build/project-simulation'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -51,8 +53,10 @@ for (let seed = first; seed < first + count; seed++) {
     : runSeed(seed, { ...options, tally, favoured: () => values.with }))
   seeds++
   for (const name of result.known) known.set(name, [...(known.get(name) ?? []), seed])
+  if (result.known.length > 0) console.log(`seed ${seed} meets ${result.known.join(', ')}`)
   if (!result.violation) continue
   failures++
+  if (!given) save(result)
   console.log(`seed ${seed} violates ${result.violation.check}: ${result.violation.message}`)
   if (values['no-shrink'] || values.trace) continue
   await printShrunk(result)
@@ -71,6 +75,12 @@ console.log(
   `${failures} of ${seeds} seeds failed: ${tally.total} actions in ${cpuS.toFixed(1)} CPU seconds, ${(tally.total / cpuS).toFixed(1)} a second`,
 )
 process.exitCode = failures > 0 || idle.length > 0 ? 1 : 0
+
+function save({ scenario, commands }: Result): void {
+  mkdirSync(FAILURES_DIR, { recursive: true })
+  writeFileSync(`${FAILURES_DIR}/${scenario.seed}.yaml`, formatScenario(scenario))
+  writeFileSync(`${FAILURES_DIR}/${scenario.seed}.txt`, commands)
+}
 
 async function printShrunk(failed: Result): Promise<void> {
   let last = failed

@@ -57,6 +57,8 @@ export const isWithin = (path: string, directory: string): boolean =>
 export const isRelative = (source: string): boolean => source.startsWith('./')
 export const isAbsolute = (source: string): boolean => source.startsWith('/')
 
+export const hasStandby = (labels: Labels = {}): boolean => !['none', undefined].includes(labels['shoal.standby'])
+
 export function mountsOf(service: string, { mounts = [] }: ServiceDefinition): Mount[] {
   return mounts.map((text) => {
     const [source = '', target, mode] = text.split(':')

@@ -58,6 +58,8 @@ export interface CommandStep {
   /** Whether the application writes to its data every second meanwhile. */
   readonly writes?: boolean | undefined
   readonly meanwhile?: Disturbance | undefined
+  /** A host that loses power shortly before the command, and starts again after it. */
+  readonly whileOff?: string
 }
 
 /** What happens just before a command sends one of its requests. */

@@ -7,6 +7,8 @@ import { Violation } from './violation.js'
 
 /** A command that has not ended by then waits without a limit. In ms. */
 const COMMAND_LIMIT_MS = 6 * 60_000
+/** After this time without power, a node is down. In ms. */
+const NODE_DOWN_MS = 35_000
 
 /** A command that has ended. */
 export interface Command extends CommandResult {
@@ -25,7 +27,7 @@ export interface Command extends CommandResult {
   readonly rows: number
 }
 
-type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile'>
+type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff'>
 
 /** Runs command lines on laptops. */
 export class Terminal {
@@ -46,6 +48,14 @@ export class Terminal {
 
   /** @throws Violation if the command does not end */
   async run(line: string, checkout: Checkout, options: Options = {}): Promise<Command> {
+    const host = options.whileOff ? this.sim.host(options.whileOff) : undefined
+    if (!host) return this.#run(line, checkout, options)
+    const command = this.sim.clock.sleep(NODE_DOWN_MS).then(() => this.#run(line, checkout, options))
+    this.#concurrent.push(host.powerOff(command.then(ignore, ignore)))
+    return { ...(await command), isDisturbed: true }
+  }
+
+  async #run(line: string, checkout: Checkout, options: Options): Promise<Command> {
     const { clock } = this.sim
     const { meanwhile, on: host = 'm1', as: user } = options
     const beganMs = clock.now()
@@ -101,5 +111,7 @@ export class Terminal {
     if (error) throw error
   }
 }
+
+const ignore = (): void => {}
 
 export const lastLines = (output: string): string => output.trim().split('\n').slice(-3).join(' | ')

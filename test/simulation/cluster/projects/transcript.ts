@@ -84,7 +84,7 @@ function shellText(line: Line): string {
     const name = isReplica ? `${container.service}.${container.task.slot}` : container.name
     return `on ${isReplica ? 'm1' : container.host.name} exec ${name} sh -c '${printing(text)} >${target}'`
   }
-  const { shoal, in: checkout, on = 'm1', as, api, background, writes, meanwhile } = line.step
+  const { shoal, in: checkout, on = 'm1', as, api, background, writes, meanwhile, whileOff } = line.step
   const args = shoal.replace(/POINT:(\d+):(\S+)/, `$(on ${on} volume points -q $2 | sed -n $1p)`)
   const event = meanwhile?.signal
     ? `SIG${meanwhile.signal}`
@@ -94,6 +94,7 @@ function shellText(line: Line): string {
   const notes = [
     line.command && `status ${line.command.status}`,
     api && `with a client of API ${api}`,
+    whileOff && `while ${whileOff} is down`,
     writes && 'while the tasks write',
     meanwhile && `before request ${meanwhile.request}: ${event}`,
   ].filter(Boolean)

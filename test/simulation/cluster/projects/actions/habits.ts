@@ -1,22 +1,22 @@
 // Removing a stack, the commands of Compose, one-off containers, restarts, remedies and faults.
 import { pick } from '../../../../integration/operations/generator.js'
 import { changesState } from '../checks/remedies.js'
-import { ONE_OFF_COMMAND, oneOffContainers } from '../containers.js'
+import { composeContainers, ONE_OFF_COMMAND, oneOffContainers } from '../containers.js'
 import { chance } from '../draw-project.js'
 import { deploy, edit, isDeployed } from './releases.js'
 import { type Action, drawFault, type Team } from './team.js'
 
 const hasOneOff = ({ cluster, name }: Team): boolean => oneOffContainers(cluster.operator.sim, name).length > 0
-/** The host that the laptop's context names. */
-const contextOf = (team: Team): { on?: string } => (chance(team.rng, 0.7) ? {} : { on: pick(team.rng, team.hosts) })
+const isUp = ({ cluster, name }: Team): boolean => composeContainers(cluster.operator.sim, name).length > 0
+const contextOf = ({ composeHost }: Team): { on?: string } => (composeHost === 'm1' ? {} : { on: composeHost })
 
 export async function composeUp(team: Team): Promise<boolean> {
   const context = contextOf(team)
-  const isUp = (await team.admin('compose up -d', context))?.status === 0
+  const hasStarted = (await team.admin('compose up -d', context))?.status === 0
   await team.write('compose')
   if (chance(team.rng, 0.2))
     await team.admin(team.stack.composeReleases.length > 0 ? 'compose stop' : 'compose down', context)
-  return isUp
+  return hasStarted
 }
 
 export async function composeRun(team: Team): Promise<boolean> {
@@ -33,14 +33,14 @@ export const restart = (team: Team, service: string): Promise<boolean> =>
 export const HABIT_ACTIONS: readonly Action[] = [
   {
     name: 'stack rm',
-    weight: (team) => isDeployed(team) && 3,
+    weight: (team) => isDeployed(team) && 6,
     run: (team) => team.succeeds(`stack rm ${chance(team.rng, 0.2) ? '--volumes ' : ''}${team.name}`),
   },
-  { name: 'compose up', weight: (team) => (isDeployed(team) ? 0.7 : 8), run: composeUp },
+  { name: 'compose up', weight: (team) => (isDeployed(team) || isUp(team) ? 0.7 : 25), run: composeUp },
   { name: 'compose run', weight: (team) => (isDeployed(team) ? 0.7 : 6), run: composeRun },
   {
     name: 'take over',
-    weight: (team) => team.stack.composeReleases.length > 0 && 30,
+    weight: (team) => isUp(team) && !isDeployed(team) && 30,
     async run(team) {
       if (chance(team.rng, 0.3)) await edit(team)
       const command = await deploy(team, '', { as: undefined })
@@ -68,7 +68,7 @@ export const HABIT_ACTIONS: readonly Action[] = [
   {
     name: 'run a remedy',
     weight: ({ cluster: { operator } }) =>
-      operator.remedies.length > 0 && (operator.remedies.some(changesState) ? 40 : 10),
+      operator.remedies.length > 0 && (operator.remedies.some(changesState) ? 30 : 3),
     async run({ cluster: { operator }, rng, perform }) {
       const { line } = pick(rng, operator.remedies)
       // Without the IDs, which depend on earlier steps.

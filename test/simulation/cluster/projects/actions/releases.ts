@@ -2,7 +2,7 @@
 import { pick } from '../../../../integration/operations/generator.js'
 import { GOOD_TAGS } from '../containers.js'
 import { chance, drawChange, withService } from '../draw-project.js'
-import { BAD_TAGS, BROKEN, isWithin, mountsOf, REPOSITORY } from '../project.js'
+import { BROKEN, isWithin, mountsOf, REPOSITORY } from '../project.js'
 import type { CommandStep } from '../steps.js'
 import type { Command } from '../terminal.js'
 import type { Action, Team } from './team.js'
@@ -53,7 +53,7 @@ async function spoil(team: Team): Promise<void> {
       await team.setProject(withService(team.project, name, (service) => ({ ...service, tag })))
   }
   team.corrections.push(() => setTag(pick(rng, GOOD_TAGS)))
-  await setTag(pick(rng, Object.keys(BAD_TAGS)))
+  await setTag(chance(rng, 0.25) ? 'missing' : 'no-shell')
 }
 
 /** Deploys with the flags that people add now and then. */
@@ -67,6 +67,7 @@ export async function deploy(team: Team, flags = '', options?: Partial<CommandSt
   ]
   const line = ['deploy', flags, ...more].filter(Boolean).join(' ')
   const command = await team.shoal(line, options)
+  if (command?.stderr.includes('only an admin may')) return team.shoal(line, { ...options, as: undefined })
   return command?.stderr.includes('use --data copy')
     ? team.shoal(`${line} --data ${pick(rng, ['copy', 'empty'])}`)
     : command
@@ -82,7 +83,7 @@ export async function replaceFlag(team: Team): Promise<string> {
   const path = pick(team.rng, dataPaths.length > 0 && chance(team.rng, 0.8) ? dataPaths : team.writablePaths)
   if (!path) return ''
   // What happens to the former data depends on its size.
-  if (chance(team.rng, 0.5)) await team.write(undefined, 1)
+  if (chance(team.rng, 0.6)) await team.write(undefined, path)
   if (!team.checkout?.has(path)) await team.edit(/\.\w+$/.test(path) ? path : `${path}/import`, 'import')
   return `--replace ${path}`
 }
@@ -127,11 +128,11 @@ export const RELEASE_ACTIONS: readonly Action[] = [
   },
   {
     name: 'bad release',
-    weight: (team) => (isDeployed(team) ? 6 : 1),
+    weight: (team) => (isDeployed(team) ? 9 : 1),
     async run(team) {
       if (chance(team.rng, 0.6)) await edit(team)
       await spoil(team)
-      const flags = [chance(team.rng, 0.2) && '--no-rollback', chance(team.rng, 0.35) && (await replaceFlag(team))]
+      const flags = [chance(team.rng, 0.2) && '--no-rollback', chance(team.rng, 0.45) && (await replaceFlag(team))]
       const command = await deploy(team, flags.filter(Boolean).join(' '))
       if (chance(team.rng, 0.7)) for (const correct of team.corrections.splice(0)) await correct()
       return command?.stderr.includes('rolled back') ?? false
@@ -144,8 +145,8 @@ export const RELEASE_ACTIONS: readonly Action[] = [
   },
   {
     name: 'deploy through another manager',
-    weight: (team) => team.hosts.includes('m2') && (isDeployed(team) ? 1 : 8),
-    run: async (team) => (await deploy(team, '', { on: pick(team.rng, ['m2', 'm3']) }))?.status === 0,
+    weight: (team) => team.hosts.includes('m2') && (isDeployed(team) ? 1 : 25),
+    run: async (team) => (await deploy(team, '', { on: pick(team.rng, team.managers.slice(1)) }))?.status === 0,
   },
   { name: 'dry run', weight: () => 1, run: (team) => edit(team).then(() => deploys(team, '--dry-run')) },
   { name: 'deploy from a fresh clone', weight: () => 1.5, run: (team) => clone(team, 'ann') },
@@ -186,6 +187,7 @@ export const RELEASE_ACTIONS: readonly Action[] = [
   {
     name: 'rollback with data',
     weight: (team) => hasRevisions(team) && (team.hasPoints ? 8 : 0.3),
+    restartChance: 0.9,
     run: (team) => rollBack(team, '--with-data --force '),
   },
   {

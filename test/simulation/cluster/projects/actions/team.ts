@@ -15,6 +15,8 @@ export interface Action {
   readonly name: string
   /** How often it is drawn, relative to the others. 0 or false if it has nothing to act on. */
   weight(team: Team): number | false
+  /** How often a service is restarted afterwards. It is higher for the actions that exchange a volume's data. */
+  readonly restartChance?: number
   /** Resolves to whether it has taken effect. */
   run(team: Team): Promise<boolean>
 }
@@ -55,6 +57,8 @@ export class Team {
   readonly checkouts: string[]
   /** The steps that correct a bad release. */
   corrections: (() => Promise<unknown>)[] = []
+  /** The host that their context names for the commands of Compose. */
+  readonly composeHost: string
   hasBackup = false
   /** By the first word of a command: how many requests it has last sent. */
   readonly #requests = new Map<string, number>()
@@ -71,6 +75,7 @@ export class Team {
     },
   ) {
     this.checkouts = [`ann/${name}`]
+    this.composeHost = chance(this.rng, 0.7) ? 'm1' : pick(this.rng, this.hosts)
   }
 
   get rng(): Rng {
@@ -83,6 +88,10 @@ export class Team {
 
   get hosts(): string[] {
     return this.cluster.operator.sim.hosts.map(({ name }) => name)
+  }
+
+  get managers(): string[] {
+    return this.hosts.filter((name) => name.startsWith('m'))
   }
 
   /** Undefined once a known fault has ended the project. */
@@ -167,12 +176,7 @@ export class Team {
 
   /** A manager and a user. */
   caller(): Pick<CommandStep, 'on' | 'as'> {
-    const on = chance(this.rng, 0.6)
-      ? 'm1'
-      : pick(
-          this.rng,
-          this.hosts.filter((name) => name.startsWith('m')),
-        )
+    const on = chance(this.rng, 0.6) ? 'm1' : pick(this.rng, this.managers)
     return {
       ...(on !== 'm1' && { on }),
       ...(this.hasDeployer && chance(this.rng, 0.9) && { as: deployerOf(this.name) }),
@@ -205,8 +209,8 @@ export class Team {
     return (await this.shoal(line, options))?.status === 0
   }
 
-  /** Has the tasks write to their data, and seldom to their configuration. */
-  async write(by?: 'one-off' | 'compose', largeShare = 0.003): Promise<boolean> {
+  /** Has the tasks write to their data, and seldom to their configuration. The row in `largePath` has 11 MB. */
+  async write(by?: 'one-off' | 'compose', largePath?: string): Promise<boolean> {
     const { rng, name, stack } = this
     let hasWritten = false
     const written = new Set<string>()
@@ -215,7 +219,7 @@ export class Team {
         const isData = target.startsWith('/data/') || target.endsWith('/media')
         if (isReadOnly || definition.kind || written.has(source) || !chance(rng, isData ? 0.9 : 0.03)) continue
         written.add(source)
-        const megabytes = isData && chance(rng, largeShare) ? { megabytes: 11 } : {}
+        const megabytes = isData && source === largePath ? { megabytes: 11 } : {}
         hasWritten =
           !!(await this.perform({ write: target, stack: name, service, ...(by && { by }), ...megabytes })) || hasWritten
       }

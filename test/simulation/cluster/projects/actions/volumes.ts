@@ -1,18 +1,25 @@
 // Protecting a project's data, copying it, reading the copies and pruning them.
 import { intBetween } from '../../../../../src/common/index.js'
-import { pick } from '../../../../integration/operations/generator.js'
+import { pick, shuffled } from '../../../../integration/operations/generator.js'
 import { DOWNLOADS, deployerOf } from '../checks/deployers.js'
 import { chance, withService } from '../draw-project.js'
 import type { StackModel } from '../model/stack.js'
+import { hasStandby } from '../project.js'
 import { deploy, isDeployed, replaceFlag } from './releases.js'
 import type { Action, Team } from './team.js'
 
 const hasVolumes = (team: Team): boolean => team.volumes.length > 0
+/** Two managers have no quorum without one of them. */
+const canLoseHost = (team: Team): boolean => team.managers.length !== 2
 /** The group as often as all its members together. */
 const anyVolume = ({ rng }: Team, { group, volumes }: StackModel): string =>
   chance(rng, 0.5) ? group : pick(rng, [...volumes.keys()])
 const anyPoint = (team: Team, volume: string): string =>
   chance(team.rng, 0.6) ? 'latest' : `POINT:${intBetween(team.rng, 1, 3)}:${volume}`
+
+/** The host and the volume of a former copy that a deploy has named, unless it may have been pruned or adopted since. */
+const formerCopy = ({ cluster, name }: Team): RegExpExecArray | null =>
+  /kept on (\w+): .*--retired (\S+):(?![^]*\n\$ shoal volume (prune|adopt))/.exec(cluster.operator.transcript.textOf(name))
 
 /** The flags of `shoal protect` for the size of the data, which also turns restore points on. */
 export const SIZE_FLAGS = '--size 512M'
@@ -82,23 +89,40 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   },
   {
     name: 'add or remove a standby',
-    weight: (team) => team.hosts.length > 1 && hasVolumes(team) && 1.5,
-    run: (team) =>
-      protect(team, team.checkout?.protection().labels['shoal.standby'] ? '--no-standby' : `--standby ${SIZE_FLAGS}`),
+    weight: (team) => team.hosts.length > 1 && hasVolumes(team) && 2.5,
+    async run(team) {
+      if (hasStandby(team.checkout?.protection().labels)) return protect(team, '--no-standby')
+      if (await protect(team, `--standby ${SIZE_FLAGS}`)) return true
+      // A service with an absolute path may have only one node, and then each further deploy would be refused.
+      await team.admin('protect --no-standby')
+      return false
+    },
   },
   {
     name: 'fail over',
-    weight: (team) => team.stack.current.some(({ protection }) => protection['shoal.standby']) && hasVolumes(team) && 4,
-    run: (team) => team.succeeds(`volume failover --force ${team.stack.group}`, { as: undefined }),
+    restartChance: 0.9,
+    weight: (team) => team.stack.current.some(({ protection }) => hasStandby(protection)) && hasVolumes(team) && canLoseHost(team) && 12,
+    async run(team) {
+      const line = `volume failover --force ${team.stack.group}`
+      const home = /is on (\w+), which is up/.exec((await team.admin(line))?.stderr ?? '')?.[1]
+      const on = team.managers.find((host) => host !== home)
+      return !!home && !!on && (await team.admin(line, { on, whileOff: home }))?.status === 0
+    },
   },
   {
     name: 'move',
     weight: (team) => team.hosts.length > 1 && hasVolumes(team) && 2,
-    run: (team) =>
-      team.succeeds(`volume move ${anyVolume(team, team.stack)} ${pick(team.rng, team.hosts)}`, { as: undefined }),
+    async run(team) {
+      const volume = anyVolume(team, team.stack)
+      const [first, second] = shuffled(team.rng, team.hosts)
+      const command = await team.shoal(`volume move ${volume} ${first}`, { as: undefined })
+      if (!command?.stderr.includes('is already on')) return command?.status === 0
+      return team.succeeds(`volume move ${volume} ${second}`, { as: undefined })
+    },
   },
   {
     name: 'restore a point',
+    restartChance: 0.9,
     weight: (team) => team.hasPoints && 2,
     run(team) {
       const volume = anyVolume(team, team.stack)
@@ -107,6 +131,7 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   },
   {
     name: 'restore a backup',
+    restartChance: 0.9,
     weight: (team) => hasVolumes(team) && isDeployed(team) && 1.5,
     async run(team) {
       await backUp(team)
@@ -130,14 +155,11 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   },
   {
     name: 'adopt a retired copy',
-    weight: (team) => hasVolumes(team) && (team.stack.replaced ? 6 : 0.3),
-    async run(team) {
-      const home = /kept on (\w+): .*--retired (\S+):/.exec(
-        team.cluster.operator.remedies.map(({ text }) => text).join('\n'),
-      )
-      return team.succeeds(
-        `volume adopt --force --retired ${home?.[2] ?? team.stack.group} ${home?.[1] ?? pick(team.rng, team.hosts)}`,
-      )
+    restartChance: 0.9,
+    weight: (team) => hasVolumes(team) && (formerCopy(team) ? 8 : 0.3),
+    run(team) {
+      const [, host = pick(team.rng, team.hosts), volume = team.stack.group] = formerCopy(team) ?? []
+      return team.succeeds(`volume adopt --force --retired ${volume} ${host}`)
     },
   },
   {

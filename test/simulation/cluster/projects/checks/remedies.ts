@@ -25,7 +25,7 @@ const QUOTED = /[`"]shoal ([^`"]+)[`"]/g
 const AT_END = /[:;] shoal ([^;`"]+)/g
 /** The commands whose effects the model knows, and those that have none. */
 const CHANGING =
-  /^(deploy|compose (up|down|rm|create)|stack (rollback|rm|cancel|allow|quota)|service (rollback|restart|scale)|backup (run|cancel)|volume (restore|adopt|move|prune|failover|rm|abandon)|gateway enable)\b/
+  /^(deploy|compose (-p \S+ )?(up|down|rm|create)|stack (rollback|rm|cancel|allow|quota)|service (rollback|restart|scale)|backup (run|cancel)|volume (restore|adopt|move|prune|failover|rm|abandon)|gateway enable)\b/
 const READING =
   /^(status|stack (history|wait|ps)|service (explain|ps|inspect)|volume (cp|files|points|ls|inspect)|node what-if)\b/
 /** These ask for confirmation on a terminal. */
@@ -35,7 +35,9 @@ const USAGE_ERROR =
 
 export function findRemedies(text: string, after: Command, problem?: Problem): Remedy[] {
   return text.split('\n').flatMap((row) =>
-    [...row.matchAll(QUOTED), ...row.matchAll(AT_END)].flatMap(([, found = '']) => {
+    [...row.matchAll(QUOTED), ...row.matchAll(AT_END)].flatMap(({ 1: found = '', index }) => {
+      // A later step of a remedy needs the earlier ones.
+      if (row.slice(0, index).includes(', then ')) return []
       const line = found.trim().replace(/\.$/, '').replace('DIRECTORY', 'downloads')
       // Text such as "restore a backup with `shoal volume restore`" names a command, and leaves the arguments to the reader.
       const isTemplate =

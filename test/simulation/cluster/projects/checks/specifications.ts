@@ -2,7 +2,7 @@
 import type { Checkout } from '../checkout.js'
 import type { Release } from '../model/release.js'
 import { OWN_VOLUME, type StackModel } from '../model/stack.js'
-import { isAbsolute, type Labels, mountsOf, REPOSITORY } from '../project.js'
+import { hasStandby, isAbsolute, type Labels, mountsOf, REPOSITORY } from '../project.js'
 import type { Terminal } from '../terminal.js'
 import { Violation } from '../violation.js'
 
@@ -92,6 +92,6 @@ export async function protectionDifference(terminal: Terminal, stack: StackModel
   for (const key of PROTECTION_LABELS)
     if (group.Labels[key] !== wanted[key]?.toString())
       return `has ${key}=${group.Labels[key] ?? ''}, not "${wanted[key] ?? ''}"`
-  if (!group.Standby === !wanted['shoal.standby']) return ''
+  if (!group.Standby === !hasStandby(wanted)) return ''
   return group.Standby ? 'has a standby that its revision lacks' : 'has no standby'
 }

@@ -8,10 +8,10 @@ const MISSING: readonly Text[] = [null]
 const SHORT_TEXT_LENGTH = 200
 
 /** Shortens a file's text for comparisons and messages. An empty file counts as none, since mount points are such files. */
-export const summarize = (text: Text): Text =>
+export const summarize = (text: Text | Buffer): Text =>
   text && text.length > SHORT_TEXT_LENGTH
     ? `${text.slice(0, text.indexOf('\n'))} (${text.length} bytes)`
-    : text?.trim() || null
+    : text?.toString().trim() || null
 
 /** The files that a user expects, by path. A file has several possible texts if a command has left its result open. Immutable. */
 export class Contents {

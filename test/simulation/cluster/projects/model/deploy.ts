@@ -105,7 +105,7 @@ function deployPath(data: Contents, { stack, command, local, volumePaths, path }
   const written = isWritten(data, where)
   const isEmpty = data.paths(where).every((file) => data.texts(file).includes(null))
   // The path has what the containers of `compose up` had, and may count as data.
-  if (stack.composeReleases.length > 0 && command.stdout.includes('Takeover from'))
+  if ((stack.composeReleases.length > 0 || isEmpty) && command.stdout.includes('Takeover from'))
     return written === 'yes' ? data : data.or(markedAsData(path), where).or(local, where)
   if (written === 'yes' || local.paths(where).length === 0) return data
   if (isEmpty && valuesOf(command, '--data').includes('empty'))

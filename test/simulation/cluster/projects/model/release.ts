@@ -89,7 +89,7 @@ export function compareFiles(release: Release, data: Contents, container: Contai
   return [...new Set([...expectedFiles(release, data).keys(), ...present])].map((target) => {
     const mount = mountOf(target, mounts)
     const path = mount.source + target.slice(mount.target.length)
-    const found = summarize(container.read(target))
+    const found = summarize(container.readBytes(target))
     return { target, path, isData: isData(release, path), found, expected: textsOf(release, data, path) }
   })
 }
