@@ -37,8 +37,10 @@ const COMMANDS: Readonly<Record<string, (command: Command) => unknown>> = {
   ...{ 'loop-grow': nothing, 'loop-nodiscard': nothing, 'loop-remove': nothing, 'set-received': nothing, apply },
   pack({ files, options, stdout }) {
     const top = files.get(options.path ?? '', false, files.get(options.root))
+    // The name "." stays the first part of each entry's name.
+    const prefix = options.name === '.' ? '/.' : ''
     const entries = [['', top] as const, ...top.walk()].map(([path, { type, data, mode, uid, gid }]) => ({
-      ...{ name: posix.join('/', options.name ?? '', path), type, mode, uid, gid },
+      ...{ name: prefix + posix.join('/', options.name ?? '', path), type, mode, uid, gid },
       ...(type === 'symlink' ? { linkname: data.toString(), data: Buffer.alloc(0) } : { data }),
     }))
     stdout.write(writeTar(entries))

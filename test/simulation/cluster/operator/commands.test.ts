@@ -43,8 +43,8 @@ test.serial('deploy brings the files and the data of a project, and stack rm kee
     await project.succeed('deploy --replace ./data')
     t.is(web(sim).files.read('/data/rows'), 'first')
     const volume = [...web(sim).mounts.keys()][0]
-    await project.succeed(`volume cp --retired ${volume}:/rows former`)
-    t.is(readFileSync(`${project.directory}/former`, 'utf8'), 'second')
+    await project.succeed(`volume cp --retired ${volume}:/ former`)
+    t.is(readFileSync(`${project.directory}/former/rows`, 'utf8'), 'second')
     await project.succeed('volume prune --retired --force')
     t.is((await project.run(`volume files --retired ${volume}:/`)).status, 1)
   }),

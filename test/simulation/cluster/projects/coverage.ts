@@ -61,9 +61,8 @@ export class Coverage {
 
   /** The folders of src, down to the second level. */
   get folders(): string[] {
-    return [
-      ...new Set([...this.#files.keys()].map((file) => file.split('/').slice(0, -1).slice(0, 2).join('/'))),
-    ].sort()
+    const folders = [...this.#files.keys()].map((file) => file.split('/').slice(0, -1).slice(0, 2).join('/'))
+    return [...new Set(folders)].filter(Boolean).sort()
   }
 
   get files(): string[] {

@@ -19,7 +19,7 @@ import { oneOffContainers, publishImages } from './containers.js'
 import { afterFailover, Model } from './model/model.js'
 import type { HistoryLine, StackModel } from './model/stack.js'
 import type { CommandStep, RemedyStep, Step } from './steps.js'
-import { type Command, lastLines, Terminal } from './terminal.js'
+import { type Command, CommandTimeout, lastLines, Terminal } from './terminal.js'
 import { type CommandLine, type Line, Transcript } from './transcript.js'
 import { Violation } from './violation.js'
 
@@ -28,6 +28,8 @@ const READ_ONLY =
   /^(protect|status|user|access|gateway|node update --label|backup (target|ls)|stack (allow|quota|history)|volume (files|cp|points|ls|inspect)|service (ps|explain))|--dry-run|--help/
 /** The commands after which a write from the same time may be gone. */
 const DISCARDING = /--replace|--with-data|--volumes|^volume (restore|adopt|failover|rm|abandon)/
+/** The commands that end before the tasks have changed. */
+const DETACHED = /--detach|^volume adopt/
 /** How long a change may take after a command that has not waited for it, in ms. */
 const CONVERGENCE_MS = 60_000
 
@@ -157,7 +159,13 @@ export class Operator {
       ? this.sim.clock.every(1000, () => rows.length < 40 && rows.push(...this.#application.writeAll(stack, next)))
       : null
     const entry: CommandLine = this.transcript.add({ stack: stack.name, step: { ...step, shoal: typed } })
-    const ended = await this.#terminal.run(step.shoal, checkout, step).finally(() => load?.cancel())
+    const ended = await this.#terminal
+      .run(step.shoal, checkout, step)
+      .catch((error: unknown) => {
+        if (error instanceof CommandTimeout) entry.command = error.command
+        throw error
+      })
+      .finally(() => load?.cancel())
     const command = { ...ended, rows: rows.length }
     entry.command = command
     const before = new Map([...this.model.stacks.values()].map((other) => [other, other.data]))
@@ -195,7 +203,7 @@ export class Operator {
   async #checkAfterCommand(stack: StackModel, command: Command, step: CommandStep): Promise<void> {
     if (command.isDisturbed && (step.meanwhile?.fault || step.whileOff)) await this.#checkAfterFault(command.beganMs)
     await this.#terminal.awaitConcurrent()
-    const hasEnded = command.status === 0 && !command.isDisturbed && !command.args.includes('--detach')
+    const hasEnded = command.status === 0 && !command.isDisturbed && !DETACHED.test(command.line)
     await settle(this.sim, stack.name, hasEnded ? 0 : 5000)
     // No command may harm another stack.
     for (const other of this.model.stacks.values()) await this.#checkTasks(other, CONVERGENCE_MS)

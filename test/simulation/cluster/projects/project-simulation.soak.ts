@@ -87,6 +87,8 @@ async function printShrunk(failed: Result): Promise<void> {
   await shrink(failed.scenario, async (scenario) => {
     const result = await runScenario(scenario, { knownFaults })
     if (result.violation?.check !== failed.violation!.check) return false
+    if (result.scenario.steps.length < last.scenario.steps.length)
+      console.log(`it fails with ${result.scenario.steps.length} steps`)
     last = result
     return true
   })

@@ -27,6 +27,15 @@ export interface Command extends CommandResult {
   readonly rows: number
 }
 
+/** A command has been killed, since it did not end. */
+export class CommandTimeout extends Violation {
+  constructor(readonly command: Command) {
+    const { line, output, checkout } = command
+    const message = `shoal ${line} has not ended after ${COMMAND_LIMIT_MS / 60_000} minutes: ${lastLines(output)}`
+    super('command-end', message, checkout.project.name)
+  }
+}
+
 type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff'>
 
 /** Runs command lines on laptops. */
@@ -46,7 +55,7 @@ export class Terminal {
     })
   }
 
-  /** @throws Violation if the command does not end */
+  /** @throws CommandTimeout if the command does not end */
   async run(line: string, checkout: Checkout, options: Options = {}): Promise<Command> {
     const host = options.whileOff ? this.sim.host(options.whileOff) : undefined
     if (!host) return this.#run(line, checkout, options)
@@ -74,12 +83,8 @@ export class Terminal {
     const result = await running.ended
     timer.cancel()
     const output = result.stdout + result.stderr
-    if (isLate) {
-      const message = `shoal ${line} has not ended after ${COMMAND_LIMIT_MS / 60_000} minutes: ${lastLines(output)}`
-      throw new Violation('command-end', message, checkout.project.name)
-    }
     const isDisturbed = requests >= (meanwhile?.request ?? Infinity)
-    return {
+    const command = {
       ...result,
       line,
       args: line.split(' '),
@@ -92,6 +97,8 @@ export class Terminal {
       isDisturbed,
       rows: 0,
     }
+    if (isLate) throw new CommandTimeout(command)
+    return command
   }
 
   /** Runs a command that prints a JSON value on each line, or one in all. Returns none if it prints nothing. */

@@ -8,11 +8,16 @@ import { type Action, drawFault, type Team } from './team.js'
 
 const hasOneOff = ({ cluster, name }: Team): boolean => oneOffContainers(cluster.operator.sim, name).length > 0
 const isUp = ({ cluster, name }: Team): boolean => composeContainers(cluster.operator.sim, name).length > 0
+/** Compose mounts secrets and configs from the host, which lacks the laptop's files. */
+const hasLocalFiles = ({ project }: Team): boolean => Object.values(project.services).some((s) => s.secret || s.config)
 const contextOf = ({ composeHost }: Team): { on?: string } => (composeHost === 'm1' ? {} : { on: composeHost })
 
 export async function composeUp(team: Team): Promise<boolean> {
   const context = contextOf(team)
+  const hasData = team.stack.composeReleases.length > 0
   const hasStarted = (await team.admin('compose up -d', context))?.status === 0
+  // The host lacks the checkout's files, such as a secret.
+  if (!hasStarted && !hasData) return team.admin('compose down', context).then(() => false)
   await team.write('compose')
   if (chance(team.rng, 0.2))
     await team.admin(team.stack.composeReleases.length > 0 ? 'compose stop' : 'compose down', context)
@@ -36,7 +41,7 @@ export const HABIT_ACTIONS: readonly Action[] = [
     weight: (team) => isDeployed(team) && 6,
     run: (team) => team.succeeds(`stack rm ${chance(team.rng, 0.2) ? '--volumes ' : ''}${team.name}`),
   },
-  { name: 'compose up', weight: (team) => (isDeployed(team) || isUp(team) ? 0.7 : 25), run: composeUp },
+  { name: 'compose up', weight: (team) => (isDeployed(team) || isUp(team) || hasLocalFiles(team) ? 0.7 : 25), run: composeUp },
   { name: 'compose run', weight: (team) => (isDeployed(team) ? 0.7 : 6), run: composeRun },
   {
     name: 'take over',
@@ -91,7 +96,7 @@ export const HABIT_ACTIONS: readonly Action[] = [
   },
   {
     name: 'wait for a periodic point',
-    weight: (team) => team.hasPoints && 0.3,
+    weight: (team) => team.hasPoints && 0.5,
     run: async (team) => !!(await team.perform({ wait: 310 })),
   },
 ]

@@ -164,6 +164,7 @@ export const RELEASE_ACTIONS: readonly Action[] = [
     name: 'clean the checkout',
     weight: (team) => IGNORED.some((path) => team.checkout?.has(path)) && 1.5,
     async run(team) {
+      for (const correct of team.corrections.splice(0)) await correct()
       for (const path of IGNORED) if (team.checkout?.has(path)) await team.edit(path)
       return deploys(team)
     },

@@ -4,13 +4,15 @@ import { pick, shuffled } from '../../../../integration/operations/generator.js'
 import { DOWNLOADS, deployerOf } from '../checks/deployers.js'
 import { chance, withService } from '../draw-project.js'
 import type { StackModel } from '../model/stack.js'
-import { hasStandby } from '../project.js'
+import { hasStandby, isAbsolute, mountsOf } from '../project.js'
 import { deploy, isDeployed, replaceFlag } from './releases.js'
 import type { Action, Team } from './team.js'
 
 const hasVolumes = (team: Team): boolean => team.volumes.length > 0
 /** Two managers have no quorum without one of them. */
 const canLoseHost = (team: Team): boolean => team.managers.length !== 2
+const hasAbsolutePath = ({ project }: Team): boolean =>
+  Object.entries(project.services).some(([name, service]) => mountsOf(name, service).some(({ source }) => isAbsolute(source)))
 /** The group as often as all its members together. */
 const anyVolume = ({ rng }: Team, { group, volumes }: StackModel): string =>
   chance(rng, 0.5) ? group : pick(rng, [...volumes.keys()])
@@ -32,10 +34,12 @@ async function protect(team: Team, flags: string): Promise<boolean> {
 /** A command that reads a volume, a restore point or a retired copy. */
 function readCommand(team: Team, stack: StackModel, from: 'point' | 'retired' | 'present'): string {
   const { rng } = team
-  const volume = anyVolume(team, stack)
+  const isListing = chance(rng, 0.5)
+  // Only a member can be copied.
+  const volume = isListing ? anyVolume(team, stack) : pick(rng, [...stack.volumes.keys()])
   const flag = { point: `--point ${anyPoint(team, volume)} `, retired: '--retired ', present: '' }[from]
   const path = pick(rng, ['/', '/', '/', '/..', `/../${pick(rng, [...stack.volumes.keys()])}`])
-  return chance(rng, 0.5) ? `volume files -q ${flag}${volume}` : `volume cp ${flag}${volume}:${path} ${DOWNLOADS}`
+  return isListing ? `volume files -q ${flag}${volume}` : `volume cp ${flag}${volume}:${path} ${DOWNLOADS}`
 }
 
 async function backUp(team: Team): Promise<boolean> {
@@ -89,7 +93,7 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   },
   {
     name: 'add or remove a standby',
-    weight: (team) => team.hosts.length > 1 && hasVolumes(team) && 2.5,
+    weight: (team) => team.hosts.length > 1 && hasVolumes(team) && (hasAbsolutePath(team) ? 0.5 : 4),
     async run(team) {
       if (hasStandby(team.checkout?.protection().labels)) return protect(team, '--no-standby')
       if (await protect(team, `--standby ${SIZE_FLAGS}`)) return true
@@ -146,7 +150,7 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   },
   {
     name: 'restore into another stack',
-    weight: (team) => team.hasPoints && team.others.length > 0 && 1,
+    weight: (team) => team.hasPoints && team.others.length > 0 && 2,
     run: (team) =>
       team.succeeds(
         `volume restore --force --point latest --into ${pick(team.rng, team.others).group} ${team.stack.group}`,

@@ -22,7 +22,9 @@ export function checkResult(sim: Simulation, stack: StackModel, command: Command
   const hasBegun =
     /^ ?Service \S+ +(?!Buil| )|overall progress/m.test(output) ||
     (line.startsWith('service restart') && stack.isCertain)
-  if (status !== 0 && hasBegun && !hadBadRelease)
+  // While no service has mounted two volumes, the user may have moved one away from the other.
+  const isByMove = stack.hasMovedVolume && output.includes('bring them together with')
+  if (status !== 0 && hasBegun && !hadBadRelease && !isByMove)
     throw new Violation('result', `shoal ${line} has failed without a cause: ${lastLines(output)}`, stack.name)
 }
 

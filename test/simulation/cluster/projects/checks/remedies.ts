@@ -41,7 +41,7 @@ export function findRemedies(text: string, after: Command, problem?: Problem): R
       const line = found.trim().replace(/\.$/, '').replace('DIRECTORY', 'downloads')
       // Text such as "restore a backup with `shoal volume restore`" names a command, and leaves the arguments to the reader.
       const isTemplate =
-        /\b[A-Z]{2,}\b|\.\.\./.test(line) || /^(volume (?!ls|prune)|service |stack )[a-z]+( --\S+)*$/.test(line)
+        /\b[A-Z]{2,}\b|\.\.\./.test(line) || /^(volume (?!ls|prune)|service |stack |node (?!ls))[a-z]+( --\S+)*$/.test(line)
       return isTemplate ? [] : { line, text: row.trim(), after, ...(problem && { problem }) }
     }),
   )

@@ -40,7 +40,7 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   stack.releases.push(...releases)
 
   if (status === 0 && !args.includes('--detach')) {
-    Object.assign(stack, { services, data, composeReleases: [] })
+    Object.assign(stack, { services, data, composeReleases: [], hasLeftGroup: false })
     if (args.includes('--replace')) stack.replaced = before
   } else if (stderr.includes('the deploy failed and was rolled back') && stable) {
     const jobs = anyOf(stack.services, services)

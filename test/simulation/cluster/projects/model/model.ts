@@ -39,6 +39,7 @@ export class Model {
     else if (line.startsWith('stack rollback')) afterRollback(stack, command)
     else if (line.startsWith('stack rm')) afterRemoval(stack, command)
     else if (line.startsWith('stack quota set')) stack.hasQuota = true
+    else if (line.startsWith('volume move')) stack.hasMovedVolume = true
     else if (/^service (update|rollback)/.test(line)) afterServiceUpdate(stack, command)
     else if (line.startsWith('compose up')) afterComposeUp(stack, command)
     else if (line.startsWith('volume restore')) this.#afterRestore(command)
@@ -130,6 +131,7 @@ function afterAdoption(stack: StackModel, command: Command, replaced: Contents |
   const where = stack.filesOf(volume)
   const { data } = stack
   stack.mayLackVersions = true
+  if (volume !== stack.group && !isRefused(command)) stack.hasLeftGroup = true
   if (replaced && !command.args.includes('--copy')) change(stack, command, data.with(replaced, where))
   // The copy of a member may be that of its whole group.
   else stack.data = data.or(stack.dataBetween(0, Infinity), (path) => !isAbsolute(path))

@@ -50,6 +50,9 @@ export class StackModel {
   /** The stacks whose data an admin has copied into it. */
   readonly copiedFrom = new Set<string>()
   hasQuota = false
+  hasMovedVolume = false
+  /** Whether an adoption has taken a volume out of the group, to which only the next deploy returns it. */
+  hasLeftGroup = false
   /** The values that `data` has had, with the time from which each has held, in ms since 1970. */
   readonly #past: { readonly sinceMs: number; readonly data: Contents }[] = [{ sinceMs: 0, data: Contents.EMPTY }]
 
