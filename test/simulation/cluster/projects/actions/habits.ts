@@ -41,7 +41,11 @@ export const HABIT_ACTIONS: readonly Action[] = [
     weight: (team) => isDeployed(team) && 6,
     run: (team) => team.succeeds(`stack rm ${chance(team.rng, 0.2) ? '--volumes ' : ''}${team.name}`),
   },
-  { name: 'compose up', weight: (team) => (isDeployed(team) || isUp(team) || hasLocalFiles(team) ? 0.7 : 25), run: composeUp },
+  {
+    name: 'compose up',
+    weight: (team) => (isDeployed(team) || isUp(team) || hasLocalFiles(team) ? 0.7 : 25),
+    run: composeUp,
+  },
   { name: 'compose run', weight: (team) => (isDeployed(team) ? 0.7 : 6), run: composeRun },
   {
     name: 'take over',

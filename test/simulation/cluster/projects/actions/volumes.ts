@@ -12,7 +12,9 @@ const hasVolumes = (team: Team): boolean => team.volumes.length > 0
 /** Two managers have no quorum without one of them. */
 const canLoseHost = (team: Team): boolean => team.managers.length !== 2
 const hasAbsolutePath = ({ project }: Team): boolean =>
-  Object.entries(project.services).some(([name, service]) => mountsOf(name, service).some(({ source }) => isAbsolute(source)))
+  Object.entries(project.services).some(([name, service]) =>
+    mountsOf(name, service).some(({ source }) => isAbsolute(source)),
+  )
 /** The group as often as all its members together. */
 const anyVolume = ({ rng }: Team, { group, volumes }: StackModel): string =>
   chance(rng, 0.5) ? group : pick(rng, [...volumes.keys()])
@@ -21,7 +23,9 @@ const anyPoint = (team: Team, volume: string): string =>
 
 /** The host and the volume of a former copy that a deploy has named, unless it may have been pruned or adopted since. */
 const formerCopy = ({ cluster, name }: Team): RegExpExecArray | null =>
-  /kept on (\w+): .*--retired (\S+):(?![^]*\n\$ shoal volume (prune|adopt))/.exec(cluster.operator.transcript.textOf(name))
+  /kept on (\w+): .*--retired (\S+):(?![^]*\n\$ shoal volume (prune|adopt))/.exec(
+    cluster.operator.transcript.textOf(name),
+  )
 
 /** The flags of `shoal protect` for the size of the data, which also turns restore points on. */
 export const SIZE_FLAGS = '--size 512M'
@@ -105,7 +109,11 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   {
     name: 'fail over',
     restartChance: 0.9,
-    weight: (team) => team.stack.current.some(({ protection }) => hasStandby(protection)) && hasVolumes(team) && canLoseHost(team) && 12,
+    weight: (team) =>
+      team.stack.current.some(({ protection }) => hasStandby(protection)) &&
+      hasVolumes(team) &&
+      canLoseHost(team) &&
+      12,
     async run(team) {
       const line = `volume failover --force ${team.stack.group}`
       const home = /is on (\w+), which is up/.exec((await team.admin(line))?.stderr ?? '')?.[1]

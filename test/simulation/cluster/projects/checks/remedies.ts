@@ -36,12 +36,13 @@ const USAGE_ERROR =
 export function findRemedies(text: string, after: Command, problem?: Problem): Remedy[] {
   return text.split('\n').flatMap((row) =>
     [...row.matchAll(QUOTED), ...row.matchAll(AT_END)].flatMap(({ 1: found = '', index }) => {
-      // A later step of a remedy needs the earlier ones.
-      if (row.slice(0, index).includes(', then ')) return []
+      // A later step of a remedy needs the earlier ones, and a forecast names what a failure would need.
+      if (/, then |would wait for/.test(row.slice(0, index))) return []
       const line = found.trim().replace(/\.$/, '').replace('DIRECTORY', 'downloads')
       // Text such as "restore a backup with `shoal volume restore`" names a command, and leaves the arguments to the reader.
       const isTemplate =
-        /\b[A-Z]{2,}\b|\.\.\./.test(line) || /^(volume (?!ls|prune)|service |stack |node (?!ls))[a-z]+( --\S+)*$/.test(line)
+        /\b[A-Z]{2,}\b|\.\.\./.test(line) ||
+        /^(volume (?!ls|prune)|service |stack |node (?!ls))[a-z]+( --\S+)*$/.test(line)
       return isTemplate ? [] : { line, text: row.trim(), after, ...(problem && { problem }) }
     }),
   )
@@ -57,7 +58,8 @@ export const changesState = (remedy: Remedy): boolean => CHANGING.test(remedy.li
 
 /** @param mayFail whether the user's own release may be the reason for a failure */
 export function checkRemedyRuns(remedy: Remedy, { line, status, output, checkout }: Command, mayFail: boolean): void {
-  if (status === 0) return
+  // A text that only names a flag leaves its value to the reader, so the flag has taken --help for that.
+  if (status === 0 || output.includes('"--help"')) return
   const fail = (what: string): Violation =>
     new Violation(
       'remedy',

@@ -86,7 +86,13 @@ export async function protectionDifference(terminal: Terminal, stack: StackModel
     )
   const releases = stack.current.filter((release) => release.definition.kind !== 'job' && isInGroup(release))
   const [wanted, ...others] = releases.map(({ protection }) => protection)
-  if (!wanted || !stack.isCertain || stack.hasLeftGroup || others.some((other) => JSON.stringify(other) !== JSON.stringify(wanted))) return ''
+  if (
+    !wanted ||
+    !stack.isCertain ||
+    stack.hasLeftGroup ||
+    others.some((other) => JSON.stringify(other) !== JSON.stringify(wanted))
+  )
+    return ''
   const [group] = await terminal.query<Volume>(`volume inspect --cluster ${stack.group}`, checkout)
   if (!group) return ''
   for (const key of PROTECTION_LABELS)
