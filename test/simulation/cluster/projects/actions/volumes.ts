@@ -23,7 +23,7 @@ const anyPoint = (team: Team, volume: string): string =>
 
 /** The host and the volume of a former copy that a deploy has named, unless it may have been pruned or adopted since. */
 const formerCopy = ({ cluster, name }: Team): RegExpExecArray | null =>
-  /kept on (\w+): .*--retired (\S+):(?![^]*\n\$ shoal volume (prune|adopt))/.exec(
+  /kept on (\w+): .*--retired (\S+):(?![\s\S]*\n\$ shoal volume (prune|adopt))/.exec(
     cluster.operator.transcript.textOf(name),
   )
 
