@@ -7,6 +7,8 @@ import { Violation } from './violation.js'
 
 /** A command that has not ended by then waits without a limit. In ms. */
 const COMMAND_LIMIT_MS = 6 * 60_000
+/** After this time without power, a node is down. In ms. */
+const NODE_DOWN_MS = 35_000
 
 /** A command that has ended. */
 export interface Command extends CommandResult {
@@ -25,7 +27,16 @@ export interface Command extends CommandResult {
   readonly rows: number
 }
 
-type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile'>
+/** A command has been killed, since it did not end. */
+export class CommandTimeout extends Violation {
+  constructor(readonly command: Command) {
+    const { line, output, checkout } = command
+    const message = `shoal ${line} has not ended after ${COMMAND_LIMIT_MS / 60_000} minutes: ${lastLines(output)}`
+    super('command-end', message, checkout.project.name)
+  }
+}
+
+type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff'>
 
 /** Runs command lines on laptops. */
 export class Terminal {
@@ -44,8 +55,16 @@ export class Terminal {
     })
   }
 
-  /** @throws Violation if the command does not end */
+  /** @throws CommandTimeout if the command does not end */
   async run(line: string, checkout: Checkout, options: Options = {}): Promise<Command> {
+    const host = options.whileOff ? this.sim.host(options.whileOff) : undefined
+    if (!host) return this.#run(line, checkout, options)
+    const command = this.sim.clock.sleep(NODE_DOWN_MS).then(() => this.#run(line, checkout, options))
+    this.#concurrent.push(host.powerOff(command.then(ignore, ignore)))
+    return { ...(await command), isDisturbed: true }
+  }
+
+  async #run(line: string, checkout: Checkout, options: Options): Promise<Command> {
     const { clock } = this.sim
     const { meanwhile, on: host = 'm1', as: user } = options
     const beganMs = clock.now()
@@ -64,12 +83,8 @@ export class Terminal {
     const result = await running.ended
     timer.cancel()
     const output = result.stdout + result.stderr
-    if (isLate) {
-      const message = `shoal ${line} has not ended after ${COMMAND_LIMIT_MS / 60_000} minutes: ${lastLines(output)}`
-      throw new Violation('command-end', message, checkout.project.name)
-    }
     const isDisturbed = requests >= (meanwhile?.request ?? Infinity)
-    return {
+    const command = {
       ...result,
       line,
       args: line.split(' '),
@@ -82,6 +97,8 @@ export class Terminal {
       isDisturbed,
       rows: 0,
     }
+    if (isLate) throw new CommandTimeout(command)
+    return command
   }
 
   /** Runs a command that prints a JSON value on each line, or one in all. Returns none if it prints nothing. */
@@ -101,5 +118,7 @@ export class Terminal {
     if (error) throw error
   }
 }
+
+const ignore = (): void => {}
 
 export const lastLines = (output: string): string => output.trim().split('\n').slice(-3).join(' | ')

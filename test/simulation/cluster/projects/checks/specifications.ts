@@ -2,7 +2,7 @@
 import type { Checkout } from '../checkout.js'
 import type { Release } from '../model/release.js'
 import { OWN_VOLUME, type StackModel } from '../model/stack.js'
-import { isAbsolute, type Labels, mountsOf, REPOSITORY } from '../project.js'
+import { hasStandby, isAbsolute, type Labels, mountsOf, REPOSITORY } from '../project.js'
 import type { Terminal } from '../terminal.js'
 import { Violation } from '../violation.js'
 
@@ -86,12 +86,18 @@ export async function protectionDifference(terminal: Terminal, stack: StackModel
     )
   const releases = stack.current.filter((release) => release.definition.kind !== 'job' && isInGroup(release))
   const [wanted, ...others] = releases.map(({ protection }) => protection)
-  if (!wanted || !stack.isCertain || others.some((other) => JSON.stringify(other) !== JSON.stringify(wanted))) return ''
+  if (
+    !wanted ||
+    !stack.isCertain ||
+    stack.hasLeftGroup ||
+    others.some((other) => JSON.stringify(other) !== JSON.stringify(wanted))
+  )
+    return ''
   const [group] = await terminal.query<Volume>(`volume inspect --cluster ${stack.group}`, checkout)
   if (!group) return ''
   for (const key of PROTECTION_LABELS)
     if (group.Labels[key] !== wanted[key]?.toString())
       return `has ${key}=${group.Labels[key] ?? ''}, not "${wanted[key] ?? ''}"`
-  if (!group.Standby === !wanted['shoal.standby']) return ''
+  if (!group.Standby === !hasStandby(wanted)) return ''
   return group.Standby ? 'has a standby that its revision lacks' : 'has no standby'
 }

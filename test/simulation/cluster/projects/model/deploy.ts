@@ -40,7 +40,7 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   stack.releases.push(...releases)
 
   if (status === 0 && !args.includes('--detach')) {
-    Object.assign(stack, { services, data, composeReleases: [] })
+    Object.assign(stack, { services, data, composeReleases: [], hasLeftGroup: false })
     if (args.includes('--replace')) stack.replaced = before
   } else if (stderr.includes('the deploy failed and was rolled back') && stable) {
     const jobs = anyOf(stack.services, services)
@@ -105,7 +105,7 @@ function deployPath(data: Contents, { stack, command, local, volumePaths, path }
   const written = isWritten(data, where)
   const isEmpty = data.paths(where).every((file) => data.texts(file).includes(null))
   // The path has what the containers of `compose up` had, and may count as data.
-  if (stack.composeReleases.length > 0 && command.stdout.includes('Takeover from'))
+  if ((stack.composeReleases.length > 0 || isEmpty) && command.stdout.includes('Takeover from'))
     return written === 'yes' ? data : data.or(markedAsData(path), where).or(local, where)
   if (written === 'yes' || local.paths(where).length === 0) return data
   if (isEmpty && valuesOf(command, '--data').includes('empty'))
