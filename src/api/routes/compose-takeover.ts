@@ -10,7 +10,7 @@ import {
   type ComposeMount,
   type ComposeResources,
 } from '../../common/api/compose-host.js'
-import { conflict, isKind } from '../../common/index.js'
+import { conflict, isKind, ShoalError } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import { isRestricted } from '../../manager/index.js'
 import type { NetworkRecord } from '../../overlay/index.js'
@@ -153,7 +153,12 @@ async function start(m: ApiModules, { containers, networks }: Selection): Promis
       await m.clock.sleep(RELEASE_POLL_INTERVAL_MS)
     }
     if (scope() === 'local') continue
-    const created = await m.engine.networks.createNetwork(localSpec(body, body.Driver || 'bridge'))
+    const spec = localSpec(body, body.Driver || 'bridge')
+    const created = await m.engine.networks.createNetwork(spec).catch((error: unknown) => {
+      if (ShoalError.from(error).code !== 'subnetOverlap') throw error
+      // Its subnet was free meanwhile. The node's first task takes one for the gateway bridge.
+      return m.engine.networks.createNetwork({ ...spec, ipam: { ...spec.ipam, pools: [] } })
+    })
     m.engine.events.publish(networkEvent('create', created))
   }
   await changeAll(containers, (id) => m.engine.containers.start(id))
