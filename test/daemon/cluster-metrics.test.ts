@@ -88,6 +88,7 @@ test('the metrics of the cluster follow its status, and are absent without a quo
       'shoal_cluster_has_leader 0',
       'shoal_problems{kind="quorum_lost"} 1',
       'shoal_problem_critical{kind="quorum_lost",type="swarm",name=""} 1',
+      'shoal_problem_handled{kind="quorum_lost",type="swarm",name=""} 0',
       'shoal_incidents{severity="critical"} 1',
     ],
   )

@@ -149,7 +149,7 @@ testTable('a standby is a problem if it could not take over', [standby()], probl
   'during a move': ['', drained('w2'), moving('db', 'w3')],
   'a second volume': [/also mounts volume logs/, service('app', [mount('db'), mount('logs')])],
   'a recent failover': [
-    /^volume_failed_over .* data$/,
+    /^volume_failed_over .* data, then acknowledge it: shoal alert ack db$/,
     failedOver(14),
     copy('m1', 'db', { volumeId: 'db', generation: 1 }),
   ],
