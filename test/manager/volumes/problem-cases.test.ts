@@ -154,7 +154,7 @@ testTable('a standby is a problem if it could not take over', [standby()], probl
     copy('m1', 'db', { volumeId: 'db', generation: 1 }),
   ],
   'with the former copy': [
-    /the copy on w3 may have/,
+    /the old copy on w3 may still have/,
     failedOver(14),
     copy('w3', 'db', { volumeId: 'db', generation: 1 }),
   ],
