@@ -138,6 +138,7 @@ const FOR_DEPLOYERS: Rules = {
   'GET /shoal/stacks/:name/image': { target: stackInPath },
   'GET /shoal/stacks/:name/image/volumes': { target: stackInPath },
   'GET /shoal/stacks/:name/nodes': { target: stackInPath },
+  'GET /shoal/stacks/:name/project': { target: stackInPath },
   'GET /shoal/stacks/:name/files': { target: stackInPath },
   'POST /shoal/stacks/:name/files': { target: stackInPath },
   'POST /services/create': { owner: 'manager' },

@@ -385,6 +385,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/stacks/:name/image/volumes',
   'GET /shoal/stacks/:name/logs',
   'GET /shoal/stacks/:name/nodes',
+  'GET /shoal/stacks/:name/project',
   'GET /shoal/stacks/:name/revisions',
   'POST /shoal/stacks/:name/revisions/begin',
   'POST /shoal/stacks/:name/revisions/end',

@@ -15,11 +15,13 @@ import {
   STEP_ACTIONS,
   STEP_STATES,
 } from '../../common/api/deployment.js'
+import type { ManifestJson } from '../../common/api/project.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
 import { conditionJson } from '../../common/rules/service-condition.js'
 import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
+import { MANIFEST, manifestFrom, projectRecordJson } from '../convert/project.js'
 import { timeJson } from '../convert/proto.js'
 import { serviceSpecFrom, withHostAddresses } from '../convert/service.js'
 import type { ServiceSpecBody } from '../convert/service-json.js'
@@ -54,6 +56,7 @@ type Body = Optional<{
   RollbackTo: number
   RestorePoint: string
   TimeoutSeconds: number
+  Manifest: Partial<ManifestJson>
 }>
 
 const DEPENDENCY = { Name: 'string', Condition: 'string', Optional: 'boolean' } as const
@@ -71,6 +74,7 @@ const BODY = {
   RollbackTo: 'number',
   RestorePoint: 'string',
   TimeoutSeconds: 'number',
+  Manifest: MANIFEST,
 } as const
 
 /** The deployments of a stack (docs/api.md, "Deployments"). */
@@ -79,6 +83,10 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   const large = { bodyLimit: DEPLOYMENT_LIMITS.bytes }
 
   app.get('/shoal/stacks/:name/capabilities', () => stacks().capabilities())
+
+  app.get<P>('/shoal/stacks/:name/project', async ({ params }) =>
+    projectRecordJson(await stacks().project(params.name)),
+  )
 
   app.get<P>('/shoal/stacks/:name/deployments', async ({ params }) =>
     (await stacks().deployments(params.name)).map(deploymentJson),
@@ -197,6 +205,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
     restorePoint: body.RestorePoint ?? '',
     prune: body.Prune ?? false,
     retained: body.Retain ?? [],
+    project: body.Manifest ? { manifest: manifestFrom(body.Manifest), checkout: '' } : null,
   })
 }
 

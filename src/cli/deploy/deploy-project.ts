@@ -30,6 +30,7 @@ import { withHeartbeat } from './heartbeat.js'
 import { abortOnInterrupt } from './interrupt.js'
 import { loadDeployedProject, shoalFilePath } from './load.js'
 import { withFreeNetworkNames } from './local-networks.js'
+import { fetchProjectRecord, manifestOf } from './manifest.js'
 import { planMounts } from './mounts.js'
 import { unfinishedVolumesText } from './new-volumes.js'
 import { renamedProjectWarnings } from './renamed-project.js'
@@ -46,7 +47,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   printLines(deploy, [filesLine(context, declared)])
 
-  const translation = await buildAndTranslate(run, declared)
+  const translation = await buildAndTranslate(run, declared, await fetchProjectRecord(run.api, declared.name))
   const { project } = translation
   const mounts = await planMounts(deploy, project, run.images)
 
@@ -61,7 +62,9 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
   if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project }, flags))
 
-  await namingNewVolumes(run, planned, () => applyStep(run, mounts, interrupt))
+  await namingNewVolumes(run, planned, () =>
+    applyStep(run, mounts, interrupt, manifestOf(declared, translation.builtImages)),
+  )
   progress.close()
   const print = (line: string): void => printLines(deploy, [line])
   await withHeartbeat(systemClock, print, (printStep) => finishProtection(deploy, planned.project, printStep))
@@ -94,7 +97,12 @@ async function finishProtection(deploy: DeployContext, project: Project, print: 
 }
 
 /** Sends a step's files and data, and runs the deployment. */
-async function applyStep(run: StackDeploy, step: PlannedStep, interrupt: AbortController): Promise<void> {
+async function applyStep(
+  run: StackDeploy,
+  step: PlannedStep,
+  interrupt: AbortController,
+  Manifest: object,
+): Promise<void> {
   let undoing: Promise<void> | undefined
   const undo = async (): Promise<void> => {
     undoing ??= step.undo?.().catch((error: Error) => run.warn(error.message))
@@ -103,7 +111,8 @@ async function applyStep(run: StackDeploy, step: PlannedStep, interrupt: AbortCo
   try {
     // The stack may have changed during a long copy, so it is planned again.
     const planned = await abortOnInterrupt(interrupt, async () => checkAndPlan(run, await step.apply()))
-    await applyChanges(run, planned, step.undo && undo)
+    const request = planned.request && { ...planned.request, Manifest }
+    await applyChanges(run, { ...planned, request }, step.undo && undo)
   } catch (error) {
     await undo()
     // Undoing a takeover has removed the task after all.

@@ -1,4 +1,5 @@
 import type { NodeJson } from '../../common/api/node.js'
+import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { Project } from '../../compose/index.js'
 import { imageOf } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
@@ -16,7 +17,11 @@ import { prepareImages } from './images.js'
 import { withStorableFiles } from './secrets-configs.js'
 
 /** Checks the project's keys, builds its images, and translates all but its mounts. */
-export async function buildAndTranslate(run: StackDeploy, declared: Project): Promise<Translation> {
+export async function buildAndTranslate(
+  run: StackDeploy,
+  declared: Project,
+  _record: ProjectRecordJson | null,
+): Promise<Translation & { readonly builtImages: readonly ProjectImageJson[] }> {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
   const existing = await fetchExisting(api, declared.name)
@@ -27,7 +32,7 @@ export async function buildAndTranslate(run: StackDeploy, declared: Project): Pr
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked)
   const { project, lines } = translateProject(input, { ...swarm, imageVolumes: await inheritedVolumes(run, declared) })
-  return { project, lines: [...imageLines, ...lines] }
+  return { project, lines: [...imageLines, ...lines], builtImages: [] }
 }
 
 async function swarmFacts(api: Api, p: Project, { networks }: Existing): Promise<SwarmFacts> {

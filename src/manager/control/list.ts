@@ -114,6 +114,7 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   incident: {},
   stackRevision: {},
   revisionSpec: {},
+  projectRecord: {},
   imageTag: {},
   serviceRelease: {},
   volumeOwner: {},

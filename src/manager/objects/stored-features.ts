@@ -154,6 +154,12 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('deployment').some(isDeploying),
   },
   {
+    feature: 'project-records',
+    what: 'the records of projects',
+    isInUse: (view) =>
+      view.list('projectRecord').length > 0 || view.list('deployment').some((d) => d.project && isDeploying(d)),
+  },
+  {
     feature: 'large-stacks',
     what: 'the history of large stacks',
     isInUse: (view) => view.list('revisionSpec').length > 0,

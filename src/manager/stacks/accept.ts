@@ -6,9 +6,11 @@ import {
   DeploymentState,
   type DeploymentStep,
   type DeployRequest,
+  ProjectDeployment,
   StepAction,
 } from '#proto'
 import { checkDeployerObjects, checkStackSize } from '../../common/api/deployment.js'
+import { PROJECT_RECORDS } from '../../common/api/project.js'
 import {
   type Clock,
   conflict,
@@ -74,6 +76,7 @@ export async function acceptDeployment(modules: DeploymentModules, request: Depl
     createdIds,
     stepCount: steps.length,
     isCurrent: true,
+    project: request.project && ProjectDeployment.create({ manifest: request.project.manifest }),
   })
   await storeSteps(store, deployment, steps)
   await updateWithSpecs(store, specsOf(view, stack), (tx) => {
@@ -131,8 +134,10 @@ function checkRequest({ stack, services, networks, secrets, configs, caller }: D
 }
 
 /** Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one. */
-export function requireFeatures(view: ReadView, writer: StackWriter, { services, restorePoint }: DeployRequest): void {
+export function requireFeatures(view: ReadView, writer: StackWriter, request: DeployRequest): void {
+  const { services, restorePoint, project } = request
   requireManagers(view, 'deployments', 'a deployment')
+  if (project) requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
   if (restorePoint) requireManagers(view, 'restore-points', '--with-data')
   for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }

@@ -11,6 +11,7 @@ import {
 } from '#proto'
 import { notFound } from '../../common/index.js'
 import { isDeploying, isJob, stackOf, withMinAvailableOf } from '../objects/index.js'
+import { recordOutcome } from '../projects/record.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { requestPointsForUpdate } from './deploy-points.js'
@@ -23,7 +24,9 @@ import { isRevised } from './stored-spec.js'
 export function endDeployment(tx: Transaction, deployment: Deployment): number {
   // Its success says nothing about the updates of others, which `stack wait` then has to follow.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
-  tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
+  const project = deployment.project && { ...deployment.project, manifest: null }
+  tx.update('deployment', { ...deployment, project, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
+  recordOutcome(tx, deployment)
   announceRollback(tx, deployment)
   return recordDeployment(tx, deployment)
 }

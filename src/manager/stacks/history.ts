@@ -5,6 +5,7 @@ import {
   DeployRequest,
   type DeployResponse,
   Empty,
+  type ProjectRecord,
   StackCheckpoint,
   StackCheckpointRequest,
   type StackRevision,
@@ -16,12 +17,14 @@ import {
   exceededStackLimit,
   LIMITS_OF_0_3_0,
 } from '../../common/api/deployment.js'
-import { invalid, runInSlices, unavailable } from '../../common/index.js'
+import { PROJECT_RECORDS } from '../../common/api/project.js'
+import { invalid, notFound, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { DataRollbackJson } from '../../common/rules/restore-points.js'
 import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
+import { projectRecord } from '../projects/record.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
@@ -135,7 +138,7 @@ export class StackHistory {
   async #accept(request: DeployRequest, isDryRun: boolean): Promise<DeployResponse> {
     // A dry run needs the loops too: only then has this manager applied all earlier commits.
     const { runner } = this.#leader()
-    return { warnings: await (isDryRun ? validateDeployment(this.modules, request) : runner.accept(request)) }
+    return { warnings: await (isDryRun ? validateDeployment(this.modules, request) : runner.accept(request)), plan: '' }
   }
 
   /** Cancels the deployment with this id, or else the one in progress. */
@@ -161,6 +164,15 @@ export class StackHistory {
     const base = revisionBefore(view, deployment)
     const point = base && latestPointOf(view, base)
     return point && (!dataRestore || dataRestore.id === point.id) ? base.number : undefined
+  }
+
+  /** The record of a project. @throws notFound for any other stack; conflict `managersTooOld` */
+  async project(stack: string): Promise<ProjectRecord> {
+    const view = await this.#view()
+    requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
+    const record = projectRecord(view, stack)
+    if (!record) throw notFound('projectNotFound', `stack ${printable(stack, 100)} is no project of shoal deploy`)
+    return record
   }
 
   async capabilities(): Promise<CapabilitiesJson> {

@@ -1,4 +1,11 @@
-import { type Caller, RevisionOutcome, type Service, type ServiceSpec, StackRevision } from '#proto'
+import {
+  type Caller,
+  type ProjectManifest,
+  RevisionOutcome,
+  type Service,
+  type ServiceSpec,
+  StackRevision,
+} from '#proto'
 import { newObjectId, runAtOnce, type Steps } from '../../common/index.js'
 import {
   equal,
@@ -132,6 +139,7 @@ function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: N
   const isOpen = last.outcome === OUTCOME_PENDING && !last.isPartial
   const next = {
     ...last,
+    manifest: manifestOf(tx, last.stack),
     ...(managersSupport(tx, 'deployments') && isDecided && mayChange && { outcome }),
     ...(replacedIn && isOpen && !isPartial && { ranUntilReplaced: isReplacedRunning(revision, kept.slice(0, -1)) }),
   }
@@ -156,6 +164,7 @@ function append(
     description,
     services: [...services],
     specIds,
+    manifest: manifestOf(tx, stack),
     authors: [...authors],
     ranUntilReplaced: isReplacedRunning(revision, kept),
     ...(managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }),
@@ -164,6 +173,9 @@ function append(
   else if (!equal(next, old)) tx.update('stackRevision', storedRevision(next))
   return [next]
 }
+
+const manifestOf = (view: ReadView, stack: string): ProjectManifest | null =>
+  view.get('projectRecord', stack)?.manifest ?? null
 
 const isReplacedRunning = (
   { stack, outcome, isPartial, replacedIn }: NewRevision,

@@ -13,6 +13,7 @@ import type {
   Network,
   Node,
   PortProtocol,
+  ProjectRecord,
   RevisionSpec,
   Secret,
   Service,
@@ -40,6 +41,7 @@ export interface Tables {
   readonly incident: Incident
   readonly stackRevision: StackRevision
   readonly revisionSpec: RevisionSpec
+  readonly projectRecord: ProjectRecord
   readonly deployment: Deployment
   readonly deploymentStep: DeploymentStep
   readonly stackQuota: StackQuota

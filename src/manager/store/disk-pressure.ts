@@ -49,7 +49,7 @@ function classOf({ action, kind, object }: Change, before: Pick<ReadView, 'get'>
   // A user's request is carried out only after its audit entry is stored. Other clients, such as @local, do not wait.
   if (kind === 'auditEvent')
     return action === 'create' && !(object as AuditEvent).user.startsWith('@') ? 'essential' : 'status'
-  if (kind === 'serviceRelease') return 'status'
+  if (kind === 'serviceRelease' || kind === 'projectRecord') return 'status'
   if (kind === 'alertState' || kind === 'stackRevision' || kind === 'revisionSpec') return 'status'
   // Alerts do not wait for these, so the reserve is left to them.
   if (kind === 'incident') return 'growth'
