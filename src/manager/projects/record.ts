@@ -1,21 +1,67 @@
 // Reads and writes the record of a project (docs/internals/projects.md, "The record").
-import { type Deployment, DeploymentState, ProjectManifest, ProjectRecord, StepAction } from '#proto'
+import { resolve } from 'node:path'
+import {
+  type Mount,
+  MountType,
+  type Node,
+  NodeState,
+  ProjectManifest,
+  ProjectPath,
+  ProjectRecord,
+  type ServiceSpec,
+} from '#proto'
 import { PROJECT_RECORDS } from '../../common/api/project.js'
 import { isOfProject } from '../../common/rules/listening.js'
-import { equal, hasSucceeded, managersSupport, stackRevisions } from '../objects/index.js'
-import { isApplied, servicesOf, stepsOf } from '../stacks/steps.js'
+import { isSystemPath } from '../../common/rules/mount-paths.js'
+import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'
+import { labelledVersion } from '../../common/rules/source-label.js'
+import { GROUP_LABEL, isSharedLabel } from '../../common/rules/volume-group.js'
+import { equal, hostnameOf, managersSupport, stackOf } from '../objects/index.js'
+import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
-/** Whether `shoal deploy` has made some of the stack's services. */
-export const hasProjectServices = (view: ReadView, stack: string): boolean =>
-  servicesOf(view, stack).some(({ spec }) => isOfProject(spec?.task))
+const PIN = /^\s*node\.(?:hostname|id)\s*==\s*(\S+)\s*$/
+/** How many absolute paths a record keeps. The oldest are dropped. */
+const HOST_PATHS_MAX = 1000
+
+export const mountsOf = (spec: ServiceSpec | null): readonly Mount[] => spec?.task?.container?.mounts ?? []
+
+/** Whether a mount's volume is in the group of the project's data. */
+export const isDataMount = ({ volumeLabels }: Mount): boolean => volumeLabels[GROUP_LABEL] === DATA_GROUP
 
 /** The record of a project, always with a manifest. Null for any other stack. */
 export function projectRecord(view: ReadView, stack: string): ProjectRecord | null {
-  const stored = view.get('projectRecord', stack)
+  const found = view.get('projectRecord', stack)
+  const stored = found && !isObsolete(view, found) ? found : null
   if (stored?.manifest) return stored
-  if (!stored && !hasProjectServices(view, stack)) return null
-  return { ...(stored ?? ProjectRecord.create({ id: stack })), manifest: ProjectManifest.create() }
+  const specs = servicesOf(view, stack).flatMap(({ spec }) => (isOfProject(spec?.task) ? spec! : []))
+  if (!stored && specs.length === 0) return null
+  return { ...(stored ?? ProjectRecord.create({ id: stack })), manifest: manifestOfSpecs(stack, specs) }
+}
+
+/** Whether the project has neither services nor data any more. */
+export const isObsolete = (view: ReadView, { id, takeover, hostPaths }: ProjectRecord): boolean =>
+  !takeover &&
+  hostPaths.length === 0 &&
+  servicesOf(view, id).length === 0 &&
+  !runningDeployment(view, id) &&
+  !view.list('volume').some(({ spec }) => stackOf(spec) === id)
+
+/** What the services tell about a project that an earlier release has deployed. It has no files. */
+function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectManifest {
+  const mounts = specs.flatMap(mountsOf)
+  const paths = mounts.flatMap(({ source, volumeLabels, volumeSubpath }) => {
+    const [path, version] = [volumeLabels[PATH_LABEL], labelledVersion(volumeLabels)]
+    if (!path || !version) return []
+    const fileName = path.endsWith('/') ? '' : volumeSubpath
+    return ProjectPath.create({ path: path.replace(/\/$/, ''), kind: 'volume', source, version, fileName })
+  })
+  const labels = Object.entries(mounts.find(isDataMount)?.volumeLabels ?? {}).filter(([key]) => isSharedLabel(key))
+  return ProjectManifest.create({
+    settings: labels.length > 0 ? JSON.stringify({ volume_labels: Object.fromEntries(labels) }) : '',
+    services: specs.map((spec) => ({ name: nameOf(spec).slice(stack.length + 1), service: nameOf(spec), dependsOn: [] })),
+    paths: [...new Map(paths.map((path) => [path.source, path])).values()],
+  })
 }
 
 /** Changes a record, or creates it. Nothing is stored while a manager would drop it. */
@@ -26,24 +72,36 @@ export function updateRecord(tx: Transaction, stack: string, change: Partial<Pro
   else if (!equal({ ...stored, ...change }, stored)) tx.update('projectRecord', { ...stored, ...change })
 }
 
-/**
- * Gives the record the manifest that describes the stack after a deployment that has ended. A deploy without a manifest, as
- * by an earlier release or by `stack deploy`, leaves none.
- */
-export function recordOutcome(tx: Transaction, deployment: Deployment): void {
-  const { stack, state, project, options, baseRevision, author } = deployment
-  if (!project && !tx.get('projectRecord', stack)) return
-  const revisions = stackRevisions(tx).filter((revision) => revision.stack === stack)
-  const steps = stepsOf(tx, { ...deployment, firstStep: 0, stepCount: deployment.firstStep || deployment.stepCount })
-  const hasChanged = steps.some((step) => step.action !== StepAction.STEP_KEEP && isApplied(step))
-  if (state === DeploymentState.DEPLOYMENT_ROLLED_BACK) {
-    const target = revisions.findLast((revision) => revision.number <= baseRevision && hasSucceeded(revision))
-    if (target && target.number !== baseRevision) updateRecord(tx, stack, { manifest: target.manifest })
-  } else if (project?.manifest) {
-    if (hasChanged || state === DeploymentState.DEPLOYMENT_SUCCEEDED)
-      updateRecord(tx, stack, { manifest: project.manifest, author })
-  } else if (hasChanged) {
-    const target = revisions.find(({ number }) => number === options?.rollbackTo)
-    updateRecord(tx, stack, { manifest: target?.manifest ?? null, author })
+/** The paths of its node that a service mounts. A global service has those of all nodes, and does not count. */
+export function hostPathsOf(spec: ServiceSpec | null): string[] {
+  if (spec?.mode?.global || spec?.mode?.globalJob) return []
+  return mountsOf(spec)
+    .map(({ type, source, volumeDriver }) => (type === MountType.BIND ? source : (volumeDriver?.options.device ?? '')))
+    .filter((source) => /^\/[^/]/.test(source))
+    .map((source) => resolve(source))
+}
+
+/** The host name or ID of the one node that the constraints allow. */
+export const pinnedName = (constraints: readonly string[]): string | undefined =>
+  constraints.flatMap((text) => PIN.exec(text)?.[1] ?? []).at(-1)
+
+/** The node with this ID or host name. Of several with that name, it prefers one that is up, and then `likelyId`. */
+export function nodeNamed(view: ReadView, name: string, likelyId?: string): Node | null {
+  const named = view.list('node').filter((node) => node.id === name || hostnameOf(node).toLowerCase() === name.toLowerCase())
+  const up = named.filter(({ status }) => status?.state !== NodeState.NODE_DOWN)
+  return up.find(({ id }) => id === likelyId) ?? up[0] ?? named[0] ?? null
+}
+
+/** Stores on which node these services of a project have their absolute paths, so that it is known after their removal. */
+export function recordHostPaths(tx: Transaction, specs: readonly (ServiceSpec | null)[]): void {
+  for (const spec of specs) {
+    const [stack, name] = [stackOf(spec), pinnedName(spec?.task?.placement?.constraints ?? [])]
+    const paths = isOfProject(spec?.task) ? hostPathsOf(spec).filter((path) => !isSystemPath(path)) : []
+    if (stack === '' || name === undefined || paths.length === 0) continue
+    const node = nodeNamed(tx, name)
+    const location = { kind: 'host', nodeId: node?.id ?? '', hostname: node ? hostnameOf(node) : name }
+    const others = tx.get('projectRecord', stack)?.hostPaths.filter(({ path }) => !paths.includes(path)) ?? []
+    const hostPaths = [...others, ...paths.map((path) => ProjectPath.create({ path, ...location }))]
+    updateRecord(tx, stack, { hostPaths: hostPaths.slice(-HOST_PATHS_MAX) })
   }
 }

@@ -1,0 +1,213 @@
+// What `shoal deploy` tells the leader about a checkout, and the plan that it gets back (docs/api.md, "Projects").
+
+type Labels = Readonly<Record<string, string>>
+
+/** What only one deploy needs to know beside the manifest. It is not stored. Local paths are as in the manifest. */
+export interface CheckoutJson {
+  /** The project's absolute directory. */
+  readonly Directory: string
+  /** The manager that the command is connected to, which sets this field. */
+  readonly NodeID: string
+  /** Whether the command runs on that manager. */
+  readonly IsLocal: boolean
+  /** For messages: the command that adds a manager. */
+  readonly AddManagerCommand: string
+  /** Whether `-f` or COMPOSE_FILE has chosen the Compose files. */
+  readonly NamesFiles: boolean
+  /** The optional files that the project names, and that do not exist. */
+  readonly MissingFiles: readonly string[]
+  /** The missing files that were read from the project's record. */
+  readonly KeptFiles: readonly string[]
+  readonly UnsetVariables: readonly string[]
+  /** The values of `--allow-missing`, `--data` and `--take-over`. The last are names of volumes. */
+  readonly AllowMissing: readonly string[]
+  readonly Data: '' | 'copy' | 'empty'
+  readonly TakeOver: readonly string[]
+  /** Those of x-shoal.volume_labels. */
+  readonly VolumeLabels: Labels
+  readonly Services: readonly CheckoutService[]
+  readonly Volumes: readonly CheckoutVolume[]
+  readonly Sources: readonly CheckoutSource[]
+  readonly Files: readonly CheckoutFiles[]
+  readonly HostPaths: readonly CheckoutHostPaths[]
+  /** The IDs of the removals that the user has seen. A deployment with any other is refused. */
+  readonly AcceptedRemovals: readonly string[]
+}
+
+export interface CheckoutService {
+  /** Its key in the Compose file. */
+  readonly Name: string
+  readonly Constraints: readonly string[]
+  /** `Source` is a volume's name or an absolute path. */
+  readonly Mounts: readonly Readonly<Record<'Source' | 'Target' | 'Subpath', string>>[]
+}
+
+export interface CheckoutVolume {
+  readonly Name: string
+  /** The name of its group, or "". */
+  readonly Group: string
+}
+
+/** A local path that a service mounts. */
+export interface LocalPathJson {
+  readonly Path: string
+  readonly Exists: boolean
+  /** "" for a directory. */
+  readonly FileName: string
+  readonly SizeBytes: number
+  /** How many files it has, without empty ones and placeholders. */
+  readonly FileCount: number
+}
+
+/** A writable path. */
+export interface CheckoutSource extends LocalPathJson {
+  readonly Volume: string
+  /** The id of the version that this deploy would make. */
+  readonly NewVersion: string
+  /** Why the path cannot be read, or "". */
+  readonly Error: string
+  readonly DiskBytes: number
+  /** These four are as in `VersionInfo`. A large path has a digest only if nothing else tells whether it has changed. */
+  readonly Digest: string
+  readonly Permissions: string
+  readonly Fingerprint: string
+  readonly Origin: string
+  /** The first of the volume's files that the path lacks, or "". */
+  readonly MissingFile: string
+  /** Whether `--replace` names it. */
+  readonly Replaces: boolean
+  /** Whether the new version has been uploaded. */
+  readonly IsSent: boolean
+}
+
+/** A read-only path. */
+export interface CheckoutFiles extends LocalPathJson {
+  readonly Repository: string
+  /** The images that the cluster has of this path, and those of them that have the local contents. */
+  readonly StoredVersions: readonly string[]
+  readonly SameVersions: readonly string[]
+}
+
+/** Absolute paths that have to be on one node, with their services and the volumes of those. */
+export interface CheckoutHostPaths {
+  readonly Paths: readonly string[]
+  readonly Services: readonly string[]
+  readonly Volumes: readonly string[]
+}
+
+/** The parts of a project's deployment. Each can occur once. */
+export const PHASES = ['takeover', 'convert', 'services', 'cleanup', 'standby', 'images', 'undo'] as const
+export type PhaseName = (typeof PHASES)[number]
+/** In the order of `PhaseState` in proto/projects.proto. */
+export const PHASE_STATES = ['pending', 'running', 'succeeded', 'failed', 'skipped'] as const
+
+export interface PhaseJson {
+  readonly Name: PhaseName
+  readonly State: (typeof PHASE_STATES)[number]
+  readonly Message: string
+}
+
+export type WarningCode =
+  | 'checkout'
+  | 'service'
+  | 'path_kept'
+  | 'path_conflict'
+  | 'volume_unavailable'
+  | 'variable_unset'
+  | 'hosts_unreachable'
+  | 'takeover_mount_left'
+  | 'takeover_undone'
+  | 'compose_containers'
+  | 'standby_pending'
+  | 'failover_pending'
+
+export interface PlanWarning {
+  readonly Code: WarningCode
+  readonly Message: string
+}
+
+/** Something that the stack has, and loses by a deploy or rollback. */
+export interface Removal {
+  /** The same in each plan that has it. */
+  readonly ID: string
+  readonly Kind: 'backup' | 'standby' | 'failover' | 'restore_points' | 'domain' | 'access_rule' | 'data'
+  /** It follows the word "Remove". */
+  readonly Message: string
+}
+
+/** Something that the checkout lacks, and that stays as it was deployed. */
+export interface Kept {
+  readonly Kind: 'file' | 'path' | 'service'
+  readonly Name: string
+  /** It follows the word "Keep". */
+  readonly Message: string
+}
+
+/** What a deploy does with a local path. */
+export interface PathPlan {
+  readonly Path: string
+  readonly Kind: 'files' | 'volume'
+  /** The volume, or the repository of the project files. */
+  readonly Source: string
+  /** All but `keep` and `take_over` need an upload. */
+  readonly Action: 'keep' | 'copy' | 'update' | 'replace' | 'empty' | 'take_over'
+  /** The value of the label shoal.source, or the image. "" for project files that have not been sent. */
+  readonly Version: string
+  readonly FileName: string
+  readonly Message: string
+}
+
+export interface Upload {
+  readonly Path: string
+  readonly SizeBytes: number
+  /** Whether it is the first large copy, which needs `--data` or a confirmation. */
+  readonly NeedsConfirmation: boolean
+}
+
+/** The node for one entry of `CheckoutJson.HostPaths`. */
+export interface HostPathsPlan {
+  readonly Paths: readonly string[]
+  readonly NodeID: string
+  readonly Hostname: string
+  readonly Constraint: string
+}
+
+export interface TakeoverPlan {
+  readonly Hostname: string
+  /** The node that has to be the home of the project's data; "" if the cluster has the data elsewhere. */
+  readonly HomeNodeID: string
+  readonly Containers: readonly string[]
+  /** The volumes that get a copy of a container's mount, and what that is. */
+  readonly Copies: readonly { readonly Volume: string; readonly From: string }[]
+}
+
+export interface ConversionPlan {
+  /** The group or volume that results. */
+  readonly Name: string
+  /** It follows the word "Convert". */
+  readonly Message: string
+  /** Null if its node does not answer. */
+  readonly DataBytes: number | null
+}
+
+/** What a deploy or rollback of a project does. Without services in the request, it has only what their specifications depend on. */
+export interface PlanJson {
+  readonly Paths: readonly PathPlan[]
+  readonly Uploads: readonly Upload[]
+  readonly HostPaths: readonly HostPathsPlan[]
+  /** The keys of x-shoal.volume_labels that wait for more hosts. */
+  readonly PendingLabels: readonly string[]
+  readonly Takeover: TakeoverPlan | null
+  readonly Services: readonly { readonly Name: string; readonly Action: string }[]
+  /** The services whose tasks are replaced since these labels of their volumes change. */
+  readonly Restart: { readonly Services: readonly string[]; readonly Labels: readonly string[] } | null
+  readonly Conversions: readonly ConversionPlan[]
+  readonly Phases: readonly PhaseName[]
+  readonly Kept: readonly Kept[]
+  readonly Removals: readonly Removal[]
+  readonly Warnings: readonly PlanWarning[]
+}
+
+/** Whether a file only makes git keep its directory, or explains it. */
+export const isPlaceholder = (path: string): boolean =>
+  /(^|\/)(\.(git|hg)?keep(me)?|\.gitignore|\.empty|\.placeholder|\.DS_Store|readme(\.\w+)?)$/i.test(path)

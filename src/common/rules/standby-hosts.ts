@@ -1,0 +1,62 @@
+// Whether the swarm has the hosts for a project's standby and automatic failover. The leader and `shoal protect` ask this.
+import {
+  FAILOVER_AFTER_LABEL,
+  failoverMaxLossMs,
+  MAX_INTERVAL_LABEL,
+  MAX_LOSS_LABEL,
+  STANDBY_LABEL,
+  standbyIntervalMs,
+} from './volume-standby.js'
+
+type Labels = Readonly<Record<string, string>>
+
+/** The fewest managers that keep their quorum without one of them. */
+const MANAGERS_MIN = 3
+/** A task has to be created with these, so adding them restarts it. */
+export const FAILOVER_LABELS: readonly string[] = [MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL]
+
+export interface StandbyHosts {
+  readonly managers: number
+  readonly workerIds: readonly string[]
+  /** The present labels of the project's data. */
+  readonly labels: Labels
+  readonly homeId: string | undefined
+  readonly standbyId: string | undefined
+  /** Whether no manager meets the constraints of all services that mount the data. */
+  readonly runsOnlyOnWorkers: boolean
+}
+
+/** The labels that have to wait for more hosts. */
+export interface StandbyShortage {
+  readonly code: 'standby_pending' | 'failover_pending'
+  readonly labels: readonly string[]
+  readonly message: string
+}
+
+/**
+ * Returns which of the wanted labels cannot work yet, or null if all can. A label that the group has already never waits: the
+ * loss of a host must raise an alert, and not turn the protection off.
+ */
+export function standbyShortage(hosts: StandbyHosts, wanted: Labels, addCommand: string): StandbyShortage | null {
+  const { managers, workerIds, labels, homeId, standbyId } = hosts
+  if (!standbyIntervalMs(wanted)) return null
+  const given = (keys: readonly string[]): string[] => keys.filter((key) => key in wanted)
+  if (managers + workerIds.length < 2 && !standbyIntervalMs(labels))
+    return {
+      code: 'standby_pending',
+      labels: given([STANDBY_LABEL, MAX_INTERVAL_LABEL, ...FAILOVER_LABELS]),
+      message: `there is no standby yet, since the swarm has one host: add two more with \`${addCommand}\`. The standby begins when they join${failoverMaxLossMs(wanted) ? ', and takes over by itself after the next `shoal deploy`' : ''}`,
+    }
+  if (!failoverMaxLossMs(wanted) || failoverMaxLossMs(labels) || managers >= MANAGERS_MIN) return null
+  if ([homeId, standbyId].every((id) => id && workerIds.includes(id))) return null
+  if (!standbyId && workerIds.length >= 2 && hosts.runsOnlyOnWorkers) return null
+  const remedy =
+    managers + workerIds.length >= MANAGERS_MIN
+      ? 'run `shoal node promote NODE`, then `shoal deploy` again'
+      : `add ${MANAGERS_MIN - managers} with \`${addCommand}\`, then run \`shoal deploy\` again`
+  return {
+    code: 'failover_pending',
+    labels: given(FAILOVER_LABELS),
+    message: `the standby does not take over by itself yet, since that needs ${MANAGERS_MIN} managers and the swarm has ${managers}: ${remedy}`,
+  }
+}

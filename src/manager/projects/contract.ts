@@ -1,0 +1,42 @@
+// What the parts of a project's plan share (docs/internals/projects.md, "The plan").
+import type { DeployRequest, ProjectManifest, ProjectRecord } from '#proto'
+import type { ComposeHost } from '../../common/api/compose-host.js'
+import type { CheckoutJson, Kept, PlanWarning } from '../../common/api/project-plan.js'
+import { conflict, type ShoalError } from '../../common/index.js'
+import type { SourceStatus } from '../../common/rules/volume-source.js'
+import type { ReadView } from '../store/index.js'
+
+/** What only the nodes know. */
+export interface NodeFacts {
+  /** The nodes on which `compose up` or a dockerd has something of the project. */
+  readonly composeHosts: readonly ComposeHost[]
+  /** The host names of the nodes that could not be asked about that. */
+  readonly unreachable: readonly string[]
+  /** By volume: its contents, or why its home cannot tell. */
+  readonly sources: ReadonlyMap<string, SourceStatus | ShoalError>
+  /** By volume or group: the size of the data that a conversion copies. */
+  readonly dataBytes: ReadonlyMap<string, number>
+}
+
+/** Everything that a plan depends on. */
+export interface PlanInput {
+  readonly view: ReadView
+  readonly request: DeployRequest
+  readonly manifest: ProjectManifest
+  readonly checkout: CheckoutJson
+  /** Null before the first deploy. */
+  readonly record: ProjectRecord | null
+  readonly facts: NodeFacts
+}
+
+/** The input, and the lists to which each part of the plan adds. */
+export interface PlanContext extends PlanInput {
+  readonly stack: string
+  /** Whether the stack has services. */
+  readonly isDeployed: boolean
+  readonly warnings: PlanWarning[]
+  readonly kept: Kept[]
+}
+
+/** The error of a plan that must not be carried out. */
+export const refusal = (message: string): ShoalError => conflict('planRefused', message)

@@ -1,0 +1,115 @@
+// Asks the nodes for what a plan needs to know.
+import { type DeployRequest, NodeState } from '#proto'
+import type { ComposeHost, ComposeResources } from '../../common/api/compose-host.js'
+import type { CheckoutJson } from '../../common/api/project-plan.js'
+import { conflict, ShoalError } from '../../common/index.js'
+import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
+import { hostnameOf } from '../objects/index.js'
+import { isRestricted } from '../stack-policy/index.js'
+import { ownVolumeFilter, requireOwnVolume } from '../stack-policy/volumes.js'
+import { servicesOf } from '../stacks/steps.js'
+import type { ReadView } from '../store/index.js'
+import { locateSource } from '../volumes/locate-source.js'
+import type { NodeFacts } from './contract.js'
+import { neededConversions } from './conversions.js'
+import { askNode, composePath, type NodeModules, sourcePath } from './nodes.js'
+
+/** How long a node may take to list a project's containers, to measure a volume, and to compare one, in ms. */
+const LIST_TIMEOUT_MS = 10_000
+const MEASURE_TIMEOUT_MS = 20_000
+const COMPARE_TIMEOUT_MS = 10 * 60_000
+
+interface FactsRequest {
+  readonly view: ReadView
+  readonly request: DeployRequest
+  readonly checkout: CheckoutJson
+  readonly isDryRun: boolean
+}
+
+/** @throws forbidden if a deployer asks about a volume of another stack */
+export async function gatherFacts(modules: NodeModules, asked: FactsRequest): Promise<NodeFacts> {
+  const { view, request, checkout, isDryRun } = asked
+  const { stack, caller, services } = request
+  if (isRestricted(caller)) for (const { Volume } of checkout.Sources) requireOwnVolume(view, caller, Volume)
+  // Beside a stack, containers are only worth a warning, which the specifications do not depend on.
+  const needsHosts = services.length > 0 || servicesOf(view, stack).length === 0
+  const [hosts, sources, dataBytes] = await Promise.all([
+    needsHosts ? findComposeHosts(modules, view, stack) : { composeHosts: [], unreachable: [] },
+    Promise.all(checkout.Sources.map(async ({ Volume }) => [Volume, await inspect(modules, view, Volume)] as const)),
+    isDryRun ? measureConversions(modules, view, request) : new Map<string, number>(),
+  ])
+  const isOwn = isRestricted(caller) ? ownVolumeFilter(view, caller) : () => true
+  const all = new Map<string, SourceStatus | ShoalError>(sources)
+  // A takeover also copies anonymous volumes.
+  if (hosts.composeHosts.some((host) => host.Containers.length > 0))
+    for (const { Name, Group } of checkout.Volumes)
+      if (Group && isOwn(Name) && !all.has(Name)) all.set(Name, await inspect(modules, view, Name))
+  return { ...hosts, sources: all, dataBytes }
+}
+
+async function findComposeHosts(
+  modules: NodeModules,
+  view: ReadView,
+  stack: string,
+): Promise<Pick<NodeFacts, 'composeHosts' | 'unreachable'>> {
+  const composeHosts: ComposeHost[] = []
+  const unreachable: string[] = []
+  await Promise.all(
+    view.list('node').map(async (node) => {
+      const request = { nodeId: node.id, path: composePath(stack), timeoutMs: LIST_TIMEOUT_MS }
+      // The node may have just gone down, or its version may not have the route.
+      const found =
+        node.status?.state === NodeState.NODE_READY &&
+        (await askNode<ComposeResources>(modules, request).catch(() => null))
+      if (!found) unreachable.push(hostnameOf(node))
+      else if (found.Dockerd || found.Containers.length + found.Networks.length + found.Volumes.length > 0)
+        composeHosts.push({ ...found, NodeID: node.id, Hostname: hostnameOf(node) })
+    }),
+  )
+  composeHosts.sort((a, b) => (a.Hostname < b.Hostname ? -1 : 1))
+  return { composeHosts, unreachable: unreachable.sort() }
+}
+
+async function inspect(modules: NodeModules, view: ReadView, name: string): Promise<SourceStatus | ShoalError> {
+  try {
+    const { node, volume } = locateSource(view, name)
+    const ask = (nodeId: string): Promise<SourceContents> =>
+      askNode<SourceContents>(modules, { nodeId, path: sourcePath(name), timeoutMs: COMPARE_TIMEOUT_MS }).catch(
+        ({ message }: Error) => {
+          throw conflict('volumeUnavailable', `failed to read volume ${name} on ${hostnameOf(node!)}: ${message}`)
+        },
+      )
+    return {
+      Contents: node && (await ask(node.id)),
+      Hostname: node ? hostnameOf(node) : '',
+      WantedVersion: volume?.source?.version ?? '',
+    }
+  } catch (error) {
+    return ShoalError.from(error)
+  }
+}
+
+/** A conversion whose data cannot be measured is left out. */
+async function measureConversions(
+  modules: NodeModules,
+  view: ReadView,
+  { stack, services, caller }: DeployRequest,
+): Promise<Map<string, number>> {
+  const isOwn = isRestricted(caller) ? ownVolumeFilter(view, caller) : () => true
+  const measured = new Map<string, number>()
+  const specs = services.map(({ spec }) => spec!)
+  for (const { name, copies } of neededConversions(view, { stack, specs })) {
+    const sizes = await Promise.all(
+      copies.map(async ({ node, copy }) => {
+        const path = `/shoal/node/volume-copies?${new URLSearchParams({ size: 'true', name: copy.name })}`
+        const request = { nodeId: node.id, path, timeoutMs: MEASURE_TIMEOUT_MS }
+        type Answer = { Copies: { ID: string; Size: number }[] }
+        const answer = isOwn(copy.name) ? await askNode<Answer>(modules, request).catch(() => null) : null
+        return answer?.Copies.find(({ ID }) => ID === copy.id)?.Size ?? Number.NaN
+      }),
+    )
+    const total = sizes.reduce((sum, size) => sum + size, 0)
+    if (!Number.isNaN(total)) measured.set(name, total)
+  }
+  return measured
+}

@@ -1,0 +1,149 @@
+// Plans what the cluster gets of each local path of a project. Pure.
+import { basename } from 'node:path'
+import { type DeploymentStep, type Mount, ProjectPath, type ServiceSpec, StepAction } from '#proto'
+import type { CheckoutFiles, CheckoutSource, PathPlan, Upload } from '../../common/api/project-plan.js'
+import { ShoalError } from '../../common/index.js'
+import { labelledVersion } from '../../common/rules/source-label.js'
+import { SMALL_SOURCE_BYTES, type SourceStatus } from '../../common/rules/volume-source.js'
+import { humanSize } from '../../common/size.js'
+import { servicesOf } from '../stacks/steps.js'
+import { absenceOf, keepPath } from './absence.js'
+import { type PlanContext, refusal } from './contract.js'
+import { mountsOf } from './record.js'
+import { type Decision, decide } from './source-decision.js'
+import type { HostCopy } from './takeover-mounts.js'
+
+/** The label of a volume to which nothing was sent. */
+const NO_VERSION = '0000000000000000'
+
+/** A path in the plan, in the record, and as an upload. */
+export interface PlannedPath {
+  readonly plan: PathPlan
+  readonly stored: ProjectPath
+  readonly upload: Upload | null
+}
+
+const lastPath = ({ record }: PlanContext, source: string): ProjectPath | undefined =>
+  record?.manifest?.paths.find((path) => path.source === source)
+
+const mountsIn = (specs: readonly (ServiceSpec | null)[]): Mount[] => specs.flatMap(mountsOf)
+
+/** Plans a read-only path. */
+export function planFiles(context: PlanContext, local: CheckoutFiles): PlannedPath {
+  const { view, stack, checkout } = context
+  const { Path, Repository, StoredVersions, SameVersions } = local
+  const last = lastPath(context, Repository)
+  const mounted = mountsIn(servicesOf(view, stack).map(({ spec }) => spec)).filter(({ source }) =>
+    StoredVersions.includes(source),
+  )
+  // A service that an earlier deploy has left out may have an older version.
+  const mount = mounted.find(({ source }) => source === last?.version) ?? mounted[0]
+  const deployed = mount?.source ?? StoredVersions.find((version) => version === last?.version) ?? ''
+  const same = SameVersions.find((version) => version === deployed) ?? SameVersions[0] ?? ''
+  // The record of an earlier release has no sizes.
+  const sent = last?.version === deployed && last.digest ? last : { sizeBytes: 0, fileCount: 1, digest: '' }
+  const absence = deployed && deployed !== same && !checkout.AllowMissing.includes(Path) && absenceOf(local, sent)
+  const common = { Path, Kind: 'files', Source: Repository } as const
+  const stored = { path: Path, kind: 'files', source: Repository }
+  if (absence) {
+    keepPath(context, local, absence)
+    const fileName = mount ? (mount.imageSubpath.split('/')[1] ?? '') : last!.fileName
+    const Message = `${absence.replace(/^is /, '')}, so the deployed version stays`
+    const { sizeBytes, fileCount, digest } = sent
+    return {
+      plan: { ...common, Action: 'keep', Version: deployed, FileName: fileName, Message },
+      stored: ProjectPath.create({ ...stored, version: deployed, fileName, sizeBytes, fileCount, digest }),
+      upload: null,
+    }
+  }
+  const { FileName, SizeBytes, FileCount, Exists } = local
+  const state = same ? 'in the cluster already' : `${humanSize(SizeBytes, 3)} to send`
+  const Message = Exists ? state : 'missing here, so an empty directory'
+  const contents = { fileName: FileName, sizeBytes: SizeBytes, fileCount: FileCount, digest: same.split(':').at(-1)! }
+  return {
+    plan: { ...common, Action: same ? 'keep' : 'copy', Version: same, FileName, Message },
+    stored: ProjectPath.create({ ...stored, ...contents, version: same }),
+    upload: same ? null : { Path, SizeBytes, NeedsConfirmation: false },
+  }
+}
+
+interface SourceRequest {
+  readonly local: CheckoutSource
+  /** The mount that a takeover copies in place of the local path. */
+  readonly from: HostCopy | undefined
+  readonly steps: readonly DeploymentStep[]
+}
+
+/** Plans a writable path. @throws conflict if it cannot be read, or its volume is needed and unavailable */
+export function planSource(context: PlanContext, request: SourceRequest): PlannedPath {
+  const { Path, Volume, SizeBytes, FileCount, DiskBytes, IsSent } = request.local
+  const status = context.facts.sources.get(Volume)!
+  const planned =
+    status instanceof ShoalError ? withoutHome(context, request, status) : withHome(context, request, status)
+  // The specifications were made from an earlier plan.
+  const labelled = mountsIn(context.request.services.map(({ spec }) => spec)).find(({ source }) => source === Volume)
+  const version = (labelled && labelledVersion(labelled.volumeLabels)) ?? planned.Version
+  if (planned.Action === 'take_over' && (IsSent || version !== planned.Version))
+    throw refusal(`a container has written to ${request.from!.description} meanwhile: deploy again`)
+  const { Action, FileName: fileName } = planned
+  const sentBytes = status instanceof ShoalError ? 0 : (status.Contents?.Version?.SizeBytes ?? 0)
+  const NeedsConfirmation =
+    (Action === 'copy' || Action === 'update') && DiskBytes > SMALL_SOURCE_BYTES && sentBytes <= SMALL_SOURCE_BYTES
+  const contents = { sizeBytes: SizeBytes, fileCount: FileCount, digest: localDigest(request.local) }
+  return {
+    plan: { Path, Kind: 'volume', Source: Volume, ...planned },
+    stored: ProjectPath.create({ path: Path, kind: 'volume', source: Volume, version, fileName, ...contents }),
+    upload: Action === 'keep' || Action === 'take_over' ? null : { Path, SizeBytes: DiskBytes, NeedsConfirmation },
+  }
+}
+
+type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message'>
+
+const localDigest = ({ Digest, Fingerprint, Permissions, SizeBytes }: CheckoutSource): string =>
+  `${(SizeBytes <= SMALL_SOURCE_BYTES && Digest) || Fingerprint} ${Permissions}`
+
+/** While its home is away, a path that has not changed since the last deploy does not hold up the other services. */
+function withoutHome(context: PlanContext, { local, steps }: SourceRequest, error: ShoalError): SourcePlan {
+  const last = lastPath(context, local.Volume)
+  const changed = steps.filter(({ action }) => action !== StepAction.STEP_KEEP).map(({ spec }) => spec)
+  const isNeeded = local.Replaces || mountsIn(changed).some(({ source }) => source === local.Volume)
+  const isUnchanged = !local.Exists || local.Error !== '' || last?.digest === localDigest(local)
+  if (!context.isDeployed || !last || isNeeded || !isUnchanged) throw error
+  context.warnings.push({ Code: 'volume_unavailable', Message: error.message })
+  return { Action: 'keep', Version: last.version, FileName: last.fileName, Message: "keep the cluster's data" }
+}
+
+function withHome(context: PlanContext, { local, from }: SourceRequest, status: SourceStatus): SourcePlan {
+  const { Contents: contents, Hostname } = status
+  const { Path, NewVersion, FileName } = local
+  const hasFiles = (contents?.State ?? 'empty') !== 'empty'
+  const former = hasFiles ? ", and keep the cluster's files as a former copy" : ''
+  if (from)
+    return { Action: 'take_over', Version: NewVersion, FileName: from.fileName, Message: `copy ${from.description}${former}` }
+  if (local.IsSent) return { Action: 'keep', Version: NewVersion, FileName, Message: 'sent' }
+  // A database's directory often belongs to the container's user.
+  if (local.Error && (local.Replaces || contents?.State !== 'data')) throw refusal(local.Error)
+  const decision: Decision = local.Error ? { action: 'keep', reason: 'data' } : decide(local, contents, context.checkout)
+  if (decision.action !== 'keep') {
+    const size = humanSize(local.DiskBytes, 3)
+    const messages = { empty: 'starts empty', update: `changed: copy ${size}, and restart the tasks that mount it` }
+    const Message = messages[decision.action as 'empty' | 'update'] ?? `copy ${size}${former}`
+    return { Action: decision.action, Version: NewVersion, FileName, Message }
+  }
+  if (decision.absence) keepPath(context, local, decision.absence)
+  if (decision.conflict)
+    context.warnings.push({
+      Code: 'path_conflict',
+      Message: `${Path} ${decision.conflict}, so the cluster keeps its own. To send the local one: shoal deploy --replace ${Path}`,
+    })
+  const isUnchanged = decision.reason === 'unchanged'
+  const kept = hasFiles ? `keep the data on ${Hostname}` : 'starts empty, since the path does not exist'
+  return {
+    Action: 'keep',
+    // Another label would restart the tasks.
+    Version: (isUnchanged ? '' : status.WantedVersion) || contents?.Version?.ID || NO_VERSION,
+    // The local path cannot tell whether it is a file, if it is missing.
+    FileName: contents?.Version?.FileName ?? (contents?.OnlyFile === basename(Path) ? contents.OnlyFile : ''),
+    Message: isUnchanged ? 'unchanged' : kept,
+  }
+}

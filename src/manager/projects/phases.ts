@@ -1,0 +1,142 @@
+// The order of a deployment's phases, and what its end means for them and for the record (docs/internals/projects.md).
+import {
+  type Deployment,
+  DeploymentPhase,
+  DeploymentState,
+  type DeploymentStep,
+  PhaseState,
+  StepAction,
+  TakeoverState,
+} from '#proto'
+import type { PhaseName } from '../../common/api/project-plan.js'
+import { truncated } from '../../common/printable.js'
+import { isOfProject } from '../../common/rules/listening.js'
+import { remedy, step } from '../../common/rules/remedy.js'
+import { announcePastProblem } from '../alerts/index.js'
+import { hasSucceeded, millis, stackRevisions } from '../objects/index.js'
+import { isApplied, servicesOf, stepsOf } from '../stacks/steps.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { recordHostPaths, updateRecord } from './record.js'
+import { removalsOf, specsWith } from './removals.js'
+
+const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED, PHASE_FAILED, PHASE_SKIPPED } = PhaseState
+const MESSAGE_LENGTH_MAX = 2000
+
+/** The phases that follow a deployment's success, and cannot change it. */
+const FOLLOW_UPS: readonly string[] = ['standby', 'images'] satisfies PhaseName[]
+/** The phases whose failure is only a warning. */
+const OPTIONAL: readonly string[] = [...FOLLOW_UPS, 'cleanup', 'undo']
+
+export const isFollowUp = ({ name }: DeploymentPhase): boolean => FOLLOW_UPS.includes(name)
+
+export const isOpen = ({ state }: DeploymentPhase): boolean => state === PHASE_PENDING || state === PHASE_RUNNING
+
+export const phaseNamed = ({ project }: Deployment, name: PhaseName): DeploymentPhase | undefined =>
+  project?.phases.find((phase) => phase.name === name)
+
+/** The phase that is due, or the one whose failure ends the deployment. */
+export const currentPhase = ({ project }: Deployment): DeploymentPhase | undefined =>
+  project?.phases.find((phase) => isOpen(phase) || (phase.state === PHASE_FAILED && !OPTIONAL.includes(phase.name)))
+
+/** Returns the deployment with a changed phase. One that it lacks is added. */
+export function withPhase(deployment: Deployment, name: PhaseName, change: Partial<DeploymentPhase>): Deployment {
+  const { phases } = deployment.project!
+  const old = phaseNamed(deployment, name)
+  const next = { ...(old ?? DeploymentPhase.create({ name })), ...change }
+  const phase = { ...next, message: truncated(next.message, MESSAGE_LENGTH_MAX) }
+  const all = old ? phases.map((other) => (other === old ? phase : other)) : [...phases, phase]
+  return { ...deployment, project: { ...deployment.project!, phases: all } }
+}
+
+/** Whether a running deployment's steps have to wait for a phase, and the error of one that has failed. */
+export function phaseObstacle(deployment: Deployment): { readonly error: string } | null {
+  const phase = deployment.state === DeploymentState.DEPLOYMENT_RUNNING ? currentPhase(deployment) : undefined
+  if (!phase || isFollowUp(phase) || (phase.name === 'services' && phase.state === PHASE_RUNNING)) return null
+  return { error: phase.state === PHASE_FAILED ? phase.message : '' }
+}
+
+/** The deployment after its services have converged, if it has to go on with another phase; otherwise null. */
+export function withServicesDone(deployment: Deployment): Deployment | null {
+  if (phaseNamed(deployment, 'services')?.state !== PHASE_RUNNING) return null
+  const next = withPhase(deployment, 'services', { state: PHASE_SUCCEEDED })
+  return phaseObstacle(next) ? next : null
+}
+
+/** Whether the deployment has stopped containers that have to start again if it fails. */
+export function needsUndo(view: ReadView, { id, stack }: Deployment): boolean {
+  const takeover = view.get('projectRecord', stack)?.takeover
+  return takeover?.deploymentId === id && takeover.state !== TakeoverState.TAKEOVER_REMOVING
+}
+
+/** Has the takeover of a deployment undone, unless that has begun. Returns the deployment to store. */
+export function beginUndo(tx: Transaction, deployment: Deployment): Deployment {
+  const takeover = tx.get('projectRecord', deployment.stack)!.takeover!
+  if (takeover.state === TakeoverState.TAKEOVER_UNDOING) return deployment
+  updateRecord(tx, deployment.stack, { takeover: { ...takeover, state: TakeoverState.TAKEOVER_UNDOING } })
+  return withPhase(deployment, 'undo', { state: PHASE_RUNNING, startedAt: tx.now, message: 'Undoing the takeover' })
+}
+
+/** Keeps the record up to date with steps that have been applied. */
+export function recordSteps(tx: Transaction, { stack }: Deployment, steps: readonly DeploymentStep[]): void {
+  // The services use the volumes from now on.
+  if (tx.get('projectRecord', stack)?.staleVersions.length) updateRecord(tx, stack, { staleVersions: [] })
+  recordHostPaths(tx, [...steps.map((s) => s.previousSpec), ...steps.map((s) => s.spec)])
+}
+
+/** Updates the record for a deployment that has its final state. Returns the deployment to store. */
+export function endProjectDeployment(tx: Transaction, ended: Deployment): Deployment {
+  const steps = stepsOf(tx, { ...ended, firstStep: 0, stepCount: ended.firstStep || ended.stepCount })
+  const changes = steps.filter((s) => s.action !== StepAction.STEP_KEEP && isApplied(s))
+  recordManifest(tx, ended, changes.length > 0)
+  announceRemovals(tx, ended, changes)
+  if (!ended.project) return ended
+  const isSuccess = ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED
+  const phases = ended.project.phases.map((phase): DeploymentPhase => {
+    if (!isOpen(phase) || phase.name === 'undo' || (isSuccess && isFollowUp(phase))) return phase
+    if (phase.name !== 'services' || phase.state === PHASE_PENDING) return { ...phase, state: PHASE_SKIPPED, message: '' }
+    return { ...phase, state: isSuccess ? PHASE_SUCCEEDED : PHASE_FAILED }
+  })
+  const deployment = { ...ended, project: { ...ended.project, manifest: null, phases } }
+  if (!needsUndo(tx, deployment)) return deployment
+  const takeover = tx.get('projectRecord', ended.stack)!.takeover!
+  // Whoever has changed the new services wants them.
+  const isKept =
+    ended.state === DeploymentState.DEPLOYMENT_SUPERSEDED && takeover.state === TakeoverState.TAKEOVER_DEPLOYING
+  if (!isKept || changes.length === 0) return beginUndo(tx, deployment)
+  updateRecord(tx, ended.stack, { takeover: { ...takeover, state: TakeoverState.TAKEOVER_REMOVING } })
+  return deployment
+}
+
+/** A deploy without a manifest, as by an earlier release or by `stack deploy`, leaves none: the last one would be wrong. */
+function recordManifest(tx: Transaction, deployment: Deployment, hasChanged: boolean): void {
+  const { stack, state, project, options, baseRevision, author } = deployment
+  if (!project && !tx.get('projectRecord', stack)) return
+  const revisions = stackRevisions(tx).filter((revision) => revision.stack === stack)
+  if (state === DeploymentState.DEPLOYMENT_ROLLED_BACK) {
+    const target = revisions.findLast((revision) => revision.number <= baseRevision && hasSucceeded(revision))
+    if (target && target.number !== baseRevision) updateRecord(tx, stack, { manifest: target.manifest })
+  } else if (project?.manifest) {
+    if (hasChanged || state === DeploymentState.DEPLOYMENT_SUCCEEDED)
+      updateRecord(tx, stack, { manifest: project.manifest, author })
+  } else if (hasChanged) {
+    const target = revisions.find(({ number }) => number === options?.rollbackTo)
+    updateRecord(tx, stack, { manifest: target?.manifest ?? null, author })
+  }
+}
+
+/** Tells the receivers of alerts what a deployment has taken from a project, since nobody may have read its plan. */
+function announceRemovals(tx: Transaction, deployment: Deployment, changes: readonly DeploymentStep[]): void {
+  const { stack, author, options, meta } = deployment
+  if (!changes.some(({ previousSpec }) => isOfProject(previousSpec?.task))) return
+  const after = servicesOf(tx, stack).map(({ spec }) => spec!)
+  const removals = removalsOf({ before: specsWith(tx, stack, changes, 'previousSpec'), after })
+  if (removals.length === 0 || after.length === 0) return
+  const what = removals.map(({ Message }) => Message.split(': ')[0]).join('; ')
+  announcePastProblem(tx, {
+    kind: 'deploy_removed',
+    subject: { type: 'stack', name: stack },
+    cause: truncated(`a ${options?.rollbackTo ? 'rollback' : 'deploy'}${author && ` by ${author}`} has removed ${what}`, MESSAGE_LENGTH_MAX),
+    ...remedy(step`if that was not intended, run \`shoal stack rollback ${stack}\``),
+    sinceMs: millis(meta?.createdAt ?? tx.now),
+  })
+}

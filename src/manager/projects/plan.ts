@@ -1,0 +1,161 @@
+// The plan of a project's deploy (docs/internals/projects.md, "The plan"). Pure.
+import {
+  DeploymentPhase,
+  type DeploymentStep,
+  type DeployRequest,
+  PlannedConversion,
+  ProjectDeployment,
+  type ProjectRecord,
+  type Takeover,
+  TakeoverState,
+} from '#proto'
+import { STEP_ACTIONS } from '../../common/api/deployment.js'
+import type { PhaseName, PlanJson, Removal } from '../../common/api/project-plan.js'
+import { standbyIntervalMs } from '../../common/index.js'
+import { servicesOf } from '../stacks/steps.js'
+import type { ReadView } from '../store/index.js'
+import { checkDefinition } from './absence.js'
+import type { PlanContext, PlanInput } from './contract.js'
+import { describeConversion, neededConversions, protectionRestart } from './conversions.js'
+import { checkOtherData } from './first-deploy.js'
+import { planHostPaths, storedHostPaths } from './host-paths.js'
+import { planFiles, planSource } from './local-paths.js'
+import { dataGroupName, shortageOf } from './pending-protection.js'
+import { mountsOf } from './record.js'
+import { removalsOf, specsWith } from './removals.js'
+import { planTakeover } from './takeover-plan.js'
+
+/** A plan for the user, and the same as the leader stores it. */
+export interface ProjectPlan {
+  readonly json: PlanJson
+  /** Null for a deployment without a manifest. */
+  readonly deployment: ProjectDeployment | null
+  readonly takeover: Takeover | null
+}
+
+/** Plans a deploy of a checkout. `steps` are those of the request's services. @throws conflict with the refusal */
+export function planProject(input: PlanInput, steps: readonly DeploymentStep[], newVersion: () => string): ProjectPlan {
+  const { view, request, checkout, facts } = input
+  const { stack } = request
+  const context: PlanContext = { ...input, stack, isDeployed: servicesOf(view, stack).length > 0, warnings: [], kept: [] }
+  const takeover = planTakeover(context, newVersion)
+  const hostPaths = checkout.HostPaths.map((paths) => planHostPaths(context, paths, takeover.host))
+  const paths = [
+    ...checkout.Files.map((local) => planFiles(context, local)),
+    ...checkout.Sources.map((local) =>
+      planSource(context, { local, steps, from: takeover.copies.find(({ volume }) => volume === local.Volume) }),
+    ),
+  ]
+  checkOtherData(context, takeover.host !== null)
+  const pendingLabels = pendingLabelsOf(context)
+  const removals = steps.length > 0 ? plannedRemovals(input, steps) : []
+  checkDefinition(context, { steps, removals })
+  const specs = request.services.map(({ spec }) => spec!)
+  const conversions = neededConversions(view, { specs, nodeId: takeover.host?.NodeID })
+  const phases = phasesOf(request, { takeover: takeover.stored, converts: conversions.length > 0 })
+  // The services of an inactive profile keep their paths.
+  const inactive = new Set(request.retained.flatMap((name) => mountsOf(view.byName('service', name)?.spec ?? null).map((m) => m.source)))
+  const retained = (input.record?.manifest?.paths ?? []).filter(
+    ({ path, source, version }) =>
+      (inactive.has(source) || inactive.has(version)) && !paths.some(({ stored }) => stored.path === path),
+  )
+  return {
+    json: {
+      ...planOfServices(steps, removals),
+      Paths: paths.map(({ plan }) => plan),
+      Uploads: paths.flatMap(({ upload }) => upload ?? []),
+      HostPaths: hostPaths,
+      PendingLabels: pendingLabels,
+      Takeover: takeover.plan,
+      Conversions: conversions.map((conversion) => describeConversion(conversion, facts.dataBytes.get(conversion.name))),
+      Phases: phases,
+      Kept: context.kept,
+      Warnings: context.warnings,
+    },
+    deployment: ProjectDeployment.create({
+      manifest: {
+        ...input.manifest,
+        paths: [...paths.map(({ stored }) => stored), ...retained, ...hostPaths.flatMap(storedHostPaths)],
+        pendingLabels: [...pendingLabels],
+      },
+      phases: storedPhases(phases),
+      conversions: conversions.map(({ name, regrouped, labels, nodeId }) =>
+        PlannedConversion.create({ name, regrouped, labels, nodeId }),
+      ),
+    }),
+    takeover: takeover.stored,
+  }
+}
+
+/**
+ * Plans a deployment of a project's stack that has no checkout: a rollback, a deploy by another client, or one that the leader
+ * starts with the manifest of its record.
+ */
+export function planWithoutCheckout(
+  input: { readonly view: ReadView; readonly request: DeployRequest; readonly record: ProjectRecord | null },
+  steps: readonly DeploymentStep[],
+): ProjectPlan {
+  const { request } = input
+  const manifest = request.project?.manifest
+  const phases = manifest ? phasesOf(request, { takeover: null, converts: false }) : (['services'] as const)
+  return {
+    json: { ...planOfServices(steps, plannedRemovals(input, steps)), Phases: phases },
+    deployment: manifest ? ProjectDeployment.create({ manifest, phases: storedPhases(phases) }) : null,
+    takeover: null,
+  }
+}
+
+const planOfServices = (steps: readonly DeploymentStep[], Removals: readonly Removal[]): PlanJson => ({
+  Paths: [],
+  Uploads: [],
+  HostPaths: [],
+  PendingLabels: [],
+  Takeover: null,
+  Services: steps.map(({ name, action }) => ({ Name: name, Action: STEP_ACTIONS[action] })),
+  Restart: protectionRestart(steps),
+  Conversions: [],
+  Phases: [],
+  Kept: [],
+  Removals,
+  Warnings: [],
+})
+
+function plannedRemovals(
+  { view, request: { stack }, record }: Pick<PlanInput, 'view' | 'request' | 'record'>,
+  steps: readonly DeploymentStep[],
+): Removal[] {
+  const before = servicesOf(view, stack).map(({ spec }) => spec!)
+  const recorded = before.length === 0 ? record?.manifest?.paths : []
+  return removalsOf({ before, after: specsWith(view, stack, steps, 'spec') }, recorded)
+}
+
+function pendingLabelsOf({ view, stack, checkout, warnings }: PlanContext): readonly string[] {
+  const data = checkout.Volumes.filter(({ Group }) => Group === dataGroupName(stack)).map(({ Name }) => Name)
+  const users = checkout.Services.filter(({ Mounts }) => Mounts.some(({ Source }) => data.includes(Source)))
+  const constraints = users.flatMap(({ Constraints }) => Constraints)
+  const addCommand = checkout.AddManagerCommand
+  const shortage = shortageOf(view, { stack, labels: checkout.VolumeLabels, constraints, addCommand })
+  if (shortage) warnings.push({ Code: shortage.code, Message: shortage.message })
+  return shortage?.labels ?? []
+}
+
+/**
+ * Data is converted before the services are updated, so that they stop once. Only a takeover converts afterwards: until it has
+ * succeeded, its containers must be able to start again on their volumes.
+ */
+function phasesOf(
+  { services }: DeployRequest,
+  { takeover, converts }: { readonly takeover: Takeover | null; readonly converts: boolean },
+): PhaseName[] {
+  const hasStandby = services.some(({ spec }) => mountsOf(spec).some((mount) => standbyIntervalMs(mount.volumeLabels) > 0))
+  const convert: PhaseName[] = converts ? ['convert'] : []
+  const update: PhaseName[] =
+    takeover?.state === TakeoverState.TAKEOVER_STOPPING
+      ? ['takeover', 'services', 'cleanup', ...convert]
+      : [...(takeover ? (['cleanup'] as const) : []), ...convert, 'services']
+  return hasStandby ? [...update, 'standby', 'images'] : update
+}
+
+/** A deployment that only updates services needs no phases. */
+const storedPhases = (names: readonly PhaseName[]): DeploymentPhase[] =>
+  names.length > 1 ? names.map((name) => DeploymentPhase.create({ name })) : []

@@ -1,0 +1,33 @@
+// The conversions of deployments in progress, which come before the services have their new mounts. Pure.
+import { type Deployment, DeploymentState, PhaseState, type PlannedConversion } from '#proto'
+import { STACK_LABEL } from '../../common/rules/stack-label.js'
+import type { ReadView } from '../store/contract.js'
+
+type View = Pick<ReadView, 'list'>
+
+const cache = new WeakMap<readonly Deployment[], readonly Deployment[]>()
+
+/** The deployments in progress that have conversions. */
+export function convertingDeployments(view: View): readonly Deployment[] {
+  const all = view.list('deployment')
+  if (!cache.has(all))
+    cache.set(all, all.filter((d) => d.state === DeploymentState.DEPLOYMENT_RUNNING && d.project?.conversions.length))
+  return cache.get(all)!
+}
+
+const concerns = ({ name, regrouped }: PlannedConversion, volume: string): boolean =>
+  name === volume || regrouped.includes(volume)
+
+/** Whether a deployment converts the volume or group, so that nobody has to be asked to. */
+export const isConversionPlanned = (view: View, name: string): boolean =>
+  convertingDeployments(view).some(({ project }) => project!.conversions.some((c) => concerns(c, name)))
+
+/** The group and the size that a deployment is giving the volume or group. They count before those of its mounts. */
+export function plannedLabels(view: View, name: string): Readonly<Record<string, string>> | undefined {
+  for (const { stack, project } of convertingDeployments(view)) {
+    const hasBegun = project!.phases.some((phase) => phase.name === 'convert' && phase.state !== PhaseState.PHASE_PENDING)
+    const conversion = hasBegun && project!.conversions.find((c) => concerns(c, name))
+    if (conversion) return { ...conversion.labels, [STACK_LABEL]: stack }
+  }
+  return undefined
+}
