@@ -1,19 +1,9 @@
 // Walks a directory tree and computes the digest of its contents, without native code and without a list of all files.
 import { createCipheriv, createHash } from 'node:crypto'
-import {
-  closeSync,
-  constants,
-  fstatSync,
-  lstatSync,
-  openSync,
-  read,
-  readdirSync,
-  readlinkSync,
-  readSync,
-  type Stats,
-} from 'node:fs'
+import { closeSync, constants, fstatSync, lstatSync, openSync, read, readlinkSync, readSync, type Stats } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { listDirectory } from './directory-listing.js'
 
 /** The unit in which files are read and hashed. Stored digests depend on it. */
 export const CHUNK_BYTES = 1024 * 1024
@@ -70,8 +60,16 @@ export class TreeChangedError extends Error {
   }
 }
 
-/** Visits a tree depth first, in the byte order of names. Symbolic links are not followed. */
-export async function* walkTree(tree: Tree, signal?: AbortSignal): AsyncGenerator<TreeEntry> {
+/**
+ * Visits a tree depth first, in the byte order of names. Symbolic links are not followed.
+ *
+ * @param namesMax how many names of each directory are read, for a caller that needs no more entries than that
+ */
+export async function* walkTree(
+  tree: Tree,
+  signal?: AbortSignal,
+  namesMax = Number.POSITIVE_INFINITY,
+): AsyncGenerator<TreeEntry> {
   const root = Buffer.from(tree.path)
   if (tree.fileName) {
     yield entryOf('', root, null)
@@ -83,11 +81,17 @@ export async function* walkTree(tree: Tree, signal?: AbortSignal): AsyncGenerato
   const required = [...(tree.subdirectories ?? []).map(encodeName), ...placeholders, ...mountPoints.keys()].map(
     (name) => `${name}/`,
   )
-  const pending = ['']
-  for (let count = 0; pending.length > 0; count++) {
-    if (count % ENTRIES_PER_BATCH === 0) await setImmediate()
+  const pending = [{ parent: '', names: [''].values() }]
+  for (let count = 0; pending.length > 0; ) {
+    const { parent, names } = pending.at(-1)!
+    const next = names.next()
+    if (next.done) {
+      pending.pop()
+      continue
+    }
+    if (count++ % ENTRIES_PER_BATCH === 0) await setImmediate()
     signal?.throwIfAborted()
-    const name = pending.pop()!
+    const name = parent + next.value
     const prefix = name && `${name}/`
     const path = name ? Buffer.concat([root, Buffer.from(`/${name}`, 'latin1')]) : root
     const mountPoint = mountPoints.get(name)
@@ -101,9 +105,11 @@ export async function* walkTree(tree: Tree, signal?: AbortSignal): AsyncGenerato
     const entry = entryOf(name, path, stats)
     yield !stats && placeholders.includes(name) ? { ...entry, type: 'file' } : entry
     if (entry.type !== 'directory') continue
-    const children = new Set(stats ? readdirSync(path, 'latin1') : [])
-    for (const other of requiredBelow) if (other !== prefix) children.add(other.slice(prefix.length).split('/')[0]!)
-    for (const child of [...children].sort().reverse()) pending.push(prefix + child)
+    const added = requiredBelow.flatMap((other) => (other === prefix ? [] : other.slice(prefix.length).split('/')[0]!))
+    const children = stats
+      ? await listDirectory(path, { limit: namesMax, required: added })
+      : [...new Set(added)].sort()
+    pending.push({ parent: prefix, names: children.values() })
   }
 }
 

@@ -95,6 +95,7 @@ function isVolumeReport(a: Node, b: Node): boolean {
       volumes: [],
       volumeTransfers: [],
       volumeStandbys: [],
+      volumeSources: [],
       volumeFences: [],
       volumeGrants: [],
       pressure: [],

@@ -52,6 +52,7 @@ const NOT_PURE_CODE = [
 /** Files that reach a child process, the native addon or build/ in a way that those patterns do not show. */
 const NOT_PURE = [
   'cli/dial-ssh',
+  'common/directory-listing',
   'common/small-files',
   'compose/docker-compose-version',
   'daemon/boundaries',

@@ -13,8 +13,9 @@ import {
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { scanSource } from '../../src/cli/deploy/local-source.js'
-import { nullLogger, systemClock, systemRng } from '../../src/common/index.js'
+import { isOutOfSpace, nullLogger, systemClock, systemRng } from '../../src/common/index.js'
 import { createVolumeService, type VersionReference } from '../../src/runtime/index.js'
+import { smallDisk } from '../support/small-disk.js'
 import { LAYER_TOOL, temporaryDirectory } from './image-kit.js'
 
 const GROUP = 'data.group'
@@ -35,10 +36,10 @@ const version = (n: number): VersionReference => ({
 })
 
 /** The empty member db. Each version has its text in the file f. */
-async function setUp(t: ExecutionContext) {
+async function setUp(t: ExecutionContext, dataRoot = temporaryDirectory(t)) {
   const top = temporaryDirectory(t)
   const volumes = createVolumeService(
-    { root: join(top, 'volumes'), layerTool: LAYER_TOOL },
+    { root: join(dataRoot, 'volumes'), layerTool: LAYER_TOOL },
     { clock: systemClock, rng: systemRng, logger: nullLogger },
   )
   await volumes.start()
@@ -76,7 +77,7 @@ test('an unchanged volume gets any stored version, whatever its modes and times'
     [9, 'one'],
     [2, 'two'],
   ] as const) {
-    t.true(await sources.install(version(n)))
+    t.like(await sources.install(version(n)), { state: n === 9 ? 'missing' : 'installed' })
     t.is(read(), text)
   }
 })
@@ -86,13 +87,13 @@ test('a write after the check is kept, also if size and time stay the same', asy
   await send(1, 'a'.repeat(10_000_001))
   await volumes.mount('db', 'container')
   await send(2, 'two')
-  t.false(await sources.install(version(2)))
+  t.like(await sources.install(version(2)), { state: 'pending' })
   const { mtime } = statSync(file)
   writeFileSync(file, 'b', { flag: 'r+' })
   utimesSync(file, mtime, mtime)
   t.like(await sources.inspect('db'), { State: 'unchanged' }, 'a large volume is not read for a plan')
   await volumes.unmount('db', 'container')
-  t.true(await sources.install(version(2)))
+  t.like(await sources.install(version(2)), { state: 'kept' })
   t.is(read().slice(0, 2), 'ba')
   t.like(await sources.inspect('db'), { State: 'data' })
 })
@@ -118,6 +119,58 @@ test('a replacement keeps a former copy, can be rolled back, and replaces data o
   await sources.install(version(1))
   await sources.install(version(2))
   t.is(read(), 'rows')
+})
+
+test('a rollback brings back large data without a record, until the replacement is confirmed', async (t) => {
+  const { sources, file, send, read } = await setUp(t)
+  const rows = 'r'.repeat(10_500_000)
+  writeFileSync(file, rows)
+  await send(2, 'two', true)
+  t.like(await sources.install(version(2)), { state: 'installed', hasFormerCopy: true })
+  await sources.install({ ...version(1), revertedVersion: version(2).id })
+  t.true(read() === rows)
+  t.like(await sources.inspect('db'), { State: 'data', Version: null })
+
+  await send(3, 'three', true)
+  await sources.install(version(3))
+  await sources.releaseReplacedData('db')
+  t.like(await sources.install({ ...version(1), revertedVersion: version(3).id }), { state: 'missing', isData: false })
+})
+
+test('a replacement without space for the former copy is refused, and leaves nothing', async (t) => {
+  const disk = smallDisk(t, 270)
+  const { volumes, sources, file, stored, send, read } = await setUp(t, disk.dir)
+  const rows = 'r'.repeat(8 * 2 ** 20)
+  writeFileSync(file, rows)
+  await t.throwsAsync(send(1, 'one', true), { code: 'noSpace', message: /a retired copy of volume db needs/ })
+  t.like(await sources.install(version(1)), { state: 'missing' })
+  t.deepEqual([read() === rows, readdirSync(stored), [...volumes.copies.inactive()]], [true, [], []])
+})
+
+test('a disk that fills during the former copy loses nothing, and the tasks can start', async (t) => {
+  const disk = smallDisk(t, 270)
+  const { volumes, sources, file, stored, send, read } = await setUp(t, disk.dir)
+  const rows = 'r'.repeat(2 ** 20)
+  writeFileSync(file, rows)
+  await send(1, 'one', true)
+  const { copies } = volumes
+  const stage = copies.stage.bind(copies)
+  copies.stage = (id) => stage(id).finally(disk.fill)
+  const outcome = await sources.install(version(1))
+  t.like(outcome, { state: 'missing', isData: true })
+  t.regex(outcome.error, /No space left on device/)
+  const staged = readdirSync(join(disk.dir, 'volumes/.staged'))
+  t.deepEqual([read() === rows, readdirSync(stored), staged, [...copies.inactive()]], [true, [], [], []])
+  await t.notThrowsAsync(volumes.mount('db', 'container'))
+})
+
+test('a disk that fills during an upload keeps the files, and nothing of the upload', async (t) => {
+  const disk = smallDisk(t, 8)
+  const { sources, stored, scan, send, read } = await setUp(t, disk.dir)
+  await send(1, 'one')
+  const local = await scan('n'.repeat(9 * 2 ** 20))
+  t.true(isOutOfSpace(await t.throwsAsync(sources.receive(version(2), local.archive()))))
+  t.deepEqual([read(), readdirSync(stored)], ['one', []])
 })
 
 test('a broken upload leaves nothing, and cannot be committed', async (t) => {

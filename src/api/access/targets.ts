@@ -16,7 +16,7 @@ import {
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,
-  checkRestoreQuota,
+  checkCopyQuota,
   findLogSource,
   lookUp,
   requireAdmin,
@@ -119,6 +119,7 @@ export const convertedVolumeInPath: Target = ({ request, scope }) => {
   const q = request.query as Query
   if (bool(q, 'force')) requireAdmin(scope.caller, 'use --force')
   authorizeConversion(scope.view(), scope.caller, { name: paramsOf(request).name, node: text(q, 'node') })
+  checkCopyQuota(scope.view(), scope.caller, paramsOf(request).name, 'conversion')
 }
 
 export const movingVolumeInPath: Target = ({ request, scope }) =>
@@ -165,7 +166,7 @@ export const backupInQuery =
     for (const volume of volumes)
       authorizeBackup(scope.view(), scope.caller, { verb, volume, target: text(q, 'target'), destination })
     if (verb === 'restore')
-      for (const volume of volumes) checkRestoreQuota(scope.view(), scope.caller, destination || volume)
+      for (const volume of volumes) checkCopyQuota(scope.view(), scope.caller, destination || volume, 'restore')
   }
 
 /** The volumes that a restore from a point reads and replaces. A new volume would be outside the stack's quota. */
@@ -175,7 +176,7 @@ export const pointRestoreInQuery: Target = ({ request, scope }) => {
   if (text(q, 'as') !== '' && !bool(q, 'replace')) requireAdmin(scope.caller, 'use --as with --point')
   authorizePointRestore(scope.view(), scope.caller, { volume: text(q, 'volume'), destination: text(q, 'as') })
   // A volume that returns to its own point gets no further copy.
-  if (text(q, 'as') !== '') checkRestoreQuota(scope.view(), scope.caller, text(q, 'as'))
+  if (text(q, 'as') !== '') checkCopyQuota(scope.view(), scope.caller, text(q, 'as'), 'restore')
 }
 
 /** The parameter `service`, if the request has it. */

@@ -12,6 +12,7 @@ import {
   DEPLOYMENT_LIMITS,
   DEPLOYMENT_STATES,
   type DeploymentJson,
+  PATH_RESULTS,
   STEP_ACTIONS,
   STEP_STATES,
 } from '../../common/api/deployment.js'
@@ -128,6 +129,7 @@ const deploymentJson = ({
   error,
   rollbackError,
   dataRestore,
+  paths,
 }: Deployment): DeploymentJson => ({
   ID: id,
   CreatedAt: meta ? timeJson(meta.createdAt) : undefined,
@@ -135,6 +137,13 @@ const deploymentJson = ({
   State: DEPLOYMENT_STATES[state],
   Error: error,
   RollbackError: rollbackError,
+  ...(paths.length > 0 && {
+    Paths: paths.map(({ volume, result, message }) => ({
+      Volume: volume,
+      Result: PATH_RESULTS[result],
+      Message: message,
+    })),
+  }),
   ...(dataRestore && {
     DataRestore: { ID: dataRestore.id, Volumes: dataRestore.volumes, Complete: dataRestore.isComplete },
   }),

@@ -4,13 +4,22 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { DEPLOYMENT_LIMITS } from '../../common/api/deployment.js'
 import { conflict, invalid } from '../../common/index.js'
 import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
-import { isRestricted, locateSource, quotaConstraintsOf, requireAdmin, stackOf } from '../../manager/index.js'
+import {
+  checkCopyQuota,
+  isRestricted,
+  lacksWantedVersion,
+  locateSource,
+  quotaConstraintsOf,
+  requireAdmin,
+  stackOf,
+} from '../../manager/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { serviceSpecFrom } from '../convert/service.js'
 import type { ServiceSpecBody } from '../convert/service-json.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { forwardToNode, getFromNode } from '../node-proxy/node-request.js'
+import { bool, type Query } from '../query.js'
 import { clientGone } from '../streams.js'
 import { receiveUpload } from './node-volume-sources.js'
 
@@ -41,18 +50,26 @@ export function registerVolumeSources(app: FastifyInstance, m: ApiModules): void
 
   app.get<P>('/shoal/volumes/:name/source', async (request): Promise<SourceStatus> => {
     const { name } = request.params
-    const { node, volume } = locateSource(await view(), name)
+    const state = await view()
+    const { node, volume } = locateSource(state, name)
     return {
       Contents: node && (await getFromNode<SourceContents>(m, node.id, nodePath(name), clientGone(request))),
       Hostname: node?.description?.hostname ?? '',
-      WantedVersion: volume?.source?.version ?? '',
+      WantedVersion: volume?.source && !lacksWantedVersion(state, volume) ? volume.source.version : '',
     }
   })
 
   const toHome = (call: string) => async (request: FastifyRequest<P>, reply: FastifyReply) => {
     const { name, id } = request.params
-    const { node, volume } = locateSource(await view(), name)
+    const state = await view()
+    const { node, volume } = locateSource(state, name)
     if (!node || !volume) throw conflict('volumeWithoutHome', `volume ${name} has no home yet`)
+    // The commit decides. The upload's parameter only brings the refusal forward.
+    const replaces =
+      request.method === 'PUT'
+        ? bool(request.query as Query, 'replaces')
+        : object<{ Replaces?: boolean }>(request.body, { Replaces: 'boolean' }, 'version').Replaces
+    if (replaces) checkCopyQuota(state, request.caller, name, 'replacement')
     // A tunnel to this node itself would only slow the upload down.
     if (request.method === 'PUT' && node.id === m.cluster.state().nodeId) return receiveUpload(m, request)
     const owner = new URLSearchParams({ volumeId: volume.id, generation: String(volume.generation) })

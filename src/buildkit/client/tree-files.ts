@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs'
-import { lstat, readdir, readlink } from 'node:fs/promises'
+import { lstat, readlink } from 'node:fs/promises'
 import type { FileStat } from '#proto/buildkit'
+import { listDirectory } from '../../common/directory-listing.js'
 import { fileStat, rawPath } from '../wire/file-stat.js'
 import type { SentFiles } from '../wire/send-files.js'
 
@@ -8,9 +9,8 @@ const CHUNK_BYTES = 256 * 1024
 
 /** Lists everything below `root` in the order that receivers require: depth first, with names sorted by their bytes. */
 async function* entriesOf(root: string, folder = '', seen = new Map<string, string>()): AsyncGenerator<FileStat> {
-  const names = await readdir(folder === '' ? Buffer.from(root) : rawPath(root, folder), { encoding: 'buffer' })
-  for (const name of names.sort(Buffer.compare)) {
-    const path = (folder === '' ? '' : `${folder}/`) + name.toString('latin1')
+  for (const name of await listDirectory(folder === '' ? root : rawPath(root, folder))) {
+    const path = (folder === '' ? '' : `${folder}/`) + name
     const raw = rawPath(root, path)
     const s = await lstat(raw, { bigint: true })
     const inode = `${s.dev}:${s.ino}`

@@ -33,7 +33,7 @@ export async function uploadSource(deploy: DeployContext, plan: SourcePlan): Pro
     const stream = addAbortSignal(deploy.signal, Readable.from(archive, { objectMode: false }))
     const path = `${sourcePath(volume)}/${version}`
     try {
-      await deploy.api.put(path, { stream })
+      await deploy.api.put(path, { stream, query: { replaces: decision.action === 'replace' } })
     } catch (error) {
       throw stream.errored ?? error
     } finally {

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { lstatSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, join } from 'node:path'
+import { NO_VERSION } from '../../common/rules/source-label.js'
 import {
   SMALL_SOURCE_BYTES,
   type SourceStatus,
@@ -17,9 +18,6 @@ import { type Decision, decide, type LocalFacts } from './data-decision.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
 import { type LocalSource, resolveSource, scanSource } from './local-source.js'
 import type { HostCopy } from './takeover-mounts.js'
-
-/** The label of a volume to which nothing was sent. */
-const NO_VERSION = '0000000000000000'
 
 /** A scanned local path. */
 export type LocalData = LocalSource & LocalFacts

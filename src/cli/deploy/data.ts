@@ -8,7 +8,7 @@ import type { DataSource, DeployContext, PlannedStep } from './contract.js'
 import { checkLocalWriters, checkOtherData, confirmCopies } from './data-checks.js'
 import { importFromHost, uploadSource } from './data-copy.js'
 import { localInfo, planLine, planSource, type SourcePlan, scanLocal } from './data-source.js'
-import { createVolumes, newVersionId, sourceStatus, waitForVolume } from './data-volumes.js'
+import { createVolumes, newVersionId, waitForVolume } from './data-volumes.js'
 import { planTakeover, type Takeover } from './takeover.js'
 import type { HostCopy } from './takeover-mounts.js'
 
@@ -46,7 +46,6 @@ export async function planData(
     async finish() {
       if (deploy.flags.detach) return
       await takeover.finish()
-      for (const plan of plans) await reportOutcome(deploy, plan)
     },
     ...(takeover.host && { undo: takeover.undo }),
   }
@@ -127,25 +126,5 @@ async function takeoverInfo(
   } catch {
     // Without a digest, the copy is data.
     return {}
-  }
-}
-
-/** Says where replaced data is, and warns if the node has found a write that the plan could not know of. */
-async function reportOutcome(
-  deploy: DeployContext,
-  { source, volume, version, decision, status }: SourcePlan,
-): Promise<void> {
-  if (decision.action === 'keep' || decision.action === 'takeOver') return
-  // The deploy has succeeded, whatever has happened to the home since.
-  const contents = (await sourceStatus(deploy, volume).catch(() => null))?.Contents
-  const isInstalled = contents?.Version?.ID === version
-  if (decision.action !== 'replace') {
-    if (contents?.State === 'data' && !isInstalled)
-      deploy.progress.warn(keptWarning(source, 'was changed by a container during the deploy'))
-  } else if (isInstalled && (status.Contents?.State ?? 'empty') !== 'empty') {
-    deploy.progress.close()
-    deploy.context.cli.out(
-      `The former ${source.displayPath} is kept on ${status.Hostname}: shoal volume cp --retired ${volume}:/ DIRECTORY\n`,
-    )
   }
 }

@@ -10,7 +10,7 @@ import { nameList, Poller } from '../polling.js'
 import { capabilitiesOf, listDeployments } from './capabilities.js'
 import { isInProgress } from './deployment.js'
 import { hasServices, stackNotFound, stackPath } from './history.js'
-import { isWritten } from './wait.js'
+import { isWritten, pathLines } from './wait.js'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
@@ -89,7 +89,8 @@ export async function cancelOnInterrupt(
 }
 
 async function resultText(api: Api, { stack, id }: Target): Promise<string> {
-  const { State, Services = [] } = await api.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
+  const deployment = await api.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
+  const { State, Services = [] } = deployment
   const changes = Services.filter((step) => step.Action !== 'keep')
   const line = (label: string, isChanged: boolean): string[] => {
     const names = changes.filter((step) => isWritten(step) === isChanged).map((step) => step.Name)
@@ -103,5 +104,5 @@ async function resultText(api: Api, { stack, id }: Target): Promise<string> {
           ...line('Not changed', false),
         ]
       : [`The deploy of stack ${stack} had already ended: ${State.replace('_', ' ')}`]
-  return lines.map((text) => `${printable(text)}\n`).join('')
+  return [...lines, ...pathLines(deployment)].map((text) => `${printable(text)}\n`).join('')
 }

@@ -29,6 +29,8 @@ export interface Revision {
   /** Neither do they send these two. */
   readonly Outcome?: string
   readonly RollbackTarget?: boolean
+  /** The versions of writable paths, by volume. Absent before 0.6.0. */
+  readonly SourceVersions?: Readonly<Record<string, string>>
   readonly Services: readonly ServiceSpec[]
 }
 

@@ -68,7 +68,11 @@ export async function restoreRevision(
   if (data && !isRunByLeader) throw new Exit(1, '--with-data needs a rollback that the managers run: upgrade them')
   if (!isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
   await checkImages(api, stack, plan, f)
-  const isEmpty = !data && plan.services.length + plan.orphans.length === 0
+  const present = revisions.at(-1)!.SourceVersions ?? {}
+  const changedVolumes = Object.entries(revision.SourceVersions ?? {}).flatMap(([volume, version]) =>
+    isRunByLeader && (present[volume] ?? version) !== version ? volume : [],
+  )
+  const isEmpty = !data && changedVolumes.length === 0 && plan.services.length + plan.orphans.length === 0
   if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
   if (data) printDataRollback(context, data)
   if (f.dryRun) {

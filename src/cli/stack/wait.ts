@@ -80,7 +80,7 @@ export async function followDeployment(
     const isRollback = State === 'rolling_back' || State === 'rolled_back' || State === 'rollback_failed'
     if (shownPhase !== `${ID} ${isRollback}`) {
       if (isRollback) progress.warn(`${printableLines(deployment.Error)}\nRolling back the stack.`)
-      // A rollback has a step for every updated service that is no job.
+      // A rollback has a step for every updated service, except for jobs that run once.
       for (const [name, { last }] of isRollback ? rows : [])
         if (last?.Action === 'update' && isWritten(last) && !Services.some((step) => step.Name === name))
           progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
@@ -92,6 +92,7 @@ export async function followDeployment(
       if (!rows.has(step.Name)) rows.set(step.Name, new ServiceRow(progress, style))
       rows.get(step.Name)!.show(step, nowMs)
     }
+    if (State === 'succeeded') for (const line of pathLines(deployment)) progress.warn(line)
     if (State === 'succeeded' || (detach && !isRollback && Services.every(isWritten))) return { state: 'completed' }
     if (!isInProgress(deployment)) {
       const text = failureText(stack, deployment) + (logs?.failureText() ?? '') + dataRemedy(stack, deployment)
@@ -130,10 +131,22 @@ const dataRemedy = (stack: string, { DataRevision, DataRestore }: DeploymentJson
     ? `\nIf the deploy has damaged data, this returns to the data from before it, and discards the writes since then: shoal stack rollback --with-data ${stack} ${DataRevision}`
     : ''
 
-function failureText(stack: string, { State, Error: cause, RollbackError }: DeploymentJson): string {
+/** The leader's messages about writable paths, without those that an error has. */
+export const pathLines = ({ Paths = [], Error: error, RollbackError }: DeploymentJson): string[] =>
+  Paths.flatMap(({ Message }) => (`${error}\n${RollbackError}`.includes(Message) ? [] : printable(Message)))
+
+const failureText = (stack: string, deployment: DeploymentJson): string =>
+  [stateText(stack, deployment), ...pathLines(deployment)].join('\n')
+
+function stateText(
+  stack: string,
+  { State, Error: cause, RollbackError, Services = [], Paths }: DeploymentJson,
+): string {
   const error = printableLines(cause)
   if (State === 'failed') return error
   if (State === 'rolled_back') return `the deploy failed and was rolled back: ${error}`
+  if (State === 'rollback_failed' && Paths && Services.every((step) => step.State === 'converged'))
+    return `the deploy failed: ${error}\nits services were rolled back, but not all files: ${printableLines(RollbackError)}`
   if (State === 'rollback_failed')
     return `the deploy failed: ${error}\nits rollback failed too: ${printableLines(RollbackError)}`
   const next = State === 'superseded' ? `. To follow that: shoal stack wait ${stack}` : ''

@@ -46,6 +46,16 @@ export const DEPLOYMENT_STATES = [
 ] as const
 export const STEP_ACTIONS = ['keep', 'create', 'update', 'replace', 'remove'] as const
 export const STEP_STATES = ['pending', 'releasing', 'applied', 'converged', 'failed', 'skipped'] as const
+/** In the order of `PathResult`. */
+export const PATH_RESULTS = ['pending', 'installed', 'unchanged', 'not_rolled_back', 'failed', 'unknown'] as const
+
+/** What a deployment has done with a project's writable path. */
+export interface PathJson {
+  readonly Volume: string
+  readonly Result: (typeof PATH_RESULTS)[number]
+  /** Which files the volume has, and where the others are. "" if there is nothing to report. */
+  readonly Message: string
+}
 
 export interface DeploymentJson {
   readonly ID: string
@@ -58,6 +68,8 @@ export interface DeploymentJson {
   readonly DataRestore?: { readonly ID: string; readonly Volumes: readonly string[]; readonly Complete: boolean }
   /** Once it has ended: the revision to which a rollback with data would undo it, if there is one. Not in a list. */
   readonly DataRevision?: number
+  /** Absent if it concerns no writable path, and before 0.6.0. */
+  readonly Paths?: readonly PathJson[]
   /** Not in a list. */
   readonly Services?: readonly StepJson[]
 }

@@ -555,6 +555,13 @@ const DEFINITIONS = {
     meaning: '80 % of its `shoal.size` are used, or 80 % of the space for its metadata, which cannot grow',
     remedy: 'Raise the label, or delete files',
   },
+  volume_files_outdated: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning:
+      "The volume of a project's path has other files than the stack's revision, as after a restore or a failover",
+    remedy: "Run `shoal deploy` in the project's directory",
+  },
   restore_points_missing: {
     subjects: ['volume'],
     severity: 'warning',

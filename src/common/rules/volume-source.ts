@@ -6,6 +6,8 @@ import { decodeName, type Tree, walkTree } from '../directory-tree.js'
 export const SMALL_SOURCE_BYTES = 10_000_000
 /** How many file names a summary has. */
 const SAMPLE_PATHS_MAX = 1000
+/** A summary with a limit allows for this many sockets and FIFOs. Further ones count as entries. */
+const SPECIAL_FILES_MAX = 10_000
 
 /** What the client says about a version that it has sent. */
 export interface VersionInfo {
@@ -32,6 +34,10 @@ export interface SourceVersion extends VersionInfo {
   readonly SizeBytes: number
   /** The `TreeSummary.fingerprint` of the directory on the node. */
   readonly Fingerprint: string
+  /** It has replaced files, which are now a retired copy. Cleared when another version is installed. */
+  readonly HasFormerCopy?: boolean
+  /** Of a stored version that is data: the version that has replaced it. */
+  readonly ReplacedBy?: string
 }
 
 /** What a node knows about the contents of a volume. */
@@ -53,7 +59,7 @@ export interface SourceStatus {
   /** Null until a node has created the volume. */
   readonly Contents: SourceContents | null
   readonly Hostname: string
-  /** The version that the volume's services last asked for, or "". */
+  /** The version that the volume's services last asked for. "" if there is none, or the home has lost it. */
   readonly WantedVersion: string
 }
 
@@ -75,8 +81,11 @@ export interface TreeSummary {
 export async function summarizeTree(tree: Tree, entriesMax = Number.POSITIVE_INFINITY): Promise<TreeSummary> {
   const hash = createHash('sha256')
   const summary = { entries: 0, sizeBytes: 0, diskBytes: 0, modifiedMs: 0, samplePaths: [] as string[] }
-  for await (const { name, type, stats, target } of walkTree(tree)) {
-    if (name === '' || !['directory', 'file', 'symlink'].includes(type)) continue
+  let specialFiles = 0
+  for await (const { name, type, stats, target } of walkTree(tree, undefined, entriesMax + SPECIAL_FILES_MAX + 1)) {
+    if (name === '') continue
+    // A directory that was not read to its end must exceed the limit.
+    if (!['directory', 'file', 'symlink'].includes(type) && ++specialFiles <= SPECIAL_FILES_MAX) continue
     summary.entries++
     if (summary.entries > entriesMax) break
     hash.update(`${name}\0${type === 'file' ? `${stats?.size} ${stats?.mtimeMs}` : target}\0`, 'latin1')

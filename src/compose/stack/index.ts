@@ -25,6 +25,7 @@ export {
   deployedSpec,
   hasSchedule,
   isJob,
+  runsOnce,
   type Service,
   type ServiceSpec,
   STACK,

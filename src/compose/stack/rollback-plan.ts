@@ -1,14 +1,14 @@
 import { stringifyJson } from '../../common/exact-json.js'
 import type { ServiceStep } from './plan.js'
 import { differences } from './spec-diff.js'
-import { deployedSpec, isJob, modeName, type Service, type ServiceSpec } from './types.js'
+import { deployedSpec, modeName, runsOnce, type Service, type ServiceSpec } from './types.js'
 
 /** What a rollback does with a stack. */
 export interface RollbackPlan {
   readonly services: readonly ServiceStep[]
   /** Services that the revision does not have. */
   readonly orphans: readonly Service[]
-  /** Jobs that differ from the revision. They are left as they are, since a change would run them again. */
+  /** Jobs that run once, and differ from the revision. They are left as they are, since a change would run them again. */
   readonly skipped: readonly string[]
 }
 
@@ -21,11 +21,10 @@ export function specChanges(before: ServiceSpec, after: ServiceSpec): string[] {
 /** Plans the return from the `existing` services to the specifications of a revision. */
 export function planRollback(existing: readonly Service[], revision: readonly ServiceSpec[]): RollbackPlan {
   const steps = revision.map((spec) => stepTo(spec, existing.find((s) => s.Spec.Name === spec.Name) ?? null))
-  const runsOnce = ({ spec }: ServiceStep): boolean => isJob(spec.Mode) && !spec.Schedule
   return {
-    services: steps.filter((s) => !runsOnce(s) && s.do !== 'keep'),
+    services: steps.filter((s) => !runsOnce(s.spec) && s.do !== 'keep'),
     orphans: existing.filter((s) => !revision.some((spec) => spec.Name === s.Spec.Name)),
-    skipped: steps.filter((s) => runsOnce(s) && s.do !== 'keep').map((s) => s.service),
+    skipped: steps.filter((s) => runsOnce(s.spec) && s.do !== 'keep').map((s) => s.service),
   }
 }
 

@@ -9,6 +9,7 @@ import type {
 } from '../../common/api/service-spec.js'
 import type { TaskJson } from '../../common/api/task.js'
 import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
+import { isRunOnceJob } from '../../common/rules/runs-once.js'
 
 /** The labels in which `docker stack` records a service's stack and requested image. */
 export const STACK = { namespace: 'com.docker.stack.namespace', image: 'com.docker.stack.image' } as const
@@ -65,6 +66,14 @@ export function deployedSpec({ Spec, Autoscale }: Service): ServiceSpec {
 export const modeName = (m: ServiceModeJson): string => Object.keys(m).find((k) => m[k as keyof ServiceModeJson]) ?? ''
 /** Whether the service runs to completion. */
 export const isJob = (m: ServiceModeJson): boolean => Boolean(m.ReplicatedJob || m.GlobalJob)
+/** Whether a specification, as the API returns it, is that of a job that a rollback leaves as it is. */
+export const runsOnce = ({ Mode, Schedule, Labels }: ServiceSpec): boolean =>
+  isRunOnceJob({
+    isReplicatedJob: !!Mode.ReplicatedJob,
+    isGlobalJob: !!Mode.GlobalJob,
+    hasSchedule: !!Schedule,
+    labels: Labels,
+  })
 /** Whether the labels of a service or of its containers give it a schedule. */
 export const hasSchedule = ({ Labels, TaskTemplate }: ServiceSpec): boolean =>
   'shoal.schedule' in { ...(TaskTemplate.ContainerSpec.Labels as object), ...Labels }

@@ -30,6 +30,7 @@ import type { DeploymentModules, Resource, StackWriter } from './contract.js'
 import { keepStep } from './convergence.js'
 import { beginDataRestore } from './data-rollback.js'
 import { interrupt } from './end.js'
+import { changedPaths } from './path-versions.js'
 import { historyWarnings, updateWithSpecs } from './revision-specs.js'
 import { record, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
 import { nameOf, serviceNamed, servicesOf, stepTo, storeSteps } from './steps.js'
@@ -83,7 +84,8 @@ export async function acceptDeployment(modules: DeploymentModules, request: Depl
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
     const baseRevision =
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)
-    tx.create('deployment', { ...deployment, baseRevision, dataRestore: beginDataRestore(tx, request, newObjectId()) })
+    const dataRestore = beginDataRestore(tx, request, newObjectId())
+    tx.create('deployment', { ...deployment, baseRevision, dataRestore, paths: changedPaths(tx, deployment) })
   })
   return warnings
 }

@@ -4,23 +4,28 @@ import {
   type CancelDeploymentRequest,
   Deployment,
   DeploymentState,
+  PathResult,
   RevisionOutcome,
   type ServiceSpec,
   StepAction,
   StepState,
 } from '#proto'
 import { notFound } from '../../common/index.js'
-import { isDeploying, isJob, stackOf, withMinAvailableOf } from '../objects/index.js'
+import { isDeploying, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { requestPointsForUpdate } from './deploy-points.js'
 import { announceRollback } from './failure-alert.js'
+import { judgePaths } from './path-results.js'
+import { confirmVersions } from './path-versions.js'
 import { record, specsOf } from './revisions.js'
 import { currentDeployment, hasFailed, isApplied, nameOf, runningDeployment, serviceNamed, stepsOf } from './steps.js'
 import { isRevised } from './stored-spec.js'
 
-/** Stores a deployment that has a final state. Returns the number of the stack's last revision. */
-export function endDeployment(tx: Transaction, deployment: Deployment): number {
+/** Stores a deployment that has a final state, with the results of its paths. Returns the number of the stack's last revision. */
+export function endDeployment(tx: Transaction, ended: Deployment): number {
+  const deployment = { ...ended, paths: judgePaths(tx, ended) }
+  if (ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED || isServicesRestored(tx, ended)) confirmVersions(tx, ended)
   // Its success says nothing about the updates of others, which `stack wait` then has to follow.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
   tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
@@ -35,14 +40,18 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   // All old services may be pruned before a new one is created. The history is still needed then.
   if (services.length === 0 && baseRevision > 0) return baseRevision
   const steps = stepsOf(tx, deployment)
-  const isRestored = state === DeploymentState.DEPLOYMENT_ROLLED_BACK
+  const isRestored = isServicesRestored(tx, deployment)
+  const lacksFiles = deployment.paths.some(({ result }) => result === PathResult.PATH_FAILED)
   const works = (isRestored && !hasFailedJob(tx, deployment)) || state === DeploymentState.DEPLOYMENT_SUCCEEDED
-  const isFailed = !works && (firstStep > 0 || steps.some(hasFailed))
-  const isPartial = steps.some((step) => {
-    const service = serviceNamed(tx, stack, step.name)
-    return step.action !== StepAction.STEP_KEEP && (!isApplied(step) || (service !== null && isRolledBack(service)))
-  })
-  const note = isRestored ? ' (rolled back)' : isFailed ? ' (failed)' : isPartial ? ' (unfinished)' : ''
+  const isFailed = !works && (firstStep > 0 || lacksFiles || steps.some(hasFailed))
+  const isPartial =
+    (lacksFiles && !isRestored) ||
+    steps.some((step) => {
+      const service = serviceNamed(tx, stack, step.name)
+      return step.action !== StepAction.STEP_KEEP && (!isApplied(step) || (service !== null && isRolledBack(service)))
+    })
+  const restoredNote = state === DeploymentState.DEPLOYMENT_ROLLED_BACK ? ' (rolled back)' : ' (services rolled back)'
+  const note = isRestored ? restoredNote : isFailed ? ' (failed)' : isPartial ? ' (unfinished)' : ''
   return record(tx, {
     stack,
     services,
@@ -65,11 +74,16 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   })
 }
 
-/** A rollback leaves jobs as they are, so its revision still has one that failed in the deploy. */
+/** Whether the rollback of a failed deployment has succeeded for its services, with or without their files. */
+const isServicesRestored = (tx: Transaction, deployment: Deployment): boolean =>
+  deployment.state === DeploymentState.DEPLOYMENT_ROLLED_BACK ||
+  (deployment.state === DeploymentState.DEPLOYMENT_ROLLBACK_FAILED && !stepsOf(tx, deployment).some(hasFailed))
+
+/** A rollback leaves jobs that run once as they are, so its revision still has one that failed in the deploy. */
 const hasFailedJob = (tx: Transaction, deployment: Deployment): boolean =>
   stepsOf(tx, { ...deployment, firstStep: 0, stepCount: deployment.firstStep }).some(({ name, state }) => {
     const service = serviceNamed(tx, deployment.stack, name)
-    return state === StepState.STEP_FAILED && service !== null && isJob(service)
+    return state === StepState.STEP_FAILED && service !== null && runsOnce(service.spec!)
   })
 
 /**

@@ -27,16 +27,20 @@ export function rollbackProblem(
   const hasRolledItselfBack = failed.flatMap(({ name }) => serviceNamed(tx, stack, name) ?? []).some(isRolledBack)
   const outcomes: Partial<Record<DeploymentState, string>> = {
     [DeploymentState.DEPLOYMENT_ROLLED_BACK]: 'was rolled back',
-    [DeploymentState.DEPLOYMENT_ROLLBACK_FAILED]: 'could not be rolled back',
+    [DeploymentState.DEPLOYMENT_ROLLBACK_FAILED]:
+      stepsOf(tx, deployment).some(hasFailed) || deployment.paths.length === 0
+        ? 'could not be rolled back'
+        : 'was rolled back without all its files',
     [DeploymentState.DEPLOYMENT_FAILED]: hasRolledItselfBack ? 'was rolled back in part' : '',
   }
   const outcome = outcomes[state]
   if (!outcome) return null
+  const lines = new Set([...error.split('\n'), ...deployment.paths.map(({ message }) => message).filter(Boolean)])
   const what = options?.rollbackTo ? `the return to revision ${options.rollbackTo}` : 'a deploy'
   return {
     kind: 'deploy_failed',
     subject: { type: 'stack', name: stack },
-    cause: `${what}${author && ` by ${author}`} failed and ${outcome}: ${error.replaceAll('\n', '; ')}`,
+    cause: `${what}${author && ` by ${author}`} failed and ${outcome}: ${[...lines].join('; ')}`,
     ...remedy(
       step`see the logs of its failed tasks with \`shoal timeline --logs --stack ${stack}\``,
       state !== DeploymentState.DEPLOYMENT_ROLLED_BACK && step`see what runs now with \`shoal stack status ${stack}\``,

@@ -1,5 +1,6 @@
 import { type Caller, RevisionOutcome, type Service, type ServiceSpec, StackRevision } from '#proto'
 import { newObjectId, runAtOnce, type Steps } from '../../common/index.js'
+import { SOURCE_REPORTS } from '../../common/rules/source-label.js'
 import {
   equal,
   hasSucceeded,
@@ -11,6 +12,7 @@ import {
   stackRevisions,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { wantedVersions } from '../volume-model/sources.js'
 import { hasFailedSince, isRunningWithoutFailure, outcomeOf } from './convergence.js'
 import { historyLimit, storedRevision, storeSpecs } from './revision-specs.js'
 import { nameOf, servicesOf, specNamed } from './steps.js'
@@ -122,6 +124,9 @@ export function record(tx: Transaction, revision: NewRevision): number {
   return kept.at(-1)?.number ?? 0
 }
 
+const versionFields = (view: ReadView, { services }: NewRevision): Partial<Pick<StackRevision, 'sourceVersions'>> =>
+  managersSupport(view, SOURCE_REPORTS) ? { sourceVersions: wantedVersions(view, services) } : {}
+
 /** Stores what is now known about the last revision, which has the same services. */
 function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: NewRevision): void {
   const { outcome, isPartial, after, replacedIn } = revision
@@ -132,6 +137,7 @@ function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: N
   const isOpen = last.outcome === OUTCOME_PENDING && !last.isPartial
   const next = {
     ...last,
+    ...((outcome === OUTCOME_SUCCEEDED || last.outcome !== OUTCOME_SUCCEEDED) && versionFields(tx, revision)),
     ...(managersSupport(tx, 'deployments') && isDecided && mayChange && { outcome }),
     ...(replacedIn && isOpen && !isPartial && { ranUntilReplaced: isReplacedRunning(revision, kept.slice(0, -1)) }),
   }
@@ -156,6 +162,7 @@ function append(
     description,
     services: [...services],
     specIds,
+    ...versionFields(tx, revision),
     authors: [...authors],
     ranUntilReplaced: isReplacedRunning(revision, kept),
     ...(managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }),

@@ -5,32 +5,37 @@ import {
   Schedule,
   type Service,
   type ServiceSpec,
+  type StackRevision,
   StepAction,
 } from '#proto'
-import { equal, hasSucceeded } from '../objects/index.js'
+import { equal, hasSucceeded, runsOnce } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { keepStep } from './convergence.js'
 import { revisionsOf } from './revisions.js'
 import { isApplied, nameOf, serviceNamed, servicesOf, stepsOf, stepTo } from './steps.js'
 import { isRevised, storedSpec } from './stored-spec.js'
 
+/** The revision to which a failed deployment returns, if the stack has one that has succeeded. */
+export const fallbackRevision = (view: ReadView, { stack, baseRevision }: Deployment): StackRevision | undefined =>
+  revisionsOf(view, stack).findLast((r) => r.number <= baseRevision && hasSucceeded(r))
+
 /** The steps from a failed deployment to the last revision that worked, or else to what the stack was before. Pure. */
 export function rollbackSteps(view: ReadView, deployment: Deployment): DeploymentStep[] {
-  const { stack, baseRevision } = deployment
+  const { stack } = deployment
   const services = servicesOf(view, stack)
   const changes = new Map(
     stepsOf(view, deployment)
       .filter((s) => s.action !== StepAction.STEP_KEEP)
       .map((s) => [s.name, s]),
   )
-  const target = revisionsOf(view, stack).findLast((r) => r.number <= baseRevision && hasSucceeded(r))?.services ?? [
+  const target = fallbackRevision(view, deployment)?.services ?? [
     ...services.flatMap(({ spec }) => (changes.has(nameOf(spec)) ? [] : spec!)),
     ...[...changes.values()].flatMap((step) => step.previousSpec ?? []),
   ]
   const names = new Set(target.map(nameOf))
   const restored = target.flatMap((spec) => {
     // Running the previous job again would not undo what the new one did.
-    if ((spec.mode?.replicatedJob || spec.mode?.globalJob) && !spec.schedule) return []
+    if (runsOnce(spec)) return []
     const service = serviceNamed(view, stack, nameOf(spec))
     const change = changes.get(nameOf(spec))
     if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change))) return []

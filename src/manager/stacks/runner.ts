@@ -23,6 +23,8 @@ import { type Conditions, conditionsOf } from './convergence.js'
 import { planDataRestore } from './data-restore-plan.js'
 import { requestPointsForSteps } from './deploy-points.js'
 import { endDeployment } from './end.js'
+import { awaitsPaths, errorOfPaths } from './path-results.js'
+import { applyVersions } from './path-versions.js'
 import { planDeployment } from './plan.js'
 import { removeUnusedSpecs, storedRevision, updateWithSpecs } from './revision-specs.js'
 import { decidedRevisions, revisionsWithLateFailures, specsOf } from './revisions.js'
@@ -131,7 +133,7 @@ export class DeploymentRunner {
     const view = store.view()
     const steps = stepsOf(view, deployment)
     const watched = steps.filter(({ state }) => state === StepState.STEP_APPLIED || state === StepState.STEP_RELEASING)
-    if (watched.length === 0 && !steps.some(isWaiting)) return this.#finish(deployment, errorOfSteps(steps), steps)
+    if (watched.length === 0 && !steps.some(isWaiting)) return this.#finishSteps(deployment, steps)
     const conditions = await runInSlices(conditionsOf(view, deployment.stack, watched), { clock })
     const began = deployment.firstStep === 0 ? deployment.meta?.createdAt : deployment.meta?.updatedAt
     const elapsedMs = clusterMs(store.now()) - clusterMs(began)
@@ -139,6 +141,17 @@ export class DeploymentRunner {
     const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
     await this.#storeEnded(deployment, ended)
     await this.#applyInBatches(deployment, ready)
+  }
+
+  /** Waits for the homes of the writable paths, unless a service has failed. */
+  async #finishSteps(deployment: Deployment, steps: readonly DeploymentStep[]): Promise<void> {
+    const { store } = this.modules
+    const error = errorOfSteps(steps)
+    if (error) return this.#finish(deployment, error, steps)
+    await this.#update(deployment, (tx) => applyVersions(tx, deployment, []))
+    const endedMs = Math.max(...[deployment, ...steps].map(({ meta }) => clusterMs(meta?.updatedAt)))
+    if (awaitsPaths(store.view(), deployment, clusterMs(store.now()) - endedMs)) return
+    return this.#finish(deployment, errorOfPaths(store.view(), deployment), steps)
   }
 
   async #restoreData(deployment: Deployment): Promise<void> {
@@ -187,7 +200,9 @@ export class DeploymentRunner {
         if (!isUnchanged(tx, deployment)) return []
         const context = { writer, stack: deployment.stack, caller: this.#caller(tx, deployment) }
         requestPointsForSteps(tx, deployment, ready)
-        return applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
+        const changes = applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
+        applyVersions(tx, deployment, ready)
+        return changes
       })
     } catch (caught) {
       const { kind, code, message, fields } = ShoalError.from(caught)
@@ -227,7 +242,8 @@ export class DeploymentRunner {
       logger.warn('deployment failed, rolling back', { stack, id, error })
       return this.#update(deployment, (tx) => tx.update('deployment', next))
     }
-    if (!error) await this.#removeUnused(deployment, isRollback ? deployment.createdIds : [])
+    if (!error || (isRollback && !errorOfSteps(ended)))
+      await this.#removeUnused(deployment, isRollback ? deployment.createdIds : [])
     const result = isRollback
       ? {
           state: error ? DeploymentState.DEPLOYMENT_ROLLBACK_FAILED : DeploymentState.DEPLOYMENT_ROLLED_BACK,

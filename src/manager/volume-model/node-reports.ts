@@ -1,5 +1,5 @@
 // Lookups in what a node reports about its volumes. Searching a list for each volume would take quadratic time.
-import type { FenceReport, GrantReport, Node, NodeDescription, StandbyStatus, VolumeCopy } from '#proto'
+import type { FenceReport, GrantReport, Node, NodeDescription, SourceReport, StandbyStatus, VolumeCopy } from '#proto'
 
 /** Returns the node's reports with this key, in their order. */
 type Lookup<T> = (node: Node | null, key: string) => readonly T[]
@@ -46,5 +46,10 @@ export const fencesByVolumeId: Lookup<FenceReport> = indexed(
 
 export const grantsByVolumeId: Lookup<GrantReport> = indexed(
   ({ volumeGrants }) => volumeGrants,
+  ({ volumeId }) => volumeId,
+)
+
+export const sourcesByVolumeId: Lookup<SourceReport> = indexed(
+  ({ volumeSources }) => volumeSources,
   ({ volumeId }) => volumeId,
 )

@@ -97,7 +97,7 @@ export class VolumePlacement {
       const unknown = isPerNode(service, use) ? null : unknownCopyObstacle(this.#index, use, task)
       if (unknown) return wait(use.name, unknown)
     }
-    const updating = volumeUses(task).find((use) => isChangingSource(this.#index, use.name))
+    const updating = volumeUses(task).find((use) => isChangingSource(this.view, this.#index, use.name))
     if (updating) return wait(updating.name, { cause: 'is getting new files', remedy: '' })
     let found: VolumeConstraint = NONE
     const constraints = this.#homeUses(task, service).map((use) => this.#homeConstraint(task, use))

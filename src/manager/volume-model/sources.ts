@@ -1,48 +1,116 @@
 // Decides which version of its source a volume is to have (docs/internals/project-data.md). Pure.
-import type { Volume, VolumeSource } from '#proto'
+import { type ServiceSpec, type SourceReport, SourceState, type StackRevision, type Volume, VolumeSource } from '#proto'
 import { labelledVersion, SOURCE_LABEL } from '../../common/rules/source-label.js'
-import { equal } from '../objects/index.js'
-import type { Transaction } from '../store/contract.js'
+import { equal, runsOnce, stackOf, stackRevisions } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/contract.js'
 import { restartUsers } from './homes.js'
-import { volumeName, volumeObject } from './lookup.js'
-import { VolumeIndex } from './volume-index.js'
+import { homedObject, volumeName, volumeObject } from './lookup.js'
+import { sourcesByVolumeId } from './node-reports.js'
+import { type ServiceUse, VolumeIndex } from './volume-index.js'
 
-/** Stores changed versions, and stops the tasks of those volumes so that their homes can install them. */
-export function* planSources(index: VolumeIndex): Iterable<(tx: Transaction) => void> {
-  for (const planned of index.view.list('volume')) {
-    if (equal(wantedSource(index, planned), planned.source)) continue
+/** Versions by the names of their volumes. */
+export type Versions = Readonly<Record<string, string>>
+
+/** Returns the versions that services name. A rollback leaves jobs that run once as they are, so other services decide. */
+export function namedVersions(specs: readonly ServiceSpec[]): Versions {
+  const named = (spec: ServiceSpec): [string, string][] =>
+    (spec.task?.container?.mounts ?? []).flatMap(({ source, volumeLabels }) =>
+      labelledVersion(volumeLabels) ? [[source, volumeLabels[SOURCE_LABEL]!]] : [],
+    )
+  return Object.fromEntries([...specs.filter(runsOnce), ...specs.filter((spec) => !runsOnce(spec))].flatMap(named))
+}
+
+/** Returns a revision's versions. One from before 0.6.0 has them only in its services. */
+export const revisionVersions = ({ services, sourceVersions }: StackRevision): Versions => ({
+  ...namedVersions(services),
+  ...sourceVersions,
+})
+
+/** Returns the versions that the volumes of these services are to have now. */
+export function wantedVersions(view: ReadView, specs: readonly ServiceSpec[]): Versions {
+  const index = new VolumeIndex(view)
+  const entries = Object.entries(namedVersions(specs)).map(([name, named]) => {
+    const volume = volumeObject(view, name)
+    return [name, (volume && wantedSource(view, index, volume)?.version) ?? named]
+  })
+  return Object.fromEntries(entries)
+}
+
+/** Gives a volume the version of the revision that a deployment leads to. Call it after the services are written. */
+export function wantVersion(
+  tx: Transaction,
+  volume: Volume,
+  change: Pick<VolumeSource, 'version' | 'revertedVersion' | 'isProvisional'>,
+): void {
+  const labels = labelsOf(labelledUses(new VolumeIndex(tx), volume))
+  const { source } = volume
+  storeSource(tx, volume, source?.version === change.version ? { ...source, labels } : { ...change, labels })
+}
+
+/** Stores the versions that changes of services outside a deployment have led to. */
+export function* planSources(view: ReadView, index: VolumeIndex): Iterable<(tx: Transaction) => void> {
+  for (const planned of view.list('volume')) {
+    if (equal(wantedSource(view, index, planned), planned.source)) continue
     yield (tx) => {
       const volume = tx.get('volume', planned.id)
-      if (volume === null) return
-      const source = wantedSource(new VolumeIndex(tx), volume)
-      tx.update('volume', { ...volume, source })
-      if (source?.version !== volume.source?.version) restartUsers(tx, volume)
+      if (volume !== null) storeSource(tx, volume, wantedSource(tx, new VolumeIndex(tx), volume))
     }
   }
 }
 
 /** Whether the reconciler is about to change the volume's version, so that no task may get it yet. */
-export function isChangingSource(index: VolumeIndex, name: string): boolean {
-  const volume = volumeObject(index.view, name)
-  return volume !== null && wantedSource(index, volume)?.version !== volume.source?.version
+export function isChangingSource(view: ReadView, index: VolumeIndex, name: string): boolean {
+  const volume = volumeObject(view, name)
+  return volume !== null && wantedSource(view, index, volume)?.version !== volume.source?.version
 }
 
-/** A deploy or a rollback changes one service after the other, so the label that has changed last decides. */
-function wantedSource(index: VolumeIndex, volume: Volume): VolumeSource | null {
+/** Returns the home's report about the volume's wanted version and present copy; null if there is none yet. */
+export function sourceReport(view: ReadView, volume: Volume): SourceReport | null {
+  const homed = homedObject(view, volume)
+  const [report] = homed ? sourcesByVolumeId(view.get('node', homed.home), volume.id) : []
+  const isCurrent =
+    report?.wantedVersion === volume.source?.version &&
+    report?.copyId === homed?.copyId &&
+    report?.restoreId === (homed?.pointRestore?.id ?? '')
+  return report && isCurrent ? report : null
+}
+
+/** Whether the volume still follows its project, but its home does not have the wanted version. */
+export function lacksWantedVersion(view: ReadView, volume: Volume): boolean {
+  const report = sourceReport(view, volume)
+  return report?.state === SourceState.SOURCE_MISSING && !report.isData
+}
+
+/** A new version stops all tasks of the volume, so that its home can install it. */
+function storeSource(tx: Transaction, volume: Volume, source: VolumeSource | null): void {
+  if (equal(source, volume.source)) return
+  tx.update('volume', { ...volume, source })
+  if (source?.version !== volume.source?.version) restartUsers(tx, volume)
+}
+
+const labelledUses = (index: VolumeIndex, volume: Volume): ServiceUse[] =>
+  index.services(volumeName(volume)).filter(({ use }) => labelledVersion(use.labels) !== null)
+
+const versionOf = ({ use }: ServiceUse): string => use.labels[SOURCE_LABEL]!
+
+const labelsOf = (uses: readonly ServiceUse[]): Record<string, string> =>
+  Object.fromEntries(uses.map((use) => [use.service.id, versionOf(use)]))
+
+/**
+ * The stored version, unless a client has changed a service outside a deployment. A version that no earlier revision has
+ * makes a new revision. An earlier one returns only when no service is left that needs the stored one.
+ */
+function wantedSource(view: ReadView, index: VolumeIndex, volume: Volume): VolumeSource | null {
   const stored = volume.source
-  const labels = index
-    .services(volumeName(volume))
-    .filter(({ use }) => labelledVersion(use.labels) !== null)
-    .map(({ service, use }) => ({ serviceId: service.id, version: use.labels[SOURCE_LABEL]! }))
-  const deciding =
-    labels.find(({ serviceId, version }) => version !== stored?.version && version !== stored?.labels[serviceId]) ??
-    labels.find(({ version }) => version === stored?.version) ??
-    labels[0] ??
-    stored
-  return (
-    deciding && {
-      version: deciding.version,
-      labels: Object.fromEntries(labels.map(({ serviceId, version }) => [serviceId, version])),
-    }
-  )
+  const uses = labelledUses(index, volume)
+  const labels = labelsOf(uses)
+  const changed = uses.find((use) => ![stored?.version, stored?.labels[use.service.id]].includes(versionOf(use)))
+  if (!changed) return stored && { ...stored, labels }
+  const version = versionOf(changed)
+  const isEarlier = stackRevisions(view)
+    .filter(({ stack }) => stack === stackOf(changed.service.spec))
+    .slice(0, -1)
+    .some((revision) => revisionVersions(revision)[volumeName(volume)] === version)
+  const isNeeded = uses.some((use) => versionOf(use) === stored?.version && !runsOnce(use.service.spec!))
+  return stored && isEarlier && isNeeded ? { ...stored, labels } : VolumeSource.create({ version, labels })
 }

@@ -10,6 +10,7 @@ import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
 import { checkVolumeMounts, homeConstraintWarnings, missingVolumeWarnings, volumeWarnings } from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
+import { sourceProblems } from './source-problems.js'
 import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
 import { recentFailovers, standbyProblems } from './standby-problems.js'
 import { VolumeControl } from './volume-control.js'
@@ -45,7 +46,15 @@ export const volumes: Feature<VolumeControl> = {
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,
   },
-  problems: [volumeProblems, groupProblems, sizeProblems, pointProblems, standbyProblems, recentFailovers],
+  problems: [
+    volumeProblems,
+    groupProblems,
+    sizeProblems,
+    pointProblems,
+    sourceProblems,
+    standbyProblems,
+    recentFailovers,
+  ],
   api: { service: VolumeHomes, create: (modules) => new VolumeControl(modules) },
   startLoops: (modules) => started(new VolumeReconciler(forComponent(modules, 'volumes'))),
 }

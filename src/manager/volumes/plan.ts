@@ -59,7 +59,7 @@ export function planVolumes(
           ? planPointRestore(view, index, volumes, nowMs)
           : planMove(view, index, volumes, nowMs, newId)),
       )
-  writes.push(...planQueuedMoves(view, nowMs, newId), ...planSources(index))
+  writes.push(...planQueuedMoves(view, nowMs, newId), ...planSources(view, index))
   return writes
 }
 

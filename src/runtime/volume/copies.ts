@@ -24,7 +24,7 @@ import type { LayerTool } from '../snapshot/layer-tool.js'
 import { FileOperations } from './file-operations.js'
 import { filesLeft } from './files-left.js'
 import { LocalVolumeGroups, type VolumeGroups } from './groups.js'
-import { uncommittedBytes } from './host-space.js'
+import { requireSpaceForCopy, uncommittedBytes } from './host-space.js'
 import { ImageMonitor } from './image-monitor.js'
 import { ImageSnapshots } from './image-snapshots.js'
 import { convertToNocow } from './nocow-conversion.js'
@@ -77,7 +77,7 @@ export interface VolumeCopies {
   /**
    * Creates the empty directory of a staged copy. Until `complete`, it is not listed, and a restart removes it.
    *
-   * @param dataBytes with a size: the data that its file system has to leave space for
+   * @param dataBytes the data that its file system, or else the data root, has to have space for
    */
   stage(id: string, sizeBytes?: number, dataBytes?: number): Promise<string>
   /** The keys of the partial copies. Unlike an incomplete staged copy, these outlast a restart. */
@@ -96,6 +96,10 @@ export interface VolumeCopies {
   retireStaged(id: string, isOrphaned?: boolean): Promise<void>
   /** Makes a directory of a group's active copy a retired copy of its own. Does nothing while it is mounted or sealed. */
   retireMember(member: { readonly group: string; readonly name: string }, identity: CopyIdentity): Promise<void>
+  /** @throws conflict `noSpace` if the data root cannot take a retired copy of the directory */
+  requireSpaceToRetire(directory: string, name: string): Promise<void>
+  /** Copies a directory of an active copy to a new retired copy, or leaves nothing. @throws conflict `noSpace` */
+  copyToRetired(directory: string, record: Parameters<VolumeCopies['complete']>[1]): Promise<void>
   /** Deletes an inactive or incomplete copy. */
   remove(id: string): Promise<void>
   /** Flushes the file system that has the volumes. */
@@ -249,24 +253,31 @@ export class LocalVolumeCopies implements VolumeCopies {
           async () => isMemberMounted(group, name) || this.#plain(group).sealedBy !== undefined,
         )
         if (isBusy) return
-        if ((await this.allocatedBytes({ mountpoint: source })) > (await this.freeBytes()))
-          throw conflict(
-            'noSpace',
-            `no space for a retired copy of volume ${name}, so its files stay in group ${group}`,
-          )
-        const id = `member-${randomBytes(12).toString('hex')}`
-        try {
-          const mountpoint = await this.stage(id)
-          await copyTree(source, mountpoint, { clock, signal })
-          const createdMs = known?.createdMs ?? clock.now()
-          await this.completeRetired(id, { name, labels, createdMs, cluster })
-        } catch (caught) {
-          await this.remove(id)
-          throw caught
-        }
+        await this.copyToRetired(source, { name, labels, createdMs: known?.createdMs ?? clock.now(), cluster }, signal)
         await locks.run(group, () => this.groups.remove({ name, group }))
       }),
     )
+  }
+
+  async requireSpaceToRetire(directory: string, name: string): Promise<void> {
+    const bytes = await this.allocatedBytes({ mountpoint: directory })
+    requireSpaceForCopy({ what: `a retired copy of volume ${name}`, bytes, freeBytes: await this.freeBytes() })
+  }
+
+  async copyToRetired(
+    directory: string,
+    record: Parameters<VolumeCopies['complete']>[1],
+    signal?: AbortSignal,
+  ): Promise<void> {
+    await this.requireSpaceToRetire(directory, record.name)
+    const id = `member-${randomBytes(12).toString('hex')}`
+    try {
+      await copyTree(directory, await this.stage(id), { clock: this.table.clock, ...(signal && { signal }) })
+      await this.completeRetired(id, record)
+    } catch (caught) {
+      await this.remove(id)
+      throw caught
+    }
   }
 
   /** Calls `read` with the directory of an active copy, or with that of its member unless `member` is empty. */
@@ -310,6 +321,14 @@ export class LocalVolumeCopies implements VolumeCopies {
 
   async stage(id: string, sizeBytes = 0, dataBytes = 0): Promise<string> {
     const data = join(this.#directory('staged', id), '_data')
+    if (sizeBytes === 0 && dataBytes > 0)
+      requireSpaceForCopy({
+        what: "the copy in this node's data root",
+        bytes: dataBytes,
+        freeBytes: await this.freeBytes(),
+        reserveBytes: 0,
+        remedy: 'free some, or use another node',
+      })
     await this.#makeDirectory('staged')
     await mkdir(dirname(data), { mode: 0o755 })
     if (sizeBytes === 0) {

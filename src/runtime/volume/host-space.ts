@@ -1,7 +1,9 @@
-// The data root's space for the images of sized volumes (docs/internals/volumes.md, "Reserved space").
+// The data root's space for copies, and for the images of sized volumes (docs/internals/volumes.md, "Reserved space").
 import { realpathSync, statfsSync, statSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
+import { conflict, HOST_FREE_BYTES_MIN } from '../../common/index.js'
 import { isVolumeMount, mountTable } from '../../common/mount-table.js'
+import { humanSize } from '../../common/size.js'
 
 export const IMAGE_FILE = 'volume.img'
 /** Types of statfs(2). */
@@ -33,4 +35,25 @@ export function uncommittedBytes(path: string): number {
       // It has just been removed, or is another program's mount.
     }
   return [...holes.values()].reduce((rest, bytes) => rest - bytes, bavail * bsize)
+}
+
+/** A copy that is about to be written to the data root, outside any sized volume. */
+export interface PlannedCopy {
+  /** For the message: "the former copy of volume db". */
+  readonly what: string
+  readonly bytes: number
+  readonly freeBytes: number
+  /** What has to stay free. A move or a restore, which may be the only way to keep the data, leaves less. */
+  readonly reserveBytes?: number
+  readonly remedy?: string
+}
+
+/** The check of space for every copy without a size. @throws conflict `noSpace` */
+export function requireSpaceForCopy(copy: PlannedCopy): void {
+  const { what, bytes, freeBytes, reserveBytes = HOST_FREE_BYTES_MIN, remedy = 'free some on that host' } = copy
+  if (bytes + reserveBytes <= freeBytes) return
+  throw conflict(
+    'noSpace',
+    `not enough space: ${what} needs ${humanSize(bytes + reserveBytes)}, and ${humanSize(freeBytes)} are free; ${remedy}`,
+  )
 }

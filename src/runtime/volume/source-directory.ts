@@ -3,7 +3,7 @@ import { lstat, mkdir, open, readdir, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { TreeChangedError, treeDigest, walkTree } from '../../common/directory-tree.js'
 import { syncDirectory } from '../../common/index.js'
-import { isVersionId } from '../../common/rules/source-label.js'
+import { isVersionId, NO_VERSION } from '../../common/rules/source-label.js'
 import {
   SMALL_SOURCE_BYTES,
   type SourceContents,
@@ -20,6 +20,11 @@ const VERSIONS_BYTES_MAX = 2 * SMALL_SOURCE_BYTES
 const FSYNC_ENTRIES_MAX = 32
 /** Directories with this prefix are being written or deleted. */
 const PARTIAL = 'partial-'
+/** The record that data without one gets when it is replaced. */
+const UNRECORDED: SourceVersion = {
+  ...{ ID: NO_VERSION, Digest: '', FileName: '', Origin: '', LocalFingerprint: '', Permissions: '' },
+  ...{ IsData: true, Replaces: false, Entries: 0, SizeBytes: 0, Fingerprint: '' },
+}
 
 /** A complete version that is not in use. */
 export interface StoredVersion {
@@ -47,8 +52,8 @@ export class SourceDirectory {
    * times of a large volume. Only `exact`, without a writer, may decide about a replacement.
    */
   async compare(mode: 'quick' | 'exact'): Promise<Omit<SourceContents, 'FreeBytes' | 'OnlyFile'>> {
-    const [version = null] = await this.#readRecords([this.root])
-    const data = { State: 'data', Version: version, Paths: [] } as const
+    const version = await this.installed()
+    const data = { State: 'data', Version: version?.ID === NO_VERSION ? null : version, Paths: [] } as const
     if (version?.IsData) return data
     try {
       const found = await summarizeTree({ path: this.root }, version?.Entries ?? 0)
@@ -69,6 +74,11 @@ export class SourceDirectory {
       if (caught instanceof TreeChangedError || (caught as NodeJS.ErrnoException).code === 'ENOENT') return data
       throw caught
     }
+  }
+
+  /** The record of the version that the volume was last filled with. */
+  async installed(): Promise<SourceVersion | null> {
+    return (await this.#readRecords([this.root]))[0] ?? null
   }
 
   partialPath = (id: string): string => join(this.#versions, PARTIAL + id)
@@ -101,28 +111,45 @@ export class SourceDirectory {
     return { path, version }
   }
 
-  /** Finds a stored version by its record, since an exchange leaves it under another version's name. */
-  async find(id: string): Promise<StoredVersion | null> {
-    const found = (await this.#list()).find(({ version }) => version?.ID === id)
-    return found?.version ? { path: found.path, version: found.version } : null
+  /** The stored versions. Only its record identifies one, since an exchange leaves it under another version's name. */
+  async stored(): Promise<StoredVersion[]> {
+    return (await this.#list()).flatMap(({ path, version }) => (version ? { path, version } : []))
+  }
+
+  /** Records that the volume's files have a former copy, and are about to be replaced by the stored version. */
+  async prepareReplacement({ path, version }: StoredVersion, isData: boolean): Promise<void> {
+    await this.#writeRecord(path, { ...version, HasFormerCopy: true })
+    if (!isData) return
+    // No rollback may return to data from before an earlier replacement, which has its own former copy.
+    for (const other of await this.stored())
+      if (other.version.IsData && other.path !== path) await this.remove(other.path)
+    const outgoing = (await this.installed()) ?? UNRECORDED
+    await this.#writeRecord(this.root, { ...outgoing, IsData: true, ReplacedBy: version.ID })
   }
 
   /** Exchanges the volume's contents with a stored version, atomically. */
   async install({ path }: StoredVersion): Promise<void> {
-    const [outgoing] = await this.#readRecords([this.root])
+    const outgoing = await this.installed()
     // --replace counts once: a rollback to that version must not replace later data.
-    if (outgoing?.Replaces) await this.#writeRecord(this.root, { ...outgoing, Replaces: false })
+    if (outgoing?.Replaces) await this.#writeRecord(this.root, { ...outgoing, Replaces: false, HasFormerCopy: false })
     await this.tool.run('exchange', ['--source', path, '--root', this.root])
     await Promise.all([syncDirectory(dirname(this.root)), syncDirectory(this.#versions)])
   }
 
-  /** Deletes the stored versions above the limits. */
+  /** Deletes the stored versions above the limits. Replaced data is left to `releaseReplacedData`. */
   async prune(): Promise<void> {
     let bytes = 0
-    for (const [i, { path, version }] of (await this.#list()).entries()) {
+    const versions = (await this.#list()).filter(({ version }) => !version?.ReplacedBy)
+    for (const [i, { path, version }] of versions.entries()) {
       if (i > 0) bytes += version?.SizeBytes ?? 0
       if (version === null || i >= VERSIONS_MAX || bytes > VERSIONS_BYTES_MAX) await this.remove(path)
     }
+  }
+
+  /** Deletes replaced data unless it is small. Its former copy remains. */
+  async releaseReplacedData(): Promise<void> {
+    for (const { path, version } of await this.stored())
+      if (version.ReplacedBy && (await this.tool.usage(path)) > SMALL_SOURCE_BYTES) await this.remove(path)
   }
 
   /** Deletes a stored version. The rename comes first, so that a crash leaves no version with a part of its files. */

@@ -10,9 +10,11 @@ import {
   HOST_FREE_BYTES_MIN,
   KeyedMutex,
   newHexId,
+  ShoalError,
   unavailable,
   unlessAborted,
 } from '../../common/index.js'
+import { NO_VERSION } from '../../common/rules/source-label.js'
 import { memberLabels } from '../../common/rules/volume-group.js'
 import {
   SMALL_SOURCE_BYTES,
@@ -33,6 +35,25 @@ export interface VersionReference {
   readonly id: string
   /** The swarm's object for the volume, to which a former copy belongs. */
   readonly owner: Omit<CopyIdentity, 'copyId'>
+}
+
+/** The version that the managers want a volume to have. */
+export interface WantedVersion extends VersionReference {
+  /** The version that a rollback has left. */
+  readonly revertedVersion?: string
+}
+
+/** What a volume has, compared with its wanted version. */
+export interface SourceOutcome {
+  /** `pending`: the volume's users have to stop first. `kept`: it has data, which the version does not replace. */
+  readonly state: 'pending' | 'installed' | 'kept' | 'missing'
+  /** "" if the volume was never filled. */
+  readonly installedVersion: string
+  /** Not determined if the wanted version is installed. */
+  readonly isData: boolean
+  readonly hasFormerCopy: boolean
+  /** Why a replacement has failed. Its version is missing from then on. */
+  readonly error: string
 }
 
 /** A file or directory of this host that a stopped container has mounted. */
@@ -93,6 +114,11 @@ export class VolumeSources {
   commit(reference: VersionReference, info: VersionInfo): Promise<void> {
     return this.#locked(reference.name, async (directory) => {
       const stored = await this.#commit(reference, directory, info)
+      // The installation checks this again, but by then the tasks are stopped.
+      if (info.Replaces && (await directory.compare('quick')).State !== 'empty')
+        await this.modules.volumes.copies
+          .requireSpaceToRetire(directory.root, reference.name)
+          .catch((caught: unknown) => discard(directory, stored, caught))
       if ((await directory.compare('quick')).State === 'empty') await this.#install(reference, directory, stored)
       await directory.prune()
     })
@@ -122,24 +148,38 @@ export class VolumeSources {
         (await treeDigest({ path: directory.partialPath(id) })) !== info.Digest
       const stored = await this.#commit(reference, directory, { ...info, IsData, Replaces: true })
       if (!(await this.#install(reference, directory, stored)))
-        throw conflict('volumeInUse', `a container uses volume ${name}: stop it`)
+        await discard(directory, stored, conflict('volumeInUse', `a container uses volume ${name}: stop it`))
     })
   }
 
-  /**
-   * Installs a stored version, unless the volume has data or the version is gone. Returns false, and does nothing, if
-   * the volume's users have to stop first.
-   */
-  async install(reference: VersionReference): Promise<boolean> {
-    const isDone = await this.#locked(reference.name, async (directory) => {
-      const stored = await directory.find(reference.id)
-      if (stored === null) return true
-      if (!stored.version.Replaces && (await directory.compare('quick')).State === 'data') return true
-      return this.#install(reference, directory, stored)
+  /** Installs the wanted version if the volume is unused, has no data, and does not have it yet. */
+  async install(wanted: WantedVersion): Promise<SourceOutcome> {
+    const outcome = await this.#locked(wanted.name, async (directory) => {
+      const { next, outcome } = await choose(directory, wanted)
+      if (next === null) return outcome
+      try {
+        if (!(await this.#install(wanted, directory, next))) return outcome
+      } catch (caught) {
+        // A failed replacement has discarded its version, so the tasks can start on the present files.
+        const after = await choose(directory, wanted)
+        if (after.outcome.state !== 'missing') throw caught
+        return { ...after.outcome, error: ShoalError.from(caught).message }
+      }
+      return (await choose(directory, wanted)).outcome
     })
     // The tasks are being stopped, so they must not wait for a slow `volume cp`.
-    if (!isDone) await this.modules.volumes.copies.operations.cancel(reference.name)
-    return isDone
+    if (outcome.state === 'pending') await this.modules.volumes.copies.operations.cancel(wanted.name)
+    return outcome
+  }
+
+  /** Compares the volume with its wanted version, and installs nothing. */
+  check(wanted: WantedVersion): Promise<SourceOutcome> {
+    return this.#locked(wanted.name, async (directory) => (await choose(directory, wanted)).outcome)
+  }
+
+  /** Deletes large replaced data that was kept for a rollback. */
+  releaseReplacedData(name: string): Promise<void> {
+    return this.#locked(name, (directory) => directory.releaseReplacedData())
   }
 
   /** Creates a missing directory in the volume, as the engine does for the source of a bind mount. */
@@ -154,38 +194,29 @@ export class VolumeSources {
     return this.modules.volumes.users(name).filter((user) => !user.startsWith(USER))
   }
 
+  /** Returns false, and does nothing, if the volume is in use. */
   async #install(reference: VersionReference, directory: SourceDirectory, stored: StoredVersion): Promise<boolean> {
-    const outcome = await this.modules.withMountLock(reference.name, async () => {
-      if (this.users(reference.name).length > 0) return 'inUse'
+    const isUnused = await this.modules.withMountLock(reference.name, async () => {
+      if (this.users(reference.name).length > 0) return false
       const { State } = await directory.compare('exact')
-      if (State === 'data' && !stored.version.Replaces) return 'kept'
-      const retires = stored.version.Replaces && State !== 'empty'
-      if (retires) await this.#keepFormerCopy(reference, directory)
+      if (State === 'data' && !stored.version.Replaces) return true
+      if (stored.version.Replaces && State !== 'empty')
+        await this.#keepFormerCopy(reference, directory)
+          .then(() => directory.prepareReplacement(stored, State === 'data'))
+          .catch((caught: unknown) => discard(directory, stored, caught))
       await directory.install(stored)
-      return retires ? 'retired' : 'installed'
+      return true
     })
-    if (outcome === 'inUse') return false
-    // The former copy has these files. Small ones also stay here, for a rollback.
-    if (outcome === 'retired' && (await this.modules.tool.usage(stored.path)) > SMALL_SOURCE_BYTES)
-      await directory.remove(stored.path)
-    await directory.prune()
-    return true
+    if (isUnused) await directory.prune()
+    return isUnused
   }
 
   /** Copies the volume's files to a retired copy under its own name. */
   async #keepFormerCopy({ name, owner }: VersionReference, directory: SourceDirectory): Promise<void> {
-    const { volumes, clock } = this.modules
-    const { copies } = volumes
+    const { volumes } = this.modules
     const { labels, createdMs } = await volumes.get(name)
-    const copyId = newHexId()
-    try {
-      await copyTree(directory.root, await copies.stage(copyId), { clock })
-      const record = { name, labels: memberLabels(labels ?? {}), createdMs, cluster: { ...owner, copyId } }
-      await copies.completeRetired(copyId, record)
-    } catch (caught) {
-      await copies.remove(copyId)
-      throw caught
-    }
+    const cluster = { ...owner, copyId: newHexId() }
+    await volumes.copies.copyToRetired(directory.root, { name, labels: memberLabels(labels ?? {}), createdMs, cluster })
   }
 
   #commit({ name, id }: VersionReference, directory: SourceDirectory, info: VersionInfo): Promise<StoredVersion> {
@@ -246,6 +277,34 @@ export class VolumeSources {
       await volumes.unmount(name, user)
     }
   }
+}
+
+/** Compares a volume with its wanted version. `next` is the stored version to install, if the outcome is pending. */
+async function choose(
+  directory: SourceDirectory,
+  { id, revertedVersion = '' }: WantedVersion,
+): Promise<{ readonly outcome: SourceOutcome; readonly next: StoredVersion | null }> {
+  const installed = await directory.installed()
+  const known = { installedVersion: installed?.ID ?? '', hasFormerCopy: installed?.HasFormerCopy ?? false, error: '' }
+  // A restore can leave a version both installed and stored.
+  if (installed?.ID === id) return { outcome: { ...known, state: 'installed', isData: false }, next: null }
+  const isData = (await directory.compare('quick')).State === 'data'
+  const stored = await directory.stored()
+  const isReverted = known.hasFormerCopy && known.installedVersion === revertedVersion
+  const found =
+    stored.find(({ version }) => isReverted && version.ReplacedBy === revertedVersion) ??
+    stored.find(({ version }) => version.ID === id)
+  if (!found) return { outcome: { ...known, state: id === NO_VERSION ? 'installed' : 'missing', isData }, next: null }
+  // A rollback replaces no data, even with a version whose own deploy has ended before it could.
+  const next = revertedVersion ? { ...found, version: { ...found.version, Replaces: false } } : found
+  if (isData && !next.version.Replaces) return { outcome: { ...known, state: 'kept', isData }, next: null }
+  return { outcome: { ...known, state: 'pending', isData }, next }
+}
+
+/** Deletes a version whose replacement has failed, so that no later start of a task replaces data. */
+async function discard(directory: SourceDirectory, { path }: StoredVersion, cause: unknown): Promise<never> {
+  await directory.remove(path)
+  throw cause
 }
 
 const diskFull = (): Error => unavailable('diskFull', 'no space left on device')

@@ -42,13 +42,13 @@ export async function fillCopy(
 ): Promise<StagedCopy> {
   const { volume, copyId, sizeBytes } = request
   const { dataBytes, backups, fill } = contents
-  if (sizeBytes === 0) return fillDirectory(await volumes.stage(volume, copyId, 0), contents)
+  if (sizeBytes === 0) return fillDirectory(await volumes.stage(volume, copyId, 0, dataBytes), contents)
   if (dataBytes >= sizeBytes && !backups.every((backup) => mayComeFromSize(backup, sizeBytes)))
     requireSizeForData(volume, { sizeBytes, dataBytes })
   const copy =
     dataBytes < sizeBytes && (await fillImage(await volumes.stage(volume, copyId, sizeBytes, dataBytes), fill))
   if (copy) return copy
-  const restored = await fillDirectory(await volumes.stage(volume, `${copyId}-restored`, 0), contents)
+  const restored = await fillDirectory(await volumes.stage(volume, `${copyId}-restored`, 0, dataBytes), contents)
   try {
     return await copySparsely(volumes, request, restored.path, signal)
   } finally {

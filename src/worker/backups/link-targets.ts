@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import { readdir, readlink } from 'node:fs/promises'
+import { opendir, readlink } from 'node:fs/promises'
 import { printable } from '../../common/printable.js'
 import type { Repository } from './repository.js'
 
@@ -35,8 +35,8 @@ async function findLinks(
   let count = 0
   for (let parent = pending.pop(); parent; parent = pending.pop()) {
     signal.throwIfAborted()
-    const entries = await readdir(parent, { withFileTypes: true, encoding: 'latin1' }).catch(() => [])
-    for (const entry of entries) {
+    const entries = await opendir(parent, { encoding: 'latin1', bufferSize: 256 }).catch(() => [])
+    for await (const entry of entries) {
       if (!entry.isDirectory() && !entry.isSymbolicLink()) continue
       const path = Buffer.concat([parent, SLASH, Buffer.from(entry.name, 'latin1')])
       if (entry.isDirectory()) pending.push(path)

@@ -113,6 +113,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       volumeFences: [],
       volumeGrants: [],
       restorePoints: [],
+      volumeSources: [],
       disk: null,
       failingContainers: [],
       pressure: [],

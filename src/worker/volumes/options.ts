@@ -30,3 +30,5 @@ export const SNAPSHOT_RETRY_MS = { min: 500, max: 60_000 }
 export const RECEIVE_FAILURES_MAX = 3
 /** How often a standby checks that it has the tasks' images, in ms. */
 export const IMAGE_CHECK_INTERVAL_MS = 60_000
+/** How long a task waits for a user of its volume that is not being stopped, before a new version is installed, in ms. */
+export const SOURCE_WAIT_MS = 60_000

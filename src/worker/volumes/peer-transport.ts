@@ -3,17 +3,15 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
-import {
-  type Clock,
-  conflict,
-  humanSize,
-  isKind,
-  requireSizeForData,
-  ShoalError,
-  unavailable,
-} from '../../common/index.js'
+import { type Clock, conflict, isKind, requireSizeForData, ShoalError, unavailable } from '../../common/index.js'
 import { moveKind, needsNewCopy } from '../../common/rules/move-kind.js'
-import type { LayerProcess, LayerTool, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
+import {
+  type LayerProcess,
+  type LayerTool,
+  requireSpaceForCopy,
+  type VolumeCopies,
+  type VolumeRecord,
+} from '../../runtime/index.js'
 import { dialPeer, type ImageDistribution, type SwarmContext } from '../images/index.js'
 import {
   FREE_BYTES_MIN,
@@ -175,11 +173,14 @@ export class PeerVolumeTransport implements VolumeTransport {
       const presentBytes = await copies.allocatedBytes({ mountpoint: path })
       const free = presentBytes + (await copies.freeBytes())
       // A volume with a size has its space by now.
-      if (job.sizeBytes === 0 && bytes + FREE_BYTES_MIN > free)
-        throw conflict(
-          'noSpace',
-          `not enough space: the volume needs ${humanSize(bytes + FREE_BYTES_MIN)}, and ${humanSize(free)} are free; free some, or choose another node`,
-        )
+      if (job.sizeBytes === 0)
+        requireSpaceForCopy({
+          what: 'the volume',
+          bytes,
+          freeBytes: free,
+          reserveBytes: FREE_BYTES_MIN,
+          remedy: 'free some, or choose another node',
+        })
       receiver = tool.start('receive', ['--root', path, ...(canResume ? ['--resume'] : [])])
       const { stdin } = receiver
       connection.pipe(stdin).on('error', () => {})

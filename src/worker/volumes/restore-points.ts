@@ -108,9 +108,13 @@ export class RestorePoints {
 
   /** Takes the points that a deploy has requested of the task's volumes. Call it just before the task starts. */
   async beforeStart(task: Task): Promise<void> {
-    for (const { name } of task.volumes)
-      for (const request of this.#volume(name)?.pointRequests ?? [])
-        await this.#locks.run(name, () => this.#handleRequest(name, request))
+    for (const { name } of task.volumes) await this.beforeChange(name)
+  }
+
+  /** Takes the points that a deploy has requested of a volume or group. */
+  async beforeChange(name: string): Promise<void> {
+    for (const request of this.#volume(name)?.pointRequests ?? [])
+      await this.#locks.run(name, () => this.#handleRequest(name, request))
   }
 
   async #update(name: string): Promise<void> {

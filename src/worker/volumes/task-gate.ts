@@ -47,6 +47,8 @@ export class TaskGate {
     }
   }
 
+  isBlocked = (name: string): boolean => this.#blocks.has(name)
+
   blockStarts(name: string): () => void {
     this.#blocks.set(name, (this.#blocks.get(name) ?? 0) + 1)
     let isReleased = false

@@ -14,7 +14,8 @@ import { MEASURE_INTERVAL_MS, REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
 import { reportCopies } from './report.js'
 import { RestorePoints } from './restore-points.js'
 import { SizeReporter } from './size-reporter.js'
-import { installSources, type SourceGateModules } from './source-gate.js'
+import { installSources } from './source-gate.js'
+import { SourceInstaller, type SourceInstallerModules } from './source-installer.js'
 import type { StandbyImageModules } from './standby/images.js'
 import { type StandbyAge, Standbys } from './standby/standbys.js'
 import type { SnapshotTransport } from './standby/transport.js'
@@ -35,7 +36,7 @@ export interface VolumeAgentModules extends StandbyImageModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: VolumeCopies
-  readonly sources: SourceGateModules['sources']
+  readonly sources: SourceInstallerModules['sources']
   /** For sharing it with another component. */
   readonly state?: VolumeState
   readonly transport: VolumeTransport
@@ -53,6 +54,7 @@ export class VolumeAgent implements NodeVolumes {
   readonly #state: VolumeState
   readonly #transfers: Transfers
   readonly #standbys: Standbys
+  readonly #installer: SourceInstaller
   /** The standby copies of volumes that an operator has removed. */
   readonly #removedStandbys = new Set<string>()
   /** The ids of the volumes whose home on this node the managers have removed, as for `shoal.home=none`. */
@@ -102,6 +104,14 @@ export class VolumeAgent implements NodeVolumes {
       },
       errorOf: (name) => this.#errors.get(name) ?? null,
     })
+    this.#installer = new SourceInstaller({
+      ...modules,
+      state,
+      takeRequestedPoints: (name) => this.points.beforeChange(name),
+      areStartsBlocked: this.gate.isBlocked,
+      onStatus: () => this.#reportNow(),
+    })
+    state.changed.on(() => this.#installer.poll())
     this.#measuring = modules.clock.every(MEASURE_INTERVAL_MS, () => void this.#measure())
     let memberCount = countMembers(copies)
     this.#unsubscribe = copies.onChange(() => {
@@ -122,6 +132,7 @@ export class VolumeAgent implements NodeVolumes {
     this.#measuring.cancel()
     this.#retry?.cancel()
     this.#reportTimer?.cancel()
+    await this.#installer.stop()
     await this.#reconciling
     await this.#transfers.retain(new Set())
     await this.#standbys.retain([])
@@ -152,7 +163,13 @@ export class VolumeAgent implements NodeVolumes {
 
   report(): Pick<
     NodeDescription,
-    'volumes' | 'volumeTransfers' | 'volumeSizeObstacle' | 'volumeFreeBytes' | 'volumeStandbys' | 'restorePoints'
+    | 'volumes'
+    | 'volumeTransfers'
+    | 'volumeSizeObstacle'
+    | 'volumeFreeBytes'
+    | 'volumeStandbys'
+    | 'restorePoints'
+    | 'volumeSources'
   > {
     const { sizes } = this.modules.copies
     const volumes = this.#sizeReporter.withSizes(reportCopies(this.modules.copies), sizes.statuses(), this.#errors)
@@ -163,6 +180,7 @@ export class VolumeAgent implements NodeVolumes {
       volumeFreeBytes: volumeSizeObstacle ? null : this.#sizeReporter.freeBytes(sizes.hostFreeBytes(), volumes),
       volumeStandbys: this.#standbys.statuses(),
       restorePoints: this.points.reports(),
+      volumeSources: this.#installer.reports(),
       volumeTransfers: this.#transfers.statuses(),
     }
   }
@@ -206,8 +224,7 @@ export class VolumeAgent implements NodeVolumes {
 
   /** Installs the wanted versions of the task's volumes. Call it after the gate has admitted the task. */
   async installSources(task: Task, signal: AbortSignal): Promise<void> {
-    const { sources, userOf } = this.modules
-    await installSources({ state: this.#state, sources, userOf }, task, signal)
+    await installSources({ ...this.modules, state: this.#state, installer: this.#installer }, task, signal)
   }
 
   dataPath(name: string): string | null {

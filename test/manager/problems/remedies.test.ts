@@ -357,6 +357,18 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     size({ usedBytes: s.GIB, availableBytes: 0 }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
   ),
+  volume_files_outdated: all(
+    DB,
+    s.volume('db', { source: proto.VolumeSource.create({ version: 'wanted' }) }),
+    reports('w1', {
+      volumeSources: [
+        proto.SourceReport.create({
+          ...{ volumeId: 'db', copyId: 'db-copy', wantedVersion: 'wanted' },
+          state: proto.SourceState.SOURCE_MISSING,
+        }),
+      ],
+    }),
+  ),
   restore_points_missing: all(
     size({ usedBytes: s.GIB, availableBytes: 0 }),
     s.labelled('db', { 'shoal.size': '1G', 'shoal.restore-points': '1d' }),

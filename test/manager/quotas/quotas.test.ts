@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava'
 import { CopyState, NodeRole, QuotaLimits, UpdateQuotaRequest, UpdateRequest, VolumeCopy, VolumeSize } from '#proto'
 import { FEATURES } from '../../../src/common/rules/features.js'
+import { checkCopyQuota } from '../../../src/manager/quotas/copy-check.js'
 import { checkQuotas, quotas } from '../../../src/manager/quotas/index.js'
-import { checkRestoreQuota } from '../../../src/manager/quotas/restore-check.js'
 import { removeQuota, updateQuota } from '../../../src/manager/quotas/update.js'
 import { controlOf, deployerOf, type Parts, put, serviceNamed, specOf } from '../stack-policy/teams.js'
 import { TestCluster } from '../support/cluster.js'
@@ -196,7 +196,7 @@ test('a quota is refused if it is invalid, or would stop a service or separate i
 test('above its quota, a stack restores no new volume, and none while it can prune retired copies', async (t) => {
   const c = await setUp(t)
   const copy = VolumeCopy.create({ name: 'shop_db', stack: 'shop', labels: { 'shoal.size': '1G' } })
-  const restore = async (name: string) => checkRestoreQuota(c.store.view(), deployerOf('shop'), name)
+  const restore = async (name: string) => checkCopyQuota(c.store.view(), deployerOf('shop'), name, 'restore')
   await c.addNode('w3', { features: [...FEATURES], volumes: [copy] })
   await set(c, 'shop', { volumeBytes: GIB })
   for (const name of ['shop_db', 'shop_new']) await restore(name)

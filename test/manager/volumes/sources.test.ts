@@ -25,31 +25,33 @@ const where = (constraint: string): ServiceOptions => ({
   task: { placement: Placement.create({ constraints: [constraint] }) },
 })
 
-test.serial('the label that has changed last decides, and all tasks of the volume are replaced', (t) =>
-  runScript({ hosts: ['m1', 'w1'] }, async (sim) => {
-    const names = ['shop_a', 'shop_b']
-    const settle = async (): Promise<void> => {
-      await new ScriptedCluster(sim).settle()
-      for (const name of names) await untilAvailable(sim, name)
-    }
-    for (const name of names) await create(sim, { service: spec(name, V1) })
-    await settle()
-    const steps = [
-      ['shop_b', V2, names],
-      ['shop_a', V2, ['shop_a']],
-      ['shop_b', V1, names],
-    ] as const
-    for (const [name, version, expected] of steps) {
-      const before = names.map((service) => sim.containers(service)[0])
-      await updateService(sim, name, () => spec(name, version))
+test.serial(
+  'outside a stack, an update with another version changes it, and all tasks of the volume are replaced',
+  (t) =>
+    runScript({ hosts: ['m1', 'w1'] }, async (sim) => {
+      const names = ['shop_a', 'shop_b']
+      const settle = async (): Promise<void> => {
+        await new ScriptedCluster(sim).settle()
+        for (const name of names) await untilAvailable(sim, name)
+      }
+      for (const name of names) await create(sim, { service: spec(name, V1) })
       await settle()
-      t.is(locateSource(sim.view(), 'shop_conf').volume?.source?.version, version)
-      t.deepEqual(
-        names.filter((service, i) => sim.containers(service)[0] !== before[i]),
-        [...expected],
-      )
-    }
-  }),
+      const steps = [
+        ['shop_b', V2, names],
+        ['shop_a', V2, ['shop_a']],
+        ['shop_b', V1, names],
+      ] as const
+      for (const [name, version, expected] of steps) {
+        const before = names.map((service) => sim.containers(service)[0])
+        await updateService(sim, name, () => spec(name, version))
+        await settle()
+        t.is(locateSource(sim.view(), 'shop_conf').volume?.source?.version, version)
+        t.deepEqual(
+          names.filter((service, i) => sim.containers(service)[0] !== before[i]),
+          [...expected],
+        )
+      }
+    }),
 )
 
 test.serial('a prepared group gets the node that suits all its services, and keeps it', (t) =>

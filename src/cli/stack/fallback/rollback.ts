@@ -1,4 +1,4 @@
-import { isJob, type ServiceSpec } from '../../../compose/stack/index.js'
+import { runsOnce, type ServiceSpec } from '../../../compose/stack/index.js'
 import type { Progress } from '../../compose/progress.js'
 import { createService, remove } from '../retry.js'
 import { convergeService } from './converge.js'
@@ -27,7 +27,7 @@ export async function undo(
       if (isService(u)) await api.checked(u.path)
       await remove(api, u.path, onWait)
       progress.report(u.what, 'Rolled back')
-    } else if (isJob(u.spec.Mode)) {
+    } else if (runsOnce(u.spec)) {
       // Running the previous job again would not undo what the new one did.
       progress.report(u.what, 'Skipped: jobs are not run again')
     } else {

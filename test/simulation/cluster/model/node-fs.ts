@@ -202,8 +202,9 @@ function functionsOn(files: FileSystem, open: Map<number, OpenFile>, hooks: File
       files.makeDirectory(path).mode = 0o700
       return path
     },
-    opendir(path) {
-      const entries = readdir(path, { withFileTypes: true })
+    opendir(path, options) {
+      const entries = readdir(path, { withFileTypes: true }) as { name: unknown }[]
+      for (const entry of entries) entry.name = encoded(Buffer.from(entry.name as string), optionsOf(options), 'utf8')
       const readSync = (): unknown => entries.shift() ?? null
       return {
         ...{ path, readSync, read: async () => readSync(), closeSync() {}, close: async () => {} },

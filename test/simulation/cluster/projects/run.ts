@@ -17,6 +17,8 @@ export interface Result {
   readonly violation: Violation | null
   /** The commands of the violation's stack, with their output. */
   readonly commands: string
+  /** The same for the stack of the first project, with or without a violation. */
+  readonly output: string
   /** The names of the known faults that the run has met. */
   readonly known: readonly string[]
   /** The run as files and commands for a lab. */
@@ -62,7 +64,15 @@ export async function runScript(
     violation = new Violation(error.message.slice(0, error.message.indexOf(':')), error.message)
   })
   const commands = operator?.transcript.textOf(violation?.stackName ?? '') ?? ''
-  return { scenario: { seed, hosts, steps }, violation, commands, known, script: operator?.transcript.script() ?? '' }
+  const output = operator?.transcript.textOf(steps.find((step) => 'compose' in step)?.name ?? '') ?? ''
+  return {
+    scenario: { seed, hosts, steps },
+    violation,
+    commands,
+    output,
+    known,
+    script: operator?.transcript.script() ?? '',
+  }
 }
 
 export const runScenario = (scenario: Scenario, options?: RunOptions): Promise<Result> =>

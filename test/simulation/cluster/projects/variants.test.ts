@@ -1,14 +1,18 @@
 // The decisions of `shoal deploy` about files and data. test/integration/project-*.test.ts and protect.test.ts have one real path each.
-import { chmodSync, rmSync } from 'node:fs'
+import { chmodSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
+import { parse } from 'yaml'
 import type { Container } from '../model/container.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
 import { publishImages } from './containers.js'
 import { BROKEN, composeFile, type Project } from './project.js'
+import { runScenario } from './run.js'
+import { parseScenario } from './steps.js'
 
 const APP_CONF = './app.conf:/etc/app/app.conf'
+const SCENARIOS = 'test/simulation/cluster/projects/scenarios'
 
 function checkout(
   sim: Simulation,
@@ -36,6 +40,16 @@ function testOn(hosts: string, title: string, script: (t: ExecutionContext, sim:
       return script(t, sim)
     }),
   )
+}
+
+// Each scenario has to pass the model's checks. Its first line is the title, and `output` matches its commands' output.
+for (const file of readdirSync(SCENARIOS)) {
+  const text = readFileSync(`${SCENARIOS}/${file}`, 'utf8')
+  test.serial(text.slice('# '.length, text.indexOf('\n')), async (t) => {
+    const { violation, output } = await runScenario(parseScenario(text))
+    t.is(violation?.message, undefined, output)
+    t.regex(output, new RegExp(parse(text).output ?? ''))
+  })
 }
 
 testOn('m1 w1', 'a path follows the project and its rollbacks until a container has written to it', async (t, sim) => {

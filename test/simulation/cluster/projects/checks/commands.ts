@@ -24,7 +24,10 @@ export function checkResult(sim: Simulation, stack: StackModel, command: Command
     (line.startsWith('service restart') && stack.isCertain)
   // While no service has mounted two volumes, the user may have moved one away from the other.
   const isByMove = stack.hasMovedVolume && output.includes('bring them together with')
-  if (status !== 0 && hasBegun && !hadBadRelease && !isByMove)
+  const isByLostVersion =
+    stack.mayLackVersions && /^stack rollback/.test(line) && output.includes('does not have that version')
+  const isByQuota = stack.hasQuota && Boolean(command.user) && output.includes('is above its quota of volumes')
+  if (status !== 0 && hasBegun && !hadBadRelease && !isByMove && !isByLostVersion && !isByQuota)
     throw new Violation('result', `shoal ${line} has failed without a cause: ${lastLines(output)}`, stack.name)
 }
 

@@ -38,16 +38,19 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   const before = stack.data
   const stable = revisionOf(stack, stack.history.findLast(({ Outcome }) => Outcome === 'succeeded')?.Revision)
   stack.releases.push(...releases)
+  // Large versions and large replaced data are not kept for later rollbacks.
+  if (args.includes('--replace') || /^Data .* copy [\d.]+ ?MB/m.test(stdout)) stack.mayLackVersions = true
 
   if (status === 0 && !args.includes('--detach')) {
     Object.assign(stack, { services, data, composeReleases: [], hasLeftGroup: false })
     if (args.includes('--replace')) stack.replaced = before
-  } else if (stderr.includes('the deploy failed and was rolled back') && stable) {
+  } else if (/the deploy failed and was rolled back|its services were rolled back/.test(stderr) && stable) {
     const jobs = anyOf(stack.services, services)
     stack.data = before.or(data, isNew)
     returnTo(stack, stable, jobs)
-    // The user who is told where the former files are knows that they are not in place.
-    if (/--retired/.test(stdout + stderr) || command.rows > 0) stack.data = stack.data.or(data)
+    // Only a path that the verdict names may have other files than before.
+    const named = matches(stderr, /(\.\/\S+) (?:keeps the (?:new files|files of the failed)|has not got)/g)
+    stack.data = stack.data.or(before.or(data), (file) => named.includes(volumePathOf(file, volumePaths) ?? ''))
   } else if (status === 1 && !command.isDisturbed && !/^ ?(Service|Container) /m.test(stdout + stderr)) {
     stack.data = before.or(data, isNew)
   } else {
@@ -130,18 +133,18 @@ function returnTo(stack: StackModel, revision: Revision, jobs: Services): void {
   const kept = [...anyOf(jobs, revision.services)].filter(([, all]) => runsOnce(all))
   stack.services = new Map([...revision.services, ...kept])
   stack.promisedSpecs = new Map([...revision.specs].filter(([name]) => !kept.some(([job]) => job === name)))
-  const servers = [...revision.services.values()].flat().filter((r) => r !== null && r.definition.kind !== 'job')
+  const releases = [...revision.services.values()].flat().filter((r) => r !== null)
   const volumePaths = [...new Set(stack.current.flatMap((release) => release.volumePaths))]
   for (const path of volumePaths) {
     const where = (file: string): boolean => volumePathOf(file, volumePaths) === path
-    const isServed = servers.some((r) =>
+    const isMounted = releases.some((r) =>
       mountsOf(r!.service, r!.definition).some(({ source }) => isWithin(source, path) || isWithin(path, source)),
     )
     const written = isWritten(stack.data, where)
     if (written === 'yes') continue
     // The revision's own version is unknown if the path was data then.
     if (isWritten(revision.data, where) !== 'no') stack.data = stack.data.or(stack.dataBetween(0, Infinity), where)
-    else if (written === 'maybe' || stack.mayLackVersions || !isServed) stack.data = stack.data.or(revision.data, where)
+    else if (written === 'maybe' || !isMounted) stack.data = stack.data.or(revision.data, where)
     else stack.data = stack.data.with(revision.data, where)
   }
 }

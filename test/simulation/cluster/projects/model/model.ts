@@ -140,6 +140,7 @@ function afterAdoption(stack: StackModel, command: Command, replaced: Contents |
 
 /** A standby has taken over, which loses the last writes. */
 export function afterFailover(stack: StackModel, failedMs: number): void {
+  stack.mayLackVersions = true
   stack.data = stack.data.or(stack.dataBetween(failedMs - FAILOVER_LOSS_MS, Infinity), (path) => !isAbsolute(path))
 }
 

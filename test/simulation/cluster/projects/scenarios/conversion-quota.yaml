@@ -1,7 +1,5 @@
 # a deployer whose stack is above its quota and has a retired copy cannot make a further one by a conversion
-# A restore is refused in that state. Each smaller size leaves one more copy of the data.
-violation: '^quota: .* a further retired copy above the quota: shoal deploy'
-commands: ['converted and verifiedLAST']
+output: 'above its quota of volumes .* a conversion would add'
 seed: 1
 hosts: m1
 steps:

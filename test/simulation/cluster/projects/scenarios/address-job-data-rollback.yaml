@@ -1,7 +1,4 @@
 # a rollback with data keeps the address job
-# Cause: cli/stack/restore-revision.ts removes each job that the plan has skipped, as if it were a migration.
-violation: '^revision: the address job \S+ does not exist'
-commands: ['\$ shoal stack rollback --with-dataLAST']
 seed: 1
 hosts: m1
 steps:

@@ -1,7 +1,4 @@
 # a rollback returns an address job to its earlier specification
-# Cause: compose/stack/rollback-plan.ts and manager/stacks/rollback.ts take each job without a schedule for one that runs once.
-violation: '^revision: the address job \S+ has '
-commands: ['_dns +Skipped: jobs are not run againLAST']
 seed: 1
 hosts: m1
 steps:

@@ -1,7 +1,5 @@
 # a rollback brings back the files of a writable path that a job mounts too
-# Cause: manager/stacks/rollback.ts skips jobs, and manager/volume-model/sources.ts follows the label that has changed last.
-violation: '^(files: .*\(\./|running: )'
-commands: ['\nMount migrate \./\S+  volume ', '_migrate +Skipped: jobs are not run againLAST']
+output: 'failed and was rolled back'
 seed: 1
 hosts: m1
 steps:

@@ -1,7 +1,5 @@
 # a deployer whose stack is above its quota and has a retired copy cannot make a further one by `--replace`
-# Cause: api/routes/volume-sources.ts lacks the check that manager/quotas/restore-check.ts has for a restore.
-violation: '^quota: .* a further retired copy above the quota: shoal deploy .*--replace'
-commands: ['\nThe former \S+ is kept on LAST']
+output: 'above its quota of volumes .* a replacement would add'
 seed: 1
 hosts: m1
 steps:

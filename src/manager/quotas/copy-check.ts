@@ -2,19 +2,25 @@ import { type Caller, CopyState } from '#proto'
 import { forbidden, matchesStack } from '../../common/index.js'
 import { QUOTA_RESOURCES } from '../../common/rules/quota.js'
 import { isLostNode } from '../objects/index.js'
-import { ownCopyFilter, requireOwnVolume, VolumeOwners } from '../stack-policy/index.js'
+import { isRestricted, ownCopyFilter, requireOwnVolume, VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { storedSpecs, usageOf } from './usage.js'
 
 const VOLUME_SIZE = QUOTA_RESOURCES.find(({ key }) => key === 'volumeBytes')!
 
 /**
- * Checks a deployer's restore into a volume, which adds a retired copy or a new volume. A stack above its quota may still
- * restore a volume that it has or mounts, unless it can prune retired copies first.
+ * Checks an operation that adds a retired copy or a new volume. A deployer whose stack is above its quota may still run it
+ * on a volume that the stack has or mounts, unless they can prune retired copies first.
  *
  * @throws forbidden `quotaExceeded`
  */
-export function checkRestoreQuota(view: ReadView, caller: Caller, name: string): void {
+export function checkCopyQuota(
+  view: ReadView,
+  caller: Caller | null,
+  name: string,
+  operation: 'restore' | 'conversion' | 'replacement',
+): void {
+  if (!isRestricted(caller)) return
   const stack = requireOwnVolume(view, caller, name)
   const owners = new VolumeOwners(view)
   for (const { id, isShared, limits } of view.list('stackQuota')) {
@@ -35,7 +41,7 @@ export function checkRestoreQuota(view: ReadView, caller: Caller, name: string):
     const { format } = VOLUME_SIZE
     throw forbidden(
       'quotaExceeded',
-      `stack ${stack} is above its quota of volumes (${format(amount)} of ${format(limit)}), and a restore would add to that: ${remedy}, or ask an admin to run the restore`,
+      `stack ${stack} is above its quota of volumes (${format(amount)} of ${format(limit)}), and a ${operation} would add to that: ${remedy}, or ask an admin to run the ${operation}`,
     )
   }
 }

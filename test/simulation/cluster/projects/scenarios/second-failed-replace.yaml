@@ -1,8 +1,5 @@
 # a failed `--replace` brings back the data from just before it, and not that from before an earlier one
-# Cause: after the first failure a container has written to the new files, so the earlier data stays stored under the version that the
-# service's label names. The second rollback returns to that label, and runtime/volume/sources.ts installs what it finds.
-violation: '^(writes|files): \S+ on \w+ has "row-[^"]*" in \S+ \(\./'
-commands: ['\$ shoal deploy .*--replace ((?!\n\$ )[^])*failed and was rolled back[^]*\n\$ shoal deploy .*--replace LAST']
+output: 'not all files: ./state.db keeps the files of the failed deploy, since a container has written to them. The former files are kept on m1: shoal volume cp --retired [^]*failed and was rolled back'
 seed: 1
 hosts: m1
 steps:

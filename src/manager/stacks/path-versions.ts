@@ -1,0 +1,70 @@
+// Gives the volumes of writable paths the versions of the revision that a deployment leads to. Pure.
+import { type Deployment, DeploymentPath, type DeploymentStep, type ServiceSpec, StepAction } from '#proto'
+import { NO_VERSION, SOURCE_REPORTS } from '../../common/rules/source-label.js'
+import { managersSupport } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { volumeObject } from '../volume-model/lookup.js'
+import { namedVersions, revisionVersions, type Versions, wantVersion } from '../volume-model/sources.js'
+import { revisionsOf } from './revisions.js'
+import { fallbackRevision } from './rollback.js'
+import { serviceNamed, stepsOf } from './steps.js'
+
+/** Whether the deployment has failed, and its rollback has begun. */
+export const hasRollback = ({ firstStep }: Deployment): boolean => firstStep > 0
+
+/** Returns the versions that the deployment leads to or, once that has begun, its rollback. */
+export function targetVersions(view: ReadView, deployment: Deployment): Versions {
+  const { stack, options, paths } = deployment
+  if (hasRollback(deployment)) {
+    const revision = fallbackRevision(view, deployment)
+    const previous = paths.map(({ volume, previousVersion }) => [volume, previousVersion || NO_VERSION])
+    return { ...Object.fromEntries(previous), ...(revision && revisionVersions(revision)) }
+  }
+  const revision = options?.rollbackTo && revisionsOf(view, stack).find(({ number }) => number === options.rollbackTo)
+  return revision ? revisionVersions(revision) : stepVersions(view, stack, stepsOf(view, deployment))
+}
+
+/** Returns the paths whose version a new deployment changes. Its steps have to be stored. */
+export function changedPaths(view: ReadView, deployment: Deployment): DeploymentPath[] {
+  if (!managersSupport(view, SOURCE_REPORTS)) return []
+  return Object.entries(targetVersions(view, deployment)).flatMap(([volume, version]) => {
+    const previousVersion = volumeObject(view, volume)?.source?.version ?? ''
+    return version === previousVersion ? [] : DeploymentPath.create({ volume, previousVersion, version })
+  })
+}
+
+/**
+ * Changes the versions of the volumes that the `applied` steps mount, and of those that no step mounts. Call it in the
+ * transaction that writes their services.
+ */
+export function applyVersions(tx: Transaction, deployment: Deployment, applied: readonly DeploymentStep[]): void {
+  const targets = Object.entries(targetVersions(tx, deployment))
+  if (targets.length === 0) return
+  const { stack, options } = deployment
+  const [due, mounted] = [stepVersions(tx, stack, applied), stepVersions(tx, stack, stepsOf(tx, deployment))]
+  const isSupported = managersSupport(tx, SOURCE_REPORTS)
+  const isRollback = hasRollback(deployment) || Boolean(options?.rollbackTo)
+  for (const [name, version] of targets) {
+    const volume = volumeObject(tx, name)
+    if (volume === null || (name in mounted && !(name in due))) continue
+    const revertedVersion = isSupported && isRollback ? (volume.source?.version ?? '') : ''
+    wantVersion(tx, volume, { version, revertedVersion, isProvisional: isSupported })
+  }
+}
+
+/** Ends the time in which homes keep replaced data of any size. */
+export function confirmVersions(tx: Transaction, deployment: Deployment): void {
+  for (const name of Object.keys(targetVersions(tx, deployment))) {
+    const volume = volumeObject(tx, name)
+    if (volume?.source?.isProvisional)
+      tx.update('volume', { ...volume, source: { ...volume.source, isProvisional: false } })
+  }
+}
+
+function stepVersions(view: ReadView, stack: string, steps: readonly DeploymentStep[]): Versions {
+  const specOf = ({ action, name, spec }: DeploymentStep): ServiceSpec | null =>
+    action === StepAction.STEP_KEEP ? (serviceNamed(view, stack, name)?.spec ?? null) : spec
+  const isKept = ({ action }: DeploymentStep): boolean => action === StepAction.STEP_KEEP
+  const versionsOf = (some: readonly DeploymentStep[]): Versions => namedVersions(some.flatMap((s) => specOf(s) ?? []))
+  return { ...versionsOf(steps.filter(isKept)), ...versionsOf(steps.filter((step) => !isKept(step))) }
+}
