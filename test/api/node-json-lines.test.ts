@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream'
 import test from 'ava'
-import { requestJsonLines } from '../../src/api/node-proxy/json-lines.js'
+import { requestJsonLines } from '../../src/common/json-lines-request.js'
 
 test('a request to a node fails if it has timed out, or lost its connection, before it is sent', async (t) => {
   const connection = new PassThrough()

@@ -1,6 +1,8 @@
 // Converts the manifest of a project between the API and the store. A field has the same name in both, but for its case.
-import { ProjectManifest, type ProjectRecord } from '#proto'
+import { ProjectManifest, type ProjectRecord, type ProjectRequest } from '#proto'
 import type { ManifestJson, ProjectPathJson, ProjectRecordJson } from '../../common/api/project.js'
+import type { CheckoutJson } from '../../common/api/project-plan.js'
+import { binarySize, invalid } from '../../common/index.js'
 import type { Shape } from '../body.js'
 
 const PATH = {
@@ -37,6 +39,48 @@ export const MANIFEST = {
   PendingLabels: 'string[]',
 } as const satisfies Record<keyof ManifestJson, Shape[string]>
 
+const LOCAL_PATH = { Path: 'string', Exists: 'boolean', FileName: 'string', SizeBytes: 'uint64', FileCount: 'uint32' } as const
+
+export const CHECKOUT = {
+  Directory: 'string',
+  NodeID: 'string',
+  IsLocal: 'boolean',
+  AddManagerCommand: 'string',
+  NamesFiles: 'boolean',
+  MissingFiles: 'string[]',
+  KeptFiles: 'string[]',
+  UnsetVariables: 'string[]',
+  AllowMissing: 'string[]',
+  Data: 'string',
+  TakeOver: 'string[]',
+  VolumeLabels: 'map',
+  Services: [{ Name: 'string', Constraints: 'string[]', Mounts: [{ Source: 'string', Target: 'string', Subpath: 'string' }] }],
+  Volumes: [{ Name: 'string', Group: 'string' }],
+  Sources: [
+    {
+      ...LOCAL_PATH,
+      Volume: 'string',
+      RelativePath: 'string',
+      NewVersion: 'string',
+      Error: 'string',
+      DiskBytes: 'uint64',
+      Digest: 'string',
+      Permissions: 'string',
+      Fingerprint: 'string',
+      Origin: 'string',
+      MissingFile: 'string',
+      Replaces: 'boolean',
+      IsSent: 'boolean',
+    },
+  ],
+  Files: [{ ...LOCAL_PATH, Repository: 'string', StoredVersions: 'string[]', SameVersions: 'string[]' }],
+  HostPaths: [{ Paths: 'string[]', Services: 'string[]', Volumes: 'string[]' }],
+  AcceptedRemovals: 'string[]',
+} as const satisfies Record<keyof CheckoutJson, Shape[string]>
+
+/** A record and a revision have to fit into one Raft entry together. */
+const MANIFEST_BYTES_MAX = 256 * 1024
+
 type Fields = Readonly<Record<string, unknown>>
 
 const storedName = (field: string): string => field.replace(/ID$/, 'Id').replace(/^./, (first) => first.toLowerCase())
@@ -52,20 +96,36 @@ const toJson = (message: object, shape: Shape): Fields =>
     }),
   )
 
-/** A field that is absent gets its zero value. */
-const fromJson = (json: object, shape: Shape): Fields =>
+/** Copies the fields of a shape, under the names that `rename` gives them. One that is absent gets its zero value. */
+const fromJson = (json: object, shape: Shape, rename: (field: string) => string): Fields =>
   Object.fromEntries(
     Object.entries(shape).map(([field, kind]) => {
       const [value, item] = [(json as Fields)[field], itemShape(kind)]
-      if (item) return [storedName(field), ((value ?? []) as object[]).map((each) => fromJson(each, item))]
-      const zero = { string: '', boolean: false, uint64: 0 }[kind as string] ?? []
-      return [storedName(field), value ?? zero]
+      if (item) return [rename(field), ((value ?? []) as object[]).map((each) => fromJson(each, item, rename))]
+      const zero = { string: '', boolean: false, uint64: 0, uint32: 0, map: {} }[kind as string] ?? []
+      return [rename(field), typeof value === 'bigint' ? Number(value) : (value ?? zero)]
     }),
   )
 
-/** `json` must have been checked against `MANIFEST`. */
-export const manifestFrom = (json: Partial<ManifestJson>): ProjectManifest =>
-  ProjectManifest.create({ ...fromJson(json, MANIFEST), shoalFileText: json.ShoalFileText ?? null })
+/** Both parts must have been checked against their shapes. @throws invalid */
+export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partial<CheckoutJson>): ProjectRequest {
+  const fields = { ...fromJson({ ...json, Paths: [] }, MANIFEST, storedName), shoalFileText: json.ShoalFileText ?? null }
+  const manifest = ProjectManifest.create(fields)
+  if (!isObjectText(manifest.settings || '{}')) throw invalid('badBody', 'deployment.Manifest.Settings: give a JSON object')
+  // The names of the services follow from the stack's in nearly all cases, so a very large project does without them.
+  const fitting = [manifest, { ...manifest, services: [] }].find((m) => ProjectManifest.encode(m).length <= MANIFEST_BYTES_MAX)
+  if (!fitting)
+    throw invalid('limitExceeded', `the manifest has more than ${binarySize(MANIFEST_BYTES_MAX)}: divide the project into several`)
+  return { manifest: fitting, checkout: JSON.stringify(fromJson(checkout, CHECKOUT, (field) => field)) }
+}
+
+function isObjectText(text: string): boolean {
+  try {
+    return JSON.parse(text)?.constructor === Object
+  } catch {
+    return false
+  }
+}
 
 export const projectRecordJson = ({ id, manifest, hostPaths, takeover }: ProjectRecord): ProjectRecordJson => ({
   Name: id,

@@ -8,7 +8,7 @@ import { unavailable, unlessAborted } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
 import { clientGone } from '../streams.js'
 import { forward } from './forward.js'
-import { requestJsonLines } from './json-lines.js'
+import { requestJsonLines } from '../../common/json-lines-request.js'
 
 /** Returns a node's JSON response. */
 export async function getFromNode<T>(m: ApiModules, nodeId: string, path: string, signal: AbortSignal): Promise<T> {

@@ -105,15 +105,15 @@ export class Context {
   }
 
   /** The Compose files and the files of variables that the flags choose, and the project's directory. */
-  projectFiles(): Pick<FoundProject, 'files' | 'envFiles' | 'directory'> {
+  projectFiles(): Pick<FoundProject, 'files' | 'envFiles' | 'directory' | 'lookup'> {
     return this.#discover()
   }
 
   #fullProject: Project | null = null
 
   /** The project with all its services. Without `options`, the files are only read once. */
-  fullProject(options?: Partial<ProjectOptions>): Project {
-    const load = (): Project => loadProject(disk, { ...this.#discover(), warn: this.warn, ...options })
+  fullProject(options?: Partial<ProjectOptions>, files = disk): Project {
+    const load = (): Project => loadProject(files, { ...this.#discover(), warn: this.warn, ...options })
     if (options) return reading(load)
     this.#fullProject ??= reading(load)
     return this.#fullProject

@@ -1,15 +1,21 @@
 // The interfaces between the steps of `shoal deploy`, which translates a Compose project into an ordinary stack.
-import type { Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 
-/** The flags of `shoal deploy` that decide what happens to local data. */
+/** The flags of `shoal deploy` that `stack deploy` lacks. */
 export interface DataFlags {
   /** Whether a new volume starts as a copy of its local path. If absent, a large copy needs a confirmation. */
   readonly data?: 'copy' | 'empty'
   /** Local paths that replace the cluster's data, which is kept as a former copy. */
   readonly replace?: readonly string[]
+  /** Paths and volumes whose data in the cluster a takeover may replace with that of the containers. */
+  readonly takeOver?: readonly string[]
+  /** Files and paths of the last deploy that this one does without. */
+  readonly allowMissing?: readonly string[]
+  /** Removals need no confirmation. */
+  readonly yes?: boolean
+  readonly json?: boolean
   readonly dryRun?: boolean
   readonly detach?: boolean
 }
@@ -38,21 +44,4 @@ export interface DataSource {
   readonly subdirectories?: readonly string[]
   /** Files below the source on which others are mounted, relative to it. A missing one is created empty. */
   readonly placeholderFiles?: readonly string[]
-}
-
-/** A planned step of the translation. Planning changes nothing, so a dry run ends with it. */
-export interface PlannedStep {
-  /** The project with this step's changes, for the checks and a dry run. */
-  readonly project: Project
-  /** The lines that the deploy's plan prints for this step. */
-  readonly lines: readonly string[]
-  /**
-   * Sends what the cluster needs before the deployment is submitted, and returns the project to submit.
-   * It can be repeated after a failure.
-   */
-  apply(): Promise<Project>
-  /** Runs after the deployment has succeeded. */
-  finish?(): Promise<void>
-  /** Reverts `apply` after a failure or Ctrl-C. If a step has this, Ctrl-C cancels the deployment first. */
-  undo?(): Promise<void>
 }

@@ -1,9 +1,6 @@
 // The requests that create a project's volumes before its services, and ask about their contents.
 import { randomBytes } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
-import { isUnknownRoute } from '../../common/api/engine-client.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { type FindFile, STACK, serviceSpec } from '../../compose/stack/index.js'
@@ -18,12 +15,8 @@ export const newVersionId = (): string => randomBytes(8).toString('hex')
 
 export const sourcePath = (volume: string): string => `/shoal/volumes/${encodeURIComponent(volume)}/source`
 
-export function sourceStatus({ api }: DeployContext, volume: string): Promise<SourceStatus> {
-  return api.get<SourceStatus>(sourcePath(volume)).catch((error: unknown) => {
-    if (!isUnknownRoute(error)) throw error
-    throw new Exit(1, `a writable path of the project needs ${versionNeededFor(VOLUME_SOURCES)}: upgrade ${api.host}`)
-  })
-}
+export const sourceStatus = ({ api }: DeployContext, volume: string): Promise<SourceStatus> =>
+  api.get<SourceStatus>(sourcePath(volume))
 
 /** Has the leader give the project's groups a home. `nodeId` is "" if the leader chooses it. */
 export async function createVolumes({ api }: DeployContext, project: Project, nodeId: string): Promise<void> {

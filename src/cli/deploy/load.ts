@@ -1,11 +1,12 @@
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { SHOAL_FILE } from '../../common/rules/project-labels.js'
 import { type Project, withoutUnused } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 
-/** The file with a project's settings for the swarm, which `shoal protect` writes. */
-export const SHOAL_FILE = 'compose.shoal.yaml'
+export { SHOAL_FILE }
+
 const SPELLINGS = [SHOAL_FILE, 'compose.shoal.yml', 'docker-compose.shoal.yaml', 'docker-compose.shoal.yml']
 
 /** The path of the project's compose.shoal.yaml, beside its first Compose file. It need not exist. */

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import { existsSync, lstatSync, readlinkSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
+import { isPlaceholder } from '../../common/api/project-plan.js'
 import {
   decodeName,
   type Tree,
@@ -36,6 +37,8 @@ export interface LocalSource {
   readonly diskBytes: number
   /** The number of entries other than directories. */
   readonly fileCount: number
+  /** The number of files that are neither empty nor placeholders. */
+  readonly contentFileCount: number
   /** A digest of who may read and execute each entry. */
   readonly permissionsDigest: string
   /** Warnings about what a copy lacks, to print when the source is sent. */
@@ -109,7 +112,7 @@ export function realPath(path: string): string {
 async function summarize(tree: SourcePath, options: ScanOptions): Promise<Omit<LocalSource, 'digest' | 'archive'>> {
   const project = realPath(options.projectDirectory)
   const permissions = createHash('sha256')
-  const totals = { sizeBytes: 0, diskBytes: 0, fileCount: 0 }
+  const totals = { sizeBytes: 0, diskBytes: 0, fileCount: 0, contentFileCount: 0 }
   // One example of each kind is enough.
   const warnings = new Map<TreeEntry['type'], string>()
   for await (const entry of walkTree(tree, options.signal)) {
@@ -119,6 +122,7 @@ async function summarize(tree: SourcePath, options: ScanOptions): Promise<Omit<L
     permissions.update(`${readPermissions(entry)}\n`)
     if (type !== 'directory') totals.fileCount++
     if (type === 'file' && stats) {
+      if (stats.size > 0 && !isPlaceholder(entry.name)) totals.contentFileCount++
       totals.sizeBytes += stats.size
       totals.diskBytes += Math.min(stats.size, stats.blocks * 512)
     }

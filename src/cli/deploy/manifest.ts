@@ -1,5 +1,7 @@
 // The manifest of a project: what the cluster stores about a deploy (docs/internals/projects.md).
-import { relative } from 'node:path'
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import {
   type ManifestJson,
@@ -9,12 +11,14 @@ import {
 } from '../../common/api/project.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import type { Project } from '../../compose/index.js'
+import { serviceKey } from '../../compose/translate/index.js'
 import type { Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { stackPath } from '../stack/history.js'
+import type { Definition } from './definition.js'
 
 /** Reads a project's record; null if it has none. @throws Exit if the manager is too old for `shoal deploy` */
-export const fetchProjectRecord = (api: Api, stack: string): Promise<ProjectRecordJson | null> =>
+export const fetchProjectRecord = (api: Pick<Api, 'get'>, stack: string): Promise<ProjectRecordJson | null> =>
   api.get<ProjectRecordJson>(`${stackPath(stack)}/project`).catch((error: unknown) => {
     if (isUnknownRoute(error))
       throw new Exit(
@@ -25,10 +29,43 @@ export const fetchProjectRecord = (api: Api, stack: string): Promise<ProjectReco
     throw error
   })
 
-/** Describes a project for its record. */
-export const manifestOf = (project: Project, images: readonly ProjectImageJson[]): Partial<ManifestJson> => ({
-  Files: project.files.map((path) => relative(project.directory, path)),
-  Profiles: project.profiles,
-  Settings: project.extensions['x-shoal'] ? JSON.stringify(project.extensions['x-shoal']) : '',
-  Images: images,
-})
+/** Returns a function that gives a service of the translated project its key in the Compose file. */
+export function declaredNames(declared: Project): (service: string) => string {
+  const names = new Map(Object.keys(declared.services).map((name) => [serviceKey(declared, name), name]))
+  return (service) => names.get(service) ?? service
+}
+
+/** Describes a project for its record. The leader adds the paths. */
+export function manifestOf(
+  { project: declared, manifest }: Definition,
+  translated: Project,
+  images: readonly ProjectImageJson[],
+): Partial<ManifestJson> {
+  const { name, extensions, profiles, directory } = declared
+  const nameOf = declaredNames(declared)
+  return {
+    ...manifest,
+    Profiles: profiles,
+    GitCommit: gitCommit(directory),
+    Settings: extensions['x-shoal'] ? JSON.stringify(extensions['x-shoal']) : '',
+    Services: Object.entries(translated.services).map(([key, { depends_on: dependencies = {} }]) => ({
+      Name: nameOf(key),
+      Service: `${name}_${key}`,
+      DependsOn: Object.entries(dependencies).map(([other, { condition = '', required = true }]) => ({
+        Service: `${name}_${other}`,
+        Condition: condition,
+        IsOptional: !required,
+      })),
+    })),
+    Images: images,
+  }
+}
+
+/** The commit that is checked out; "" outside a repository, and without git. */
+function gitCommit(directory: string): string {
+  const isInRepository = (path: string): boolean =>
+    existsSync(join(path, '.git')) || (path !== dirname(path) && isInRepository(dirname(path)))
+  if (!isInRepository(directory)) return ''
+  const { status, stdout } = spawnSync('git', ['rev-parse', '--verify', 'HEAD'], { cwd: directory, encoding: 'utf8' })
+  return status === 0 ? stdout.trim() : ''
+}

@@ -2,7 +2,7 @@
 import type { Project } from '../../compose/index.js'
 import { type Api, ApiError } from '../api.js'
 import { BACKUP_LABEL } from '../deploy/protection.js'
-import { fetchStandbyShortage } from '../deploy/standby-hosts.js'
+import { fetchStandbyShortage } from './standby-hosts.js'
 import { getGateway } from '../gateway/summary.js'
 import type { Protection } from './summary.js'
 

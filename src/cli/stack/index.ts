@@ -173,7 +173,7 @@ function registerOperations(parent: Command, cli: Cli): void {
     .argument('<stack>')
     .argument('[revision]')
     .option('--with-data', "also return the volumes to that revision's restore point, which discards later writes")
-    .option('-f, --force', 'with --with-data: do not prompt for confirmation')
+    .option('-f, --force', "do not prompt for confirmation of --with-data, or of a project's removals")
     .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')
     .option('--dry-run', 'validate and show the planned changes without applying them')
     .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')

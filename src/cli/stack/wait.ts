@@ -30,6 +30,8 @@ export interface FollowOptions {
   readonly timeoutSeconds?: number | undefined
   /** Adds the last lines of tasks to the progress and to the error. */
   readonly logs?: StepLogs | undefined
+  /** Receives each state of the deployment, after its services are shown. */
+  readonly onRead?: (deployment: DeploymentJson) => void
 }
 
 /** The failure of a deploy whose rollback has run, with or without success. */
@@ -56,7 +58,7 @@ export async function waitForStack(api: Api, options: Omit<FollowOptions, 'id'>,
 /** @throws Exit unless the deployment succeeds */
 export async function followDeployment(
   poller: Poller,
-  { stack, id, detach = false, timeoutSeconds = Number.POSITIVE_INFINITY, logs }: FollowOptions,
+  { stack, id, detach = false, timeoutSeconds = Number.POSITIVE_INFINITY, logs, onRead }: FollowOptions,
   progress: RowProgress,
 ): Promise<void> {
   const { clock } = poller
@@ -70,7 +72,10 @@ export async function followDeployment(
     return deployment
   }
   const statusOf = (deployment: DeploymentJson, nowMs: number): OperationStatus => {
-    const { ID, State, Services = [] } = deployment
+    const { ID, State, Phases = [] } = deployment
+    // The steps of the services wait for the phases before theirs.
+    const isDue = !Phases.some(({ Name, State: state }) => Name === 'services' && (state === 'pending' || state === 'skipped'))
+    const Services = (isDue && deployment.Services) || []
     if (State === 'superseded' || State === 'cancelled') return failed(failureText(stack, deployment))
     const { DataRestore } = deployment
     const restoreText = DataRestore?.Complete ? 'Restored' : 'Restoring'
@@ -80,7 +85,7 @@ export async function followDeployment(
     const isRollback = State === 'rolling_back' || State === 'rolled_back' || State === 'rollback_failed'
     if (shownPhase !== `${ID} ${isRollback}`) {
       if (isRollback) progress.warn(`${printableLines(deployment.Error)}\nRolling back the stack.`)
-      // A rollback has a step for every updated service that is no job.
+      // A rollback has a step for every updated service, except for jobs that run once.
       for (const [name, { last }] of isRollback ? rows : [])
         if (last?.Action === 'update' && isWritten(last) && !Services.some((step) => step.Name === name))
           progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
@@ -92,7 +97,9 @@ export async function followDeployment(
       if (!rows.has(step.Name)) rows.set(step.Name, new ServiceRow(progress, style))
       rows.get(step.Name)!.show(step, nowMs)
     }
-    if (State === 'succeeded' || (detach && !isRollback && Services.every(isWritten))) return { state: 'completed' }
+    onRead?.(deployment)
+    if (State === 'succeeded') for (const line of pathLines(deployment)) progress.warn(line)
+    if (State === 'succeeded' || (detach && isDue && !isRollback && Services.every(isWritten))) return { state: 'completed' }
     if (!isInProgress(deployment)) {
       const text = failureText(stack, deployment) + (logs?.failureText() ?? '') + dataRemedy(stack, deployment)
       throw isRollback ? new RolledBack(1, text) : new Exit(1, text)
@@ -130,10 +137,30 @@ const dataRemedy = (stack: string, { DataRevision, DataRestore }: DeploymentJson
     ? `\nIf the deploy has damaged data, this returns to the data from before it, and discards the writes since then: shoal stack rollback --with-data ${stack} ${DataRevision}`
     : ''
 
-function failureText(stack: string, { State, Error: cause, RollbackError }: DeploymentJson): string {
+/** The leader's messages about writable paths, without those that an error has. */
+export const pathLines = ({ Paths = [], Error: error, RollbackError }: DeploymentJson): string[] =>
+  Paths.flatMap(({ Message }) => (`${error}\n${RollbackError}`.includes(Message) ? [] : printable(Message)))
+
+const failureText = (stack: string, deployment: DeploymentJson): string =>
+  [stateText(stack, deployment), ...pathLines(deployment), ...phaseLines(deployment)].join('\n')
+
+/** What a deployment that has not succeeded has done to the data in its other phases. */
+const phaseLines = ({ Phases = [] }: DeploymentJson): string[] =>
+  Phases.flatMap(({ Name, State, Message }) => {
+    if (Name === 'undo') return State === 'running' ? 'The leader is undoing the takeover.' : Message ? printableLines(Message) : []
+    if (Name !== 'convert' || Message === '') return []
+    return State === 'succeeded' ? `The conversion stays. ${printable(Message)}` : State === 'skipped' ? printable(Message) : []
+  })
+
+function stateText(
+  stack: string,
+  { State, Error: cause, RollbackError, Services = [], Paths }: DeploymentJson,
+): string {
   const error = printableLines(cause)
   if (State === 'failed') return error
   if (State === 'rolled_back') return `the deploy failed and was rolled back: ${error}`
+  if (State === 'rollback_failed' && Paths && Services.every((step) => step.State === 'converged'))
+    return `the deploy failed: ${error}\nits services were rolled back, but not all files: ${printableLines(RollbackError)}`
   if (State === 'rollback_failed')
     return `the deploy failed: ${error}\nits rollback failed too: ${printableLines(RollbackError)}`
   const next = State === 'superseded' ? `. To follow that: shoal stack wait ${stack}` : ''

@@ -62,6 +62,8 @@ export interface LocalPathJson {
 /** A writable path. */
 export interface CheckoutSource extends LocalPathJson {
   readonly Volume: string
+  /** The way from the project's directory to it. */
+  readonly RelativePath: string
   /** The id of the version that this deploy would make. */
   readonly NewVersion: string
   /** Why the path cannot be read, or "". */

@@ -1,5 +1,5 @@
-// The remedy for a volume whose data lacks the size or group in its labels. Warnings of the API are plain text, so the
-// command recognizes it by its wording.
+// The remedy for a volume whose data lacks the size or group in its labels. The command of 0.5.0 recognizes it by its
+// wording, so that has to stay.
 
 import { type SafeStep, step } from './remedy.js'
 
@@ -15,5 +15,5 @@ export interface PendingConversion {
 export const conversionStep = (volume: string, host: string, effect = ''): SafeStep =>
   step`convert it with \`shoal volume move ${volume} ${host}\`${effect}`
 
-/** Whether a warning asks for a conversion, which `shoal deploy` performs itself. */
-export const asksForConversion = (warning: string): boolean => warning.includes(START)
+/** Whether a remedy names the move that converts a volume, which a deployer may run. */
+export const asksForConversion = (text: string): boolean => text.includes(START)

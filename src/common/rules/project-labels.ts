@@ -4,3 +4,5 @@
 export const PATH_LABEL = 'shoal.path'
 /** The value of the label shoal.group for all data of a project. */
 export const DATA_GROUP = 'data'
+/** The file with a project's settings for the swarm, which `shoal protect` writes. */
+export const SHOAL_FILE = 'compose.shoal.yaml'

@@ -32,7 +32,6 @@ interface MountedVolume {
 }
 
 interface ConversionRequest {
-  readonly stack: string
   readonly specs: readonly ServiceSpec[]
   /** The node whose copy counts if several have a volume without a home. */
   readonly nodeId?: string | undefined

@@ -1,4 +1,4 @@
-// The phase of a deployment that converts data. Each function decides one step, and writes it.
+// The phase of a deployment that converts data.
 import {
   type Caller,
   type Deployment,
@@ -12,6 +12,7 @@ import {
 } from '#proto'
 import { labelledSizeBytes, ShoalError } from '../../common/index.js'
 import { clusterMs, hostnameOf, isJob, isWanted, millis, stateOf } from '../objects/index.js'
+import { checkCopyQuota } from '../quotas/index.js'
 import { isRestricted } from '../stack-policy/index.js'
 import { authorizeConversion } from '../stack-policy/volume-copies.js'
 import { nameOf } from '../stacks/steps.js'
@@ -35,10 +36,13 @@ const movedName = ({ name, regrouped }: PlannedConversion): string => regrouped[
 /** @throws forbidden unless the user may convert the volumes */
 export function authorizeConversions(view: ReadView, caller: Caller | null, all: readonly PlannedConversion[]): void {
   if (!isRestricted(caller)) return
-  for (const conversion of all) authorizeConversion(view, caller, { name: movedName(conversion), node: conversion.nodeId })
+  for (const conversion of all) {
+    authorizeConversion(view, caller, { name: movedName(conversion), node: conversion.nodeId })
+    checkCopyQuota(view, caller, movedName(conversion), 'conversion')
+  }
 }
 
-/** Begins all conversions, and waits for them. */
+/** Begins all conversions, and waits for them. The scheduler holds the tasks that they stop (volume-model/point-waits.ts). */
 export function advanceConversions({ tx, deployment, caller, newId }: PhaseContext): PhaseStep {
   const conversions = deployment.project!.conversions.map((conversion) =>
     conversion.moveId ? conversion : begin(tx, conversion, { caller, newId, deployment }),
@@ -107,8 +111,8 @@ function statusOf(tx: Transaction, deployment: Deployment, conversion: PlannedCo
   if (moving) {
     const blockedMs = clusterMs(tx.now) - clusterMs(moving.move?.blockedStop?.since ?? tx.now)
     if (blockedMs > (deployment.options?.timeoutMs ?? Number.POSITIVE_INFINITY))
-      cancelMove(tx, movedName(conversion), millis(tx.now), `timeout: ${moving.move!.blockedStop!.message}`)
-    return running(moving.move?.blockedStop?.message ?? 'copying while the tasks run')
+      cancelMove(tx, movedName(conversion), millis(tx.now), `timeout: ${moving.move!.blockedStop!.cause}`)
+    return running(moving.move?.blockedStop?.cause ?? 'copying while the tasks run')
   }
   const ended = volumes.find(({ lastMove }) => lastMove?.id === moveId)?.lastMove
   // A group that was to be new is removed when its move fails.

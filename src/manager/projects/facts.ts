@@ -9,6 +9,7 @@ import { isRestricted } from '../stack-policy/index.js'
 import { ownVolumeFilter, requireOwnVolume } from '../stack-policy/volumes.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
+import { lacksWantedVersion } from '../volume-model/sources.js'
 import { locateSource } from '../volumes/locate-source.js'
 import type { NodeFacts } from './contract.js'
 import { neededConversions } from './conversions.js'
@@ -82,7 +83,7 @@ async function inspect(modules: NodeModules, view: ReadView, name: string): Prom
     return {
       Contents: node && (await ask(node.id)),
       Hostname: node ? hostnameOf(node) : '',
-      WantedVersion: volume?.source?.version ?? '',
+      WantedVersion: volume?.source && !lacksWantedVersion(view, volume) ? volume.source.version : '',
     }
   } catch (error) {
     return ShoalError.from(error)
@@ -93,12 +94,12 @@ async function inspect(modules: NodeModules, view: ReadView, name: string): Prom
 async function measureConversions(
   modules: NodeModules,
   view: ReadView,
-  { stack, services, caller }: DeployRequest,
+  { services, caller }: DeployRequest,
 ): Promise<Map<string, number>> {
   const isOwn = isRestricted(caller) ? ownVolumeFilter(view, caller) : () => true
   const measured = new Map<string, number>()
   const specs = services.map(({ spec }) => spec!)
-  for (const { name, copies } of neededConversions(view, { stack, specs })) {
+  for (const { name, copies } of neededConversions(view, { specs })) {
     const sizes = await Promise.all(
       copies.map(async ({ node, copy }) => {
         const path = `/shoal/node/volume-copies?${new URLSearchParams({ size: 'true', name: copy.name })}`

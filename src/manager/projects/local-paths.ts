@@ -3,7 +3,7 @@ import { basename } from 'node:path'
 import { type DeploymentStep, type Mount, ProjectPath, type ServiceSpec, StepAction } from '#proto'
 import type { CheckoutFiles, CheckoutSource, PathPlan, Upload } from '../../common/api/project-plan.js'
 import { ShoalError } from '../../common/index.js'
-import { labelledVersion } from '../../common/rules/source-label.js'
+import { labelledVersion, NO_VERSION } from '../../common/rules/source-label.js'
 import { SMALL_SOURCE_BYTES, type SourceStatus } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
 import { servicesOf } from '../stacks/steps.js'
@@ -12,9 +12,6 @@ import { type PlanContext, refusal } from './contract.js'
 import { mountsOf } from './record.js'
 import { type Decision, decide } from './source-decision.js'
 import type { HostCopy } from './takeover-mounts.js'
-
-/** The label of a volume to which nothing was sent. */
-const NO_VERSION = '0000000000000000'
 
 /** A path in the plan, in the record, and as an upload. */
 export interface PlannedPath {

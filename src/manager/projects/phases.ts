@@ -83,16 +83,18 @@ export function recordSteps(tx: Transaction, { stack }: Deployment, steps: reado
   recordHostPaths(tx, [...steps.map((s) => s.previousSpec), ...steps.map((s) => s.spec)])
 }
 
-/** Updates the record for a deployment that has its final state. Returns the deployment to store. */
-export function endProjectDeployment(tx: Transaction, ended: Deployment): Deployment {
+/** Updates the record for a deployment that has its final state. `isRestored`: its services were rolled back. Returns the deployment to store. */
+export function endProjectDeployment(tx: Transaction, ended: Deployment, isRestored: boolean): Deployment {
   const steps = stepsOf(tx, { ...ended, firstStep: 0, stepCount: ended.firstStep || ended.stepCount })
   const changes = steps.filter((s) => s.action !== StepAction.STEP_KEEP && isApplied(s))
-  recordManifest(tx, ended, changes.length > 0)
+  recordManifest(tx, ended, { hasChanged: changes.length > 0, isRestored })
   announceRemovals(tx, ended, changes)
   if (!ended.project) return ended
   const isSuccess = ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED
   const phases = ended.project.phases.map((phase): DeploymentPhase => {
     if (!isOpen(phase) || phase.name === 'undo' || (isSuccess && isFollowUp(phase))) return phase
+    if (phase.name === 'convert' && ended.project!.conversions.some(({ moveId }) => moveId))
+      return { ...phase, state: PHASE_SKIPPED, message: 'A conversion that has begun goes on: see `shoal volume ls --cluster`' }
     if (phase.name !== 'services' || phase.state === PHASE_PENDING) return { ...phase, state: PHASE_SKIPPED, message: '' }
     return { ...phase, state: isSuccess ? PHASE_SUCCEEDED : PHASE_FAILED }
   })
@@ -108,15 +110,16 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment): Deploy
 }
 
 /** A deploy without a manifest, as by an earlier release or by `stack deploy`, leaves none: the last one would be wrong. */
-function recordManifest(tx: Transaction, deployment: Deployment, hasChanged: boolean): void {
+function recordManifest(tx: Transaction, deployment: Deployment, { hasChanged, isRestored }: Record<'hasChanged' | 'isRestored', boolean>): void {
   const { stack, state, project, options, baseRevision, author } = deployment
   if (!project && !tx.get('projectRecord', stack)) return
   const revisions = stackRevisions(tx).filter((revision) => revision.stack === stack)
-  if (state === DeploymentState.DEPLOYMENT_ROLLED_BACK) {
+  if (isRestored) {
     const target = revisions.findLast((revision) => revision.number <= baseRevision && hasSucceeded(revision))
     if (target && target.number !== baseRevision) updateRecord(tx, stack, { manifest: target.manifest })
   } else if (project?.manifest) {
-    if (hasChanged || state === DeploymentState.DEPLOYMENT_SUCCEEDED)
+    const isUndone = phaseNamed(deployment, 'undo') !== undefined
+    if ((hasChanged && !isUndone) || state === DeploymentState.DEPLOYMENT_SUCCEEDED)
       updateRecord(tx, stack, { manifest: project.manifest, author })
   } else if (hasChanged) {
     const target = revisions.find(({ number }) => number === options?.rollbackTo)

@@ -100,7 +100,7 @@ export function planWithoutCheckout(
   const phases = manifest ? phasesOf(request, { takeover: null, converts: false }) : (['services'] as const)
   return {
     json: { ...planOfServices(steps, plannedRemovals(input, steps)), Phases: phases },
-    deployment: manifest ? ProjectDeployment.create({ manifest, phases: storedPhases(phases) }) : null,
+    deployment: manifest ? ProjectDeployment.create({ manifest, isAmendment: true, phases: storedPhases(phases) }) : null,
     takeover: null,
   }
 }

@@ -13,7 +13,7 @@ import {
 import type { PhaseName } from '../../common/api/project-plan.js'
 import { isKind, newObjectId, ShoalError, type Timer } from '../../common/index.js'
 import { callerNamed } from '../access/index.js'
-import { equal, hasSucceeded, isDeploying, isLostNode, WorkLoop } from '../objects/index.js'
+import { equal, hasSucceeded, isDeploying, WorkLoop } from '../objects/index.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
@@ -177,7 +177,7 @@ export class ProjectRunner {
 
   async #advanceTakeover({ id: stack, takeover }: ProjectRecord): Promise<void> {
     const { store } = this.modules
-    const { deploymentId, state, hosts } = takeover!
+    const { deploymentId, state } = takeover!
     const deployment = store.view().get('deployment', deploymentId)
     const isEnding = state === TakeoverState.TAKEOVER_REMOVING || state === TakeoverState.TAKEOVER_UNDOING
     // Only a restore of the swarm ends a deployment without its takeover. The containers are of a later time then.
@@ -191,11 +191,9 @@ export class ProjectRunner {
     if (state === TakeoverState.TAKEOVER_UNDOING) this.#jobs.get(`${key}/copy`)?.abort.abort()
     const hasFailed = deployment && phaseNamed(deployment, 'takeover')?.state === PhaseState.PHASE_FAILED
     if (state === TakeoverState.TAKEOVER_DEPLOYING || (hasFailed && !isEnding)) return
-    const running = this.#jobs.get(key) ?? this.#jobs.get(`${key}/copy`)
-    if (running) return
-    const isDown = hosts.some(({ nodeId }) => isLostNode(store.view().get('node', nodeId)))
+    if (this.#jobs.has(key) || this.#jobs.has(`${key}/copy`)) return
     this.#run(state === TakeoverState.TAKEOVER_COPYING ? `${key}/copy` : key, (signal) =>
-      new TakeoverAttempt(this.modules, stack, takeover!, signal).run(isDown),
+      new TakeoverAttempt(this.modules, stack, takeover!, signal).run(),
     )
   }
 

@@ -24,7 +24,10 @@ import type { DataRollbackJson } from '../../common/rules/restore-points.js'
 import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
+import { preparePlan } from '../projects/planner.js'
+import type { ImageModules } from '../projects/protection-phases.js'
 import { projectRecord } from '../projects/record.js'
+import { ProjectRunner } from '../projects/runner.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
@@ -40,7 +43,7 @@ import { type DeploymentStatus, deploymentStatus } from './status.js'
 
 const DESCRIPTION_LENGTH_MAX = 100
 
-export interface HistoryModules extends LeaderCallModules, DeploymentModules {
+export interface HistoryModules extends LeaderCallModules, DeploymentModules, ImageModules {
   /** Resolves when this replica has everything that was committed before. */
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>
 }
@@ -79,12 +82,15 @@ export class StackHistory {
   startLoops(store: Store = this.modules.store): Loop {
     const modules = { ...this.modules, store }
     const loops = { recorder: new RevisionRecorder(modules), runner: new DeploymentRunner(modules) }
+    const amend = async (request: DeployRequest): Promise<unknown> =>
+      loops.runner.accept(request, await preparePlan(modules, request, false))
+    const projects = new ProjectRunner({ ...modules, amend })
     this.#loops = loops
     return {
-      stop: () => {
+      stop: async () => {
         this.#loops = null
         loops.recorder.stop()
-        return loops.runner.stop()
+        await Promise.all([projects.stop(), loops.runner.stop()])
       },
     }
   }
@@ -101,15 +107,15 @@ export class StackHistory {
     await this.#calls.call('Checkpoint', { ...request, author: caller?.user ?? '' })
   }
 
-  /** Starts a deployment, and returns warnings. */
-  async deploy(request: DeployRequest): Promise<readonly string[]> {
-    return (await this.#submit(request, false)).warnings
+  /** Starts a deployment. */
+  deploy(request: DeployRequest): Promise<DeployResponse> {
+    return this.#submit(request, false)
   }
 
   /** Returns or throws what `deploy` would, and changes nothing. Null if the leader is too old for that. */
-  async dryRun(request: DeployRequest): Promise<readonly string[] | null> {
+  async dryRun(request: DeployRequest): Promise<DeployResponse | null> {
     try {
-      return (await this.#submit(request, true)).warnings
+      return await this.#submit(request, true)
     } catch (e) {
       if (isUnknownMethod(e)) return null
       throw e
@@ -126,8 +132,9 @@ export class StackHistory {
     const size = { services: services.length, resources, bytes: encoded.length }
     checkStackSize(stack, size)
     const exceeded = exceededStackLimit(stack, size, LIMITS_OF_0_3_0)
-    if (!exceeded) return isDryRun ? this.#calls.read('DryRunDeploy', request) : this.#calls.call('Deploy', request)
-    requireManagers(view, 'large-stacks', `${exceeded}: a larger deployment`)
+    // The plan of a project waits for nodes, which can take longer than a call's deadline.
+    if (!exceeded && !request.project) return isDryRun ? this.#calls.read('DryRunDeploy', request) : this.#calls.call('Deploy', request)
+    if (exceeded) requireManagers(view, 'large-stacks', `${exceeded}: a larger deployment`)
     // Because of its id, the request can be repeated at the next leader as a read can.
     return link.read(
       () => this.#accept(request, isDryRun),
@@ -138,7 +145,14 @@ export class StackHistory {
   async #accept(request: DeployRequest, isDryRun: boolean): Promise<DeployResponse> {
     // A dry run needs the loops too: only then has this manager applied all earlier commits.
     const { runner } = this.#leader()
-    return { warnings: await (isDryRun ? validateDeployment(this.modules, request) : runner.accept(request)), plan: '' }
+    requireStack(request.caller, request.stack)
+    const planner = await preparePlan(this.modules, request, isDryRun)
+    const { warnings, plan } = await (isDryRun
+      ? validateDeployment(this.modules, request, planner)
+      : runner.accept(request, planner))
+    // Other clients do not read the plan.
+    const removals = request.project ? [] : (plan?.json.Removals ?? []).map(({ Message }) => `Remove ${Message}`)
+    return { warnings: [...warnings, ...removals], plan: plan ? JSON.stringify(plan.json) : '' }
   }
 
   /** Cancels the deployment with this id, or else the one in progress. */

@@ -7,6 +7,7 @@ import {
   StackRevision,
 } from '#proto'
 import { newObjectId, runAtOnce, type Steps } from '../../common/index.js'
+import { SOURCE_REPORTS } from '../../common/rules/source-label.js'
 import {
   equal,
   hasSucceeded,
@@ -18,6 +19,7 @@ import {
   stackRevisions,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { wantedVersions } from '../volume-model/sources.js'
 import { hasFailedSince, isRunningWithoutFailure, outcomeOf } from './convergence.js'
 import { historyLimit, storedRevision, storeSpecs } from './revision-specs.js'
 import { nameOf, servicesOf, specNamed } from './steps.js'
@@ -129,6 +131,9 @@ export function record(tx: Transaction, revision: NewRevision): number {
   return kept.at(-1)?.number ?? 0
 }
 
+const versionFields = (view: ReadView, { services }: NewRevision): Partial<Pick<StackRevision, 'sourceVersions'>> =>
+  managersSupport(view, SOURCE_REPORTS) ? { sourceVersions: wantedVersions(view, services) } : {}
+
 /** Stores what is now known about the last revision, which has the same services. */
 function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: NewRevision): void {
   const { outcome, isPartial, after, replacedIn } = revision
@@ -140,6 +145,7 @@ function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: N
   const next = {
     ...last,
     manifest: manifestOf(tx, last.stack),
+    ...((outcome === OUTCOME_SUCCEEDED || last.outcome !== OUTCOME_SUCCEEDED) && versionFields(tx, revision)),
     ...(managersSupport(tx, 'deployments') && isDecided && mayChange && { outcome }),
     ...(replacedIn && isOpen && !isPartial && { ranUntilReplaced: isReplacedRunning(revision, kept.slice(0, -1)) }),
   }
@@ -165,6 +171,7 @@ function append(
     services: [...services],
     specIds,
     manifest: manifestOf(tx, stack),
+    ...versionFields(tx, revision),
     authors: [...authors],
     ranUntilReplaced: isReplacedRunning(revision, kept),
     ...(managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }),

@@ -31,3 +31,7 @@ export function plannedLabels(view: View, name: string): Readonly<Record<string,
   }
   return undefined
 }
+
+/** The volumes that deployments take into or out of groups. No service may mount them yet. */
+export const plannedMembers = (view: View): string[] =>
+  convertingDeployments(view).flatMap(({ project }) => project!.conversions.flatMap(({ regrouped }) => regrouped))

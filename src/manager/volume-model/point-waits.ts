@@ -1,9 +1,11 @@
-// The tasks that wait for a restore point, or for its restore, whether or not they mount the volume. Pure.
-import { type Deployment, type Service, StepAction, type Task } from '#proto'
+// The tasks that wait for a restore point or for its restore, whether or not they mount the volume, or for their
+// service's update after a conversion. Pure.
+import { type Deployment, type Service, StepAction, StepState, type Task } from '#proto'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
-import { isDeploying } from '../objects/index.js'
+import { isDeploying, isDirty } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { volumeName } from './lookup.js'
+import { findVolume, volumeName } from './lookup.js'
+import { convertingDeployments } from './planned-conversions.js'
 
 /** Returns the existing services that a deployment changes or removes. */
 export function changedServices(view: ReadView, { id, stepCount }: Deployment): Service[] {
@@ -22,5 +24,29 @@ export function pointWaits(view: ReadView): (task: Task) => string | undefined {
   for (const deployment of view.list('deployment'))
     if (isDeploying(deployment) && deployment.dataRestore?.isComplete === false)
       for (const { id } of changedServices(view, deployment)) byService.set(id, "the stack's data is being restored")
-  return (task) => byService.get(task.serviceId) ?? byStack.get(task.serviceAnnotations?.labels[STACK_LABEL] ?? '')
+  const converted = new Map(convertingDeployments(view).flatMap((deployment) => stoppedByConversion(view, deployment)))
+  const awaitsUpdate = (task: Task): boolean => {
+    const state = converted.get(task.serviceId)
+    return state === StepState.STEP_APPLIED
+      ? isDirty(task, view.get('service', task.serviceId)!, null)
+      : state === StepState.STEP_PENDING
+  }
+  return (task) =>
+    byService.get(task.serviceId) ??
+    byStack.get(task.serviceAnnotations?.labels[STACK_LABEL] ?? '') ??
+    (awaitsUpdate(task) ? 'its data has been converted, and the service is being updated' : undefined)
+}
+
+/** The services that a deployment changes and whose tasks its conversions have stopped, with the states of their steps. */
+function stoppedByConversion(view: ReadView, { id, stepCount, project }: Deployment): [string, StepState][] {
+  const moveIds = project!.conversions.map(({ moveId }) => moveId)
+  const isConverted = (name: string): boolean => {
+    const lastMove = findVolume(view, name)?.lastMove
+    return lastMove?.error === '' && moveIds.includes(lastMove.id)
+  }
+  return Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${i}`)).flatMap((step) => {
+    const service = step && step.action !== StepAction.STEP_KEEP && view.byName('service', step.name)
+    const isStopped = service && service.spec?.task?.container?.mounts.some(({ source }) => isConverted(source))
+    return isStopped ? [[service.id, step.state]] : []
+  })
 }

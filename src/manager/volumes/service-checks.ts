@@ -1,6 +1,7 @@
 import { MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
-import { SHARED_BY_REPLICAS, WRITERS_LABEL } from '../../common/rules/volume-writers.js'
+import { isOfProject } from '../../common/rules/listening.js'
+import { WRITERS_LABEL } from '../../common/rules/volume-writers.js'
 import { badSpec, equal, matchesConstraints, matchesPlatforms, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
@@ -87,9 +88,10 @@ export function volumeWarnings(view: ReadView, service: Service): string[] {
     if (hasHome)
       return [
         ...warnings,
-        ...(isShared && writers !== 'shared' && isNew(use) && !isAcknowledged(use)
+        // The replicas of a project have shared their data on one host too.
+        ...(isShared && writers !== 'shared' && !isOfProject(spec?.task) && isNew(use) && !isAcknowledged(use)
           ? [
-              `${volume} has a home: ${SHARED_BY_REPLICAS}; for a volume for each replica, put {{.Task.Slot}} in its name`,
+              `${volume} has a home: all replicas run on that node and write to it at once; for a volume for each replica, put {{.Task.Slot}} in its name`,
             ]
           : []),
       ]
