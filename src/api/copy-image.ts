@@ -1,7 +1,7 @@
 import { ShoalError } from '../common/index.js'
+import { requestJsonLines } from '../common/json-lines-request.js'
 import type { NodeProxy } from '../manager/index.js'
 import type { OnProgress, ProgressMessage } from '../runtime/index.js'
-import { requestJsonLines } from '../common/json-lines-request.js'
 
 interface ImageCopy {
   readonly reference: string

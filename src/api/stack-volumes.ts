@@ -1,9 +1,9 @@
 // The volumes of a stack on all nodes, for a manager.
 import { type Caller, CopyState, VolumeRequest } from '#proto'
 import { conflict, ShoalError, STACK_LABEL, unavailable } from '../common/index.js'
+import { requestJsonLines } from '../common/json-lines-request.js'
 import { authorizeVolumeRemoval, type ClusterVolume, type NodeProxy, stackOf } from '../manager/index.js'
 import type { ApiModules } from './contract.js'
-import { requestJsonLines } from '../common/json-lines-request.js'
 
 /** How long a node has to list its volumes, and to remove one, in ms. */
 const TIMEOUTS_MS = { GET: 10_000, POST: 600_000 } as const

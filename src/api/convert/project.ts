@@ -39,7 +39,13 @@ export const MANIFEST = {
   PendingLabels: 'string[]',
 } as const satisfies Record<keyof ManifestJson, Shape[string]>
 
-const LOCAL_PATH = { Path: 'string', Exists: 'boolean', FileName: 'string', SizeBytes: 'uint64', FileCount: 'uint32' } as const
+const LOCAL_PATH = {
+  Path: 'string',
+  Exists: 'boolean',
+  FileName: 'string',
+  SizeBytes: 'uint64',
+  FileCount: 'uint32',
+} as const
 
 export const CHECKOUT = {
   Directory: 'string',
@@ -54,7 +60,9 @@ export const CHECKOUT = {
   Data: 'string',
   TakeOver: 'string[]',
   VolumeLabels: 'map',
-  Services: [{ Name: 'string', Constraints: 'string[]', Mounts: [{ Source: 'string', Target: 'string', Subpath: 'string' }] }],
+  Services: [
+    { Name: 'string', Constraints: 'string[]', Mounts: [{ Source: 'string', Target: 'string', Subpath: 'string' }] },
+  ],
   Volumes: [{ Name: 'string', Group: 'string' }],
   Sources: [
     {
@@ -109,13 +117,22 @@ const fromJson = (json: object, shape: Shape, rename: (field: string) => string)
 
 /** Both parts must have been checked against their shapes. @throws invalid */
 export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partial<CheckoutJson>): ProjectRequest {
-  const fields = { ...fromJson({ ...json, Paths: [] }, MANIFEST, storedName), shoalFileText: json.ShoalFileText ?? null }
+  const fields = {
+    ...fromJson({ ...json, Paths: [] }, MANIFEST, storedName),
+    shoalFileText: json.ShoalFileText ?? null,
+  }
   const manifest = ProjectManifest.create(fields)
-  if (!isObjectText(manifest.settings || '{}')) throw invalid('badBody', 'deployment.Manifest.Settings: give a JSON object')
+  if (!isObjectText(manifest.settings || '{}'))
+    throw invalid('badBody', 'deployment.Manifest.Settings: give a JSON object')
   // The names of the services follow from the stack's in nearly all cases, so a very large project does without them.
-  const fitting = [manifest, { ...manifest, services: [] }].find((m) => ProjectManifest.encode(m).length <= MANIFEST_BYTES_MAX)
+  const fitting = [manifest, { ...manifest, services: [] }].find(
+    (m) => ProjectManifest.encode(m).length <= MANIFEST_BYTES_MAX,
+  )
   if (!fitting)
-    throw invalid('limitExceeded', `the manifest has more than ${binarySize(MANIFEST_BYTES_MAX)}: divide the project into several`)
+    throw invalid(
+      'limitExceeded',
+      `the manifest has more than ${binarySize(MANIFEST_BYTES_MAX)}: divide the project into several`,
+    )
   return { manifest: fitting, checkout: JSON.stringify(fromJson(checkout, CHECKOUT, (field) => field)) }
 }
 

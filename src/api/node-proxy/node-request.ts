@@ -5,10 +5,10 @@ import { type Duplex, pipeline } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { unavailable, unlessAborted } from '../../common/index.js'
+import { requestJsonLines } from '../../common/json-lines-request.js'
 import type { ApiModules } from '../contract.js'
 import { clientGone } from '../streams.js'
 import { forward } from './forward.js'
-import { requestJsonLines } from '../../common/json-lines-request.js'
 
 /** Returns a node's JSON response. */
 export async function getFromNode<T>(m: ApiModules, nodeId: string, path: string, signal: AbortSignal): Promise<T> {

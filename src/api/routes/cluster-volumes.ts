@@ -12,6 +12,7 @@ import {
 } from '#proto'
 import type { ClusterVolumeJson, ClusterVolumeListJson, MoveJson } from '../../common/api/cluster-volume.js'
 import { type FailoverJson, invalid, notFound, rfc3339, type StandbyJson, unavailable } from '../../common/index.js'
+import { requestJsonLines } from '../../common/json-lines-request.js'
 import { retirementMs } from '../../common/rules/retired-copy.js'
 import {
   type ClusterVolume,
@@ -26,7 +27,6 @@ import { reportChanged } from '../audit/report.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson } from '../convert/volume.js'
 import { formerCopyJson, protectionJson } from '../convert/volume-protection.js'
-import { requestJsonLines } from '../../common/json-lines-request.js'
 import { pruneRetiredCopies } from '../prune-retired.js'
 import { bool, list, type Query, text } from '../query.js'
 import type { NodeCopiesJson } from './volume-copies.js'

@@ -8,6 +8,7 @@ import {
   ObjectKind,
   type ServiceSpec,
 } from '#proto'
+import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import {
   checkStackSize,
   DEPLOYMENT_LIMITS,
@@ -19,7 +20,6 @@ import {
 } from '../../common/api/deployment.js'
 import type { ManifestJson } from '../../common/api/project.js'
 import { type CheckoutJson, PHASE_STATES, type PhaseName, type PlanJson } from '../../common/api/project-plan.js'
-import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
 import { conditionJson } from '../../common/rules/service-condition.js'
 import { clientOf } from '../audit/subject.js'
@@ -134,7 +134,10 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
 }
 
 /** The plan of a project has all warnings, each with a code. */
-function answerJson(response: DeployResponse | null, found: readonly string[]): { Warnings: string[]; Plan?: PlanJson } {
+function answerJson(
+  response: DeployResponse | null,
+  found: readonly string[],
+): { Warnings: string[]; Plan?: PlanJson } {
   const Warnings = [...(response?.warnings ?? []), ...found]
   if (!response?.plan) return { Warnings }
   const plan = JSON.parse(response.plan) as PlanJson
@@ -167,7 +170,11 @@ const deploymentJson = ({
     })),
   }),
   ...(project?.phases.length && {
-    Phases: project.phases.map(({ name, state, message }) => ({ Name: name as PhaseName, State: PHASE_STATES[state], Message: message })),
+    Phases: project.phases.map(({ name, state, message }) => ({
+      Name: name as PhaseName,
+      State: PHASE_STATES[state],
+      Message: message,
+    })),
   }),
   ...(dataRestore && {
     DataRestore: { ID: dataRestore.id, Volumes: dataRestore.volumes, Complete: dataRestore.isComplete },
@@ -236,7 +243,9 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
     restorePoint: body.RestorePoint ?? '',
     prune: body.Prune ?? false,
     retained: body.Retain ?? [],
-    project: body.Manifest ? projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId }) : null,
+    project: body.Manifest
+      ? projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId })
+      : null,
   })
 }
 
@@ -248,7 +257,10 @@ async function specFrom(
   replaced: readonly string[],
 ): Promise<ServiceSpec> {
   try {
-    return withLabelSettings(withHostAddresses(serviceSpecFrom(await withNetworks(m, json, replaced), auth), json, old), old)
+    return withLabelSettings(
+      withHostAddresses(serviceSpecFrom(await withNetworks(m, json, replaced), auth), json, old),
+      old,
+    )
   } catch (cause) {
     const { kind, code, message } = ShoalError.from(cause)
     throw new ShoalError(kind, code, `service ${json.Name}: ${message}`, {}, { cause })

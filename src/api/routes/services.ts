@@ -146,7 +146,11 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
 }
 
 /** Replaces local network ids by names. Managers know only the predefined networks, by name. */
-export async function withNetworks(m: ApiModules, spec: ServiceSpecBody, replaced: readonly string[] = []): Promise<ServiceSpecBody> {
+export async function withNetworks(
+  m: ApiModules,
+  spec: ServiceSpecBody,
+  replaced: readonly string[] = [],
+): Promise<ServiceSpecBody> {
   for (const n of [...(spec.Networks ?? []), ...(spec.TaskTemplate?.Networks ?? [])]) {
     const local = m.engine.networks
       .networks()

@@ -48,7 +48,7 @@ export async function describeSource(
   const contents = local?.exists ? (await sourceStatus(deploy, Volume).catch(() => null))?.Contents : null
   const sent = contents?.State === 'unchanged' ? contents.Version : null
   const needsDigest =
-    local?.exists &&
+    local &&
     (local.sizeBytes <= SMALL_SOURCE_BYTES ||
       (local.sizeBytes === sent?.SizeBytes && local.fingerprint !== sent.LocalFingerprint))
   const json: CheckoutSource = {
@@ -100,4 +100,3 @@ function exists(path: string): boolean {
     return false
   }
 }
-

@@ -33,7 +33,8 @@ export function findSource(project: Project, sources: readonly DataSource[], fla
   )
 }
 
-export const pathPlanOf = ({ Paths }: PlanJson, source: string): PathPlan => Paths.find(({ Source }) => Source === source)!
+export const pathPlanOf = ({ Paths }: PlanJson, source: string): PathPlan =>
+  Paths.find(({ Source }) => Source === source)!
 
 /** Adds a path's version to its volume's labels, and has the mounts fit the file or directory that it will have. */
 export function withVersion(project: Project, source: DataSource, { Version, FileName }: PathPlan): Project {

@@ -14,7 +14,10 @@ import { shoalFilePath } from './load.js'
 export interface Definition {
   readonly project: Project
   readonly record: ProjectRecordJson | null
-  readonly manifest: Pick<ManifestJson, 'Files' | 'EnvFiles' | 'OtherFiles' | 'Variables' | 'ShoalFile' | 'ShoalFileText'>
+  readonly manifest: Pick<
+    ManifestJson,
+    'Files' | 'EnvFiles' | 'OtherFiles' | 'Variables' | 'ShoalFile' | 'ShoalFileText'
+  >
   readonly checkout: Pick<CheckoutJson, 'NamesFiles' | 'MissingFiles' | 'KeptFiles' | 'UnsetVariables'>
 }
 

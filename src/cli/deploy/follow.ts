@@ -40,7 +40,10 @@ export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (de
   const shown = new Map<string, string>()
   return ({ Phases = [] }) => {
     for (const { Name, State, Message } of Phases) {
-      const isInError = Name === 'undo' ? State !== 'running' : ['takeover', 'convert'].includes(Name) && ['failed', 'skipped'].includes(State)
+      const isInError =
+        Name === 'undo'
+          ? State !== 'running'
+          : ['takeover', 'convert'].includes(Name) && ['failed', 'skipped'].includes(State)
       if (Message === '' || isInError || shown.get(Name) === Message) continue
       shown.set(Name, Message)
       progress.close()
@@ -94,6 +97,8 @@ export async function submitAndFollow(run: StackDeploy, { planned, request, plan
   await withHeartbeat(systemClock, print, async (printStep) => {
     printLine = printStep
     // The deploy has succeeded, whatever becomes of this wait.
-    await followPhases(run, target, show).catch((error: Error) => warn(`the deploy has succeeded, and its standby is still being set up: ${error.message.split('\n')[0]}`))
+    await followPhases(run, target, show).catch((error: Error) =>
+      warn(`the deploy has succeeded, and its standby is still being set up: ${error.message.split('\n')[0]}`),
+    )
   })
 }

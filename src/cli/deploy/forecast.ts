@@ -1,13 +1,7 @@
 // The end of `shoal deploy` for a protected project: what the failure of each host would do to its stack.
 
-import {
-  type FailureForecast,
-  type Forecast,
-  groupByRemedy,
-  impactText,
-  survives,
-} from '../../common/api/forecast.js'
 import type { ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
+import { type FailureForecast, type Forecast, groupByRemedy, impactText, survives } from '../../common/api/forecast.js'
 import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { addManagerCommand } from '../add-manager-command.js'
@@ -17,14 +11,19 @@ import { isProjectData } from './data-group.js'
 import { BACKUP_LABEL, protectionLabels } from './protection.js'
 
 /** Prints the stack's forecast, and what would improve it. */
-export async function printForecast(deploy: DeployContext, project: Project, print: (line: string) => void): Promise<void> {
+export async function printForecast(
+  deploy: DeployContext,
+  project: Project,
+  print: (line: string) => void,
+): Promise<void> {
   const poller = pollerFor(deploy.api, deploy.context.cli)
   const backedUp = Object.values(project.volumes).flatMap(({ name, labels }) => (labels?.[BACKUP_LABEL] ? name : []))
   const { Volumes } = backedUp.length > 0 ? await poller.get<ClusterVolumeListJson>('/shoal/volumes') : { Volumes: [] }
   if (Volumes.some(({ Name, LastBackup }) => backedUp.includes(Name) && LastBackup === null))
     print(`There is no backup yet. To make the first one now: shoal backup run --stack ${project.name}`)
   const forecast = await poller.get<Forecast>('/shoal/forecast')
-  const lacksStandby = Object.values(project.volumes).some(isProjectData) && !standbyIntervalMs(protectionLabels(project))
+  const lacksStandby =
+    Object.values(project.volumes).some(isProjectData) && !standbyIntervalMs(protectionLabels(project))
   const lines = forecastLines(forecast, project.name)
   // On a single host, all reasons have the same remedy.
   const isSingleHost = forecast.Failures.length === 1
@@ -34,10 +33,7 @@ export async function printForecast(deploy: DeployContext, project: Project, pri
 }
 
 /** Formats one stack's forecast. Hosts whose failures have the same result share their lines. Pure. */
-export function forecastLines(
-  { Failures }: Forecast,
-  stack: string,
-): string[] {
+export function forecastLines({ Failures }: Forecast, stack: string): string[] {
   const byResult = new Map<string, { readonly lines: readonly string[]; readonly hosts: string[] }>()
   for (const failure of Failures) {
     const lines = resultLines(failure, stack)

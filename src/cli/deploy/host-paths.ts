@@ -21,7 +21,9 @@ export const colocatedPaths = (
   colocatedMounts(project, mounts).map((together) => ({
     Paths: [...new Set(together.filter(isHostPath).map((mount) => mount.shownSource))],
     Services: [...new Set(together.map((mount) => nameOf(mount.service)))],
-    Volumes: together.flatMap(({ kind, mount }) => (kind === 'volume' ? (project.volumes[mount.source!]?.name ?? []) : [])),
+    Volumes: together.flatMap(({ kind, mount }) =>
+      kind === 'volume' ? (project.volumes[mount.source!]?.name ?? []) : [],
+    ),
   }))
 
 /** The node that the plan has for each service with an absolute path. */
@@ -66,4 +68,3 @@ function colocatedMounts(project: Project, mounts: readonly ClassifiedMount[]): 
   }
   return sets
 }
-

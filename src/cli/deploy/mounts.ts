@@ -29,16 +29,24 @@ export interface ScannedMounts {
 }
 
 /** Classifies the mounts, and scans the local paths. `images` must have resolved and built the services' images. */
-export async function scanMounts(deploy: DeployContext, declared: Project, images: ImageResolver): Promise<ScannedMounts> {
+export async function scanMounts(
+  deploy: DeployContext,
+  declared: Project,
+  images: ImageResolver,
+): Promise<ScannedMounts> {
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, declared, deployed)
   const classified = classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes })
   const { project } = classified
-  const replaced = (deploy.flags.replace ?? []).map((path) => findSource(project, classified.sources, '--replace', path))
+  const replaced = (deploy.flags.replace ?? []).map((path) =>
+    findSource(project, classified.sources, '--replace', path),
+  )
   const files = await describeProjectFiles(deploy, classified)
   const sources = await Promise.all(
-    classified.sources.map((source) => describeSource(deploy, project, { source, replaces: replaced.includes(source) })),
+    classified.sources.map((source) =>
+      describeSource(deploy, project, { source, replaces: replaced.includes(source) }),
+    ),
   )
   return { classified, deployed, files, sources }
 }

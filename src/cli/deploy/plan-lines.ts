@@ -13,7 +13,11 @@ export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJ
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
   const anonymous = (Takeover?.Copies ?? []).filter(({ Volume }) => !volumes.some(({ Source }) => Source === Volume))
   return [
-    ...(Takeover ? [`Takeover from "compose up" on ${Takeover.Hostname}: replace ${Takeover.Containers.join(', ')}, and keep their data`] : []),
+    ...(Takeover
+      ? [
+          `Takeover from "compose up" on ${Takeover.Hostname}: replace ${Takeover.Containers.join(', ')}, and keep their data`,
+        ]
+      : []),
     ...volumes.map(({ Path, Message }) => `Data ${Path}: ${Message}`),
     ...anonymous.map(({ Volume, From }) => `Data ${Volume}: copy ${From}`),
     ...Kept.map(({ Message }) => `Keep ${Message}`),

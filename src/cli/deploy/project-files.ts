@@ -31,7 +31,10 @@ export interface ScannedFiles {
 }
 
 /** Reads the project files, and finds the versions that the cluster has already. */
-export async function describeProjectFiles(deploy: DeployContext, { project, files }: Classification): Promise<ScannedFiles[]> {
+export async function describeProjectFiles(
+  deploy: DeployContext,
+  { project, files }: Classification,
+): Promise<ScannedFiles[]> {
   if (files.length === 0) return []
   const { Files } = await deploy.api.get<{ Files: ProjectFilesJson[] }>(`${stackPath(project.name)}/files`)
   const scanned: ScannedFiles[] = []
@@ -87,7 +90,10 @@ export async function sendProjectFiles(
   for (const scanned of files) {
     const { json } = scanned
     const added = pathPlanOf(plan, json.Repository).Action === 'copy' ? [await send(deploy, stack, scanned)] : []
-    const versions = { StoredVersions: [...json.StoredVersions, ...added], SameVersions: [...json.SameVersions, ...added] }
+    const versions = {
+      StoredVersions: [...json.StoredVersions, ...added],
+      SameVersions: [...json.SameVersions, ...added],
+    }
     sent.push({ ...scanned, json: { ...json, ...versions } })
   }
   return sent

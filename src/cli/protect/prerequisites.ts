@@ -2,8 +2,8 @@
 import type { Project } from '../../compose/index.js'
 import { type Api, ApiError } from '../api.js'
 import { BACKUP_LABEL } from '../deploy/protection.js'
-import { fetchStandbyShortage } from './standby-hosts.js'
 import { getGateway } from '../gateway/summary.js'
+import { fetchStandbyShortage } from './standby-hosts.js'
 import type { Protection } from './summary.js'
 
 /** Returns a line for each missing prerequisite. */

@@ -263,7 +263,9 @@ export async function fetchExisting(api: Api, stack: string): Promise<Existing> 
 /** The takeover of a project removes the local networks of `compose up`, so its own of the same names are new. */
 function withoutComposeNetworks(existing: Existing, { name, services }: Project): Existing {
   if (!Object.values(services).some((service) => service.composeOptions)) return existing
-  const networks = existing.networks.filter(({ Scope, Labels }) => Scope !== 'local' || Labels?.[LABEL.project] !== name)
+  const networks = existing.networks.filter(
+    ({ Scope, Labels }) => Scope !== 'local' || Labels?.[LABEL.project] !== name,
+  )
   return { ...existing, networks }
 }
 

@@ -54,8 +54,14 @@ export async function dryRunDeployment(
 }
 
 /** Returns the leader's plan for a project's stack, and changes nothing. Undefined for any other stack, and from older managers. */
-export async function fetchPlan(api: Api, stack: string, body: DeploymentBody, warn: (text: string) => void): Promise<PlanJson | undefined> {
-  const post = (path: string): Promise<Answer> => api.post<Answer>(path, { body }).then((answer) => ({ Warnings: [], Plan: answer.Plan }))
+export async function fetchPlan(
+  api: Api,
+  stack: string,
+  body: DeploymentBody,
+  warn: (text: string) => void,
+): Promise<PlanJson | undefined> {
+  const post = (path: string): Promise<Answer> =>
+    api.post<Answer>(path, { body }).then((answer) => ({ Warnings: [], Plan: answer.Plan }))
   return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, body, warn)).Plan
 }
 
@@ -75,7 +81,9 @@ async function submit(
   body: DeploymentBody,
   warn: (text: string) => void,
 ): Promise<Answer> {
-  const timeoutMs = exceededStackLimit('', sizeOf(body), LIMITS_OF_0_3_0) ? LARGE_ACCEPT_TIMEOUT_MS : body.Checkout && PLAN_TIMEOUT_MS
+  const timeoutMs = exceededStackLimit('', sizeOf(body), LIMITS_OF_0_3_0)
+    ? LARGE_ACCEPT_TIMEOUT_MS
+    : body.Checkout && PLAN_TIMEOUT_MS
   try {
     const answer = await new Poller({ get: post as Api['get'] }, warn, systemClock, timeoutMs).get<Answer>(path)
     for (const warning of answer.Warnings) warn(warning)

@@ -75,7 +75,9 @@ export async function restoreRevision(
   const isEmpty = !data && changedVolumes.length === 0 && plan.services.length + plan.orphans.length === 0
   if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
   if (data) printDataRollback(context, data)
-  const isProject = services.some(({ Spec }) => (Spec.TaskTemplate.ContainerSpec.HostConfig as { Compose?: object })?.Compose)
+  const isProject = services.some(
+    ({ Spec }) => (Spec.TaskTemplate.ContainerSpec.HostConfig as { Compose?: object })?.Compose,
+  )
   if (f.force && !f.withData && !isProject)
     throw new Exit(1, '--force needs --with-data: a rollback of the services alone does not ask')
   const hasPlan = isProject && isRunByLeader && !isEmpty
@@ -97,7 +99,12 @@ export async function restoreRevision(
       context.cli,
       `This restarts ${stack} with the services and data of revision ${revision.Revision}. The present data is kept as a restore point.`,
     )
-  else if (removals.length > 0 && !f.force && isInteractive() && !(await confirm({ context, progress }, 'Roll back with these removals?')))
+  else if (
+    removals.length > 0 &&
+    !f.force &&
+    isInteractive() &&
+    !(await confirm({ context, progress }, 'Roll back with these removals?'))
+  )
     throw new Exit(1, 'nothing was rolled back')
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
   if (hasDeployments && (isEmpty || tooLarge)) await cancelDeployment(api, stack)

@@ -74,7 +74,9 @@ export async function followDeployment(
   const statusOf = (deployment: DeploymentJson, nowMs: number): OperationStatus => {
     const { ID, State, Phases = [] } = deployment
     // The steps of the services wait for the phases before theirs.
-    const isDue = !Phases.some(({ Name, State: state }) => Name === 'services' && (state === 'pending' || state === 'skipped'))
+    const isDue = !Phases.some(
+      ({ Name, State: state }) => Name === 'services' && (state === 'pending' || state === 'skipped'),
+    )
     const Services = (isDue && deployment.Services) || []
     if (State === 'superseded' || State === 'cancelled') return failed(failureText(stack, deployment))
     const { DataRestore } = deployment
@@ -99,7 +101,8 @@ export async function followDeployment(
     }
     onRead?.(deployment)
     if (State === 'succeeded') for (const line of pathLines(deployment)) progress.warn(line)
-    if (State === 'succeeded' || (detach && isDue && !isRollback && Services.every(isWritten))) return { state: 'completed' }
+    if (State === 'succeeded' || (detach && isDue && !isRollback && Services.every(isWritten)))
+      return { state: 'completed' }
     if (!isInProgress(deployment)) {
       const text = failureText(stack, deployment) + (logs?.failureText() ?? '') + dataRemedy(stack, deployment)
       throw isRollback ? new RolledBack(1, text) : new Exit(1, text)
@@ -147,9 +150,14 @@ const failureText = (stack: string, deployment: DeploymentJson): string =>
 /** What a deployment that has not succeeded has done to the data in its other phases. */
 const phaseLines = ({ Phases = [] }: DeploymentJson): string[] =>
   Phases.flatMap(({ Name, State, Message }) => {
-    if (Name === 'undo') return State === 'running' ? 'The leader is undoing the takeover.' : Message ? printableLines(Message) : []
+    if (Name === 'undo')
+      return State === 'running' ? 'The leader is undoing the takeover.' : Message ? printableLines(Message) : []
     if (Name !== 'convert' || Message === '') return []
-    return State === 'succeeded' ? `The conversion stays. ${printable(Message)}` : State === 'skipped' ? printable(Message) : []
+    return State === 'succeeded'
+      ? `The conversion stays. ${printable(Message)}`
+      : State === 'skipped'
+        ? printable(Message)
+        : []
   })
 
 function stateText(

@@ -1,8 +1,8 @@
 // Deployments of stacks, as the API serves them (docs/api.md, "Deployments").
 import { invalid } from '../errors.js'
 import type { ConditionJson } from '../rules/service-condition.js'
-import type { PhaseJson } from './project-plan.js'
 import { binarySize } from '../size.js'
+import type { PhaseJson } from './project-plan.js'
 
 /** The size of a deployment's request. */
 export interface DeploymentSize {

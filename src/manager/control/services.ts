@@ -48,10 +48,10 @@ import {
   withStableSpec,
 } from '../objects/index.js'
 import { beginRun, isDirty, missingDependencies, newIteration } from '../orchestrator/index.js'
+import { undoneChangeWarnings } from '../projects/service-changes.js'
 import { checkQuotas } from '../quotas/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
-import { undoneChangeWarnings } from '../projects/service-changes.js'
 import { supersedeDeployment, withAuthor } from '../stacks/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { sampleTask } from '../volume-model/uses.js'

@@ -33,7 +33,8 @@ export function imageRequests({ view, services }: Baseline): LocateImageRequest[
     for (const task of ready) for (const image of imagesOfTask(task.spec)) nodeByImage.set(image, task.nodeId)
   }
   const standbys = view.list('volume').flatMap(({ standby }) => standby ?? [])
-  const standbyIds = (reference: string): string[] => standbys.flatMap(({ nodeId, images }) => (images.includes(reference) ? nodeId : []))
+  const standbyIds = (reference: string): string[] =>
+    standbys.flatMap(({ nodeId, images }) => (images.includes(reference) ? nodeId : []))
   return [...nodeByImage].map(([reference, nodeId]) => ({
     reference,
     nodeIds: nodeId && hasOutsideRegistry(view, reference) ? [...new Set([nodeId, ...standbyIds(reference)])] : [],
@@ -51,7 +52,9 @@ export const PULL_MS = 180_000
 export function unpulledImageReasons({ view }: Failure, images: ImageLocations, task: Task): Reason[] {
   const wanted = view.list('volume').flatMap(({ standby }) => (standby?.nodeId === task.nodeId ? standby.images : []))
   return imagesOfTask(task.spec)
-    .filter((reference) => wanted.includes(reference) && !images.get(reference)?.some(({ nodeId }) => nodeId === task.nodeId))
+    .filter(
+      (reference) => wanted.includes(reference) && !images.get(reference)?.some(({ nodeId }) => nodeId === task.nodeId),
+    )
     .map((reference) =>
       reason(
         'image_pull',

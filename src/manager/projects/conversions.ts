@@ -101,5 +101,8 @@ export function protectionRestart(steps: readonly DeploymentStep[]): PlanJson['R
     }),
   )
   if (changed.length === 0) return null
-  return { Services: [...new Set(changed.map(({ name }) => name))], Labels: [...new Set(changed.map(({ key }) => key))] }
+  return {
+    Services: [...new Set(changed.map(({ name }) => name))],
+    Labels: [...new Set(changed.map(({ key }) => key))],
+  }
 }

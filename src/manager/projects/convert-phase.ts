@@ -12,7 +12,7 @@ import {
 } from '#proto'
 import { labelledSizeBytes, ShoalError } from '../../common/index.js'
 import { clusterMs, hostnameOf, isJob, isWanted, millis, stateOf } from '../objects/index.js'
-import { checkCopyQuota } from '../quotas/index.js'
+import { checkCopyQuota } from '../quotas/copy-check.js'
 import { isRestricted } from '../stack-policy/index.js'
 import { authorizeConversion } from '../stack-policy/volume-copies.js'
 import { nameOf } from '../stacks/steps.js'
@@ -72,7 +72,8 @@ function begin(
   const { name, labels, nodeId } = conversion
   const [volume, sizeBytes] = [findVolume(tx, name), labelledSizeBytes(labels)]
   // The reconciler first gives the volume the size that the deployment has planned.
-  const lacksLabel = volume?.home && sizeBytes !== null && !conversion.regrouped.includes(name) && wantedSizeBytes(volume) !== sizeBytes
+  const lacksLabel =
+    volume?.home && sizeBytes !== null && !conversion.regrouped.includes(name) && wantedSizeBytes(volume) !== sizeBytes
   if (!isNeeded(tx, conversion) || lacksLabel) return conversion
   try {
     authorizeConversions(tx, caller(), [conversion])
@@ -107,7 +108,8 @@ function statusOf(tx: Transaction, deployment: Deployment, conversion: PlannedCo
 
   const volumes = tx.list('volume')
   const moving = volumes.find(({ move, queuedMove }) => (move?.id ?? queuedMove?.id) === moveId)
-  if (moving?.move?.phase === MovePhase.MOVE_SWITCHING) return running('stopping the tasks and copying the last changes')
+  if (moving?.move?.phase === MovePhase.MOVE_SWITCHING)
+    return running('stopping the tasks and copying the last changes')
   if (moving) {
     const blockedMs = clusterMs(tx.now) - clusterMs(moving.move?.blockedStop?.since ?? tx.now)
     if (blockedMs > (deployment.options?.timeoutMs ?? Number.POSITIVE_INFINITY))
@@ -123,7 +125,8 @@ function statusOf(tx: Transaction, deployment: Deployment, conversion: PlannedCo
     const message = `Converted and verified ${conversion.name}; the old copy stays on ${host} until \`shoal volume prune --retired\``
     return { state: PhaseState.PHASE_SUCCEEDED, message }
   }
-  if (clusterMs(tx.now) - clusterMs(ended?.ended ?? tx.now) < RESTART_TIMEOUT_MS) return running(`waiting until ${waiting}`)
+  if (clusterMs(tx.now) - clusterMs(ended?.ended ?? tx.now) < RESTART_TIMEOUT_MS)
+    return running(`waiting until ${waiting}`)
   return failed(
     `${conversion.name} is converted, but the time is up for waiting until ${waiting}: see \`shoal status\`. Its old copy is a retired one on ${host}`,
   )
@@ -136,6 +139,10 @@ function restartObstacle(view: ReadView, deployment: Deployment, volume: Volume 
   if (!isAfterServices(deployment)) return ''
   const starting = new VolumeIndex(view)
     .services(nameOf(volume.spec))
-    .find(({ service }) => !isJob(service) && view.tasksOfService(service.id).some((t) => isWanted(t) && stateOf(t) < TaskState.TASK_RUNNING))
+    .find(
+      ({ service }) =>
+        !isJob(service) &&
+        view.tasksOfService(service.id).some((t) => isWanted(t) && stateOf(t) < TaskState.TASK_RUNNING),
+    )
   return starting ? `service ${nameOf(starting.service.spec)} runs again` : ''
 }

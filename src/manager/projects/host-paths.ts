@@ -5,7 +5,7 @@ import type { CheckoutHostPaths, HostPathsPlan } from '../../common/api/project-
 import { STACK_LABEL } from '../../common/index.js'
 import { overlap } from '../../common/rules/mount-paths.js'
 import { checkConstraint, clusterMs, hostnameOf, matchesConstraints } from '../objects/index.js'
-import { quotaConstraintsOf } from '../quotas/index.js'
+import { quotaConstraintsOf } from '../quotas/nodes.js'
 import { isRestricted } from '../stack-policy/index.js'
 import { ownVolumeFilter } from '../stack-policy/volumes.js'
 import { servicesOf } from '../stacks/steps.js'

@@ -116,11 +116,18 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
   const hasFiles = (contents?.State ?? 'empty') !== 'empty'
   const former = hasFiles ? ", and keep the cluster's files as a former copy" : ''
   if (from)
-    return { Action: 'take_over', Version: NewVersion, FileName: from.fileName, Message: `copy ${from.description}${former}` }
+    return {
+      Action: 'take_over',
+      Version: NewVersion,
+      FileName: from.fileName,
+      Message: `copy ${from.description}${former}`,
+    }
   if (local.IsSent) return { Action: 'keep', Version: NewVersion, FileName, Message: 'sent' }
   // A database's directory often belongs to the container's user.
   if (local.Error && (local.Replaces || contents?.State !== 'data')) throw refusal(local.Error)
-  const decision: Decision = local.Error ? { action: 'keep', reason: 'data' } : decide(local, contents, context.checkout)
+  const decision: Decision = local.Error
+    ? { action: 'keep', reason: 'data' }
+    : decide(local, contents, context.checkout)
   if (decision.action !== 'keep') {
     const size = humanSize(local.DiskBytes, 3)
     const messages = { empty: 'starts empty', update: `changed: copy ${size}, and restart the tasks that mount it` }

@@ -8,12 +8,13 @@ import {
   StepAction,
   TakeoverState,
 } from '#proto'
-import type { PhaseName } from '../../common/api/project-plan.js'
+import type { PhaseName, Removal } from '../../common/api/project-plan.js'
 import { truncated } from '../../common/printable.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { announcePastProblem } from '../alerts/index.js'
 import { hasSucceeded, millis, stackRevisions } from '../objects/index.js'
+import type { Problem } from '../problems/contract.js'
 import { isApplied, servicesOf, stepsOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { recordHostPaths, updateRecord } from './record.js'
@@ -94,8 +95,13 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
   const phases = ended.project.phases.map((phase): DeploymentPhase => {
     if (!isOpen(phase) || phase.name === 'undo' || (isSuccess && isFollowUp(phase))) return phase
     if (phase.name === 'convert' && ended.project!.conversions.some(({ moveId }) => moveId))
-      return { ...phase, state: PHASE_SKIPPED, message: 'A conversion that has begun goes on: see `shoal volume ls --cluster`' }
-    if (phase.name !== 'services' || phase.state === PHASE_PENDING) return { ...phase, state: PHASE_SKIPPED, message: '' }
+      return {
+        ...phase,
+        state: PHASE_SKIPPED,
+        message: 'A conversion that has begun goes on: see `shoal volume ls --cluster`',
+      }
+    if (phase.name !== 'services' || phase.state === PHASE_PENDING)
+      return { ...phase, state: PHASE_SKIPPED, message: '' }
     return { ...phase, state: isSuccess ? PHASE_SUCCEEDED : PHASE_FAILED }
   })
   const deployment = { ...ended, project: { ...ended.project, manifest: null, phases } }
@@ -110,7 +116,11 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
 }
 
 /** A deploy without a manifest, as by an earlier release or by `stack deploy`, leaves none: the last one would be wrong. */
-function recordManifest(tx: Transaction, deployment: Deployment, { hasChanged, isRestored }: Record<'hasChanged' | 'isRestored', boolean>): void {
+function recordManifest(
+  tx: Transaction,
+  deployment: Deployment,
+  { hasChanged, isRestored }: Record<'hasChanged' | 'isRestored', boolean>,
+): void {
   const { stack, state, project, options, baseRevision, author } = deployment
   if (!project && !tx.get('projectRecord', stack)) return
   const revisions = stackRevisions(tx).filter((revision) => revision.stack === stack)
@@ -129,17 +139,23 @@ function recordManifest(tx: Transaction, deployment: Deployment, { hasChanged, i
 
 /** Tells the receivers of alerts what a deployment has taken from a project, since nobody may have read its plan. */
 function announceRemovals(tx: Transaction, deployment: Deployment, changes: readonly DeploymentStep[]): void {
-  const { stack, author, options, meta } = deployment
   if (!changes.some(({ previousSpec }) => isOfProject(previousSpec?.task))) return
-  const after = servicesOf(tx, stack).map(({ spec }) => spec!)
-  const removals = removalsOf({ before: specsWith(tx, stack, changes, 'previousSpec'), after })
-  if (removals.length === 0 || after.length === 0) return
-  const what = removals.map(({ Message }) => Message.split(': ')[0]).join('; ')
-  announcePastProblem(tx, {
+  const after = servicesOf(tx, deployment.stack).map(({ spec }) => spec!)
+  const removals = removalsOf({ before: specsWith(tx, deployment.stack, changes, 'previousSpec'), after })
+  if (removals.length > 0 && after.length > 0) announcePastProblem(tx, removalProblem(deployment, removals))
+}
+
+/** The alert about a deployment's removals. */
+export function removalProblem(
+  { stack, author, options, meta }: Deployment,
+  removals: readonly Removal[],
+): Problem & { readonly sinceMs: number } {
+  const cause = `a ${options?.rollbackTo ? 'rollback' : 'deploy'}${author && ` by ${author}`} has removed ${removals.map(({ Message }) => Message).join('; ')}`
+  return {
     kind: 'deploy_removed',
     subject: { type: 'stack', name: stack },
-    cause: truncated(`a ${options?.rollbackTo ? 'rollback' : 'deploy'}${author && ` by ${author}`} has removed ${what}`, MESSAGE_LENGTH_MAX),
+    cause: truncated(cause, MESSAGE_LENGTH_MAX),
     ...remedy(step`if that was not intended, run \`shoal stack rollback ${stack}\``),
-    sinceMs: millis(meta?.createdAt ?? tx.now),
-  })
+    sinceMs: millis(meta?.createdAt ?? null),
+  }
 }

@@ -37,7 +37,13 @@ export interface ProjectPlan {
 export function planProject(input: PlanInput, steps: readonly DeploymentStep[], newVersion: () => string): ProjectPlan {
   const { view, request, checkout, facts } = input
   const { stack } = request
-  const context: PlanContext = { ...input, stack, isDeployed: servicesOf(view, stack).length > 0, warnings: [], kept: [] }
+  const context: PlanContext = {
+    ...input,
+    stack,
+    isDeployed: servicesOf(view, stack).length > 0,
+    warnings: [],
+    kept: [],
+  }
   const takeover = planTakeover(context, newVersion)
   const hostPaths = checkout.HostPaths.map((paths) => planHostPaths(context, paths, takeover.host))
   const paths = [
@@ -54,7 +60,9 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
   const conversions = neededConversions(view, { specs, nodeId: takeover.host?.NodeID })
   const phases = phasesOf(request, { takeover: takeover.stored, converts: conversions.length > 0 })
   // The services of an inactive profile keep their paths.
-  const inactive = new Set(request.retained.flatMap((name) => mountsOf(view.byName('service', name)?.spec ?? null).map((m) => m.source)))
+  const inactive = new Set(
+    request.retained.flatMap((name) => mountsOf(view.byName('service', name)?.spec ?? null).map((m) => m.source)),
+  )
   const retained = (input.record?.manifest?.paths ?? []).filter(
     ({ path, source, version }) =>
       (inactive.has(source) || inactive.has(version)) && !paths.some(({ stored }) => stored.path === path),
@@ -67,7 +75,9 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       HostPaths: hostPaths,
       PendingLabels: pendingLabels,
       Takeover: takeover.plan,
-      Conversions: conversions.map((conversion) => describeConversion(conversion, facts.dataBytes.get(conversion.name))),
+      Conversions: conversions.map((conversion) =>
+        describeConversion(conversion, facts.dataBytes.get(conversion.name)),
+      ),
       Phases: phases,
       Kept: context.kept,
       Warnings: context.warnings,
@@ -100,7 +110,9 @@ export function planWithoutCheckout(
   const phases = manifest ? phasesOf(request, { takeover: null, converts: false }) : (['services'] as const)
   return {
     json: { ...planOfServices(steps, plannedRemovals(input, steps)), Phases: phases },
-    deployment: manifest ? ProjectDeployment.create({ manifest, isAmendment: true, phases: storedPhases(phases) }) : null,
+    deployment: manifest
+      ? ProjectDeployment.create({ manifest, isAmendment: true, phases: storedPhases(phases) })
+      : null,
     takeover: null,
   }
 }
@@ -147,7 +159,9 @@ function phasesOf(
   { services }: DeployRequest,
   { takeover, converts }: { readonly takeover: Takeover | null; readonly converts: boolean },
 ): PhaseName[] {
-  const hasStandby = services.some(({ spec }) => mountsOf(spec).some((mount) => standbyIntervalMs(mount.volumeLabels) > 0))
+  const hasStandby = services.some(({ spec }) =>
+    mountsOf(spec).some((mount) => standbyIntervalMs(mount.volumeLabels) > 0),
+  )
   const convert: PhaseName[] = converts ? ['convert'] : []
   const update: PhaseName[] =
     takeover?.state === TakeoverState.TAKEOVER_STOPPING

@@ -93,11 +93,17 @@ export async function prepareFailoverImages(modules: ImageModules, request: Imag
     if (lacking.length > 0) await onProgress(`Copying image ${name} to ${lacking.map(hostnameOf).join(', ')}`)
     let cause = 'only an admin may copy it, with `shoal image distribute`'
     if (mayCopy && lacking.length > 0) {
-      await modules.permitImage(reference, lacking.map(({ id }) => id))
+      await modules.permitImage(
+        reference,
+        lacking.map(({ id }) => id),
+      )
       const path = `/shoal/node/images?${new URLSearchParams({ reference, digest })}`
-      const results = await Promise.allSettled(lacking.map(({ id }) => askNode(modules, { nodeId: id, path, body: {}, signal })))
+      const results = await Promise.allSettled(
+        lacking.map(({ id }) => askNode(modules, { nodeId: id, path, body: {}, signal })),
+      )
       lacking = lacking.filter((_, i) => results[i]!.status === 'rejected')
-      cause = results.flatMap((result) => (result.status === 'rejected' ? (result.reason as Error).message : []))[0] ?? ''
+      cause =
+        results.flatMap((result) => (result.status === 'rejected' ? (result.reason as Error).message : []))[0] ?? ''
     }
     while (lacking.some(pulls) && clock.monotonic() < deadlineMs) {
       await clock.sleep(PULL_POLL_MS, signal)
@@ -112,6 +118,10 @@ export async function prepareFailoverImages(modules: ImageModules, request: Imag
 async function nodesWithout(modules: ImageModules, reference: string, nodes: readonly Node[]): Promise<Node[]> {
   if (nodes.length === 0) return []
   const query = ImageQuery.create({ reference, digest: digestIn(reference) })
-  const answers = await modules.queryNodesForImage(nodes.map(({ id }) => id), query, BUSY_NODE_TIMEOUT_MS)
+  const answers = await modules.queryNodesForImage(
+    nodes.map(({ id }) => id),
+    query,
+    BUSY_NODE_TIMEOUT_MS,
+  )
   return nodes.filter(({ id }) => !answers.some(({ nodeId, answer }) => nodeId === id && answer?.isWhole))
 }

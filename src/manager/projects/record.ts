@@ -59,7 +59,11 @@ function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectM
   const labels = Object.entries(mounts.find(isDataMount)?.volumeLabels ?? {}).filter(([key]) => isSharedLabel(key))
   return ProjectManifest.create({
     settings: labels.length > 0 ? JSON.stringify({ volume_labels: Object.fromEntries(labels) }) : '',
-    services: specs.map((spec) => ({ name: nameOf(spec).slice(stack.length + 1), service: nameOf(spec), dependsOn: [] })),
+    services: specs.map((spec) => ({
+      name: nameOf(spec).slice(stack.length + 1),
+      service: nameOf(spec),
+      dependsOn: [],
+    })),
     paths: [...new Map(paths.map((path) => [path.source, path])).values()],
   })
 }
@@ -87,7 +91,9 @@ export const pinnedName = (constraints: readonly string[]): string | undefined =
 
 /** The node with this ID or host name. Of several with that name, it prefers one that is up, and then `likelyId`. */
 export function nodeNamed(view: ReadView, name: string, likelyId?: string): Node | null {
-  const named = view.list('node').filter((node) => node.id === name || hostnameOf(node).toLowerCase() === name.toLowerCase())
+  const named = view
+    .list('node')
+    .filter((node) => node.id === name || hostnameOf(node).toLowerCase() === name.toLowerCase())
   const up = named.filter(({ status }) => status?.state !== NodeState.NODE_DOWN)
   return up.find(({ id }) => id === likelyId) ?? up[0] ?? named[0] ?? null
 }

@@ -102,7 +102,9 @@ function routeRemovals({ before, after }: StackChange): Removal[] {
     const lost = [ALLOW_LABEL, AUTH_LABEL].filter((key) => labels[key] && successors.some((s) => !s.labels[key]))
     return [
       ...(same ? [] : [removal('domain', domain, `the domain ${domain} of ${service}`)]),
-      ...lost.map((key) => removal('access_rule', `${service}/${key}`, `the access rule ${key}=${labels[key]} of ${service}`)),
+      ...lost.map((key) =>
+        removal('access_rule', `${service}/${key}`, `the access rule ${key}=${labels[key]} of ${service}`),
+      ),
     ]
   })
 }
@@ -111,7 +113,11 @@ function volumeRemovals({ before, after }: StackChange, recorded: readonly Proje
   const next = volumeMounts(after)
   const byName = new Map(after.map((spec) => [nameOf(spec), spec]))
   const unmounted = (name: string, what: string): Removal =>
-    removal('data', name, `${what}, whose data stays in volume ${name}: to keep using it, declare a volume with "name: ${name}"`)
+    removal(
+      'data',
+      name,
+      `${what}, whose data stays in volume ${name}: to keep using it, declare a volume with "name: ${name}"`,
+    )
   return [
     ...[...volumeMounts(before)].flatMap(([name, mounts]) =>
       mounts.flatMap(({ labels, target, spec }) => {
@@ -120,7 +126,11 @@ function volumeRemovals({ before, after }: StackChange, recorded: readonly Proje
         if (!next.has(name)) return unmounted(name, what)
         const other = mountsOf(byName.get(service) ?? null).find((mount) => mount.target === target)
         if (!other || other.source === name) return []
-        return removal('data', `${name}/${service}`, `${what}, which gets ${other.source || other.target} in place of volume ${name}`)
+        return removal(
+          'data',
+          `${name}/${service}`,
+          `${what}, which gets ${other.source || other.target} in place of volume ${name}`,
+        )
       }),
     ),
     ...recorded.flatMap(({ kind, path, source }) =>
@@ -139,7 +149,9 @@ function hostPathRemovals({ before, after }: StackChange, recorded: readonly Pro
         written.some((other) => overlap(path, other)) ? { path, hosts: [hostOf(spec)] } : [],
       )
     }),
-    ...recorded.flatMap(({ kind, path, hostname, nodeId }) => (kind === 'host' ? { path, hosts: [hostname, nodeId] } : [])),
+    ...recorded.flatMap(({ kind, path, hostname, nodeId }) =>
+      kind === 'host' ? { path, hosts: [hostname, nodeId] } : [],
+    ),
   ]
   return had.flatMap(({ path, hosts }) => {
     const users = next.filter((other) => overlap(path, other.path))

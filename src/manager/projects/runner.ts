@@ -13,7 +13,7 @@ import {
 import type { PhaseName } from '../../common/api/project-plan.js'
 import { isKind, newObjectId, ShoalError, type Timer } from '../../common/index.js'
 import { callerNamed } from '../access/index.js'
-import { equal, hasSucceeded, isDeploying, WorkLoop } from '../objects/index.js'
+import { equal, hasSucceeded, isDeploying, runsOnce, WorkLoop } from '../objects/index.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
@@ -68,12 +68,17 @@ export class ProjectRunner {
   constructor(private readonly modules: ProjectModules) {
     const { store } = modules
     this.#loop = new WorkLoop(() => this.#pass(), modules)
-    this.#loop.follow(store, () => {}, ({ events }) => {
-      if (events.some(({ kind }) => kind === 'deployment' || kind === 'projectRecord')) this.#loop.kick()
-      else if (events.some(({ kind }) => kind === 'volume') && store.view().list('deployment').some(hasOpenPhase))
-        this.#loop.kick()
-      else if (store.view().list('projectRecord').length > 0 && events.some(({ kind }) => kind !== 'task')) this.#checkLater()
-    })
+    this.#loop.follow(
+      store,
+      () => {},
+      ({ events }) => {
+        if (events.some(({ kind }) => kind === 'deployment' || kind === 'projectRecord')) this.#loop.kick()
+        else if (events.some(({ kind }) => kind === 'volume') && store.view().list('deployment').some(hasOpenPhase))
+          this.#loop.kick()
+        else if (store.view().list('projectRecord').length > 0 && events.some(({ kind }) => kind !== 'task'))
+          this.#checkLater()
+      },
+    )
     this.#loop.kick()
   }
 
@@ -162,7 +167,8 @@ export class ProjectRunner {
 
   async #copyImages(deployment: Deployment, signal: AbortSignal): Promise<void> {
     const { id, stack } = deployment
-    const report = (state: PhaseState, message: string): Promise<void> => this.#update(id, 'images', () => ({ state, message }))
+    const report = (state: PhaseState, message: string): Promise<void> =>
+      this.#update(id, 'images', () => ({ state, message }))
     let errors: string[]
     try {
       const mayCopy = !isRestricted(this.#caller(this.modules.store.view(), deployment))
@@ -203,6 +209,8 @@ export class ProjectRunner {
     const view = store.view()
     const labels = liveLabels(dueLabels(view, stack, manifest))
     if (Object.keys(labels).length === 0 || runningDeployment(view, stack)) return
+    // Any update runs such a job again, which only its user may decide.
+    if (specsOf(view, stack).some((spec) => runsOnce(spec) && withDataLabels(spec, labels) !== spec)) return
     const last = revisionsOf(view, stack).at(-1)
     if (!last || !hasSucceeded(last) || !haveSameDefinitions(last.services, specsOf(view, stack))) return
     this.#run(`standby/${stack}`, async (signal) => {

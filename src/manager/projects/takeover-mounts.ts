@@ -44,7 +44,8 @@ export function matchMounts(checkout: Checkout, host: ComposeHost): MatchedMount
     const [from, ...others] = candidatesFor(checkout, volume, mounts)
     if (!from) return []
     const rival = others.find(({ Source }) => Source !== from.Source)
-    if (rival) throw refusal(`volume ${volume} could get ${describe(from, host)} or ${describe(rival, host)}: ${remedy}`)
+    if (rival)
+      throw refusal(`volume ${volume} could get ${describe(from, host)} or ${describe(rival, host)}: ${remedy}`)
     if (from.Kind === 'other')
       throw refusal(`container ${from.container.Name} mounts ${describe(from, host)}, which is gone: ${remedy}`)
     const fileName = from.Kind === 'file' ? basename(from.Source) : ''

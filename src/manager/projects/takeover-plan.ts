@@ -47,7 +47,9 @@ export function planTakeover(context: PlanContext, newVersion: () => string): Pl
   const matched = matchMounts(checkout, host)
   for (const Message of matched.warnings) warnings.push({ Code: 'takeover_mount_left', Message })
   const copies = matched.copies.filter((copy) => isCopied(context, host, copy))
-  const elsewhere = checkout.Volumes.filter(({ Name }) => ![host.NodeID, ''].includes(findVolume(view, Name)?.home ?? ''))
+  const elsewhere = checkout.Volumes.filter(
+    ({ Name }) => ![host.NodeID, ''].includes(findVolume(view, Name)?.home ?? ''),
+  )
   for (const { Name } of elsewhere) checkOtherHome(context, host, { name: Name, copies })
   const isReplaced = ({ volume }: HostCopy): boolean => checkout.Sources.some((s) => s.Volume === volume && s.Replaces)
   return {

@@ -81,7 +81,9 @@ export class TakeoverAttempt {
     if (skipped.length > 0) {
       const { Containers } = await this.#ask<ComposeResources>({ nodeId, path: composePath(this.stack) })
       const written = skipped.find(({ containerId, destination }) =>
-        Containers.find(({ ID }) => ID === containerId)?.Mounts.some((m) => m.Destination === destination && !m.IsEmpty),
+        Containers.find(({ ID }) => ID === containerId)?.Mounts.some(
+          (m) => m.Destination === destination && !m.IsEmpty,
+        ),
       )
       if (written) throw conflict('written', `a container has written to ${written.description} meanwhile`)
     }
@@ -120,7 +122,9 @@ export class TakeoverAttempt {
         this.#report('takeover', `Copying ${description}: ${copied}`).catch(() => {})
       },
     }).catch((cause: ShoalError) => {
-      throw cause.code === 'nodeRefused' ? conflict('notCopied', `failed to copy ${description}: ${cause.message}`) : cause
+      throw cause.code === 'nodeRefused'
+        ? conflict('notCopied', `failed to copy ${description}: ${cause.message}`)
+        : cause
     })
     if (!(await isInstalled())) throw new Error('the connection ended before the copy')
   }
@@ -172,9 +176,17 @@ export class TakeoverAttempt {
     const { hostname } = this.#host
     switch (this.takeover.state) {
       case TAKEOVER_REMOVING:
-        return this.#end('cleanup', PHASE_FAILED, `failed to remove the stopped containers: ${cause}. Run "shoal compose rm" on ${hostname}`)
+        return this.#end(
+          'cleanup',
+          PHASE_FAILED,
+          `failed to remove the stopped containers: ${cause}. Run "shoal compose rm" on ${hostname}`,
+        )
       case TAKEOVER_UNDOING:
-        return this.#end('undo', PHASE_FAILED, `failed to start the containers again: ${cause}. Run "shoal stack rm ${this.stack}", and then "shoal compose up -d" on ${hostname}`)
+        return this.#end(
+          'undo',
+          PHASE_FAILED,
+          `failed to start the containers again: ${cause}. Run "shoal stack rm ${this.stack}", and then "shoal compose up -d" on ${hostname}`,
+        )
       default:
         return this.#write((tx, takeover) => {
           this.#setPhase(tx, 'takeover', PHASE_FAILED, `the takeover on ${hostname} failed: ${cause}`)
@@ -188,7 +200,10 @@ export class TakeoverAttempt {
       const stale = phase === 'undo' ? copies.filter(({ version }) => version !== '') : []
       const replaced = stale
         .filter(({ info, isDone }) => isDone && (JSON.parse(info) as VersionInfo).Replaces)
-        .map(({ volume }) => `\nThe data that volume ${volume} had before is a former copy: shoal volume cp --retired ${volume}:/ DIRECTORY`)
+        .map(
+          ({ volume }) =>
+            `\nThe data that volume ${volume} had before is a former copy: shoal volume cp --retired ${volume}:/ DIRECTORY`,
+        )
       const earlier = phase === 'undo' ? tx.get('projectRecord', this.stack)!.staleVersions : []
       updateRecord(tx, this.stack, { staleVersions: [...earlier, ...stale.map(({ version }) => version)] })
       this.#setPhase(tx, phase, state, message + replaced.join(''))
@@ -202,7 +217,10 @@ export class TakeoverAttempt {
     containers: readonly TakeoverContainer[],
     networks: readonly string[] = [],
   ): Promise<unknown> {
-    const body = { Containers: containers.map(({ id }) => id), Networks: networks.map((text) => JSON.parse(text) as object) }
+    const body = {
+      Containers: containers.map(({ id }) => id),
+      Networks: networks.map((text) => JSON.parse(text) as object),
+    }
     return this.#ask({ nodeId, path: `${composePath(this.stack)}/${verb}`, body })
   }
 

@@ -187,7 +187,8 @@ export async function validateDeployment(
   const plan = planner(tx, steps)
   const conversions = plan?.deployment?.conversions ?? []
   // The checks of the services must not ask for what the deployment does itself.
-  if (conversions.length > 0) tx.create('deployment', Deployment.create({ id: newObjectId(), stack, project: plan!.deployment }))
+  if (conversions.length > 0)
+    tx.create('deployment', Deployment.create({ id: newObjectId(), stack, project: plan!.deployment }))
   const batch = new ServiceBatch(
     tx,
     { writer, stack, caller },

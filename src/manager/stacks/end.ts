@@ -56,7 +56,8 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   const restoredNote = state === DeploymentState.DEPLOYMENT_ROLLED_BACK ? ' (rolled back)' : ' (services rolled back)'
   const note = isRestored ? restoredNote : isFailed ? ' (failed)' : isPartial ? ' (unfinished)' : ''
   // Otherwise the next rollback would undo only what the leader has added.
-  const amended = works && deployment.project?.isAmendment ? revisionsOf(tx, stack).find((r) => r.number === baseRevision) : undefined
+  const amended =
+    works && deployment.project?.isAmendment ? revisionsOf(tx, stack).find((r) => r.number === baseRevision) : undefined
   if (amended) return record(tx, { ...amended, services, countsReplicas: true, after: baseRevision - 1 })
   return record(tx, {
     stack,

@@ -133,7 +133,8 @@ export class StackHistory {
     checkStackSize(stack, size)
     const exceeded = exceededStackLimit(stack, size, LIMITS_OF_0_3_0)
     // The plan of a project waits for nodes, which can take longer than a call's deadline.
-    if (!exceeded && !request.project) return isDryRun ? this.#calls.read('DryRunDeploy', request) : this.#calls.call('Deploy', request)
+    if (!exceeded && !request.project)
+      return isDryRun ? this.#calls.read('DryRunDeploy', request) : this.#calls.call('Deploy', request)
     if (exceeded) requireManagers(view, 'large-stacks', `${exceeded}: a larger deployment`)
     // Because of its id, the request can be repeated at the next leader as a read can.
     return link.read(

@@ -53,7 +53,11 @@ const withoutStack = ({ [STACK_LABEL]: _, ...labels }: Labels): Labels => labels
 
 /** The changes of all volumes that have an object or that a service names. */
 export function groupChanges(index: VolumeIndex): GroupChange[] {
-  const names = new Set([...index.view.list('volume').map(volumeName), ...index.allServices.keys(), ...plannedMembers(index.view)])
+  const names = new Set([
+    ...index.view.list('volume').map(volumeName),
+    ...index.allServices.keys(),
+    ...plannedMembers(index.view),
+  ])
   const changes = [...names].sort().flatMap((name) => groupChange(index, name) ?? [])
   return changes.length > 0 && managersSupport(index.view, VOLUME_GROUPS) ? changes : []
 }

@@ -11,7 +11,10 @@ const cache = new WeakMap<readonly Deployment[], readonly Deployment[]>()
 export function convertingDeployments(view: View): readonly Deployment[] {
   const all = view.list('deployment')
   if (!cache.has(all))
-    cache.set(all, all.filter((d) => d.state === DeploymentState.DEPLOYMENT_RUNNING && d.project?.conversions.length))
+    cache.set(
+      all,
+      all.filter((d) => d.state === DeploymentState.DEPLOYMENT_RUNNING && d.project?.conversions.length),
+    )
   return cache.get(all)!
 }
 
@@ -25,7 +28,9 @@ export const isConversionPlanned = (view: View, name: string): boolean =>
 /** The group and the size that a deployment is giving the volume or group. They count before those of its mounts. */
 export function plannedLabels(view: View, name: string): Readonly<Record<string, string>> | undefined {
   for (const { stack, project } of convertingDeployments(view)) {
-    const hasBegun = project!.phases.some((phase) => phase.name === 'convert' && phase.state !== PhaseState.PHASE_PENDING)
+    const hasBegun = project!.phases.some(
+      (phase) => phase.name === 'convert' && phase.state !== PhaseState.PHASE_PENDING,
+    )
     const conversion = hasBegun && project!.conversions.find((c) => concerns(c, name))
     if (conversion) return { ...conversion.labels, [STACK_LABEL]: stack }
   }

@@ -1,14 +1,12 @@
 import test from 'ava'
 import type { Api } from '../../../src/cli/api.js'
-import type { Context } from '../../../src/cli/compose/context.js'
 import { type Classification, classifyMounts, type MountFacts } from '../../../src/cli/deploy/classify-mounts.js'
 import type { DeployContext } from '../../../src/cli/deploy/contract.js'
 import { withExternalVolumes } from '../../../src/cli/deploy/external-volumes.js'
-import { chooseNodes } from '../../../src/cli/deploy/host-paths.js'
+import { colocatedPaths } from '../../../src/cli/deploy/host-paths.js'
 import { fetchImageVolumes } from '../../../src/cli/deploy/image-volumes.js'
 import { stableName } from '../../../src/cli/deploy/local-paths.js'
 import { mountLine } from '../../../src/cli/deploy/mount-lines.js'
-import { unmountedDataWarnings } from '../../../src/cli/deploy/unmounted-data.js'
 import { ImageResolver } from '../../../src/cli/stack/images.js'
 import type { Service } from '../../../src/compose/stack/index.js'
 import { mountOf } from '../../../src/compose/stack/mounts.js'
@@ -111,19 +109,6 @@ test('a data file that a fresh checkout lacks is mounted as before', (t) => {
   t.deepEqual(classify([['./db.conf:/db']], { ...after(first), typeOf: () => 'missing' }).mounts, first.mounts)
 })
 
-test('a deploy names the data that it leaves behind', (t) => {
-  const first = classify([['./data:/data', '/cache']])
-  const Mounts = [
-    ...first.mounts.map(({ mount }) => mountOf(first.project, mount)),
-    { Type: 'bind', Source: '/p/up', Target: '/up' },
-  ]
-  const services = [{ Spec: { Name: 'p_a', TaskTemplate: { ContainerSpec: { Mounts } } } } as unknown as Service]
-  const deployed = { ...after(first), services, homes: new Map() }
-  t.deepEqual(unmountedDataWarnings(first, deployed), [])
-  const warnings = unmountedDataWarnings(classify([['./renamed:/data', './up:/up']]), deployed)
-  t.regex(warnings.join('\n'), /mounts .\/data\/, .*\n.*anonymous volume \/cache of a.*\n.*stays in \/p\/up/)
-})
-
 test('an external volume has to exist, and gets a home unless it has driver options', async (t) => {
   const get = async (path: string, query?: { volume: string }) => {
     if (query) return { NodeIDs: query.volume === 'nfs' ? ['w1'] : [] }
@@ -159,7 +144,7 @@ test("an image's volume is not dropped in silence, after a failed lookup or with
   t.deepEqual(await lookUp('app'), imageVolumes)
   await t.throwsAsync(lookUp('older'), { message: /too many requests\nNothing was deployed/ })
   const scaled = classify([{ scale: 2 }], { imageVolumes })
-  t.regex(unmountedDataWarnings(scaled, deployedWith('app')).join(), /its data stays in volume p_a-db-/)
+  t.is(scaled.mounts[0]!.mount.source, undefined, 'the plan has a removal for such a mount')
 })
 
 test('two paths to the same directory share a volume', (t) => {
@@ -243,7 +228,7 @@ test('the plan says what each mount becomes, where, and whether it is protected'
   const deployed = { services: [], volumes: new Map(), homes: new Map([['p_db', { NodeID: '1', Hostname: 'm1' }]]) }
   const pinned = new Map([['a', { hostname: 'm1', constraint: '' }]])
   t.deepEqual(
-    mounts.map((mount) => mountLine(mount, { project, deployed, pinned, versions: [] })),
+    mounts.map((mount) => mountLine(mount, { project, deployed, pinned, plan: { Paths: [] } })),
     [
       'Mount a db:/db  volume p_db on m1, backup daily',
       'Mount a up:/up  volume p_up in p_data.group, not protected',
@@ -253,52 +238,9 @@ test('the plan says what each mount becomes, where, and whether it is protected'
   )
 })
 
-/** The hosts that the services are pinned to, in a swarm of m1 (the connected node), w1 and w2 (which is down). */
-async function hostsOf(classified: Classification, { pin = '', taskOn = '', homeOn = '' } = {}): Promise<string[]> {
-  const names = ['w1', 'm1', 'w2']
-  const answers: Record<string, unknown> = {
-    '/info': { Swarm: { NodeID: 'm1' } },
-    '/tasks': [{ ServiceID: 'a', NodeID: taskOn, Status: { State: 'running' } }],
-    '/nodes': names.map((ID) => ({
-      ID,
-      Description: { Hostname: ID },
-      Spec: { Availability: 'active' },
-      Status: { State: ID === 'w2' ? 'down' : 'ready' },
-    })),
-  }
-  const get = async (path: string, query: { constraint: string[] }) =>
-    answers[path] ?? { NodeIDs: names.filter((name) => query.constraint.every((text) => text.endsWith(name))) }
-  const TaskTemplate = {
-    ContainerSpec: { Mounts: [{ Type: 'bind', Source: '/srv/x' }] },
-    Placement: { Constraints: pin ? [`node.hostname==${pin}`] : [] },
-  }
-  const deployed = {
-    services: [{ ID: 'a', Spec: { Mode: {}, TaskTemplate } } as unknown as Service],
-    volumes: new Map(),
-    homes: new Map([['p_db', { NodeID: homeOn, Hostname: homeOn }]]),
-  }
-  const deploy = { api: { get } as unknown as Api, context: { warn: () => {} } as unknown as Context }
-  return [...(await chooseNodes(deploy, classified, deployed)).values()].map((node) => node.hostname)
-}
-
-test('services with absolute paths stay together, on the node that they had', async (t) => {
-  const classified = classify([['/srv/x:/x'], ['/srv/x/y:/y', 'db:/db']], {}, { db: {} })
-  t.deepEqual(await hostsOf(classified), ['m1', 'm1'])
-  t.deepEqual(await hostsOf(classified, { homeOn: 'w1' }), ['w1', 'w1'])
-  t.deepEqual(await hostsOf(classified, { taskOn: 'w1' }), ['w1', 'w1'])
-  t.deepEqual(await hostsOf(classified, { pin: 'w2' }), ['w2', 'w2'])
-  await t.throwsAsync(hostsOf(classified, { pin: 'w3' }), { message: /is on w3, which has left the swarm/ })
-})
-
-test("the file's constraints choose the node of an absolute path", async (t) => {
-  const on = (host: string, path: string) => ({
-    volumes: [`${path}:/x`],
-    deploy: { placement: { constraints: [`node.hostname==${host}`] } },
-  })
-  t.deepEqual(await hostsOf(classify([['/srv/x:/x'], on('w1', '/srv/x'), on('m1', '/srv/z')]), { pin: 'w3' }), [
-    'w1',
-    'w1',
-    'm1',
+test('services with overlapping absolute paths stay together, with their volumes', (t) => {
+  t.deepEqual(colocatedPaths(classify([['/srv/x:/x'], ['/srv/x/y:/y', 'db:/db'], ['/srv/z:/z']], {}, { db: {} })), [
+    { Paths: ['/srv/x', '/srv/x/y'], Services: ['a', 'b'], Volumes: ['p_db'] },
+    { Paths: ['/srv/z'], Services: ['c'], Volumes: [] },
   ])
-  await t.throwsAsync(hostsOf(classify([on('w1', '/srv/x'), on('m1', '/srv/x')])), { message: /no node meets all/ })
 })

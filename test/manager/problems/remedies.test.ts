@@ -14,6 +14,7 @@ import { nodeProblems } from '../../../src/manager/problems/node-rules.js'
 import { powerFailureProblem } from '../../../src/manager/problems/power-failure.js'
 import { ServiceCache } from '../../../src/manager/problems/service-cache.js'
 import { commitProblems, quorumProblems, swarmProblems } from '../../../src/manager/problems/swarm-rules.js'
+import { removalProblem } from '../../../src/manager/projects/phases.js'
 import { rollbackProblem } from '../../../src/manager/stacks/failure-alert.js'
 import { createStore, type Kind, type Transaction } from '../../../src/manager/store/index.js'
 import { checkCommand } from '../../docs/command-line.js'
@@ -373,6 +374,24 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     size({ usedBytes: s.GIB, availableBytes: 0 }),
     s.labelled('db', { 'shoal.size': '1G', 'shoal.restore-points': '1d' }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
+  ),
+  deploy_removed: {
+    problems: () => [
+      removalProblem(proto.Deployment.create({ stack: 'shop' }), [{ ID: '', Kind: 'backup', Message: 'the backups' }]),
+    ],
+  },
+  protection_pending: all(
+    service('shop_db', [mount('db', { 'shoal.group': 'data' })]),
+    s.put(
+      'projectRecord',
+      proto.ProjectRecord.create({
+        id: 'shop',
+        manifest: proto.ProjectManifest.create({
+          settings: JSON.stringify({ volume_labels: s.STANDBY }),
+          pendingLabels: ['shoal.standby'],
+        }),
+      }),
+    ),
   ),
   deploy_failed: {
     problems: (tx) => [

@@ -95,7 +95,7 @@ export class TestStack extends TestCluster {
   }
 
   async submit(request: DeployRequest): Promise<string> {
-    this.warnings = await this.#runner.accept(request)
+    this.warnings = (await this.#runner.accept(request)).warnings
     await this.clock.settle()
     return request.id
   }

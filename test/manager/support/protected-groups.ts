@@ -107,13 +107,13 @@ export function protectedGroups(count: number, clock: Clock): Transaction {
 }
 
 /** Validates a deploy that creates or updates that many services of the stack. Returns the warnings. */
-export function validateDeploy(state: Transaction, count: number, clock: Clock): Promise<string[]> {
+export async function validateDeploy(state: Transaction, count: number, clock: Clock): Promise<string[]> {
   const store = { dryRun: () => fork(state, state.now) } as Store
   const services = groupsOf(count).map(({ serviceName, mounts }) =>
     DeployedService.create({ spec: serviceSpec(serviceName, { ...OPTIONS, image: 'app:2', container: { mounts } }) }),
   )
   const modules = { store, clock, logger: nullLogger, writer: stackWriter(store, clock, ADMISSIONS) }
-  return validateDeployment(modules, DeployRequest.create({ id: 'deploy', stack: 'shop', services }))
+  return (await validateDeployment(modules, DeployRequest.create({ id: 'deploy', stack: 'shop', services }))).warnings
 }
 
 /** Runs the first pass of the protection reconciler. Returns its writes, which it does not make. */

@@ -3,6 +3,7 @@ import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './checks/commands.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage } from './checks/deployers.js'
+import { checkPlan, watchStarts } from './checks/plans.js'
 import {
   changesState,
   checkRemedyRuns,
@@ -131,7 +132,14 @@ export class Operator {
       stack.mayBeBroken,
     ]
     const releases = stack.releases.length
-    const command = await this.#run(stack, checkout, { ...step, shoal: line }, step.shoal)
+    const deployed = stack.isCertain ? stack.current : null
+    const checkStarts = watchStarts(this.sim, stack)
+    const command = await this.#run(stack, checkout, { ...step, shoal: line }, step.shoal).catch((error: unknown) => {
+      checkStarts(null)
+      throw error
+    })
+    checkStarts(command)
+    checkPlan(stack, deployed, command)
     checkIsolation(this.model, command)
     checkout.remove(DOWNLOADS)
     checkListing(stack, command)

@@ -65,7 +65,9 @@ export interface CommandStep {
 /** What happens just before a command sends one of its requests. */
 export interface Disturbance {
   /** Counts from 1. */
-  readonly request: number
+  readonly request?: number
+  /** In place of a request: the beginning of this phase of a deployment. */
+  readonly phase?: string
   readonly signal?: 'INT' | 'KILL'
   readonly fault?: Fault
   /** Another command, by root. */

@@ -1,3 +1,4 @@
+import { PhaseState } from '#proto'
 import type { CommandResult, RunningCommand } from '../operator/contract.js'
 import { runStep } from '../run.js'
 import type { Simulation } from '../simulation.js'
@@ -69,11 +70,23 @@ export class Terminal {
     const { meanwhile, on: host = 'm1', as: user } = options
     const beganMs = clock.now()
     let requests = 0
-    const running: RunningCommand = this.start(line, checkout, options, () => {
-      if (++requests !== meanwhile?.request) return
+    let isDisturbed = false
+    const disturb = (): void => {
+      if (isDisturbed || !meanwhile) return
+      isDisturbed = true
       if (meanwhile.signal) running[meanwhile.signal === 'INT' ? 'interrupt' : 'kill']()
       if (meanwhile.fault) this.beginFault(meanwhile.fault)
       if (meanwhile.shoal) this.#concurrent.push(this.run(meanwhile.shoal, checkout).catch((error) => error))
+    }
+    const isInPhase = (): boolean =>
+      this.sim
+        .view()
+        .list('deployment')
+        .some(({ project }) =>
+          project?.phases.some(({ name, state }) => name === meanwhile?.phase && state === PhaseState.PHASE_RUNNING),
+        )
+    const running: RunningCommand = this.start(line, checkout, options, () => {
+      if (++requests === meanwhile?.request || (meanwhile?.phase && isInPhase())) disturb()
     })
     let isLate = false
     const timer = clock.after(COMMAND_LIMIT_MS, () => {
@@ -83,7 +96,6 @@ export class Terminal {
     const result = await running.ended
     timer.cancel()
     const output = result.stdout + result.stderr
-    const isDisturbed = requests >= (meanwhile?.request ?? Infinity)
     const command = {
       ...result,
       line,

@@ -3,6 +3,7 @@ import { pick } from '../../../../integration/operations/generator.js'
 import { changesState } from '../checks/remedies.js'
 import { composeContainers, ONE_OFF_COMMAND, oneOffContainers } from '../containers.js'
 import { chance } from '../draw-project.js'
+import type { Disturbance } from '../steps.js'
 import { deploy, edit, isDeployed } from './releases.js'
 import { type Action, drawFault, type Team } from './team.js'
 
@@ -11,6 +12,12 @@ const isUp = ({ cluster, name }: Team): boolean => composeContainers(cluster.ope
 /** Compose mounts secrets and configs from the host, which lacks the laptop's files. */
 const hasLocalFiles = ({ project }: Team): boolean => Object.values(project.services).some((s) => s.secret || s.config)
 const contextOf = ({ composeHost }: Team): { on?: string } => (composeHost === 'm1' ? {} : { on: composeHost })
+
+/** Ends the command or the leader during a phase of the deployment. */
+function inPhase({ rng, cluster }: Team, phase: string): Disturbance {
+  if (cluster.rates.fault === 0 || chance(rng, 0.5)) return { phase, signal: pick(rng, ['INT', 'KILL', 'KILL']) }
+  return { phase, fault: { ...drawFault(rng), name: 'daemon crash', victim: 'leader' } }
+}
 
 export async function composeUp(team: Team): Promise<boolean> {
   const context = contextOf(team)
@@ -54,6 +61,23 @@ export const HABIT_ACTIONS: readonly Action[] = [
       if (chance(team.rng, 0.3)) await edit(team)
       const command = await deploy(team, '', { as: undefined })
       return command?.status === 0 && command.stdout.includes('Takeover')
+    },
+  },
+  {
+    name: 'disturb a takeover',
+    weight: (team) => isUp(team) && !isDeployed(team) && 20,
+    async run(team) {
+      const meanwhile = inPhase(team, pick(team.rng, ['takeover', 'takeover', 'services']))
+      return (await deploy(team, '', { as: undefined, meanwhile }))?.isDisturbed ?? false
+    },
+  },
+  {
+    name: 'disturb a conversion',
+    weight: (team) =>
+      isDeployed(team) && team.volumes.length > 0 && !team.checkout?.protection().labels['shoal.size'] && 3,
+    async run(team) {
+      await team.admin('protect --size 512M --backup daily')
+      return (await deploy(team, '', { meanwhile: inPhase(team, 'convert') }))?.isDisturbed ?? false
     },
   },
   {

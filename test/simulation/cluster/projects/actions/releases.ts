@@ -68,6 +68,13 @@ export async function deploy(team: Team, flags = '', options?: Partial<CommandSt
   const line = ['deploy', flags, ...more].filter(Boolean).join(' ')
   const command = await team.shoal(line, options)
   if (command?.stderr.includes('only an admin may')) return team.shoal(line, { ...options, as: undefined })
+  if (
+    command?.stderr.includes(`compose -p ${team.name} down" on`) &&
+    /To keep the (cluster's data|stack's)/.test(command.stderr)
+  ) {
+    await team.admin('compose down', { on: team.composeHost })
+    return team.shoal(line)
+  }
   return command?.stderr.includes('use --data copy')
     ? team.shoal(`${line} --data ${pick(rng, ['copy', 'empty'])}`)
     : command
@@ -75,6 +82,8 @@ export async function deploy(team: Team, flags = '', options?: Partial<CommandSt
 
 const deploys = async (team: Team, flags?: string): Promise<boolean> => (await deploy(team, flags))?.status === 0
 export const isDeployed = (team: Team): boolean => team.servers.length > 0
+const definitionFiles = ({ checkout }: Team): string[] =>
+  ['./.env', './compose.shoal.yaml'].filter((path) => checkout?.has(path))
 const hasRevisions = (team: Team): boolean => team.stack.history.length > 1
 
 /** The flag that replaces one writable path, which is created if the checkout lacks it. */
@@ -150,6 +159,18 @@ export const RELEASE_ACTIONS: readonly Action[] = [
   },
   { name: 'dry run', weight: () => 1, run: (team) => edit(team).then(() => deploys(team, '--dry-run')) },
   { name: 'deploy from a fresh clone', weight: () => 1.5, run: (team) => clone(team, 'ann') },
+  {
+    name: 'deploy without a file',
+    weight: (team) => isDeployed(team) && definitionFiles(team).length > 0 && 3,
+    async run(team) {
+      const path = pick(team.rng, definitionFiles(team))
+      const text = team.checkout!.read(path).trim()
+      await team.edit(path)
+      const command = await deploy(team, chance(team.rng, 0.25) ? `--allow-missing ${path.slice('./'.length)}` : '')
+      await team.edit(path, text)
+      return command !== null
+    },
+  },
   { name: 'deploy from another laptop', weight: () => 1.5, run: (team) => clone(team, 'bob') },
   {
     name: 'deploy from an older checkout',

@@ -15,6 +15,7 @@ export interface Spec {
 interface Volume {
   readonly Labels: Labels
   readonly Standby?: object | null
+  readonly Copies: readonly { readonly State: string; readonly FileSystem?: object }[]
 }
 
 /** The labels of `shoal protect` that take effect whatever hosts there are. */
@@ -98,6 +99,9 @@ export async function protectionDifference(terminal: Terminal, stack: StackModel
   for (const key of PROTECTION_LABELS)
     if (group.Labels[key] !== wanted[key]?.toString())
       return `has ${key}=${group.Labels[key] ?? ''}, not "${wanted[key] ?? ''}"`
+  const active = group.Copies.find(({ State }) => State === 'active')
+  if (wanted['shoal.size'] && stack.isConverted && active && !active.FileSystem)
+    return 'has not been converted to its size'
   if (!group.Standby === !hasStandby(wanted)) return ''
   return group.Standby ? 'has a standby that its revision lacks' : 'has no standby'
 }

@@ -3,19 +3,62 @@ import type { Checkout } from '../checkout.js'
 import { isRelative, isWithin, mountsOf } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
-import { isData, type Release, volumePathOf } from './release.js'
+import { isData, mayBeBroken, type Release, type Settings, volumePathOf } from './release.js'
 import { anyOf, isWritten, markedAsData, type Revision, type Services, type StackModel } from './stack.js'
 
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!)
 const valuesOf = ({ args }: Command, flag: string): string[] => args.filter((_, i) => args[i - 1] === flag)
 
 /** The releases that a checkout describes. */
-export function releasesOf(checkout: Checkout, volumePaths: readonly string[], files: Contents): Release[] {
-  const { labels: protection, domains } = checkout.protection()
+export function releasesOf(
+  checkout: Checkout,
+  volumePaths: readonly string[],
+  files: Contents,
+  settings: Settings = checkout.protection(),
+): Release[] {
+  const { labels: protection, domains } = settings
   return Object.entries(checkout.project.services).map(([service, definition]) => {
     const version = definition.env ? checkout.version : ''
-    return { service, definition, version, domain: domains[service] ?? '', protection, files, volumePaths }
+    return { service, definition, version, domain: domains[service] ?? '', protection, settings, files, volumePaths }
   })
+}
+
+/** The settings that a deploy may apply. If the checkout lacks compose.shoal.yaml, they are those of the last deploy. */
+function settingsOf(stack: StackModel, command: Command): Settings[] {
+  const own = command.checkout.protection()
+  if (
+    command.checkout.has('./compose.shoal.yaml') ||
+    valuesOf(command, '--allow-missing').includes('compose.shoal.yaml')
+  )
+    return [own]
+  // Without services, the record stays only as long as the data.
+  const isKnown = stack.isCertain && stack.current.length > 0
+  const all = isKnown ? stack.current.map((r) => r.settings) : [own, ...stack.releases.map((r) => r.settings)]
+  return [...new Map(all.map((settings) => [JSON.stringify(settings), settings])).values()]
+}
+
+/** Whether the leader has the deployment, and nothing but the command's own end has disturbed it. */
+const isAccepted = ({ args, status, isDisturbed, output }: Command): boolean =>
+  status === 0
+    ? !isDisturbed || !args.includes('--detach')
+    : status === KILLED && /^ ?(Service \S+ +(?!Buil| )|Stopping the|Converting)/m.test(output)
+
+const KILLED = 137
+const isPlaceholder = (path: string): boolean => /\/(\.gitkeep|README)$/.test(path)
+
+/** Whether a directory of the checkout counts as missing, given the files that were sent of it. */
+function isAbsent(
+  command: Command,
+  path: string,
+  local: readonly string[],
+  sent: readonly string[],
+): 'yes' | 'no' | 'maybe' {
+  if (valuesOf(command, '--allow-missing').includes(path)) return 'no'
+  const [own, before] = [local, sent].map((files) => files.filter((file) => !isPlaceholder(file)))
+  if (own!.length === 0 && before!.length > 0) return 'yes'
+  // The model does not know the sizes.
+  const isNamed = command.stdout.includes(`Keep ${path} as it was deployed, since it has lost most`)
+  return isNamed && own!.length < before!.length ? 'maybe' : 'no'
 }
 
 export function afterDeploy(stack: StackModel, command: Command): void {
@@ -26,9 +69,13 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   noteVolumes(stack, command)
   const volumePaths = matches(stdout, /^Data (\.\/\S+): /gm)
   const local = Contents.of(checkout.files())
-  const releases = releasesOf(checkout, volumePaths, withMissingPaths(stack, checkout, local))
+  const files = withMissingPaths(stack, command, local)
+  const releases = settingsOf(stack, command).flatMap((settings) => releasesOf(checkout, volumePaths, files, settings))
   const orphans = args.includes('--prune') ? [] : [...stack.services]
-  const services: Services = new Map([...orphans, ...releases.map((r) => [r.service, [r]] as const)])
+  const services: Services = new Map([
+    ...orphans,
+    ...releases.map(({ service }) => [service, releases.filter((r) => r.service === service)] as const),
+  ])
   const data = volumePaths.reduce(
     (all, path) => deployPath(all, { stack, command, local, volumePaths, path }),
     stack.data,
@@ -41,8 +88,11 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   // Large versions and large replaced data are not kept for later rollbacks.
   if (args.includes('--replace') || /^Data .* copy [\d.]+ ?MB/m.test(stdout)) stack.mayLackVersions = true
 
-  if (status === 0 && !args.includes('--detach')) {
-    Object.assign(stack, { services, data, composeReleases: [], hasLeftGroup: false })
+  // A command that does not wait for a good release has the result of one that does.
+  const mayFail =
+    stack.mayBeBroken || stack.hasMovedVolume || releases.some((r) => mayBeBroken(r, data.or(before).or(local)))
+  if (isAccepted(command) && (!mayFail || (status === 0 && !args.includes('--detach')))) {
+    Object.assign(stack, { services, data, composeReleases: [], hasLeftGroup: false, isConverted: true })
     if (args.includes('--replace')) stack.replaced = before
   } else if (/the deploy failed and was rolled back|its services were rolled back/.test(stderr) && stable) {
     const jobs = anyOf(stack.services, services)
@@ -76,19 +126,22 @@ function noteVolumes(stack: StackModel, { stdout, checkout }: Command): void {
 }
 
 /** A read-only path that the checkout lacks stays as it was deployed. */
-function withMissingPaths(stack: StackModel, checkout: Checkout, local: Contents): Contents {
+function withMissingPaths(stack: StackModel, command: Command, local: Contents): Contents {
+  const { checkout } = command
   const sources = Object.entries(checkout.project.services).flatMap(([name, service]) => mountsOf(name, service))
   let files = local
-  for (const { source } of sources.filter(({ source }) => isRelative(source) && !checkout.has(source))) {
+  for (const { source } of sources.filter(({ source }) => isRelative(source))) {
+    const within = (path: string): boolean => isWithin(path, source)
     const mounts = (release: Release): boolean =>
       !isData(release, source) && mountsOf(release.service, release.definition).some((mount) => mount.source === source)
     const deployed = stack.isCertain ? stack.current.filter(mounts) : []
     const isNested = sources.some(
       (other) => other.source !== source && (isWithin(source, other.source) || isWithin(other.source, source)),
     )
-    const versions =
-      deployed.length > 0 && !isNested ? deployed.map((r) => r.files) : [local, ...stack.releases.map((r) => r.files)]
-    files = files.with(Contents.anyOf(versions), (path) => isWithin(path, source))
+    const isKnown = deployed.length > 0 && !isNested
+    const sent = Contents.anyOf((isKnown ? deployed : stack.releases).map((r) => r.files))
+    const absent = checkout.has(source) ? isAbsent(command, source, local.paths(within), sent.paths(within)) : 'yes'
+    if (absent !== 'no') files = files.with(absent === 'yes' && isKnown ? sent : sent.or(local), within)
   }
   return files
 }
@@ -108,9 +161,16 @@ function deployPath(data: Contents, { stack, command, local, volumePaths, path }
   const written = isWritten(data, where)
   const isEmpty = data.paths(where).every((file) => data.texts(file).includes(null))
   // The path has what the containers of `compose up` had, and may count as data.
-  if ((stack.composeReleases.length > 0 || isEmpty) && command.stdout.includes('Takeover from'))
+  const isTakenOver = (stack.composeReleases.length > 0 || isEmpty) && command.stdout.includes('Takeover from')
+  // A directory that the engine has created is no data, so the local files arrive.
+  if (isTakenOver && (written !== 'no' || local.paths(where).length === 0 || command.rows > 0))
     return written === 'yes' ? data : data.or(markedAsData(path), where).or(local, where)
   if (written === 'yes' || local.paths(where).length === 0) return data
+  const absent = isAbsent(command, path, local.paths(where), data.paths(where))
+  if (absent !== 'no')
+    return absent === 'yes' && data.paths(where).some((f) => !isPlaceholder(f) && !data.texts(f).includes(null))
+      ? data
+      : data.or(local, where)
   if (isEmpty && valuesOf(command, '--data').includes('empty'))
     return data.or(markedAsData(path), where).or(local, where)
   const isKept = command.stderr

@@ -35,6 +35,7 @@ export class Model {
     const stack = named[0] ?? this.stack(flagValue(command, '-p') ?? checkout.project.name)
     const { replaced, data } = stack
     stack.replaced = null
+    stack.isConverted = false
     if (args[0] === 'deploy') afterDeploy(stack, command)
     else if (line.startsWith('stack rollback')) afterRollback(stack, command)
     else if (line.startsWith('stack rm')) afterRemoval(stack, command)

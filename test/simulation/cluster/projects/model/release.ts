@@ -16,6 +16,9 @@ import {
 } from '../project.js'
 import { type Contents, summarize, type Text } from './contents.js'
 
+/** The labels of the data, and the domains by service. */
+export type Settings = Readonly<Record<'labels' | 'domains', Labels>>
+
 export interface Release {
   readonly service: string
   readonly definition: ServiceDefinition
@@ -24,6 +27,8 @@ export interface Release {
   readonly domain: string
   /** The labels of the project's data. */
   readonly protection: Labels
+  /** All that compose.shoal.yaml has said. */
+  readonly settings: Settings
   /** The checkout's files at the deploy. */
   readonly files: Contents
   /** The relative paths that are volumes, as the plan has listed them. */

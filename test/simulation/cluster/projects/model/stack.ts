@@ -50,6 +50,8 @@ export class StackModel {
   /** The stacks whose data an admin has copied into it. */
   readonly copiedFrom = new Set<string>()
   hasQuota = false
+  /** Whether the last command that changed it was a deploy that has succeeded, and so has converted its data. */
+  isConverted = false
   hasMovedVolume = false
   /** Whether an adoption has taken a volume out of the group, to which only the next deploy returns it. */
   hasLeftGroup = false

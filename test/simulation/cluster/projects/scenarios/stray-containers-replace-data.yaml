@@ -1,7 +1,5 @@
 # a deploy keeps the cluster's data although `compose up` has left containers
-# Cause: cli/deploy/data-source.ts chooses a takeover whatever the volume has, and runtime/volume/sources.ts always replaces.
-violation: '^(writes|files): .*\((\./|\w+:/)'
-commands: ['\$ shoal stack rm [^]*\nTakeover from [^]*keep the cluster''s files as a former copy(?![^]*\n\$ shoal (deploy|stack|volume))']
+output: 'Takeover from[^]*Data ./uploads: keep the data on m1'
 seed: 1
 hosts: m1
 steps:

@@ -1,7 +1,5 @@
 # after `stack rm`, a deploy through another manager finds the data of an absolute path
-# Cause: cli/deploy/host-paths.ts knows the path's node only from a deployed service.
-violation: '^writes: .* has nothing in \S+ \(/srv/'
-commands: [':/data/host  path on (\w+),[^]*\$ write /data/host[^]*:/data/host  path on (?!\1)LAST']
+output: ':/data/host  path on m1,[^]*:/data/host  path on m1,'
 seed: 1
 hosts: m1 m2
 steps:
