@@ -136,5 +136,6 @@ function progressOf(run: BackupRun): ProgressMessage {
       ? [`${snapshot?.mode === 'stop' ? 'stopped' : 'paused'} for ${(run.suspendedMs / 1000).toFixed(1)}s`]
       : []),
   ]
-  return { status: `Saved backup ${id} to ${run.target} (${facts.join(', ')})${images}` }
+  const dumps = (snapshot?.dumps ?? []).map((d) => `, with a dump of ${d.service} (${humanSize(d.sizeBytes, 3)})`)
+  return { status: `Saved backup ${id} to ${run.target} (${facts.join(', ')})${images}${dumps.join('')}` }
 }

@@ -134,6 +134,7 @@ const BACKUP_PARAMETERS = [
   'as',
   'at',
   'create',
+  'dump',
   'detach',
   'dryRun',
   'force',

@@ -9,11 +9,13 @@ import {
 } from '#proto'
 import type { BackupFields, WithOtherFields } from '../../common/api/filtered-json.js'
 import { millisOf, rfc3339 } from '../../common/index.js'
+import { isDamaged } from '../../common/rules/backup-damage.js'
 import { repositoryName } from '../../common/rules/backup-members.js'
 import {
   backupId,
   backupStatus,
   damageOf,
+  dumpFailureText,
   isPartlyLoaded,
   lastVerification,
   shrinkageRemedy,
@@ -48,6 +50,15 @@ export function snapshotsJson(
       ID: backupId(s),
       Volume: name,
       Members: s.group === '' ? undefined : s.members,
+      Dumps:
+        s.dumps.length === 0
+          ? undefined
+          : s.dumps.map((dump) => ({
+              Service: dump.service,
+              ID: dump.id,
+              Size: dump.sizeBytes,
+              Status: isDamaged(damageOf(job, target), dump) ? 'damaged' : dump.hasShrunk ? 'shrunk' : 'ok',
+            })),
       Target: target,
       CreatedAt: rfc3339(s.timeMs),
       Size: s.sizeBytes,
@@ -91,9 +102,12 @@ export function warningsOf({ shrinkage, dataWarnings, warning }: BackupRun, volu
   return [shrunk, ...dataWarnings, warning].filter((text) => text !== '')
 }
 
-/** A run that has saved the swarm's state is complete, but may have failed to save images. */
-export const errorOf = ({ error, imageErrors }: BackupRun): string =>
-  error || (imageErrors.length > 0 ? `images were not backed up: ${imageErrors.join('; ')}` : '')
+/** A run that has saved the swarm's state or a group's files is complete, but may have failed to save images or dumps. */
+export function errorOf({ error, imageErrors, dumpFailures }: BackupRun): string {
+  if (error !== '') return error
+  if (dumpFailures.length > 0) return `the files were backed up, but ${dumpFailures.map(dumpFailureText).join('; ')}`
+  return imageErrors.length > 0 ? `images were not backed up: ${imageErrors.join('; ')}` : ''
+}
 
 export const runJson = (run: BackupRun, volume = ''): object => ({
   Kind: run.isVerification ? 'verify' : run.restore ? 'restore' : run.repair ? 'repair' : 'backup',

@@ -2,6 +2,8 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type BackupSnapshot, BackupTarget, type RepositoryFinding, StartRestoreRequest } from '#proto'
 import type { BackupListFields } from '../../common/api/filtered-json.js'
 import { conflict, invalid, isMilliseconds, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { dumpIn, dumpSnapshot } from '../../common/rules/dumps.js'
 import {
   type BackupApi,
   checkHasCredentials,
@@ -144,7 +146,16 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       atMs: atMs(text(q, 'at')),
       snapshot: text(q, 'snapshot'),
     })
-    const source = { volume, snapshot, path: text(q, 'path'), name: text(q, 'name') }
+    const service = text(q, 'dump')
+    const dump = dumpIn(snapshot, service)
+    if (service !== '' && !dump)
+      throw notFound('noDump', `the backup has no dump of ${printable(service, 80)}: see "shoal backup ls ${volume}"`)
+    const source = {
+      volume,
+      snapshot: dump ? dumpSnapshot(snapshot, dump) : snapshot,
+      path: text(q, 'path'),
+      name: text(q, 'name'),
+    }
     const { reportFinding } = manager()
     const archive = await backend.readArchive(repository, source, closed.signal, (found) => void reportFinding(found))
     return reply.type('application/x-tar').send(archive)

@@ -1,6 +1,7 @@
 import { type Cli, type Command, Exit, forEach } from '../command.js'
 import { showProgress } from '../progress.js'
 import { registerCopy } from './copy.js'
+import { registerDump } from './dump.js'
 import { AT_HELP, parseAt, readSecretFile } from './input.js'
 import { type JobJson, registerLists } from './lists.js'
 import { registerPins } from './pin.js'
@@ -25,6 +26,7 @@ export function registerBackups(parent: Command, cli: Cli): void {
   registerTargets(parent.command('target').description('Manage backup targets'), cli)
   registerLists(parent, cli)
   registerCopy(parent, cli)
+  registerDump(parent, cli)
   registerPins(parent, cli)
   registerVerify(parent, cli)
   registerRepair(parent, cli)

@@ -3,12 +3,13 @@ import { humanSize, rfc3339 } from '../format/units.js'
 import { FORMAT_HELP } from './targets.js'
 import { waitForTarget } from './waiting.js'
 
-interface BackupJson {
+export interface BackupJson {
   readonly ID: string
   /** "" for the swarm's state. */
   readonly Volume: string
   /** Of a group: the volumes that the backup has. */
   readonly Members?: readonly string[]
+  readonly Dumps?: readonly DumpJson[]
   readonly Target: string
   readonly CreatedAt: string
   readonly Size: number
@@ -21,6 +22,13 @@ interface BackupJson {
   /** These two are about the volume on this target, and may concern another of its backups. */
   readonly LastVerified?: string
   readonly VerificationError?: string
+}
+
+export interface DumpJson {
+  readonly Service: string
+  readonly ID: string
+  readonly Size: number
+  readonly Status: 'ok' | 'damaged' | 'shrunk'
 }
 
 export interface JobJson {
@@ -48,6 +56,7 @@ const BACKUP_COLUMNS = {
   LastVerified: 'LAST VERIFIED',
   Status: 'STATUS',
   Members: 'MEMBERS',
+  Dumps: 'DUMPS',
 }
 const RUN_COLUMNS = {
   Volume: 'VOLUME',
@@ -94,6 +103,7 @@ export function registerLists(parent: Command, cli: Cli): void {
         ID: b.ID.slice(0, ID_CHARS),
         Volume: b.Volume || STATE_NAME,
         Members: b.Members?.join(',') ?? '',
+        Dumps: b.Dumps?.map(dumpText).join(',') ?? '',
         Status: b.Status ?? 'ok',
         CreatedAt: time(b.CreatedAt),
         Size: humanSize(b.Size, 3),
@@ -102,6 +112,7 @@ export function registerLists(parent: Command, cli: Cli): void {
       }))
       const shown = Object.keys(BACKUP_COLUMNS)
         .filter((key) => key !== 'Members' || rows.some((row) => row.Members))
+        .filter((key) => key !== 'Dumps' || rows.some((row) => row.Dumps))
         .filter((key) => key !== 'Status' || rows.some((row) => row.Status !== 'ok'))
       if (rows.length > 0 || Errors.length === 0) printList(cli, rows, { columns: BACKUP_COLUMNS, shown, id: 'ID' }, f)
       if (Errors.length > 0) throw new Exit(1, Errors.join('\n'))
@@ -127,6 +138,10 @@ export function registerLists(parent: Command, cli: Cli): void {
       printList(cli, rows, { columns: RUN_COLUMNS, shown: Object.keys(RUN_COLUMNS), id: 'Volume' }, f)
     })
 }
+
+/** Reports of damage name a dump by its own ID. */
+const dumpText = ({ Service, ID, Size, Status }: DumpJson): string =>
+  `${Service} (${Status === 'damaged' ? ID.slice(0, ID_CHARS) : humanSize(Size, 3)}${Status === 'ok' ? '' : ` ${Status}`})`
 
 function retentionOf({ Pinned, ForRepair, Manual }: BackupJson): string {
   if (Pinned) return 'pinned'

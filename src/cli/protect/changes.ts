@@ -21,6 +21,7 @@ export interface ProtectFlags {
   readonly domain?: readonly string[]
   readonly hold?: string
   readonly backup?: string
+  readonly dump?: readonly string[]
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
   readonly size?: string

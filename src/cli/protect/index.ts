@@ -10,6 +10,7 @@ export function registerProtect(parent: Command, cli: Cli): void {
     .option('--backup <schedule>', 'back up the data: "hourly", "daily", "weekly", a crontab schedule, or "none"')
     .option('--domain <route>', 'serve a service with HTTPS: SERVICE=NAME[/PATH][:PORT], or SERVICE=none', collect)
     .option('--dry-run', 'print compose.shoal.yaml instead of writing it')
+    .option('--dump <command>', "add a database's dump to each backup: SERVICE=COMMAND, or SERVICE=none", collect)
     .option('--hold <duration>', 'let requests wait for up to this long while the application restarts, or "none"')
     .option(
       '--keep-unhealthy <service>',

@@ -14,12 +14,13 @@ import type { Classification } from '../deploy/classify-mounts.js'
 import { dataGroupName } from '../deploy/data-group.js'
 import { loadDeployedProject, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
 import { classifyProject } from '../deploy/mounts.js'
-import { type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
+import { BACKUP_LABEL, type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
 import { withStorableFiles } from '../deploy/secrets-configs.js'
 import { writeOutputFile } from '../output-file.js'
 import { withSeccompProfiles } from '../stack/project.js'
 import { changedRoutes, changedVolumeLabels, lacksSize, type ProtectFlags, routesOf } from './changes.js'
 import { measureData } from './data-size.js'
+import { dumpChanges } from './dumps.js'
 import { healthChanges } from './health.js'
 import { changedHolds, holdEdits } from './holds.js'
 import { missingPrerequisites } from './prerequisites.js'
@@ -40,11 +41,12 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     api,
     translateProject(withStorableFiles(withSeccompProfiles(declared))).project,
   )
+  const dumps = dumpChanges(declared, classified.project, flags.dump)
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
   const holds = changedHolds(declared, protection.routes, flags.hold)
-  const summary = [...summaryLines(classified, { ...protection, holds }), ...health.lines]
+  const summary = [...summaryLines(classified, { ...protection, holds }), ...dumps.lines, ...health.lines]
   const missing = await missingPrerequisites(api, classified.project, protection)
 
   const before = existsSync(path) ? readFileText(path) : ''
@@ -52,6 +54,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...routeEdits(declared, protection),
     ...holdEdits(declared, holds),
     ...health.edits,
+    ...dumps.edits,
     ...volumeEdits(declared, protection, before),
   ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
@@ -59,6 +62,8 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
   for (const warning of [...projectWarnings(declared, classified, protection), ...health.warnings])
     context.warn(printable(warning))
+  if (dumps.lines.length > 0 && !protection.labels[BACKUP_LABEL])
+    context.warn('there is no backup schedule, so only `shoal backup run` makes dumps: add --backup daily')
   if (missing.length > 0) printLines(context, ['', 'Still missing:', ...missing.map((line) => `  - ${line}`)])
   const shown = relative('.', path)
   if (after === before) printLines(context, ['', `No change to ${shown}.`])
@@ -77,7 +82,7 @@ const hasSettings = ({
   ...flags
 }: ProtectFlags): boolean =>
   [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined) ||
-  Boolean(flags.replaceUnhealthy ?? flags.keepUnhealthy)
+  Boolean(flags.dump ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

@@ -5,6 +5,7 @@ import { printable } from '../printable.js'
 import { ADDRESS_JOB_LABEL } from './address-job.js'
 import { AUTOSCALE_LABEL } from './autoscale.js'
 import { CHECK_LABEL, DOMAIN_LABEL, DOMAIN_LABELS, hasRouteOptions } from './domain-labels.js'
+import { DUMP_LABEL, dumpCommandOf, GROUP_DUMPS } from './dumps.js'
 import { extendedUnitLabels } from './extended-units.js'
 import type { FeatureName } from './features.js'
 import { LABELS, labelGroup } from './label-table.js'
@@ -252,6 +253,13 @@ export const LABEL_GATES: readonly LabelGate[] = [
     ),
     // Any node may become a gateway.
     nodes: 'all',
+  },
+  {
+    feature: GROUP_DUMPS,
+    usesIn: onService(`the label ${DUMP_LABEL}`, ({ service }) => dumpCommandOf(service) !== ''),
+    // Any node may become the group's home, or verify its backups.
+    nodes: 'all',
+    acceptsStored: true,
   },
   {
     feature: 'address-jobs',

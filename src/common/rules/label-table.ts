@@ -215,6 +215,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
       'An update waits for the responses of its new tasks, and is [rolled back](release-errors.md#roll-back-automatically) if a higher share of them are errors',
     usage: { default: '`none`', example: '5%' },
   },
+  'shoal.dump': {
+    places: ['service'],
+    role: 'deployer',
+    meaning: "A command whose output is saved as a [dump](dumps.md) with each backup of the service's volume group",
+    usage: { default: '`none`', example: 'pg_dump -U postgres postgres' },
+  },
   'shoal.failover.after': {
     places: ['volume'],
     role: 'deployer',

@@ -710,6 +710,12 @@ const DEFINITIONS = {
     meaning: 'A backup has succeeded, but may lack data',
     remedy: 'Correct the cause that the message names, then run `shoal backup run VOLUME`',
   },
+  dump_failed: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: "A group's last backup has its files, but the [dump](dumps.md) of a service has failed or shrunk",
+    remedy: 'Correct the cause that the message names, then run `shoal backup run VOLUME`',
+  },
   image_backup_failed: {
     subjects: ['swarm'],
     severity: 'warning',

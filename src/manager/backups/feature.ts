@@ -6,6 +6,7 @@ import { commandWarnings } from './command-service.js'
 import { unconfirmedBackupProblems } from './confirmation.js'
 import { damageProblems } from './damage.js'
 import { downtimeProblems } from './downtime-problems.js'
+import { checkDumpLabel, dumpProblems, dumpWarnings } from './dumps.js'
 import { imageBackupProblems } from './image-problems.js'
 import { checkBackupLabels, restoreCommandWarnings } from './policy.js'
 import { backupProblems } from './problems.js'
@@ -16,9 +17,15 @@ import { verificationProblems } from './verification-problems.js'
 export const backups: Feature<BackupService> = {
   admission: {
     validateService(_, { next, isRollback, nowMs }) {
-      if (!isRollback) checkBackupLabels(next.spec!, nowMs)
+      if (isRollback) return
+      checkBackupLabels(next.spec!, nowMs)
+      checkDumpLabel(next)
     },
-    serviceWarnings: (view, service) => [...restoreCommandWarnings(service.spec), ...commandWarnings(view, service)],
+    serviceWarnings: (view, service) => [
+      ...restoreCommandWarnings(service.spec),
+      ...commandWarnings(view, service),
+      ...dumpWarnings(service),
+    ],
   },
   problems: [
     backupProblems,
@@ -26,6 +33,7 @@ export const backups: Feature<BackupService> = {
     damageProblems,
     lostBackupProblems,
     downtimeProblems,
+    dumpProblems,
     unconfirmedBackupProblems,
     imageBackupProblems,
     verificationProblems,

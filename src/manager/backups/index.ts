@@ -1,5 +1,6 @@
 export { BackupService } from './backup-service.js'
 export { backupStatus, damageOf, repairRemedy } from './damage.js'
+export { dumpFailureText } from './dumps.js'
 export { isPartlyLoaded } from './failed-restores.js'
 export { backups } from './feature.js'
 export { isCombined } from './group-restores.js'

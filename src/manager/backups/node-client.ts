@@ -129,8 +129,8 @@ function withOlderNodeFinding(
 }
 
 /** The operations on a volume, which a worker may run, and whose results go into the store. */
-const isResultStored = ({ backupVolume, stageVolume, loadDump, repair, verify }: BackupOperation): boolean =>
-  Boolean(backupVolume ?? stageVolume ?? loadDump ?? repair) || (verify !== null && verify.images === null)
+const isResultStored = ({ backupVolume, stageVolume, loadDump, saveDump, repair, verify }: BackupOperation): boolean =>
+  Boolean(backupVolume ?? saveDump ?? stageVolume ?? loadDump ?? repair) || (verify !== null && verify.images === null)
 
 function acceptedResult(reported: BackupResult): BackupResult {
   const { message } = limitSize(BackupResult, truncateStrings(reported, RESULT_TEXT_LENGTH_MAX), RESULT_BYTES_MAX)

@@ -75,3 +75,8 @@ export const LOCK_EXPIRY_MS = 30 * 60_000
 export const SLOW_LOAD_MS = 2 * 60_000
 /** A backup that has waited this long for shoal.min-available is a problem. In ms. */
 export const BLOCKED_MS = 5 * 60_000
+/** How long a dump waits for a running task of its service, in ms. */
+export const DUMP_TASK_TIMEOUT_MS = 2 * 60_000
+/** How often the command of a dump is tried in a task that has just started, and the time between the attempts in ms. */
+export const DUMP_ATTEMPTS_MAX = 4
+export const DUMP_RETRY_MS = 15_000

@@ -1,6 +1,7 @@
 import { Schedule, type ServiceSpec } from '#proto'
 import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { parseCommand } from '../../common/rules/dumps.js'
 import { labelGroup } from '../../common/rules/label-table.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { BACKUP_REPLICAS_LABEL, checkSchedule } from '../objects/index.js'
@@ -121,19 +122,6 @@ export function checkGroupLabels(labels: Labels): void {
       'badBackupLabel',
       `a group cannot be restored from that of another replica: remove ${BACKUP_REPLICAS_LABEL}=one, or set ${GROUP_LABEL}=none`,
     )
-}
-
-/** As in a Dockerfile: a JSON array is run as it is, anything else by the shell. Null if the array is invalid. */
-function parseCommand(text: string): string[] | null {
-  if (text === '') return []
-  // The shell command `[ "$a" = b ]` also begins with a bracket.
-  if (!/^\[("|\]|\s+"[^"]*"\s*(,|\]$))/.test(text)) return ['/bin/sh', '-c', text]
-  try {
-    const words = JSON.parse(text) as unknown[]
-    return words.length > 0 && words.every((w) => typeof w === 'string') ? words : null
-  } catch {
-    return null
-  }
 }
 
 function parseKeep(text: string): Record<string, number> | null {

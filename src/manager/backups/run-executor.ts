@@ -23,10 +23,11 @@ import { conflict, newObjectId, ShoalError, STACK_LABEL, unavailable, withSizeLa
 import { printable } from '../../common/printable.js'
 import { imageKey } from '../../common/rules/backup-images.js'
 import { memberIn, repositoryName } from '../../common/rules/backup-members.js'
+import { GROUP_DUMPS } from '../../common/rules/dumps.js'
 import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
-import { endReason, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
+import { endReason, hasFeature, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { requireGroupNode } from '../volume-model/groups.js'
 import { switchToStagedCopy } from '../volume-model/homes.js'
@@ -34,6 +35,8 @@ import { findVolume, homeName, volumeObject } from '../volume-model/lookup.js'
 import { copyIdFor } from '../volume-model/volume-index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
 import { requireSafeBackup } from './damage.js'
+import { runDumps } from './dump-run.js'
+import { dumpCommands } from './dumps.js'
 import { outstandingRestore } from './failed-restores.js'
 import { groupsOf, stateMembers, volumeBackups } from './group-backups.js'
 import {
@@ -90,6 +93,8 @@ const OLD_PIPELINE_WARNING = `a failure within the pipeline of the command would
 /** Carries out one run of the store. Each step can be repeated, so the next leader continues with a new executor. */
 export class RunExecutor {
   progress: BackupProgress | null = null
+  /** The id of the last operation that was sent for a dump. */
+  #dumpId: string | null = null
 
   constructor(
     private readonly jobId: string,
@@ -102,6 +107,35 @@ export class RunExecutor {
     if (this.run.repair) return runRepair(this.modules, this.jobId, this.run, (fields) => this.#call(() => fields))
     const volume = volumeOfJob(this.jobId)
     if (volume !== null && this.run.restore) return this.#restore(volume, this.run.restore.volume)
+    if (volume === null || !this.run.snapshot) {
+      const outcome = await this.#backUp(volume)
+      if (volume === null || dumpCommands(this.modules.store.view(), volume).size === 0) return outcome
+      await this.#save(outcome)
+    }
+    await this.#addDumps(volume)
+    return {}
+  }
+
+  /** The files come first, and are a backup whatever happens to the dumps. */
+  #addDumps(group: string): Promise<void> {
+    const { store, clock } = this.modules
+    return runDumps(
+      {
+        ...{ store, clock, signal: this.signal, group },
+        call: (suffix, saveDump) => {
+          const id = `${this.run.id}-${suffix}`
+          this.#dumpId = id
+          const repository = volumeRepository(this.#access(), group)
+          return this.#call(() => ({ id, repository, saveDump }))
+        },
+        save: (change) => this.#save(change).then(() => this.run),
+        onStep: (step) => this.#step(step),
+      },
+      this.run,
+    )
+  }
+
+  async #backUp(volume: string | null): Promise<Outcome> {
     const { snapshots, addedBytes, suspendedMs, warning, dataWarnings, shrinkage, imageCount, imageErrors } =
       await (volume === null ? this.#backUpState() : this.#backUpVolume(volume))
     return {
@@ -119,7 +153,8 @@ export class RunExecutor {
   /** Ends whatever the node does for this run. */
   async cancelOnNode(signal: AbortSignal): Promise<void> {
     const loads = Math.max(1, this.run.restore?.members.filter(isDump).length ?? 0)
-    for (const id of [this.run.id, ...Array.from({ length: loads }, (_, i) => this.#loadId(i))]) {
+    const ids = [this.run.id, ...Array.from({ length: loads }, (_, i) => this.#loadId(i))]
+    for (const id of this.#dumpId === null ? ids : [this.#dumpId]) {
       const operation = (): BackupOperation => BackupOperation.create({ id, cancel: {} })
       await callNode(this.modules, { nodeId: this.run.nodeId, operation, signal })
     }
@@ -157,8 +192,13 @@ export class RunExecutor {
     // A repair must not cost the backup that it has repaired.
     const followsRepair = isForRepair || job?.runs.slice(-2, -1).some(needsNewBackup)
     const unrestored = outstandingRestore(view, volume)?.snapshot
+    const dumpedServices = [...dumpCommands(view, volume).keys()]
+    const node = view.get('node', nodeId)
+    // An older node would let the last dump's backup expire.
+    const ignoresDumps = dumpedServices.length > 0 && node !== null && !hasFeature(node, GROUP_DUMPS)
     const retention = BackupRetention.create({
-      keep: followsRepair ? {} : { ...keep },
+      keep: followsRepair || ignoresDumps ? {} : { ...keep },
+      dumpedServices,
       isManual: !due,
       nodeId,
       hasHome,

@@ -3,6 +3,7 @@ import { ProtectionState, type Volume } from '#proto'
 import type { CheckFinding } from '../../common/api/checklist.js'
 import { MAX_LOSS_LABEL, SIZE_LABEL, STANDBY_LABEL } from '../../common/index.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
+import { currentDumpFailures, dumpFailureText, dumpRemedy } from '../backups/dumps.js'
 import { replicaVolumes } from '../backups/replicas.js'
 import { lastVerification } from '../backups/verifications.js'
 import { wantsFailover } from '../failover/obstacles.js'
@@ -72,6 +73,9 @@ function backupFinding(view: ReadView, name: string): CheckFinding | null {
     )
   if (lastBackupMs(view, name) === null)
     return failed(`${subject} has no backup that can be restored`, remedy(step`run shoal backup run ${name}`))
+  const failures = currentDumpFailures(view, name)
+  if (failures[0])
+    return failed(`in the last backup of ${subject}, ${dumpFailureText(failures[0])}`, dumpRemedy(name, failures))
   const verification = lastVerification(job)
   const verify = remedy(step`run shoal backup verify ${name}`)
   if (!verification) return failed(`no backup of ${subject} has been verified`, verify)

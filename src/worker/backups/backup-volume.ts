@@ -136,7 +136,12 @@ async function dataDirectory({ engine }: OperationContext, name: string): Promis
   return volume.mountpoint
 }
 
-async function saveOutput(ctx: OperationContext, { taskIds, command }: BackupVolumeOperation): Promise<Saved> {
+/** Saves a command's output as an incomplete snapshot. The output passes through `inspect`. */
+export async function saveOutput(
+  ctx: OperationContext,
+  { taskIds, command }: Pick<BackupVolumeOperation, 'taskIds' | 'command'>,
+  inspect = (output: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> => output,
+): Promise<Saved> {
   let isWaitingForCommand = false
   let recentBytes = 0
   async function* watched(output: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
@@ -151,7 +156,7 @@ async function saveOutput(ctx: OperationContext, { taskIds, command }: BackupVol
   }
   const consume = (output: AsyncIterable<Uint8Array>): Promise<SavedSnapshot> =>
     ctx.repository
-      .save({ name: DUMP_FILE, content: watched(output) }, (done) => ctx.onProgress('Saving the output', done))
+      .save({ name: DUMP_FILE, content: watched(inspect(output)) }, (done) => ctx.onProgress('Saving the output', done))
       .catch((e: unknown) => {
         throw isWaitingForCommand && ShoalError.from(e).fields.isTimeout ? commandStalled() : e
       })

@@ -2,6 +2,7 @@ import { hostname } from 'node:os'
 import { type ApplyRetentionOperation, BackupResult, BackupRetention, BackupShrinkage, BackupSnapshot } from '#proto'
 import { notFound, ShoalError } from '../../common/index.js'
 import { damageText } from '../../common/rules/backup-damage.js'
+import { lastGoodDump } from '../../common/rules/dumps.js'
 import { readChanges } from './read-changes.js'
 import type { Repository, SavedSnapshot } from './repository.js'
 import { expiredBackups, shrunkFrom } from './retention.js'
@@ -86,13 +87,15 @@ async function pinIfShrunk(
 async function removeExpired(
   { repository, onProgress }: CommitContext,
   added: BackupSnapshot,
-  { keep, verifiedId, failedRestoreId }: BackupRetention,
+  { keep, verifiedId, failedRestoreId, dumpedServices }: BackupRetention,
   checkError: string,
 ): Promise<string> {
   const obstacle = retentionObstacle(repository, checkError)
   if (obstacle !== '') return `old snapshots were not removed: ${obstacle}`
   onProgress('Applying the retention')
-  const expired = expiredBackups(othersThan(added, repository), added, keep, verifiedId, failedRestoreId)
+  const others = othersThan(added, repository)
+  const dumpedIds = dumpedServices.flatMap((name) => lastGoodDump(others, name) ?? []).map((s) => s.firstId || s.id)
+  const expired = expiredBackups(others, added, keep, verifiedId, failedRestoreId, ...dumpedIds)
   try {
     await readChanges(repository, added, expired)
   } catch (e) {

@@ -34,6 +34,7 @@ import type { ResticHost } from './restic.js'
 import { killRecordedProcesses } from './restic-processes.js'
 import { stageGroup } from './restore-group.js'
 import { loadDump, stageVolume } from './restore-volume.js'
+import { saveDump } from './save-dump.js'
 import { ScratchSpace } from './scratch-space.js'
 import { Suspensions } from './suspensions.js'
 import { type VerifyContext, verifyState, verifyVolume } from './verify-backup.js'
@@ -239,6 +240,14 @@ export class NodeBackups {
         backupVolume,
         (onSlowCommand) =>
           backUpVolume({ ...ctx, sizes: ctx.engine.volumes.copies.sizes, onSlowCommand }, backupVolume),
+        ctx.signal,
+      )
+    }
+    if (request.saveDump) {
+      ctx.onProgress('Waiting for other backups on the node')
+      return this.#volumeBackups.run(
+        { mode: 'command', taskIds: request.saveDump.taskIds },
+        (onSlowCommand) => saveDump({ ...ctx, onSlowCommand }, request.saveDump!),
         ctx.signal,
       )
     }

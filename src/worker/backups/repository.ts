@@ -24,9 +24,12 @@ import { listSnapshots } from './snapshot-listing.js'
 import {
   backupsOf,
   COMPLETE,
+  dumpTags,
+  expiredDumps,
   INCOMPLETE,
   PINNED,
   type SnapshotJson,
+  type StoredDump,
   snapshotOf,
   tagsOf,
   unknownTags,
@@ -241,6 +244,11 @@ export class Repository {
     return this.#setTags(saved.id, BackupSnapshot.create({ ...about, sizeBytes: saved.sizeBytes, sequenceMin }))
   }
 
+  /** Makes a saved snapshot, whose id `dump` has, a dump of a backup. */
+  async commitDump(stored: StoredDump): Promise<void> {
+    await this.#replaceTags(stored.dump.id, stored.dump.id, dumpTags(stored))
+  }
+
   /** Changes what a backup's tags say. Returns it with its new id; the one that users see stays. */
   async change(backup: BackupSnapshot, fields: Partial<BackupSnapshot>): Promise<BackupSnapshot> {
     const changed = { ...backup, ...fields }
@@ -260,24 +268,31 @@ export class Repository {
     const stored = this.#listed.find((s) => s.id === id && s.tags?.includes(COMPLETE))
     const tags = [...tagsOf(backup), ...(stored ? unknownTags(stored) : [])]
     // restic keeps the very first id as `original`.
-    const original = stored?.original ?? id
+    const changed = await this.#replaceTags(id, stored?.original ?? id, tags)
+    if (!backup.isPinned && this.#listed.some((s) => s.id === id && s.tags?.includes(PINNED))) throw notRemoved(url)
+    return snapshotOf(changed)
+  }
+
+  async #replaceTags(id: string, original: string, tags: readonly string[]): Promise<SnapshotJson> {
+    const { url } = this.location
     await this.#runLocked({ args: ['tag', ...tags.flatMap((tag) => ['--set', tag]), id] })
     const all = (await this.#snapshots()) ?? []
     const changed = all.find((s) => s.original?.startsWith(original) && s.tags?.join() === tags.join())
     if (!changed) throw internal('resticFailed', `the tags of snapshot ${id} in ${url} were not changed`)
-    if (!backup.isPinned && all.some((s) => s.id === id && s.tags?.includes(PINNED))) throw notRemoved(url)
-    return snapshotOf(changed)
+    return changed
   }
 
   /**
-   * Removes these backups and the incomplete snapshots, then their data if a prune is due. Call it only after a check without damage.
+   * Removes these backups, their dumps and the incomplete snapshots, then their data if a prune is due. Call it only after a
+   * check without damage.
    *
    * @param noun what they are called in the result
    * @returns "" or else what was removed before which failure
    */
   async forget(backupIds: readonly string[], noun = 'old snapshots'): Promise<string> {
     const incomplete = this.#listed.filter((s) => s.tags?.includes(INCOMPLETE))
-    const ids = new Set([...backupIds, ...incomplete.map((s) => s.id)])
+    const dumpIds = backupIds.length > 0 && this.#isListingComplete ? expiredDumps(this.#listed, backupIds) : []
+    const ids = new Set([...backupIds, ...dumpIds, ...incomplete.map((s) => s.id)])
     if (ids.size === 0) return ''
     let error = ''
     const onError = (e: unknown): void => {

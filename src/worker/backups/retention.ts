@@ -77,8 +77,14 @@ export function shrunkFrom(
   const previous = others.findLast((s) => !s.isForRepair && isOfSameVolume(s, added) && isDump(s) === isDump(added))
   // A group is smaller without a member that has left it.
   if (!previous || previous.members.some((name) => !added.members.includes(name))) return null
-  return added.sizeBytes * 100 < previous.sizeBytes * (100 - maxShrinkPercent) ? previous : null
+  return exceedsShrinkLimit(previous, added, maxShrinkPercent) ? previous : null
 }
+
+type Sized = Pick<BackupSnapshot, 'sizeBytes'>
+
+/** Whether a backup or dump is smaller than an earlier one by more than the limit. */
+export const exceedsShrinkLimit = (previous: Sized, added: Sized, maxShrinkPercent: number): boolean =>
+  added.sizeBytes * 100 < previous.sizeBytes * (100 - maxShrinkPercent)
 
 /** Volumes of one name share a repository. One with a home is the same on whichever node; others belong to their node. */
 function isOfSameVolume(old: BackupSnapshot, added: BackupSnapshot): boolean {

@@ -1,5 +1,5 @@
 // How a backup is described by the tags of its snapshot. Pure.
-import { BackupSnapshot } from '#proto'
+import { BackupDump, BackupSnapshot } from '#proto'
 import { parseTime } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'
 
@@ -20,6 +20,7 @@ export const PINNED = 'pinned'
 const MANUAL = 'manual'
 const HOME = 'home'
 const REPAIR = 'repair'
+const SHRUNK = 'shrunk'
 
 /** A change of tags saves a new snapshot and deletes the old one. Where that was refused, the pinned one counts. */
 export function backupsOf(all: readonly SnapshotJson[]): BackupSnapshot[] {
@@ -29,8 +30,53 @@ export function backupsOf(all: readonly SnapshotJson[]): BackupSnapshot[] {
     const other = byId.get(id)
     if (!other || backup.isPinned || (!other.isPinned && backup.firstId !== '')) byId.set(id, backup)
   }
+  for (const { backupId, dump } of dumpsOf(all)) {
+    const backup = byId.get(backupId)
+    if (backup) byId.set(backupId, { ...backup, dumps: [...backup.dumps, dump] })
+  }
   return [...byId.values()].sort((a, b) => sequenceOf(a) - sequenceOf(b))
 }
+
+/** A dump, and the ID that users see for its backup. */
+export interface StoredDump {
+  readonly backupId: string
+  readonly dump: BackupDump
+}
+
+/** The tags of a dump's snapshot. It lacks the tag `complete`, so no version takes it for a backup of the files. */
+export const dumpTags = ({ backupId, dump }: StoredDump): string[] => [
+  `dump=${dump.service}`,
+  `backup=${backupId}`,
+  `size=${dump.sizeBytes}`,
+  ...(dump.hasShrunk ? [SHRUNK] : []),
+]
+
+function dumpsOf(all: readonly SnapshotJson[]): StoredDump[] {
+  return all.flatMap(({ id, tags = [] }) => {
+    const [service, backupId, size] = ['dump', 'backup', 'size'].map((name) => tagValues(tags, name)[0])
+    if (!service || !backupId || tags.includes(COMPLETE)) return []
+    const dump = BackupDump.create({ service, id, sizeBytes: Number(size) || 0, hasShrunk: tags.includes(SHRUNK) })
+    return { backupId, dump }
+  })
+}
+
+/**
+ * Returns the IDs of the dumps that expire with these backups. A dump whose backup has disappeared otherwise expires too,
+ * unless it is its service's last.
+ */
+export function expiredDumps(all: readonly SnapshotJson[], removedIds: readonly string[]): string[] {
+  const backups = new Map(backupsOf(all).map((backup) => [backup.firstId || backup.id, backup.id]))
+  const dumps = dumpsOf(all)
+  const last = new Map(dumps.flatMap(({ dump }) => (dump.hasShrunk ? [] : [[dump.service, dump]])))
+  const removed = new Set(removedIds)
+  return dumps.flatMap(({ backupId, dump }) => {
+    const id = backups.get(backupId)
+    return (id === undefined ? last.get(dump.service) !== dump : removed.has(id)) ? dump.id : []
+  })
+}
+
+const tagValues = (tags: readonly string[], name: string): string[] =>
+  tags.flatMap((tag) => (tag.startsWith(`${name}=`) ? [tag.slice(name.length + 1)] : []))
 
 export function tagsOf(backup: BackupSnapshot): string[] {
   return [
@@ -60,8 +106,7 @@ export function unknownTags(snapshot: SnapshotJson): string[] {
 }
 
 export function snapshotOf({ id, time, hostname, tags = [] }: SnapshotJson): BackupSnapshot {
-  const values = (name: string): string[] =>
-    tags.flatMap((tag) => (tag.startsWith(`${name}=`) ? [tag.slice(name.length + 1)] : []))
+  const values = (name: string): string[] => tagValues(tags, name)
   return BackupSnapshot.create({
     id,
     timeMs: Math.floor(parseTime(time)),

@@ -3,7 +3,9 @@ import { join } from 'node:path'
 import { type BackupRepository, BackupResult, type VerifyOperation } from '#proto'
 import { ShoalError, unavailable } from '../../common/index.js'
 import { findImageBackup, parseImageKey, shownImage } from '../../common/rules/backup-images.js'
+import { dumpSnapshot } from '../../common/rules/dumps.js'
 import { IMAGE_FILE } from './backup-images.js'
+import { DUMP_FILE } from './backup-volume.js'
 import { checkRestoredLinks } from './link-targets.js'
 import { readAll } from './read-all.js'
 import type { Repository } from './repository.js'
@@ -34,7 +36,12 @@ export function verifyVolume(
     await mkdir(restored)
     await chmod(restored, 0o755)
     ctx.onProgress('Restoring to scratch space')
-    await ctx.open(location, join(dir, 'cache')).restore(snapshot.id, restored)
+    const repository = ctx.open(location, join(dir, 'cache'))
+    await repository.restore(snapshot.id, restored)
+    for (const dump of snapshot.dumps) {
+      const file = { name: DUMP_FILE, shown: `the dump of ${dump.service}` }
+      await readAll(ctx, repository, dumpSnapshot(snapshot, dump), file)
+    }
     const path = snapshot.mode === 'command' ? restored : await restoredData(restored)
     const dataWarnings = await checkRestoredLinks(path, ctx.signal)
     if (operation.command.length > 0) {

@@ -24,6 +24,7 @@ import { checkedBackup } from '../../../../src/worker/backups/checked-backup.js'
 import { retentionOf } from '../../../../src/worker/backups/commit-backup.js'
 import { repairRepository } from '../../../../src/worker/backups/repair-repository.js'
 import type { Repository } from '../../../../src/worker/backups/repository.js'
+import { addDump } from '../../../../src/worker/backups/save-dump.js'
 import { SimulatedRepository } from './backup-repository.js'
 import type { Daemon } from './daemon.js'
 import { Device, type Inode } from './file-system.js'
@@ -159,6 +160,14 @@ export class BackupNode {
       return { snapshots: all?.map((b) => b.snapshot) ?? [], isMissing: !all }
     }
     if (request.backupVolume || request.backupState) return this.#backUp(request, repository, transfer)
+    if (request.saveDump)
+      return addDump(repository.asRepository(), request.saveDump, async () => {
+        await transfer(8000)
+        // The command `dump N` writes N bytes. Any other fails.
+        const sizeBytes = Number(/^dump (\d+)$/.exec(request.saveDump!.command.at(-1)!)?.[1])
+        if (!sizeBytes) throw unavailable('commandFailed', 'the command exited with status 1')
+        return { snapshot: { id: newHexId(), sizeBytes, addedBytes: sizeBytes } }
+      })
     if (request.repair)
       return repairRepository({ repository: repository.asRepository(), onProgress() {} }, request.repair)
     if (request.init) sim.repositories.set(url, [])

@@ -34,6 +34,15 @@ export class SimulatedRepository {
       ownBackups: () => this.backups.map((b) => b.snapshot),
       prepare: async () => this.backups.at(-1)?.snapshot ?? null,
       checkAfterSave: () => this.checkAndRepair(),
+      change: async (backup, fields) => {
+        const stored = this.find(backup.id)
+        stored.snapshot = { ...stored.snapshot, ...fields }
+        return stored.snapshot
+      },
+      commitDump: async ({ backupId, dump }) => {
+        const stored = this.find(backupId)
+        stored.snapshot = { ...stored.snapshot, dumps: [...stored.snapshot.dumps, dump] }
+      },
       runDeferredPrune: async () => '',
       dump: async (id) => Buffer.from(writesIn(this.read(id).files)),
       forget: async (ids) => {

@@ -1,0 +1,42 @@
+// Dumps that services add to the backups of their volume group (docs/reference/dumps.md).
+import type { BackupDump, BackupSnapshot } from '#proto'
+
+/** The service label with the command. */
+export const DUMP_LABEL = 'shoal.dump'
+/** The name in `features.ts`. */
+export const GROUP_DUMPS = 'group-dumps'
+
+/** Returns the command in a service's labels, or "" if it has none. */
+export function dumpCommandOf(labels: Readonly<Record<string, string>> | undefined): string {
+  const text = labels?.[DUMP_LABEL]?.trim() ?? ''
+  return text.toLowerCase() === 'none' ? '' : text
+}
+
+/** Returns a backup's dump of a service. */
+export const dumpIn = (backup: BackupSnapshot | null | undefined, service: string): BackupDump | undefined =>
+  backup?.dumps.find((dump) => dump.service === service)
+
+/** Describes a dump as the backup of a command's output, which is how its snapshot is read. */
+export const dumpSnapshot = (backup: BackupSnapshot, { id, sizeBytes }: BackupDump): BackupSnapshot => ({
+  ...backup,
+  id,
+  sizeBytes,
+  mode: 'command',
+})
+
+/** Returns the newest backup whose dump of a service has not shrunk. A repair's does not count. `backups`: oldest first. */
+export const lastGoodDump = (backups: readonly BackupSnapshot[], service: string): BackupSnapshot | undefined =>
+  backups.findLast((backup) => !backup.isForRepair && dumpIn(backup, service)?.hasShrunk === false)
+
+/** As in a Dockerfile: a JSON array is run as it is, anything else by the shell. Null if the array is invalid. */
+export function parseCommand(text: string): string[] | null {
+  if (text === '') return []
+  // The shell command `[ "$a" = b ]` also begins with a bracket.
+  if (!/^\[("|\]|\s+"[^"]*"\s*(,|\]$))/.test(text)) return ['/bin/sh', '-c', text]
+  try {
+    const words = JSON.parse(text) as unknown[]
+    return words.length > 0 && words.every((w) => typeof w === 'string') ? words : null
+  } catch {
+    return null
+  }
+}
