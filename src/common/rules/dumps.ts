@@ -24,7 +24,11 @@ export const dumpSnapshot = (backup: BackupSnapshot, { id, sizeBytes }: BackupDu
   mode: 'command',
 })
 
-/** Returns the newest backup whose dump of a service has not shrunk. A repair's does not count. `backups`: oldest first. */
+/** Returns the newest backup with a dump of a service. A repair's does not count. `backups`: oldest first. */
+export const lastDump = (backups: readonly BackupSnapshot[], service: string): BackupSnapshot | undefined =>
+  backups.findLast((backup) => !backup.isForRepair && dumpIn(backup, service))
+
+/** The same among the dumps that have not shrunk. */
 export const lastGoodDump = (backups: readonly BackupSnapshot[], service: string): BackupSnapshot | undefined =>
   backups.findLast((backup) => !backup.isForRepair && dumpIn(backup, service)?.hasShrunk === false)
 

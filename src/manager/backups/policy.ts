@@ -1,7 +1,7 @@
 import { Schedule, type ServiceSpec } from '#proto'
 import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { parseCommand } from '../../common/rules/dumps.js'
+import { DUMP_LABEL, parseCommand } from '../../common/rules/dumps.js'
 import { labelGroup } from '../../common/rules/label-table.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { BACKUP_REPLICAS_LABEL, checkSchedule } from '../objects/index.js'
@@ -115,7 +115,7 @@ export function checkGroupLabels(labels: Labels): void {
   if (labels[`${LABEL}.command`]?.trim())
     throw invalid(
       'badBackupLabel',
-      `a group's backup has the files of all members at one instant, which the output of ${LABEL}.command would not be: remove that label, or set ${GROUP_LABEL}=none`,
+      `a group's backup has the files of all members at one instant, which the output of ${LABEL}.command would not be: remove that label, or set ${GROUP_LABEL}=none. The service label ${DUMP_LABEL} adds a dump to a group's backup`,
     )
   if (labels[BACKUP_REPLICAS_LABEL]?.trim().toLowerCase() === 'one')
     throw invalid(

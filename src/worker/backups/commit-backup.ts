@@ -2,7 +2,7 @@ import { hostname } from 'node:os'
 import { type ApplyRetentionOperation, BackupResult, BackupRetention, BackupShrinkage, BackupSnapshot } from '#proto'
 import { notFound, ShoalError } from '../../common/index.js'
 import { damageText } from '../../common/rules/backup-damage.js'
-import { lastGoodDump } from '../../common/rules/dumps.js'
+import { lastDump, lastGoodDump } from '../../common/rules/dumps.js'
 import { readChanges } from './read-changes.js'
 import type { Repository, SavedSnapshot } from './repository.js'
 import { expiredBackups, shrunkFrom } from './retention.js'
@@ -94,7 +94,9 @@ async function removeExpired(
   if (obstacle !== '') return `old snapshots were not removed: ${obstacle}`
   onProgress('Applying the retention')
   const others = othersThan(added, repository)
-  const dumpedIds = dumpedServices.flatMap((name) => lastGoodDump(others, name) ?? []).map((s) => s.firstId || s.id)
+  // The next dump is compared with the last one, also if that has shrunk.
+  const withDumps = dumpedServices.flatMap((name) => [lastGoodDump(others, name), lastDump(others, name)])
+  const dumpedIds = withDumps.flatMap((s) => (s ? s.firstId || s.id : []))
   const expired = expiredBackups(others, added, keep, verifiedId, failedRestoreId, ...dumpedIds)
   try {
     await readChanges(repository, added, expired)

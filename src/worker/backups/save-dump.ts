@@ -1,7 +1,7 @@
 // Adds a service's dump to a backup of its group (docs/internals/volume-backups.md, "Dumps").
 import { BackupDump, BackupResult, BackupShrinkage, type BackupSnapshot, type SaveDumpOperation } from '#proto'
 import { notFound, ShoalError } from '../../common/index.js'
-import { dumpIn, dumpSnapshot, lastGoodDump } from '../../common/rules/dumps.js'
+import { dumpIn, dumpSnapshot, lastDump, lastGoodDump } from '../../common/rules/dumps.js'
 import { DUMP_FILE, type OperationContext, saveOutput } from './backup-volume.js'
 import { DumpCheck } from './dump-check.js'
 import { readAll } from './read-all.js'
@@ -60,5 +60,5 @@ export async function addDump(
 /** Returns the backup whose dump a new one is compared with: the last good one, until an unpin accepts the smaller size. */
 function sizeReference(backups: readonly BackupSnapshot[], service: string): BackupSnapshot | undefined {
   const good = lastGoodDump(backups, service)
-  return good?.isPinned ? good : backups.findLast((backup) => !backup.isForRepair && dumpIn(backup, service))
+  return good?.isPinned ? good : lastDump(backups, service)
 }

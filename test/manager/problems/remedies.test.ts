@@ -422,6 +422,11 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   ),
   backup_shrunk: all(DB, job('db', { shrinkage: proto.BackupShrinkage.create({ previous: s.snapshot() }) })),
   backup_unreliable: all(DB, s.backedUp('db', { dataWarnings: ['a file has changed'] })),
+  dump_failed: all(
+    s.group('data.group', 'w1', ['db']),
+    service('web', [mount('db', { 'shoal.group': 'data' })], { labels: { 'shoal.dump': 'pg_dump' } }),
+    s.backedUp('data.group', { dumpFailures: [{ service: 'web', error: 'it has 1kB', pinnedId: '4f2a91c7' }] }),
+  ),
   image_backup_failed: all(s.target('main'), s.backedUp('swarm/main', { imageErrors: ['missing'] })),
   restore_failed: all(DB, job('db', { runs: [s.endedRun({ error: 'EIO', ...s.restoreOf('db') })] })),
   restore_waiting: all(DB, s.inProgress('db', { nodeId: '', ...s.restoreOf('db') })),

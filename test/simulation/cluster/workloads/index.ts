@@ -5,6 +5,7 @@ import { application } from './application.js'
 import { backups } from './backups.js'
 import { certificates, nodeFacts } from './certificates.js'
 import { changingStack } from './changing-stack.js'
+import { dumps } from './dumps.js'
 import { failover } from './failover.js'
 import { faults } from './faults.js'
 import { forecast } from './forecast.js'
@@ -55,6 +56,7 @@ export const WORKLOADS: readonly Workload[] = [
   backups,
   certificates,
   changingStack,
+  dumps,
   failover,
   falseReports,
   faults,

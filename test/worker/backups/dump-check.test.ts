@@ -1,0 +1,58 @@
+// What makes a dump a bad one, and which dumps expire.
+import test from 'ava'
+import { DumpCheck } from '../../../src/worker/backups/dump-check.js'
+import { backupsOf, expiredDumps } from '../../../src/worker/backups/snapshot-tags.js'
+
+/** Each chunk takes `chunkMs`. */
+async function defectOf(chunks: string[], chunkMs = 0): Promise<string | undefined> {
+  let nowMs = 0
+  const check = new DumpCheck({ monotonic: () => nowMs })
+  async function* output() {
+    for (const chunk of chunks) {
+      nowMs += chunkMs
+      yield Buffer.from(chunk)
+    }
+  }
+  try {
+    for await (const _ of check.read(output()));
+  } catch (error) {
+    if (error !== check.defect) throw error
+  }
+  return check.defect?.code
+}
+
+const ROWS = '1\trow\n'.repeat(2000)
+
+test('an output that is empty, lacks its last comment or never ends is no dump', async (t) => {
+  for (const chunks of [[], ['\n']]) t.is(await defectOf(chunks), 'dumpEmpty')
+  for (const [first, last] of [
+    ['--\n-- PostgreSQL database dump\n--\n', '--\n-- PostgreSQL database dump complete\n--\n\n\\unrestrict a\n'],
+    ['--\n-- PostgreSQL database cluster dump\n--\n', '-- PostgreSQL database cluster dump complete\n'],
+    ['/*M!999999\\- enable the sandbox mode */\n-- MariaDB dump 10.19\n', '-- Dump completed on 2026-01-02\n'],
+  ] as const) {
+    t.is(await defectOf([...first, ROWS, ...last]), undefined)
+    t.is(await defectOf([first, ROWS]), 'dumpTruncated')
+  }
+  t.is(await defectOf(['PGDMP\n-- PostgreSQL database dump\n', ROWS]), undefined)
+  t.is(await defectOf([...'1234567'], 3_600_000), 'dumpTimeout')
+})
+
+test('a dump follows its backup through a pin, and expires with it', (t) => {
+  const all = Object.entries({
+    d0: 'dump=db backup=lost',
+    a: 'complete',
+    d1: 'dump=db backup=a size=5',
+    pinned: 'complete id=b pinned',
+    d2: 'dump=db backup=b size=1 shrunk',
+    d3: 'dump=cache backup=lost',
+    failed: 'incomplete',
+  }).map(([id, tags]) => ({ id, tags: tags.split(' '), hostname: 'shoal', time: '2026-01-02T03:04:05Z' }))
+  t.deepEqual(
+    backupsOf(all).map(({ id, dumps }) => [id, ...dumps.map((d) => `${d.id} ${d.sizeBytes} ${d.hasShrunk}`)]),
+    [
+      ['a', 'd1 5 false'],
+      ['pinned', 'd2 1 true'],
+    ],
+  )
+  t.deepEqual(expiredDumps(all, ['a']), ['d0', 'd1'])
+})
