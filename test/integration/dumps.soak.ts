@@ -74,7 +74,7 @@ async function addTarget(): Promise<void> {
   for (const name of ['images', `volumes/${GROUP}`]) await createFastRepository(join(dir, name), password(name))
 }
 
-/** A version of the project has the programs of one PostgreSQL, and its own volumes. */
+/** A version of the project has the programs of one PostgreSQL, and its own volume and directory for the data. */
 function writeProject(image: string, bin: string, suffix: string): void {
   const server = (script: string, volume: string, test: string) => ({
     image,
@@ -90,12 +90,12 @@ function writeProject(image: string, bin: string, suffix: string): void {
       stop_signal: 'SIGINT',
     },
     maria: {
-      ...server(MARIADB, 'maria', 'mariadb -e "select 1"'),
+      ...server(MARIADB, './maria', 'mariadb -e "select 1"'),
       environment: { PATH: '/usr/bin:/usr/sbin:/bin', DB_NAME: 'shop' },
     },
     web: { image, pull_policy: 'never', stop_signal: 'SIGKILL', depends_on: ['db'] },
   }
-  folder.write('compose.yaml', JSON.stringify({ services, volumes: { [`db${suffix}`]: {}, [`maria${suffix}`]: {} } }))
+  folder.write('compose.yaml', JSON.stringify({ services, volumes: { [`db${suffix}`]: {} } }))
 }
 
 const psql = (sql: string) => folder.shoal('exec', 'shop_db.1', 'psql', '-U', 'postgres', '-Atc', sql)

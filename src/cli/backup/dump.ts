@@ -1,4 +1,4 @@
-import type { Readable } from 'node:stream'
+import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { ServiceJson } from '../../common/api/service.js'
 import { listOf } from '../../common/list-of.js'
@@ -130,7 +130,8 @@ const latest = (backups: readonly BackupJson[]): BackupJson | undefined =>
 async function writeContent(archive: Readable): Promise<void> {
   const entries = (await import('tar-stream')).extract()
   const copy = async (): Promise<void> => {
-    for await (const entry of entries) await pipeline(entry, process.stdout, { end: false })
+    // An entry is no stream of Node.js, and its own `pipe` would end the output.
+    for await (const entry of entries) await pipeline(Readable.from(entry), process.stdout, { end: false })
   }
   await Promise.all([pipeline(archive, entries), copy()])
 }
