@@ -134,7 +134,7 @@ async function upgrade(image: string): Promise<void> {
   assert.ok(Number(newVersion) - Number(version) > 9000)
   assert.deepEqual(await checksums(), before)
   console.log(`PostgreSQL ${version} to ${newVersion}, and MariaDB, have the same rows: ${before.join('; ')}`)
-  await sh(`shoal backup verify ${GROUP} && shoal volume rm shop_db`)
+  await sh(`shoal backup verify ${GROUP}`)
 }
 
 async function fail(): Promise<void> {
