@@ -397,8 +397,6 @@ export interface MigratedVolume {
 export interface VolumeService {
   readonly sources: VolumeSources
   readonly copies: VolumeCopies & {
-    /** Makes a staged copy whose data is on disk a retired one, in place of `complete`. */
-    completeRetired(id: string, record: Parameters<VolumeCopies['complete']>[1]): Promise<void>
     readonly operations: LocalVolumeCopies['operations']
     readonly readActive: LocalVolumeCopies['readActive']
     readonly retired: RetiredCopies

@@ -63,7 +63,7 @@ export async function measureUsage(terminal: Terminal, model: Model, checkout: C
 }
 
 /** A deployer cannot raise the usage above the limit. One copy may exceed it, since a restore must be possible. */
-export function checkQuota({ line, status, user, checkout }: Command, before: Usage, after: Usage): void {
+export function checkQuota({ line, status, user, checkout, output }: Command, before: Usage, after: Usage): void {
   const fail = (text: string): Violation =>
     new Violation('quota', `${user} ${text}: shoal ${line}`, checkout.project.name)
   const [[replicas, replicasMax], [bytes, bytesMax]] = [after.replicas, after.bytes]
@@ -71,7 +71,10 @@ export function checkQuota({ line, status, user, checkout }: Command, before: Us
     throw fail(`has ${replicas} of ${replicasMax} replicas`)
   if (before.bytes[0] <= before.bytes[1]) {
     const isCopy = after.retiredCopies > before.retiredCopies || line.startsWith('volume')
-    if (bytes > bytesMax && !isCopy) throw fail(`has raised the size of the volumes to ${bytes} of ${bytesMax} bytes`)
+    // An earlier retired copy counts from when its node has measured it, which may be during a command that is then refused.
+    const isMeasured = before.retiredCopies > 0 && output.includes('is above its quota of volumes')
+    if (bytes > bytesMax && !isCopy && !isMeasured)
+      throw fail(`has raised the size of the volumes to ${bytes} of ${bytesMax} bytes`)
   } else if (before.retiredCopies > 0 && after.retiredCopies > before.retiredCopies) {
     throw fail('has made a further retired copy above the quota')
   } else if (line.startsWith('volume') && after.volumes > before.volumes) {
