@@ -4,7 +4,9 @@ export function equal(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
   if (Array.isArray(a) || Array.isArray(b)) {
     if (!Array.isArray(a) || !Array.isArray(b) || a.length !== b.length) return false
-    return a.every((x, i) => equal(x, b[i]))
+    // The store's arrays are frozen, and V8 has no fast `every` for those.
+    for (let i = 0; i < a.length; i++) if (!equal(a[i], b[i])) return false
+    return true
   }
   if (a instanceof Uint8Array || b instanceof Uint8Array) {
     return a instanceof Uint8Array && b instanceof Uint8Array && a.length === b.length && a.every((x, i) => x === b[i])

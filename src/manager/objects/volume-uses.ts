@@ -32,9 +32,10 @@ const samplesByVolume = new WeakMap<Service, ReadonlyMap<string, readonly Task[]
 /** The named local volumes that the task mounts, each once. */
 export function volumeUses(task: Task): readonly VolumeUse[] {
   const mounts = task.spec?.container?.mounts
-  if (!mounts?.some(isNamedLocal)) return NONE
+  if (!mounts?.length) return NONE
   let uses = usesByTask.get(task)
   if (uses === undefined) {
+    if (!mounts.some(isNamedLocal)) return NONE
     const byName = new Map<string, VolumeUse>()
     for (const use of mounts.filter(isNamedLocal).flatMap((mount) => useOf(mount, task) ?? [])) {
       const first = byName.get(use.name)

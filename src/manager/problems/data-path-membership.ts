@@ -44,17 +44,18 @@ function majorityOf(all: readonly Node[]): Majority | null {
 function addressReason(node: Node, majority: Majority | null): Finding | null {
   const address = reportedAddress(node)
   const its = `is outside the data path: its address ${printable(address, 64)}`
-  const change = onHost(
-    nodeName(node),
-    step`run on ${nodeName(node)}, with an ${majority?.family ?? 'IP'} address that the other nodes reach: shoal node update --data-path-addr ADDRESS self`,
-  )
+  const change = () =>
+    onHost(
+      nodeName(node),
+      step`run on ${nodeName(node)}, with an ${majority?.family ?? 'IP'} address that the other nodes reach: shoal node update --data-path-addr ADDRESS self`,
+    )
   if (!isDataPathAddress(address) || (majority && isLoopback(address)))
-    return { cause: `${its} cannot carry overlay traffic between hosts`, ...remedy(change) }
+    return { cause: `${its} cannot carry overlay traffic between hosts`, ...remedy(change()) }
   const family = addressFamily(address)
   if (majority && family !== majority.family)
     return {
       cause: `${its} is ${family}, and ${majority.family} is used by ${nodeNames(majority.nodes)}`,
-      ...remedy(change, `if it has none, change the others to ${family}`),
+      ...remedy(change(), `if it has none, change the others to ${family}`),
     }
   if (dataPathAddressOf(node) !== '') return null
   return {

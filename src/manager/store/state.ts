@@ -25,6 +25,8 @@ function without(keys: readonly string[], others: readonly string[]): string[] {
 /** The objects of one kind at one moment. It never changes; `put` and `drop` return another one. */
 class TableState<K extends Kind> {
   #list: readonly Tables[K][] | null = null
+  /** The objects that `byName` has found. */
+  #named: Map<string, Tables[K]> | null = null
 
   private constructor(
     readonly kind: K,
@@ -80,6 +82,15 @@ class TableState<K extends Kind> {
       found.push(this.rows.get(id)!.object)
       return true
     })
+    return found
+  }
+
+  byName(name: string): Tables[K] | null {
+    const known = this.#named?.get(name)
+    if (known) return known
+    const found = this.find(key.name(name), 1)[0] ?? null
+    this.#named ??= new Map()
+    if (found && this.#named.size < this.size) this.#named.set(name, found)
     return found
   }
 
@@ -215,7 +226,7 @@ export class State implements ReadView {
   }
 
   byName<K extends Exclude<Kind, 'task'>>(kind: K, name: string): Tables[K] | null {
-    return this.#table(kind).find(key.name(name), 1)[0] ?? null
+    return this.#table(kind).byName(name)
   }
 
   byIdPrefix<K extends Kind>(kind: K, prefix: string, limit: number): readonly Tables[K][] {

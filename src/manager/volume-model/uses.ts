@@ -26,12 +26,27 @@ export function wantedHomeUses(view: Pick<ReadView, 'byName' | 'list'>, task: Ta
   return byGroup(volumeUses(task), (use) => use.group ?? groupOf(volumeObject(view, use.name)) ?? '')
 }
 
-/** A group has only the labels of mounts that name it. */
+/** The last result of `byGroup` for each task's uses, with the name of each use's group. */
+const groupedUses = new WeakMap<
+  readonly VolumeUse[],
+  { readonly groups: readonly string[]; readonly merged: readonly VolumeUse[] }
+>()
+
 function byGroup(uses: readonly VolumeUse[], groupNameOf: (use: VolumeUse) => string): readonly VolumeUse[] {
-  if (!uses.some(groupNameOf)) return uses
+  const groups = uses.map(groupNameOf)
+  if (groups.every((name) => name === '')) return uses
+  const last = groupedUses.get(uses)
+  if (last?.groups.every((name, i) => name === groups[i])) return last.merged
+  const merged = mergeByGroup(uses, groups)
+  groupedUses.set(uses, { groups, merged })
+  return merged
+}
+
+/** A group has only the labels of mounts that name it. */
+function mergeByGroup(uses: readonly VolumeUse[], groups: readonly string[]): readonly VolumeUse[] {
   const byName = new Map<string, VolumeUse>()
-  for (const own of uses) {
-    const name = groupNameOf(own)
+  for (const [i, own] of uses.entries()) {
+    const name = groups[i]!
     const labels = own.group === name ? groupLabels(own.labels) : {}
     const use = name === '' ? own : { ...own, name, labels, members: [own.name] }
     const first = byName.get(use.name)

@@ -66,8 +66,8 @@ type View = Pick<
 export class VolumeIndex {
   #allServices: Map<string, ServiceUse[]> | null = null
   #allTasks: Map<string, TaskUse[]> | null = null
-  readonly #services = new Map<string, readonly ServiceUse[]>()
-  readonly #tasks = new Map<string, readonly TaskUse[]>()
+  readonly #services = new Map<string, ServiceUse[]>()
+  readonly #tasks = new Map<string, TaskUse[]>()
   readonly #nodesOfTasks = new Map<string, Set<string>>()
 
   constructor(readonly view: View) {}
@@ -209,10 +209,9 @@ export class VolumeIndex {
     let users = this.#services.get(name)
     if (users !== undefined) return users
     const names = this.#withMembers(name)
-    users = this.view
-      .servicesUsingVolumes(names)
-      .flatMap((service) => this.#usesOfService(service, names))
-      .filter(({ use }) => use.name === name)
+    users = []
+    for (const service of this.view.servicesUsingVolumes(names))
+      for (const user of this.#usesOfService(service, names)) if (user.use.name === name) users.push(user)
     this.#services.set(name, users)
     return users
   }
@@ -220,11 +219,12 @@ export class VolumeIndex {
   /** The service's uses of volumes and groups, by slot. With `names`, only in the slots that mount one of those. */
   #usesOfService(service: Service, names?: readonly string[]): ServiceUse[] {
     const samples = sampleTasksByVolume(service)
-    const tasks = new Set((names ?? [...samples.keys()]).flatMap((name) => samples.get(name) ?? []))
-    return [...tasks]
-      .sort((a, b) => a.slot - b.slot)
-      .flatMap((task) => this.#uses(task).map((use) => ({ service, task, use })))
-      .filter(({ task, use }) => task.slot <= 1 || use.isPerSlot)
+    const tasks = new Set<Task>()
+    for (const name of names ?? samples.keys()) for (const task of samples.get(name) ?? []) tasks.add(task)
+    const users: ServiceUse[] = []
+    for (const task of [...tasks].sort((a, b) => a.slot - b.slot))
+      for (const use of this.#uses(task)) if (task.slot <= 1 || use.isPerSlot) users.push({ service, task, use })
+    return users
   }
 
   /** The services whose labels ask for the group, which need not exist yet. */
@@ -278,10 +278,9 @@ export class VolumeIndex {
   tasks(name: string): readonly TaskUse[] {
     let users = this.#tasks.get(name)
     if (users !== undefined) return users
-    users = this.view
-      .tasksUsingVolumes(this.#withMembers(name))
-      .flatMap((task) => this.#usesOfTask(task))
-      .filter(({ use }) => use.name === name)
+    users = []
+    for (const task of this.view.tasksUsingVolumes(this.#withMembers(name)))
+      for (const user of this.#usesOfTask(task)) if (user.use.name === name) users.push(user)
     this.#tasks.set(name, users)
     return users
   }
