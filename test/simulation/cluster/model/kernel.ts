@@ -15,6 +15,7 @@ import { PROGRAMS } from './programs.js'
 const STEP_MS_MAX = 4
 /** The daemon looks for these before it creates a volume with a size. */
 const HOST_FILES = ['/dev/btrfs-control', '/dev/loop-control', '/usr/local/sbin/btrfs', '/usr/local/sbin/mkfs.btrfs']
+const PROCESS_ROOT = /^\/proc\/\d+(?=\/)/
 const DAEMON_ROOT = /^.*?\/daemon-\d+(?=\/|$)/
 
 /** One run of a program. */
@@ -41,6 +42,8 @@ interface DaemonRoot {
 /** Each daemon has its host's files under a path of its own. So a path tells whose operation it is. */
 export class Kernel implements FileHooks {
   readonly #roots = new Map<string, DaemonRoot>()
+  /** The daemon that has started each program, by the program's directory in /proc. */
+  readonly #parents = new Map<string, DaemonRoot>()
   readonly #running = new Map<string, Disk>()
 
   constructor(private readonly sim: Simulation) {
@@ -88,11 +91,14 @@ export class Kernel implements FileHooks {
   #spawn(file: string, args: readonly string[], signal?: AbortSignal): EventEmitter {
     const { sim } = this
     const program = PROGRAMS[basename(file)]
-    const owner = [file, ...args].map((path) => this.#rootOf(path)).find(Boolean)
+    const owner = [file, ...args]
+      .map((path) => this.#rootOf(path) ?? this.#parents.get(PROCESS_ROOT.exec(path)?.[0] ?? ''))
+      .find(Boolean)
     if (!program || !owner) throw new TypeError(`${file} ${args.join(' ')} is not simulated`)
     const { process, disk } = owner
     const [stdin, stdout, pid] = [new PassThrough(), new PassThrough(), sim.next('pid')]
     const stderr = Object.assign(new EventEmitter(), { setEncoding: () => stderr })
+    this.#parents.set(`/proc/${pid}`, owner)
     let hasExited = false
     const exit = (code: number | null, message = ''): void => {
       if (hasExited) return
