@@ -1,12 +1,25 @@
 import type { Clock, Timer } from '../../src/common/index.js'
 
-interface Event {
-  at: number
-  order: number
-  readonly owner: Owner | null
+const nothing = (): void => {}
+
+class Event implements Timer {
+  cancelled = false
   readonly life: number
-  readonly run: () => void
-  cancelled: boolean
+
+  constructor(
+    public at: number,
+    public order: number,
+    readonly owner: Owner | null,
+    public run: () => void,
+  ) {
+    this.life = owner?.life ?? 0
+  }
+
+  /** The event stays in the queue until its time, so it releases its callback. */
+  cancel(): void {
+    this.cancelled = true
+    this.run = nothing
+  }
 }
 
 /** Whoever events belong to: they wait while it is paused and are void once it died. */
@@ -53,17 +66,15 @@ export class VirtualTime {
   #order = 0
   readonly #heap: Event[] = []
 
-  schedule(owner: Owner | null, delayMs: number, run: () => void): { cancelled: boolean } {
-    const event = {
-      at: this.now + Math.max(0, delayMs),
-      order: this.#order++,
-      owner,
-      life: owner?.life ?? 0,
-      run,
-      cancelled: false,
-    }
+  schedule(owner: Owner | null, delayMs: number, run: () => void): Timer & { cancelled: boolean } {
+    const event = new Event(this.now + Math.max(0, delayMs), this.#order++, owner, run)
     this.#push(event)
     return event
+  }
+
+  /** Cancels the events of an owner that has died, which releases its memory. */
+  cancelAll(owner: Owner): void {
+    for (const event of this.#heap) if (event.owner === owner) event.cancel()
   }
 
   /** Runs the next event; its owner, or undefined when none is left before `until`. */
@@ -104,11 +115,7 @@ export class VirtualTime {
   clockOf(owner: Owner): Clock {
     const after = (ms: number, fn: () => void): Timer => {
       const handle = this.schedule(owner, ms / owner.clock.rate, fn)
-      return {
-        cancel: () => {
-          handle.cancelled = true
-        },
-      }
+      return { cancel: () => handle.cancel() }
     }
     return {
       now: () => owner.clock.wallAt(this.now),

@@ -7,6 +7,7 @@ import timers from 'node:timers/promises'
 import zlib from 'node:zlib'
 import type { Clock, Rng } from '../../../../src/common/index.js'
 import type { VirtualTime } from '../../virtual-time.js'
+import { trackHttpParsers } from './http-parsers.js'
 import type { Replace } from './node-fs.js'
 
 interface Modules {
@@ -85,6 +86,7 @@ export async function runEventLoop({ time, clock, rng, replaceIo, isDone, onCras
   replace(zlib, 'createGzip', () => (options) => wholeInput((input) => zlib.gzipSync(input, options)))
   replace(zlib, 'createGunzip', () => (options) => wholeInput((input) => zlib.gunzipSync(input, options)))
   replaceIo(replace)
+  undo.push(trackHttpParsers())
   syncBuiltinESMExports()
   process.on('unhandledRejection', onCrash).on('uncaughtException', onCrash)
 

@@ -50,8 +50,11 @@ export class Device {
   get freeBytes(): number {
     const seen = new Set<Buffer>()
     const count = ({ entries, data, reservedBytes }: Inode): number => {
-      let bytes = reservedBytes + (seen.has(data) ? 0 : inBlocks(data.length))
-      seen.add(data)
+      let bytes = reservedBytes
+      if (data.length > 0 && !seen.has(data)) {
+        bytes += inBlocks(data.length)
+        seen.add(data)
+      }
       if (entries) for (const child of entries.values()) bytes += count(child)
       return bytes
     }

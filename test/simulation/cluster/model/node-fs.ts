@@ -60,15 +60,29 @@ function flagsOf(flags: string | number): number {
   return access | creation | (flags.includes('x') ? O_EXCL : 0)
 }
 
+const STATS_PROTOTYPE = Object.create(fs.Stats.prototype, {
+  mtime: {
+    get(this: fs.Stats) {
+      return new Date(this.mtimeMs)
+    },
+  },
+})
+
 function statsOf(inode: Inode, options: Options): fs.Stats {
-  const { uid, gid, mtimeMs, ctimeMs, birthtimeMs } = inode
-  const numbers = {
-    ...{ dev: inode.device.id, ino: inode.number, mode: TYPE_BITS[inode.type] | inode.mode, nlink: 1, uid, gid },
-    ...{ rdev: 0, size: inode.sizeBytes, blksize: BLOCK_BYTES, blocks: inode.allocatedBytes / 512 },
-    ...{ atimeMs: mtimeMs, mtimeMs, ctimeMs, birthtimeMs },
-  }
-  const stats = Object.assign(Object.create(fs.Stats.prototype), numbers)
-  Object.defineProperty(stats, 'mtime', { value: new Date(mtimeMs) })
+  const stats = Object.create(STATS_PROTOTYPE)
+  stats.dev = inode.device.id
+  stats.ino = inode.number
+  stats.mode = TYPE_BITS[inode.type] | inode.mode
+  stats.nlink = 1
+  stats.uid = inode.uid
+  stats.gid = inode.gid
+  stats.rdev = 0
+  stats.size = inode.sizeBytes
+  stats.blksize = BLOCK_BYTES
+  stats.blocks = inode.allocatedBytes / 512
+  stats.atimeMs = stats.mtimeMs = inode.mtimeMs
+  stats.ctimeMs = inode.ctimeMs
+  stats.birthtimeMs = inode.birthtimeMs
   if (optionsOf(options).bigint) for (const name of ['dev', 'ino', 'size']) stats[name] = BigInt(stats[name])
   return stats
 }

@@ -28,7 +28,9 @@ export class Process implements Owner, Clock {
   }
 
   kill(): void {
-    if (this.life++ === 0) this.exited.emit()
+    if (this.life++ > 0) return
+    this.time.cancelAll(this)
+    this.exited.emit()
   }
 
   now(): number {
@@ -42,12 +44,8 @@ export class Process implements Owner, Clock {
   /** As in Node.js, a timer takes at least 1 ms, and one that overflows fires at once. */
   after(ms: number, fn: () => void): Timer {
     const event = this.time.schedule(this, ms >= 1 && ms < 2 ** 31 ? Math.ceil(ms) : 1, fn)
-    event.cancelled = !this.isAlive
-    return {
-      cancel() {
-        event.cancelled = true
-      },
-    }
+    if (!this.isAlive) event.cancel()
+    return { cancel: () => event.cancel() }
   }
 
   every(ms: number, fn: () => void): Timer {

@@ -26,6 +26,8 @@ export interface CommandBundle {
 const BUILD_DIR = fileURLToPath(new URL('../../../../../', import.meta.url))
 /** The programs that the shipped bundle leaves out too. */
 const EXTERNAL = ['*.node', '../../lab/index.js', '../../dashboard/server/index.js', '../../common/outbound.js']
+/** Packages without state or I/O. All commands use one instance, whose code V8 then has to optimize only once. */
+export const SHARED_PACKAGES = ['yaml', 'protobufjs/minimal.js']
 
 let bundled: CommandBundle | undefined
 
@@ -45,7 +47,7 @@ function bundle(): CommandBundle {
     format: 'cjs',
     platform: 'node',
     target: 'node20',
-    external: EXTERNAL,
+    external: [...EXTERNAL, ...SHARED_PACKAGES],
     supported: { 'dynamic-import': false },
     banner: { js: `(function ({ ${GLOBALS.join(', ')} }) {` },
     footer: { js: '})' },

@@ -7,13 +7,17 @@ import { text } from 'node:stream/consumers'
 import { parseJson, stringifyJson } from '../../../../../src/common/index.js'
 import { partialModel, unmodelled } from '../unmodelled.js'
 import type { Command } from './command.js'
+import { SHARED_PACKAGES } from './command-bundle.js'
 import { connectToDaemon, SimulatedSocket, socketError } from './connection.js'
 import { olderClientFilters } from './older-client.js'
 
 type Module = Record<string, unknown>
 type Call = (...args: unknown[]) => unknown
 
-const nodeRequire = createRequire(import.meta.url)
+const uncachedRequire = createRequire(import.meta.url)
+const modules = new Map<string, ReturnType<typeof uncachedRequire>>()
+/** `require`, without the search for the module's file at each call. */
+const nodeRequire = (name: string) => modules.get(name) ?? modules.set(name, uncachedRequire(name)).get(name)
 /** Modules that have no effect outside the process, or that the event loop has made repeatable. */
 const UNCHANGED = /^(buffer|crypto|events|readline|stream(\/.*)?|string_decoder|url|util|zlib)$/
 /** The functions of node:fs that change no file. */
@@ -65,7 +69,9 @@ function load(command: Command, name: string): unknown {
     case 'http':
       return changed({ request: requestFor(command), createServer: () => unmodelled(sim, 'http.createServer') })
     default:
-      return UNCHANGED.test(name) ? nodeRequire(name) : partialModel(sim, `the command's ${name}`, {})
+      return UNCHANGED.test(name) || SHARED_PACKAGES.includes(name)
+        ? nodeRequire(name)
+        : partialModel(sim, `the command's ${name}`, {})
   }
 
   function sleep(ms: number, value: unknown, { signal }: { signal?: AbortSignal }): Promise<unknown> {
