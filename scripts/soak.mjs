@@ -1,9 +1,10 @@
 // npm run soak -- NAME [args]: a test's full counts. Each soak is a program build/test/**/NAME.soak.js.
-import { spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { TestRun } from '../build/test/runner/test-run.js'
 import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
+import { simulationCommand } from './simulation-node.mjs'
 import { stagedFor } from './staged.mjs'
 
 const [name, ...args] = process.argv.slice(2)
@@ -27,4 +28,8 @@ if (/^import test from ['"]ava['"]/m.test(readFileSync(file, 'utf8'))) {
   console.log(`the output is in ${logFile}\n${run.summary()}`)
   process.exit(run.isSuccess ? 0 : 1)
 }
-process.exit(spawnSync(process.execPath, [file, ...args], { stdio: 'inherit', env }).status ?? 1)
+const [node, ...flags] = file.includes('/simulation/cluster/') ? simulationCommand() : [process.execPath]
+const soak = spawn(node, [...flags, file, ...args], { stdio: 'inherit', env })
+// The soak may still print its totals.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => soak.kill(signal))
+soak.on('exit', (status) => process.exit(status ?? 1))

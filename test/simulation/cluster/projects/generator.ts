@@ -11,10 +11,11 @@ import { type Result, type RunOptions, runScript } from './run.js'
 
 export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
 
-const ACTIONS_PER_RUN = 16
+/** How many actions and new projects a seed has by default. */
+const LENGTH = 16
 const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 m2', 'm1 w1', 'm1', 'm1']
 /** The name of the second begins with that of the first, as do the names of their volumes. */
-const STACKS = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
+export const STACKS = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
 
 /** How often each action has run, and how often it has taken effect. */
 export class Tally {
@@ -31,12 +32,16 @@ export class Tally {
 
 export interface GeneratorOptions extends RunOptions {
   readonly tally: Tally
+  readonly length?: number | undefined
   /** The names of actions that are drawn far more often. */
   readonly favoured?: () => readonly string[]
 }
 
 /** Runs the actions of a seed. A seed has its own weights and rates, so that its actions meet often. */
-export function runSeed(seed: number, { tally, favoured, ...options }: GeneratorOptions): Promise<Result> {
+export function runSeed(
+  seed: number,
+  { tally, favoured, length = LENGTH, ...options }: GeneratorOptions,
+): Promise<Result> {
   const rng = seededRng(seed ^ 0x5eed)
   const factors = new Map(ACTIONS.map(({ name }) => [name, pick(rng, [0.1, 1, 1, 4])]))
   const rate = (): number => pick(rng, [0, 0.03, 0.12])
@@ -47,7 +52,7 @@ export function runSeed(seed: number, { tally, favoured, ...options }: Generator
     async (perform, operator) => {
       const names = [...STACKS]
       let teams: Team[] = []
-      for (let i = 0; i < ACTIONS_PER_RUN; i++) {
+      for (let i = 0; i < length; i++) {
         teams = teams.filter((team) => team.checkout)
         if (teams.length < teamCount && names.length > 0) {
           const isFirst = names.length === STACKS.length

@@ -1,7 +1,8 @@
 // npm run soak -- project-simulation [SEEDS] [--seed N] [--with ACTION]... [--file SCENARIO] [--trace] [--no-shrink]
-//   [--no-coverage] [--report FAULT]...
+//   [--no-coverage] [--report FAULT]... [--actions N] [--minutes N] [--length N]
 // See docs/internals/project-simulation.md.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { constants } from 'node:os'
 import { parseArgs } from 'node:util'
 import { soakSeed } from '../../../support/seed.js'
 import { Coverage } from './coverage.js'
@@ -9,10 +10,12 @@ import type { Result } from './run.js'
 
 /** The code that fills volumes and restores them. */
 const VOLUME_CODE = /^(runtime\/volume\/(source|image-points|point)|worker\/volumes\/(source|point|restore-point))/
-/** Fewer seeds do not reach every action. */
-const SEEDS_FOR_ALL_ACTIONS = 100
+/** Fewer actions do not include every kind. These are about 100 seeds. */
+const ACTIONS_FOR_ALL_KINDS = 1300
 /** Gets the scenario of each seed that fails, and its stack's commands with their output. */
 const FAILURES_DIR = 'build/project-simulation'
+/** The length of a seed in a run with a limit. The start of a cluster and the first deploys then take less of the time. */
+const LONG_RUN_LENGTH = 48
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -21,16 +24,24 @@ const { values, positionals } = parseArgs({
     with: { type: 'string', multiple: true, default: [] },
     file: { type: 'string' },
     report: { type: 'string', multiple: true, default: [] },
+    actions: { type: 'string' },
+    minutes: { type: 'string' },
+    length: { type: 'string' },
     trace: { type: 'boolean' },
     'no-shrink': { type: 'boolean' },
     'no-coverage': { type: 'boolean' },
   },
 })
-const count = Number(positionals[0] ?? (values.seed || values.file ? 1 : 200))
-if (!Number.isInteger(count) || count < 1) throw new Error(`invalid number of seeds "${positionals[0]}"`)
+const [actionsMax, minutesMax] = [numberOf('actions', values.actions), numberOf('minutes', values.minutes)]
+const isLongRun = actionsMax !== undefined || minutesMax !== undefined
+if (values.file && (isLongRun || values.length))
+  throw new Error('a scenario has its own steps: remove --actions, --minutes and --length')
+const count = numberOf('seeds', positionals[0]) ?? (isLongRun ? Infinity : values.seed || values.file ? 1 : 200)
+const length = numberOf('actions of a seed', values.length) ?? (isLongRun ? LONG_RUN_LENGTH : undefined)
 const coverage = values['no-coverage'] || count === 1 ? null : new Coverage()
 await coverage?.start()
 const { commandBundle } = await import('../model/laptop/command-bundle.js')
+const { Findings, signatureOf } = await import('./findings.js')
 const { ACTIONS, runSeed, Tally } = await import('./generator.js')
 const { readKnownFaults } = await import('./known-faults.js')
 const { runScenario } = await import('./run.js')
@@ -44,42 +55,75 @@ const first = soakSeed(values.seed ?? given?.seed)
 const knownFaults = given ? [] : readKnownFaults().filter(({ name }) => !values.report.includes(name))
 const options = { knownFaults, trace: values.trace ? console.log : undefined }
 const tally = new Tally()
-const known = new Map<string, number[]>()
-let [seeds, failures] = [0, 0]
+const [known, failures] = [new Findings(), new Findings()]
+let [seeds, actionsAtFailure] = [0, 0]
 
-for (let seed = first; seed < first + count; seed++) {
+// Node.js calls this when a run next waits for the machine, which is at its end at the latest.
+for (const signal of ['SIGINT', 'SIGTERM'] as const)
+  process.on(signal, () => {
+    printTotals()
+    process.exit(128 + constants.signals[signal])
+  })
+
+const isAtLimit = (): boolean =>
+  seeds >= count || tally.total >= (actionsMax ?? Infinity) || process.uptime() / 60 >= (minutesMax ?? Infinity)
+
+for (let seed = first; !isAtLimit(); seed++) {
   const result = await (given
     ? runScenario({ ...given, seed }, options)
-    : runSeed(seed, { ...options, tally, favoured: () => values.with }))
+    : runSeed(seed, { ...options, tally, length, favoured: () => values.with }))
   seeds++
-  for (const name of result.known) known.set(name, [...(known.get(name) ?? []), seed])
+  for (const name of result.known) known.add(name, seed)
   if (result.known.length > 0) console.log(`seed ${seed} meets ${result.known.join(', ')}`)
-  if (!result.violation) continue
-  failures++
-  if (!given) save(result)
-  console.log(`seed ${seed} violates ${result.violation.check}: ${result.violation.message}`)
-  if (values['no-shrink'] || values.trace) continue
-  await printShrunk(result)
-  break
+  const { violation } = result
+  if (violation) {
+    failures.add(signatureOf(violation), seed)
+    actionsAtFailure = tally.total
+    const message = isLongRun ? violation.message.replaceAll('\n', ' | ') : violation.message
+    console.log(`seed ${seed} violates ${violation.check}: ${message}${given ? '' : ` (${save(result)})`}`)
+  }
+  if (isLongRun) console.log(`after seed ${seed}, ${progress()}`)
+  else if (violation && !values['no-shrink'] && !values.trace) {
+    await printShrunk(result)
+    break
+  }
 }
 
-const { user, system } = process.cpuUsage()
-const cpuS = (user + system) / 1e6
-if (count > 1)
-  for (const [name, { runs, effects }] of tally.counts) console.log(`${name}: ${effects} of ${runs} took effect`)
 if (coverage) await printCoverage(coverage)
-for (const [name, all] of known) console.log(`known fault ${name}: ${all.length} times, first with seed ${all[0]}`)
-const idle = seeds >= SEEDS_FOR_ALL_ACTIONS && !given ? tally.withoutEffect : []
-if (idle.length > 0) console.log(`these actions never took effect: ${idle.join(', ')}`)
-console.log(
-  `${failures} of ${seeds} seeds failed: ${tally.total} actions in ${cpuS.toFixed(1)} CPU seconds, ${(tally.total / cpuS).toFixed(1)} a second`,
-)
-process.exitCode = failures > 0 || idle.length > 0 ? 1 : 0
+process.exitCode = printTotals() ? 0 : 1
 
-function save({ scenario, commands }: Result): void {
+function numberOf(what: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (!/^[1-9]\d*$/.test(text)) throw new Error(`invalid number of ${what} "${text}": give a whole number above 0`)
+  return Number(text)
+}
+
+function progress(): string {
+  const { user, system } = process.cpuUsage()
+  const cpuS = (user + system) / 1e6
+  const speed = `${tally.total} actions in ${cpuS.toFixed(1)} CPU seconds, ${(tally.total / cpuS).toFixed(1)} a second`
+  const since = failures.total > 0 ? `, ${tally.total - actionsAtFailure} since the last failure` : ''
+  return `${failures.total} of ${seeds} seeds failed: ${speed}${since}`
+}
+
+/** Returns whether the run has passed. */
+function printTotals(): boolean {
+  if (count > 1)
+    for (const [name, { runs, effects }] of tally.counts) console.log(`${name}: ${effects} of ${runs} took effect`)
+  for (const line of known.lines()) console.log(`known fault, ${line}`)
+  for (const line of failures.lines()) console.log(`failure, ${line}`)
+  const idle = tally.total >= ACTIONS_FOR_ALL_KINDS ? tally.withoutEffect : []
+  if (idle.length > 0) console.log(`these actions never took effect: ${idle.join(', ')}`)
+  console.log(progress())
+  return failures.total === 0 && idle.length === 0
+}
+
+/** Returns the path of the scenario. */
+function save({ scenario, commands }: Result): string {
   mkdirSync(FAILURES_DIR, { recursive: true })
   writeFileSync(`${FAILURES_DIR}/${scenario.seed}.yaml`, formatScenario(scenario))
   writeFileSync(`${FAILURES_DIR}/${scenario.seed}.txt`, commands)
+  return `${FAILURES_DIR}/${scenario.seed}.yaml`
 }
 
 async function printShrunk(failed: Result): Promise<void> {
