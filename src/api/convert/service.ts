@@ -127,27 +127,6 @@ export function serviceSpecFrom(s: ServiceSpecBody, registryAuth: string): Servi
   }
 }
 
-/**
- * Keeps the address of ports that are published on a single one. Docker's clients do not know this field, and send
- * ports back without it.
- */
-export function withHostAddresses(spec: ServiceSpec, body: ServiceSpecBody, old: ServiceSpec | null): ServiceSpec {
-  if (!spec.endpoint || !old?.endpoint?.ports.some((p) => p.hostIp !== '')) return spec
-  const had = old.endpoint.ports
-  const ports = spec.endpoint.ports.map((p, i) => {
-    if (body.EndpointSpec?.Ports?.[i]?.HostIP !== undefined) return p
-    const same = had.find(
-      (h) =>
-        h.protocol === p.protocol &&
-        h.targetPort === p.targetPort &&
-        h.publishedPort === p.publishedPort &&
-        h.publishMode === p.publishMode,
-    )
-    return same ? { ...p, hostIp: same.hostIp } : p
-  })
-  return { ...spec, endpoint: { ...spec.endpoint, ports } }
-}
-
 /** A service's specification as docker writes it. */
 export function serviceSpecJson(s: ServiceSpec): ServiceSpecJson {
   return {

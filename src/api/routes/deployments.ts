@@ -20,10 +20,11 @@ import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../com
 import { conditionJson } from '../../common/rules/service-condition.js'
 import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
-import type { ApiModules } from '../contract.js'
+import { API_VERSION, type ApiModules } from '../contract.js'
+import { withNewerServiceFields } from '../convert/newer-fields.js'
 import { MANIFEST, manifestFrom, projectRecordJson } from '../convert/project.js'
 import { timeJson } from '../convert/proto.js'
-import { serviceSpecFrom, withHostAddresses } from '../convert/service.js'
+import { serviceSpecFrom } from '../convert/service.js'
 import type { ServiceSpecBody } from '../convert/service-json.js'
 import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
@@ -216,7 +217,8 @@ async function specFrom(
   old: ServiceSpec | null,
 ): Promise<ServiceSpec> {
   try {
-    return withLabelSettings(withHostAddresses(serviceSpecFrom(await withNetworks(m, json), auth), json, old), old)
+    const body = withNewerServiceFields(await withNetworks(m, json), old, API_VERSION)
+    return withLabelSettings(serviceSpecFrom(body, auth), old)
   } catch (cause) {
     const { kind, code, message } = ShoalError.from(cause)
     throw new ShoalError(kind, code, `service ${json.Name}: ${message}`, {}, { cause })

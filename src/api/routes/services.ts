@@ -1,13 +1,15 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AnySpec, CreateRequest, ObjectKind, type Service, type ServiceSpec } from '#proto'
+import { atLeast, BASELINE_API_VERSION } from '../../common/api/api-version.js'
 import type { ServiceJson } from '../../common/api/service.js'
 import { forbidden, invalid, isKind } from '../../common/index.js'
 import { generateName } from '../../engine/index.js'
 import { checkPlannedTasks } from '../../manager/index.js'
 import { object, unknownFields } from '../body.js'
 import { idOf, toListFilters, update } from '../cluster-objects.js'
-import type { ApiModules } from '../contract.js'
-import { healthJson, serviceJson, serviceSpecFrom, withHostAddresses } from '../convert/service.js'
+import { API_VERSION, type ApiModules } from '../contract.js'
+import { withNewerServiceFields } from '../convert/newer-fields.js'
+import { healthJson, serviceJson, serviceSpecFrom } from '../convert/service.js'
 import { withServiceDefaults } from '../convert/service-defaults.js'
 import type { ServiceSpecBody } from '../convert/service-json.js'
 import { withLabelSettings } from '../convert/service-labels.js'
@@ -118,7 +120,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
         'noStableSpec',
         `service ${old?.annotations?.name} has no stable spec: it is a job, its tasks have never been stable, or the upgrade of the managers is not finalized. Roll back to its previous spec, or update it`,
       )
-    const given = withHostAddresses(serviceSpecFrom(body, auth(request)), body, old)
+    const given = serviceSpecFrom(withNewerServiceFields(body, old, knownVersion(request)), auth(request))
     // A rollback does not use the body.
     const spec = rollback !== 'none' ? given : withLabelSettings(given, old)
     const done = await control().update(
@@ -195,6 +197,13 @@ export function warnings(given: readonly string[], body: ServiceSpecBody): reado
   if (runtime !== 'container') all.push(`Runtime ${JSON.stringify(runtime)} has no effect: tasks run as containers`)
   return all.length > 0 ? all : null
 }
+
+/**
+ * The version whose fields the client knows. The `shoal` command knows all, but asks for the version that every daemon
+ * serves. Unlike Docker's clients and SDKs in Go and Python, it sends no User-Agent.
+ */
+const knownVersion = ({ apiVersion, headers }: FastifyRequest): string =>
+  headers['user-agent'] === undefined && atLeast(apiVersion, BASELINE_API_VERSION) ? API_VERSION : apiVersion
 
 const auth = (request: FastifyRequest): string => {
   const header = request.headers['x-registry-auth']

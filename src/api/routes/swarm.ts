@@ -9,6 +9,7 @@ import { object, type ShapeOf } from '../body.js'
 import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
 import { dataPathFrom } from '../convert/data-path.js'
+import { withNewerClusterFields } from '../convert/newer-fields.js'
 import { availabilities } from '../convert/state-names.js'
 import { CLUSTER_SPEC_BODY, clusterSpecFrom, swarmJson } from '../convert/swarm.js'
 import { IN_SWARM } from '../in-swarm.js'
@@ -186,8 +187,9 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     warnUnknownFields(m, reply, b, CLUSTER_SPEC_BODY)
     if (b.Name && b.Name !== 'default') warnInHeader(reply, 'Name has no effect: a swarm is always named default')
     const before = await cluster()
+    const spec = clusterSpecFrom(withNewerClusterFields(b, before.spec, request.apiVersion))
     await control().update(
-      update(ObjectKind.KIND_CLUSTER, before.id, q, AnySpec.create({ cluster: clusterSpecFrom(b) }), {
+      update(ObjectKind.KIND_CLUSTER, before.id, q, AnySpec.create({ cluster: spec }), {
         rotateWorkerToken: bool(q, 'rotateWorkerToken'),
         rotateManagerToken: bool(q, 'rotateManagerToken'),
         rotateUnlockKey: bool(q, 'rotateManagerUnlockKey'),

@@ -159,7 +159,7 @@ test.serial('an older client reads and sends only the fields of its version', (t
     await project.succeed('service scale web=2', { apiVersion: '1.46' })
     t.regex(await inspect('1.46'), /"OomScoreAdj": 5/)
     await project.succeed('service scale web=1', { apiVersion: '1.41' })
-    t.is(sim.service('web')!.spec!.task!.container!.oomScoreAdj, 0)
+    t.is(sim.service('web')!.spec!.task!.container!.oomScoreAdj, 5, 'the manager keeps what the client does not know')
   }),
 )
 
