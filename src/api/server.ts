@@ -77,7 +77,7 @@ import { registerVolumeCopies } from './routes/volume-copies.js'
 import { registerVolumeFiles } from './routes/volume-files.js'
 import { registerVolumeSources } from './routes/volume-sources.js'
 import { registerVolumes } from './routes/volumes.js'
-import { atLeast } from './streams.js'
+import { atLeast, releaseRequest } from './streams.js'
 import { unknownPath } from './unknown-path.js'
 import { readUpgradeBody } from './upgrade-body.js'
 
@@ -178,6 +178,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   app.addHook('onResponse', async (request) => {
     if (!request.raw.readableEnded) request.raw.unpipe().resume()
   })
+  app.addHook('onResponse', async (request) => releaseRequest(request))
   const connections = new Connections(modules)
   guardAccess(app, modules, connections)
   // After authentication: docker does not negotiate a version if its ping is refused, and would report only this error.

@@ -28,14 +28,27 @@ export const streamType = (apiVersion: string, tty: boolean): string =>
 
 export { atLeast }
 
-/** Aborts when the client hangs up. */
+/** By request: its signal, and the function that aborts it. */
+const requestSignals = new WeakMap<object, { readonly signal: AbortSignal; readonly abort: () => void }>()
+
+/** Aborts when the client hangs up, or the response has been sent. */
 export function clientGone(request: FastifyRequest): AbortSignal {
-  const abort = new AbortController()
-  const socket = request.raw.socket
-  if (socket.destroyed) abort.abort()
-  else socket.once('close', () => abort.abort())
-  return abort.signal
+  const known = requestSignals.get(request.raw)
+  if (known) return known.signal
+  const controller = new AbortController()
+  const { socket } = request.raw
+  const abort = (): void => {
+    socket.off('close', abort)
+    controller.abort()
+  }
+  requestSignals.set(request.raw, { signal: controller.signal, abort })
+  if (socket.destroyed) controller.abort()
+  else socket.once('close', abort)
+  return controller.signal
 }
+
+/** Aborts the signal of a request that has been answered. A connection that is kept alive would collect its listeners. */
+export const releaseRequest = (request: FastifyRequest): void => requestSignals.get(request.raw)?.abort()
 
 /** Writes to a stream no faster than it is read. Resolves to false if the reader is gone. */
 export async function writeChunk(to: Writable, data: Uint8Array | string): Promise<boolean> {
