@@ -21,7 +21,7 @@ import { hostOf, parseHostPort } from '../common/host-port.js'
 import { type Clock, Emitter, forbidden, invalid, rfc3339, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { createRaftHub, forgetRaftState, type RaftHub, type RaftNode, type RaftNodeStatus } from '../raft/index.js'
-import { writeBackup } from './backups/index.js'
+import { FormerManagerMonitor, writeBackup } from './backups/index.js'
 import {
   authorise,
   CertificateAuthority,
@@ -508,7 +508,11 @@ class SwarmManager implements Manager {
       clock,
       rng: this.modules.rng,
       logger: this.#logger,
-      startFeatureLoops: (modules, term) => features.startLoops({ ...modules, acme }, term),
+      startFeatureLoops(modules, term) {
+        features.startLoops({ ...modules, acme }, term)
+        const connect = (address: string) => dial({ address, identity: identity() })
+        term.add('former managers', new FormerManagerMonitor({ ...modules, selfId: identity().nodeId, connect }))
+      },
       readmits: bootstrap.kind === 'forceNewCluster' && this.#identity.expiresAtMs <= clock.now(),
       create: bootstrap.kind === 'create' ? bootstrap : null,
     })

@@ -64,6 +64,13 @@ const DEFINITIONS = {
     isPublic: true,
     onlyIn: 'alerts',
   },
+  old_swarm_running: {
+    subjects: ['swarm'],
+    severity: 'critical',
+    meaning:
+      'The swarm was restored from a backup, and its [old managers](backups.md#old-hosts-that-return) have a leader again. Clients may write to both',
+    remedy: 'Switch off the hosts of the old swarm, and keep their disks',
+  },
   two_managers: {
     subjects: ['swarm'],
     severity: 'warning',

@@ -6,6 +6,7 @@ import { commandWarnings } from './command-service.js'
 import { unconfirmedBackupProblems } from './confirmation.js'
 import { damageProblems } from './damage.js'
 import { downtimeProblems } from './downtime-problems.js'
+import { oldSwarmProblems } from './former-managers.js'
 import { imageBackupProblems } from './image-problems.js'
 import { checkBackupLabels, restoreCommandWarnings } from './policy.js'
 import { backupProblems } from './problems.js'
@@ -29,6 +30,7 @@ export const backups: Feature<BackupService> = {
     unconfirmedBackupProblems,
     imageBackupProblems,
     verificationProblems,
+    oldSwarmProblems,
   ],
   api: {
     service: Backups,

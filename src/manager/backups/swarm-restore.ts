@@ -16,6 +16,7 @@ import { newNode, newSigningRequest, readIdentity, signer, signLeaf } from '../c
 import type { NodeIdentity } from '../contract.js'
 import { withMaintenanceCancelled } from '../maintenance/index.js'
 import { timestamp, withDeploymentsCancelled } from '../objects/index.js'
+import { formerManagersOf } from './former-managers.js'
 import { withoutStaleRun } from './jobs.js'
 import type { Backup } from './swarm-backup-file.js'
 import { withoutPendingVerification } from './verifications.js'
@@ -84,7 +85,10 @@ export function restoredState(saved: StoreSnapshot): StoreSnapshot {
   const state = withMaintenanceCancelled(withDeploymentsCancelled(saved))
   return {
     ...state,
-    clusters: state.clusters.map(withUsersDisabled),
+    clusters: state.clusters.map((cluster) => ({
+      ...withUsersDisabled(cluster),
+      formerManagers: formerManagersOf(saved),
+    })),
     backupJobs: state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification),
     volumes: state.volumes.map((volume) => ({
       ...withoutPointOperations(volume),

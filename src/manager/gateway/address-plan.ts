@@ -48,7 +48,10 @@ export function planAddressJob(view: ReadView, service: Service, now: Timestamp)
   status = { ...status, gateways: chosen.gateways, addresses }
 
   let jobStatus = service.jobStatus ?? JobStatus.create()
-  const dueMs = status.succeededMs === 0 ? runDeadlineMs(service) : refreshMs(status, staleTasks)
+  const dueMs =
+    status.succeededMs === 0
+      ? runDeadlineMs(service)
+      : Math.min(refreshMs(status, staleTasks), republishMs(view, status))
   const needsRun = isNew || isResultUnknown || nowMs >= dueMs || !equal(addresses, stored.addresses)
   if (needsRun && addresses.length > 0) {
     // A client that has created or updated the service waits for the iteration that this began.
@@ -108,6 +111,15 @@ const runDeadlineMs = ({ spec, jobStatus }: Service): number =>
 function refreshMs({ succeededMs }: AddressJobStatus, staleTasks: readonly Task[]): number {
   const { minMs, maxMs } = ADDRESS_REFRESH
   return succeededMs + Math.max(minMs, Math.min(maxMs, ...staleTasks.map((task) => succeededMs - createdMs(task))))
+}
+
+/** Returns when a successful run is repeated because the job of the swarm before a restore may have overwritten its result. */
+function republishMs(view: ReadView, { succeededMs }: AddressJobStatus): number {
+  const times = (view.cluster()?.formerManagers ?? []).map(({ isRunning, changedMs }) => {
+    if (changedMs > succeededMs) return changedMs
+    return isRunning ? succeededMs + ADDRESS_REFRESH.oldSwarmMs : Number.POSITIVE_INFINITY
+  })
+  return Math.min(...times)
 }
 
 const environment = (addresses: readonly string[], ttlMs: number): string[] => [

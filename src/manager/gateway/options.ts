@@ -100,7 +100,7 @@ export const REPUBLISH_BACKOFF = { minMs: 30_000, maxMs: 10 * MINUTE_MS, resetMs
 /** When a run of an address job without shoal.job.timeout is replaced, in ms. It includes the pull. */
 export const ADDRESS_RUN_TIMEOUT_MS = 2 * MINUTE_MS
 /** The interval between runs with the same addresses, in ms. These reveal expired credentials before a host fails. */
-export const ADDRESS_REFRESH = { minMs: 15_000, maxMs: HOUR_MS } as const
+export const ADDRESS_REFRESH = { minMs: 15_000, maxMs: HOUR_MS, oldSwarmMs: MINUTE_MS } as const
 /** The length limit of an address job's stored error, in characters. */
 export const ADDRESS_ERROR_CHARS_MAX = 500
 /** How long a stop waits for the running requests of held routes, in ms. It takes at most a third of the hold. */

@@ -289,6 +289,9 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   label_ignored: labelled({ 'shoal.domian': 'a.test:80' }),
   gateway_missing: all(domain(), labelled({ 'shoal.domain': 'a.test:80' }), gateway({ enabled: false })),
   gateway_not_serving: all(gateway(), down('m1')),
+  old_swarm_running: cluster({
+    formerManagers: [proto.FormerManager.create({ hostname: 'm1', address: '192.0.2.1:2377', isRunning: true })],
+  }),
   gateway_address_missing: all(gateway(), ADDRESS_JOB),
   address_job_failed: all(
     ADDRESS_JOB,

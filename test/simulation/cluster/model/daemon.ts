@@ -243,7 +243,7 @@ export class Daemon {
           return sim.grpc.listen(process, host.managerAddress, listener)
         },
         createRaftNode: (member, { stateMachine }) =>
-          new Member(sim.raft, member, process, host.raftDisk, stateMachine),
+          new Member(host.raftGroup ?? sim.raft, member, process, host.raftDisk, stateMachine),
         webhook: (request, signal) => sim.receiver.receive(this, request, signal),
         acme: sim.ca.accessFrom(this),
       },

@@ -12,7 +12,7 @@ import { Disk } from './disk.js'
 import { ImageDisk } from './engine/images.js'
 import { Leases } from './leases.js'
 import { LogNode } from './log-node.js'
-import type { RaftDisk } from './raft.js'
+import type { RaftDisk, RaftGroup } from './raft.js'
 
 /** systemd kills a daemon that has not stopped by then, in ms. */
 const STOP_TIMEOUT_MS = 90_000
@@ -38,6 +38,8 @@ export class Host implements MaintenanceHost {
   /** What its gateway reports of the responses of tasks. */
   takeResponses: () => TaskResponses[] = () => []
   readonly raftDisk: RaftDisk = { raftId: 0, saved: null, full: 0, stalled: 0 }
+  /** Set if it is a manager of a second swarm, which has split from the simulation's. */
+  raftGroup: RaftGroup | null = null
   readonly disk: Disk
   readonly leases: Leases = new Leases(this)
   /** By id. That of a task's container is the task's, which is also the key of `records`. */
