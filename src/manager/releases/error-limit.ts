@@ -1,7 +1,6 @@
 // The label that makes an update wait for the responses of its tasks, and roll back if too many are errors.
 import { ErrorLimitCheck, ReleaseState, type Service, type ServiceSpec, UpdateState } from '#proto'
 import { badLabel, quoted } from '../../common/rules/domain-route.js'
-import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { clusterMs, managersSupport, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Counts, rateOf, totalOf } from './statistics.js'
@@ -59,6 +58,6 @@ export function errorLimitResult(view: Pick<ReadView, 'get' | 'list' | 'cluster'
   const cause =
     release.state === ReleaseState.RELEASE_FAILING
       ? `the new tasks failed ${errorsText(release.responses!)}, above`
-      : `a new task has not opened its port in ${PORT_TIMEOUT_MS / 60_000} minutes, and the service has`
+      : 'a new task has not opened its port in time, and the service has'
   return { isPending: false, cause: `due to errors: ${cause} ${limitText(service.spec)}` }
 }

@@ -1,9 +1,18 @@
-import { ErrorLimitCheck, ReleaseState, type ResponseCounts, type Service, ServiceRelease, type Task } from '#proto'
+import {
+  ErrorLimitCheck,
+  type FailingRoute,
+  ReleaseState,
+  type ResponseCounts,
+  type Service,
+  ServiceRelease,
+  type Task,
+} from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
 import {
   closedDomainPort,
   clusterMs,
   isDirty,
+  isLostNode,
   isReady,
   isRunning,
   isStable,
@@ -21,6 +30,7 @@ import {
   withRepeatedErrors,
 } from './analysis.js'
 import { errorLimitOf, hasLimitedUpdate } from './error-limit.js'
+import { OUTAGE_MAX_MS, Outages } from './outages.js'
 import { rateOf, sinceLastChange, sumOf } from './statistics.js'
 
 /** The interval of a sample, in ms. Gateways read their counters this often. */
@@ -32,6 +42,8 @@ const MONITORING_MAX_MS = 24 * 3_600_000
 /** How long an update with a limit waits after its last old task, in ms; the maximum applies while the rate is above the limit. */
 const LIMIT_WAIT_MS = 60_000
 const LIMIT_WAIT_MAX_MS = 180_000
+/** From this error rate on, the previous version is no better than one that has yet to open its port. */
+const BROKEN_RATE = 0.5
 
 /**
  * The responses and the state of one service's release. A new leader continues from the stored counts.
@@ -45,6 +57,8 @@ export class ReleaseTracker {
   #baseline: Sample[]
   /** Since when the update has had no old task and no dependency that is down, in cluster time. */
   #waitingSinceMs: number | null = null
+  /** Since when visitors have got errors while a new task has not opened its port, in cluster time. */
+  #unreachableSinceMs: number | null = null
 
   constructor(service: Service, stored: ServiceRelease | null) {
     this.#release = stored ?? ServiceRelease.create({ id: service.id, startedAt: service.meta?.createdAt ?? null })
@@ -65,6 +79,7 @@ export class ReleaseTracker {
     if (!hasFailed) for (const sample of this.#samples) addSample(this.#baseline, sample)
     this.#samples = []
     this.#waitingSinceMs = null
+    this.#unreachableSinceMs = null
     this.#release = ServiceRelease.create({
       id,
       startedAt: status.startedAt,
@@ -100,13 +115,17 @@ export class ReleaseTracker {
     let state = this.#nextState(service, { samples, criteria, nowMs })
     let { limitCheck } = this.#release
     const closed = isLimited ? tasksWithClosedPort(view, service) : []
+    const isUnreachable = closed.length > 0 && this.#causesErrors(view, service, { baseline, nowMs })
+    this.#unreachableSinceMs = isUnreachable ? (this.#unreachableSinceMs ?? nowMs) : null
     // A partial fix of a failing release is not rolled back to that release.
     if (isLimited && isFailing(samples, { ...criteria, baseline: this.#release.failingPredecessor ?? baseline })) {
       state = ReleaseState.RELEASE_FAILING
       limitCheck = ErrorLimitCheck.LIMIT_EXCEEDED
     } else if (closed.length > 0) {
       this.restartWait()
-      const isOverdue = closed.some((task) => task.status?.listening?.isOverdue)
+      const isOverdue =
+        nowMs - (this.#unreachableSinceMs ?? nowMs) >= LIMIT_WAIT_MS ||
+        closed.some((task) => task.status?.listening?.isOverdue)
       limitCheck = isOverdue ? ErrorLimitCheck.LIMIT_EXCEEDED : ErrorLimitCheck.LIMIT_PENDING
     } else if (isLimited && this.#hasWaited(view, service, { responses, nowMs })) limitCheck = ErrorLimitCheck.LIMIT_MET
     // The first responses of a recovery must not replace the counts that the problem quotes.
@@ -114,6 +133,17 @@ export class ReleaseTracker {
       state === ReleaseState.RELEASE_FAILING && state === this.#release.state && !isRateTooHigh(responses, criteria)
     this.#release = { ...this.#release, state, limitCheck, ...(!keepsCounts && { responses, baseline }) }
     return this.#release
+  }
+
+  /** Whether the service's domains answer with errors that neither the previous version nor a dependency explains. */
+  #causesErrors(
+    view: ReadView,
+    service: Service,
+    { baseline, nowMs }: { baseline: ResponseCounts; nowMs: number },
+  ): boolean {
+    if (!failingRoutesOf(view, service).some(({ hasLongHold }) => !hasLongHold)) return false
+    if (rateOf(this.#release.failingPredecessor ?? baseline) >= BROKEN_RATE) return false
+    return nowMs - this.startedMs >= OUTAGE_MAX_MS || new Outages(view, nowMs).dependencyDownUntilMs(service) < nowMs
   }
 
   #nextState(
@@ -156,9 +186,17 @@ function tasksWithClosedPort(view: ReadView, service: Service): Task[] {
     .filter((task) => isRunning(task) && closedDomainPort(task, service) !== undefined)
     .filter((task) => !isDirty(task, service, view.get('node', task.nodeId)))
   if (closed.length === 0 || isOfProject(service.spec?.task)) return closed
-  const failing = view.list('node').flatMap((node) => node.description?.gateway?.failingRoutes ?? [])
-  return failing.some(({ domain }) => view.get('domain', domain)?.serviceIds.includes(service.id)) ? closed : []
+  return failingRoutesOf(view, service).length > 0 ? closed : []
 }
+
+/** The routes of the service's domains that a gateway reports as failing. */
+const failingRoutesOf = (view: ReadView, service: Service): FailingRoute[] =>
+  view
+    .list('node')
+    .flatMap((node) => (isLostNode(node) ? [] : (node.description?.gateway?.failingRoutes ?? [])))
+    .filter(({ domain, path }) =>
+      view.get('domain', domain)?.routes.some((r) => r.path === path && (r.access ?? r).serviceId === service.id),
+    )
 
 /** Adds the counts to the sample of their interval. The series stays sorted by time. */
 function addSample(series: Sample[], sample: Sample): void {

@@ -3,6 +3,8 @@ import {
   DeployedService,
   DeploymentOptions,
   DeploymentState,
+  FailingRoute,
+  GatewayStatus,
   RestartCondition,
   RestartPolicy,
   UpdateConfig,
@@ -82,8 +84,28 @@ test.serial('a longer timeout is honoured, and a limit on the error rate rolls a
     await deploySlow(sim, 'slow', 0)
     const { state, error } = await deploySlow(sim, 'slow', NEVER, { labels: { 'shoal.domain.max-error-rate': '5%' } })
     t.is(state, ROLLED_BACK)
-    t.regex(error, /has not opened its port in 15 minutes/)
+    t.regex(error, /has not opened its port in time/)
   }),
+)
+
+test.serial(
+  'with a limit on the error rate, a closed port is rolled back after visitors have got errors for a minute',
+  (t) =>
+    simulate({ ...OPTIONS, hosts: ['m1'] }, async (sim) => {
+      const host = sim.hosts[0]!
+      const deploy = async (stack: 'slow' | 'plain', listenMs: number) => {
+        const { gateway } = sim.view().get('node', host.nodeId)!.description!
+        const failingRoutes = [FailingRoute.create({ domain: `${stack}.internal` })]
+        host.describe({ gateway: GatewayStatus.create({ ...gateway, failingRoutes }) })
+        const beganMs = sim.time.now
+        const { state } = await deploySlow(sim, stack, listenMs, { labels: { 'shoal.domain.max-error-rate': '5%' } })
+        host.describe({})
+        return [state, sim.time.now - beganMs < 2 * MINUTE]
+      }
+      t.deepEqual(await deploy('slow', NEVER), [ROLLED_BACK, true])
+      t.deepEqual(await deploy('plain', NEVER), [ROLLED_BACK, true])
+      t.is((await deploy('slow', 45_000))[0], SUCCEEDED)
+    }),
 )
 
 test.serial('a wrong port in the label alone is rolled back, and its correction is deployed', (t) =>
