@@ -14,10 +14,10 @@ export function withLifecycle(p: Project): Project {
     // With the condition "none", the task of a lost host would not be replaced.
     const restart = !s.restart || isNeverRestarted ? 'on-failure' : s.restart
     const condition = s.deploy?.restart_policy ? s.deploy.restart_policy.condition : restart.split(':')[0]
+    // A health check alone marks no server: a migration often inherits it, with the other keys of its application.
     const isServer =
       Boolean(s.ports?.length) ||
       DOMAIN_LABEL in { ...s.labels, ...s.deploy?.labels } ||
-      hasHealthCheck(s) ||
       Object.values(p.services).some((other) => other.depends_on?.[name]?.condition === 'service_healthy')
     const mayComplete = !isServer && (condition === 'on-failure' || condition === 'none')
     return {
