@@ -8,3 +8,5 @@ export const RECONNECT_POLL_MS = 200
 export const RECONNECT_TIMEOUT_MS = 10_000
 /** The maximum number of open tunnels on this manager: far above normal use, far below what exhausts the process. */
 export const TUNNELS_MAX = 4_096
+/** How long an open tunnel waits for a node that is marked down, in ms. A host that was only overloaded continues it. */
+export const NODE_DOWN_GRACE_MS = 5 * 60_000

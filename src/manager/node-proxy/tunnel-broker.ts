@@ -36,6 +36,7 @@ import { type Dispatcher, NodeDeadlines } from '../dispatcher/index.js'
 import type { LeaderConnection } from '../leader/index.js'
 import type { Store } from '../store/index.js'
 import {
+  NODE_DOWN_GRACE_MS,
   RECONNECT_POLL_MS,
   RECONNECT_TIMEOUT_MS,
   SESSION_CHECK_MS,
@@ -70,21 +71,25 @@ const LOCATE_MS = 5_000
 export class TunnelBroker {
   readonly #pending = new Map<string, { readonly nodeId: string; readonly take: (answer: Tunnel) => void }>()
   readonly #deadlines: NodeDeadlines
+  /** A search of logs reports the nodes that are down, and must not wait for them. */
+  readonly #logDeadlines: NodeDeadlines
   #open = 0
 
   constructor(private readonly modules: TunnelBrokerModules) {
-    this.#deadlines = new NodeDeadlines(modules.store)
+    this.#deadlines = new NodeDeadlines(modules.store, { clock: modules.clock, periodMs: NODE_DOWN_GRACE_MS })
+    this.#logDeadlines = new NodeDeadlines(modules.store)
   }
 
   /**
-   * Opens a tunnel, which breaks if the node goes down. `callerId`: the node that wants the stream.
+   * Opens a tunnel, which breaks if the node stays down. `callerId`: the node that wants the stream.
    *
    * @throws unavailable if the node cannot be reached now
    */
   async open(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Tunnel> {
     const tunnel = await this.#connect(nodeId, endpoint, callerId)
     if (tunnel.destroyed) return tunnel
-    const stop = this.#deadlines.watch(nodeId, (error) => tunnel.destroy(error))
+    const deadlines = endpoint === TunnelEndpoint.ENDPOINT_LOGS ? this.#logDeadlines : this.#deadlines
+    const stop = deadlines.watch(nodeId, (error) => tunnel.destroy(error))
     return tunnel.once('close', stop)
   }
 

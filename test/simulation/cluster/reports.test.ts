@@ -9,6 +9,7 @@ import {
   DeploymentState,
   Mount,
   MountType,
+  NodeState,
   StartBackupRequest,
   StartVerificationRequest,
   TunnelEndpoint,
@@ -117,15 +118,28 @@ test.serial('a leader that commits nothing is shown by every manager, and alerte
   }),
 )
 
-test.serial('a tunnel to a node that has lost power breaks when the node is down', (t) =>
+test.serial('a tunnel outlasts a node that is marked down and returns, and breaks if the node stays down', (t) =>
   simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
     const w1 = sim.host('w1')!
     const { modules } = sim.leader()!.daemon!.manager!.features.forecast as unknown as { modules: ApiModules }
-    const tunnel = await modules.openTunnel(w1.nodeId, TunnelEndpoint.ENDPOINT_BACKUPS)
-    await sim.clock.sleep(30_000)
+    const open = (endpoint: TunnelEndpoint) => modules.openTunnel(w1.nodeId, endpoint)
+    const tunnel = await open(TunnelEndpoint.ENDPOINT_BACKUPS)
+    const setState = (state: NodeState) =>
+      sim.leaderStore().update((tx) => {
+        const node = tx.get('node', w1.nodeId)!
+        tx.update('node', { ...node, status: { ...node.status!, state } })
+      })
+    await setState(NodeState.NODE_DOWN)
+    await setState(NodeState.NODE_READY)
+    await sim.clock.sleep(6 * 60_000)
     t.false(tunnel.destroyed)
-    void w1.powerOff(60_000)
+
+    const logs = await open(TunnelEndpoint.ENDPOINT_LOGS)
+    void w1.powerOff(10 * 60_000)
     await sim.clock.sleep(15_000)
+    t.regex(String(logs.errored), /node w1 is down/)
+    t.false(tunnel.destroyed)
+    await sim.clock.sleep(5 * 60_000)
     t.regex(String(tunnel.errored), /node w1 is down/)
   }),
 )
