@@ -1,5 +1,5 @@
 import { FindImageResponse } from '#proto'
-import { forbidden, isKind, ShoalError, unlessAborted } from '../common/index.js'
+import { forbidden, isKind, notFound, ShoalError, unlessAborted } from '../common/index.js'
 import { printable } from '../common/printable.js'
 import { foreignImageMessage } from '../common/rules/stack-image.js'
 import type { Descriptor, Image, RemoteImage } from '../runtime/index.js'
@@ -63,6 +63,27 @@ export async function resolveImage(
   const worker = printable(found.workerBuildHostname)
   const unused = `worker ${worker} has a newer build of ${name}, which is not used: build it on a manager, or run "shoal node update --label-add shoal.images=trusted ${worker}"`
   return { ...image, warning: image.warning ? `${image.warning}; ${unused}` : unused }
+}
+
+/** Finds the digest of an image that was built on this node under a name. @throws notFound `noSuchImage` */
+export async function resolveBuiltImage(
+  m: Pick<ApiModules, 'cluster' | 'engine' | 'logger'>,
+  name: string,
+  id: string,
+): Promise<RemoteImage & { readonly id: string }> {
+  const image = await m.engine.images.identify(name, id)
+  if (!image) throw notFound('noSuchImage', `No such image: ${id}`)
+  // With this lookup the leader stores the tag, and the stack that owns it.
+  await m.cluster
+    .nodeProxy()
+    ?.queryImage(name)
+    .catch((e: unknown) => m.logger.debug('failed to look up image on nodes', { name, error: String(e) }))
+  const platforms = (image.platforms ?? []).map(({ os, architecture, variant }) => ({
+    os,
+    architecture,
+    ...(variant && { variant }),
+  }))
+  return { id: image.id, descriptor: { mediaType: ANY_MANIFEST, digest: image.digest, size: 0 }, platforms }
 }
 
 async function chooseImage(

@@ -68,6 +68,13 @@ export interface ImageConfig {
   }[]
 }
 
+/** An image of this host, with the digest by which other nodes fetch it. */
+export interface ImageIdentity {
+  readonly id: Digest
+  readonly digest: Digest
+  readonly platforms?: readonly ImagePlatform[]
+}
+
 /** One image as this host has it. `id` is the digest of its config. */
 export interface Image {
   readonly id: Digest
@@ -291,6 +298,11 @@ export interface ImageService {
       readonly labels: Readonly<Record<string, string>>
     }) => void,
   ): () => void
+  /**
+   * Finds the image that services mean by a reference. One with a digest finds it under any name. With `id`, an image's ID or
+   * the digest of an index, it finds that image even if the name has moved to another. Null if this host lacks it.
+   */
+  identify(reference: string, id?: Digest): Promise<ImageIdentity | null>
   /** How many bytes all layers take, and how many each image shares with others, for `system df`. */
   usage(): Promise<{ readonly layersBytes: number; readonly sharedBytes: ReadonlyMap<Digest, number> }>
 }

@@ -1,12 +1,12 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { RegistryLogin } from '#proto'
 import { hasLogin } from '../../common/api/registry-login.js'
-import { ShoalError } from '../../common/index.js'
+import { forbidden, ShoalError } from '../../common/index.js'
 import type { RegistryAuth } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
 import { decodedAuth, registryAuth } from '../registry-auth.js'
-import { resolveImage } from '../resolve-image.js'
+import { resolveBuiltImage, resolveImage } from '../resolve-image.js'
 import { clientGone } from '../streams.js'
 import { split } from './images.js'
 import { authOf } from './registries.js'
@@ -15,6 +15,12 @@ import { authOf } from './registries.js'
 export function registerDistribution(app: FastifyInstance, m: ApiModules): void {
   app.get<{ Params: { '*': string } }>('/distribution/*', async (request) => {
     const { name } = split(request.params['*'], ['json'])
+    const id = text(request.query as Query, 'id')
+    if (id !== '') {
+      if (request.scope) throw forbidden('adminOnly', 'only an admin may look up an image by its ID')
+      const built = await resolveBuiltImage(m, name, id)
+      return { Descriptor: built.descriptor, Platforms: built.platforms, ID: built.id }
+    }
     const auth = await chooseLogin(m, name, registryAuth(request))
     const gone = clientGone(request)
     const image = await resolveImage(

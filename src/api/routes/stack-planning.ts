@@ -80,5 +80,6 @@ async function imageConfig(
   }
   const pinned = digestIn(reference) ? reference : `${reference}@${digest}`
   await m.cluster.fetchImage(pinned, { digest, onProgress: () => {}, signal })
-  return (await images.get(pinned)).config
+  // A node that has the digest under another name fetches nothing, and does not get this one.
+  return (await images.get((await images.identify(pinned))?.id ?? pinned)).config
 }

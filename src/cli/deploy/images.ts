@@ -1,30 +1,44 @@
 // Builds and resolves the images of a project, by its `build` sections and `pull_policy`.
+import type { ProjectImageJson } from '../../common/api/project.js'
 import { stackOfImage } from '../../common/rules/stack-image.js'
 import { findImage } from '../../compose/executor/engine.js'
 import { imageOf, type Project } from '../../compose/index.js'
 import { type Existing, STACK } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
-import { buildService, inBuildOrder } from '../compose/images.js'
-import { findPreviousBuild } from '../stack/build.js'
-import { reportBuiltPlatforms } from '../stack/built-platforms.js'
+import { inBuildOrder } from '../compose/images.js'
 import type { StackDeploy } from '../stack/deploy.js'
+import { ProjectBuilds } from './project-builds.js'
 
-/** Builds the project's own images, and looks up the others. A dry run builds none. Returns the lines for the plan. */
-export async function prepareImages(run: StackDeploy, p: Project, existing: Existing): Promise<string[]> {
+/**
+ * Builds the project's own images, and looks up the others. A dry run builds none. Returns the lines for the plan, and the
+ * images for the project's record. `recorded`: those that it has now.
+ */
+export async function prepareImages(
+  run: StackDeploy,
+  p: Project,
+  existing: Existing,
+  recorded: readonly ProjectImageJson[] = [],
+): Promise<{ readonly lines: string[]; readonly builtImages: ProjectImageJson[] }> {
   const { images, flags } = run
   const named = Object.entries(p.services).filter(([, s]) => s.image)
   await images.resolveAll({ ...p, services: Object.fromEntries(named) }, existing.services)
   const buildable = Object.keys(p.services).filter((name) => p.services[name]!.build && flags.build !== false)
+  const builds = new ProjectBuilds(run, p, { images: recorded, services: existing.services })
   const lines: string[] = []
   for (const name of inBuildOrder(p, buildable)) {
-    const image = imageOf(p, name)
-    if (!(await needsBuild(run, p, name))) lines.push(`Image ${image}: exists, and is built only with --build`)
-    else if (flags.dryRun) lines.push(`Image ${image}: would be built`)
-    else await build(run, p, name)
+    const line = (await needsBuild(run, p, name))
+      ? await builds.ensure(name)
+      : `Image ${imageOf(p, name)}: exists, and is built only with --build`
+    if (line) lines.push(line)
   }
   for (const [name] of named) await applyPullPolicy(run, p, name, existing)
-  return lines
+  // An earlier build stays valid for its inputs, also after --no-build or without the service's profile.
+  const skipped = recorded.filter(
+    ({ Service }) =>
+      (p.services[Service] ?? p.disabled[Service])?.build && !builds.images.some((image) => image.Service === Service),
+  )
+  return { lines, builtImages: [...builds.images, ...skipped] }
 }
 
 /** As in Compose, a published image is not built from a checkout that may have another version. */
@@ -35,16 +49,6 @@ async function needsBuild({ images, flags }: StackDeploy, p: Project, name: stri
   const found = images.lookupOf(image)
   // A deployer loads the images of its stack, since it may not build.
   return found ? Boolean(found.isBuilt) && stackOfImage(image) === null : !image.includes('@')
-}
-
-async function build({ context, api, images, progress }: StackDeploy, p: Project, name: string): Promise<void> {
-  const image = imageOf(p, name)
-  const previous = await findPreviousBuild(images, p, name)
-  await buildService(context.cli, p, name, previous, { progress })
-  await images.resolveDigest(image)
-  await reportBuiltPlatforms(images, p, name, progress)
-  const built = await findImage(api, image)
-  if (built) images.built.set(image, built.Id)
 }
 
 /** With `missing` and `never`, a deployed service does not follow its tag in the registry. */

@@ -20,7 +20,7 @@ import { withStorableFiles } from './secrets-configs.js'
 export async function buildAndTranslate(
   run: StackDeploy,
   declared: Project,
-  _record: ProjectRecordJson | null,
+  record: ProjectRecordJson | null,
 ): Promise<Translation & { readonly builtImages: readonly ProjectImageJson[] }> {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
@@ -28,11 +28,11 @@ export async function buildAndTranslate(
   const swarm = await swarmFacts(api, declared, existing)
   // Refusals come before the builds, which take long.
   const { project: checked } = translateProject(input, swarm)
-  const imageLines = await prepareImages(run, declared, existing)
+  const { lines: imageLines, builtImages } = await prepareImages(run, declared, existing, record?.Manifest.Images)
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked)
   const { project, lines } = translateProject(input, { ...swarm, imageVolumes: await inheritedVolumes(run, declared) })
-  return { project, lines: [...imageLines, ...lines], builtImages: [] }
+  return { project, lines: [...imageLines, ...lines], builtImages }
 }
 
 async function swarmFacts(api: Api, p: Project, { networks }: Existing): Promise<SwarmFacts> {

@@ -114,6 +114,12 @@ export class ImageResolver {
     }
   }
 
+  /** Makes a name stand for an image that the deploy has built, whatever a registry or another node has under it. */
+  setBuilt(image: string, id: string, { digest, platforms }: ImageDigest): void {
+    this.built.set(image, id)
+    this.#digests.set(image, { digest, platforms, warning: undefined, isCached: false, isBuilt: true })
+  }
+
   /** The image's name with the digest that it was resolved to, if any. */
   pinnedName(image: string): string {
     const digest = this.#digests.get(image)?.digest

@@ -16,6 +16,8 @@ export interface PlatformJson {
 /** What the engine has resolved an image's name to. */
 export interface ImageDigest {
   readonly digest: string
+  /** The image's ID, if it was looked up by one. */
+  readonly id?: string
   readonly platforms: PlatformJson[]
   /** Why it may not be the image that the registry has under the name. */
   readonly warning: string | undefined
@@ -29,26 +31,32 @@ export interface ImageDigest {
   readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
 
-/** `headers` have the login for a private image. @throws ApiError if neither a registry nor a node has the image */
+/**
+ * `headers` have the login for a private image. With `id`, it returns that image of the manager, whatever the name stands for.
+ * @throws ApiError if neither a registry nor a node has the image
+ */
 export async function imageDigest(
   engine: Pick<EngineClient, 'get'>,
   name: string,
   headers: CallOptions['headers'],
+  id?: string,
 ): Promise<ImageDigest> {
   const d = await engine.get<{
     Descriptor: { digest: string }
     Platforms: { architecture: string; os: string }[] | null
+    ID?: string
     Warning?: string
     Cached?: boolean
     Built?: boolean
     Stack?: string
     Unconfirmed?: ImageDigest['unconfirmed']
-  }>(`/distribution/${name}/json`, undefined, headers)
+  }>(`/distribution/${name}/json`, id ? { id } : undefined, headers)
   return {
     digest: d.Descriptor.digest,
     platforms: (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os })),
     warning: d.Warning,
     isCached: d.Cached ?? false,
+    ...(d.ID && { id: d.ID }),
     ...(d.Built && { isBuilt: true }),
     ...(d.Stack && { stack: d.Stack }),
     ...(d.Unconfirmed && { unconfirmed: d.Unconfirmed }),

@@ -17,6 +17,7 @@ import {
 /** An image as the Engine API describes it. */
 export interface Image {
   readonly Id: string
+  readonly RepoDigests?: readonly string[] | null
   readonly Metadata?: { readonly LastTagTime?: string }
   readonly Config?: {
     readonly Volumes?: Readonly<Record<string, object>> | null

@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream'
 import { invalid } from '../../common/index.js'
-import type { Digest, Image, ImagePlatform, ImageService } from '../contract.js'
+import type { Digest, Image, ImageIdentity, ImagePlatform, ImageService } from '../contract.js'
 import { type ImageOptions, type ResolvedImageOptions, type RuntimeModules, resolveImageOptions } from '../options.js'
 import { familiarString } from '../registry/reference.js'
 import { parseSearchTerm, searchRegistry } from '../registry/search.js'
@@ -201,6 +201,12 @@ class LocalImages implements LocalImageService {
 
   onEvent(listener: (event: ImageEvent) => void): () => void {
     return this.store.events.on(listener)
+  }
+
+  async identify(reference: string, id?: Digest): Promise<ImageIdentity | null> {
+    const named = await this.share.find(reference)
+    if (!id || named?.id === id || named?.digest === id) return named
+    return (await this.share.find(id)) ?? this.share.find(reference, id)
   }
 
   async usage(): ReturnType<ImageService['usage']> {

@@ -2,7 +2,7 @@ import { type FSWatcher, watch } from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { type Clock, internal, notFound } from '../../common/index.js'
-import type { ImageRecord } from '../content/database.js'
+import type { ImageRecord, ReferenceRecord } from '../content/database.js'
 import type { Digest, ImagePlatform } from '../contract.js'
 import { isIndex, parseManifest } from '../registry/media-types.js'
 import { parseReference, repositoryOf, withDefaultTag } from '../registry/reference.js'
@@ -72,11 +72,17 @@ export class ImageShare {
     return top.manifests.flatMap(({ platform }) => (platform && platform.os !== 'unknown' ? platform : []))
   }
 
-  /** Whether a registry is known to have every layer, in any compression, in the repository of this name. */
+  /**
+   * Whether a registry is known to have every layer, in any compression, in the repository of this name. An image that
+   * was made here must have been pushed itself, since another with the same layers can have another configuration.
+   */
   isPublished(record: ImageRecord, reference: string): boolean {
     if (/^(sha256:)?[0-9a-f]{64}$/.test(reference)) return false
     const repository = repositoryOf(withDefaultTag(parseReference(reference)))
-    const { layers, sources } = this.store.db
+    const { layers, sources, references } = this.store.db
+    const isInRepository = ({ name, image, parts }: ReferenceRecord): boolean =>
+      name.startsWith(`${repository}@`) && (image === record.id || Boolean(parts?.includes(record.id)))
+    if (record.isMadeHere && ![...references.values()].some(isInRepository)) return false
     return record.blobs.every((b, i) =>
       [b.digest, ...aliasesOf(this.store, layers.get(record.layers[i]!)?.diffId)].some((digest) =>
         sources.get(digest)?.repositories.includes(repository),

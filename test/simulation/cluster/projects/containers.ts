@@ -1,7 +1,7 @@
 // The images and containers of the generated projects.
 import type { Behaviour, Container } from '../model/container.js'
 import type { Simulation } from '../simulation.js'
-import { BAD_TAGS, BROKEN, CONFIGURATION, REPOSITORY, SERVER_COMMAND } from './project.js'
+import { BAD_TAGS, BROKEN, CONFIGURATION, PROJECT_NAMES, publishedName, REPOSITORY, SERVER_COMMAND } from './project.js'
 
 /** The tags of `REPOSITORY` whose containers start. */
 export const GOOD_TAGS = ['1', '2', '3', '4']
@@ -11,6 +11,8 @@ export const ONE_OFF_COMMAND = 'sleep 1d'
 export function publishImages(sim: Simulation): void {
   for (const tag of GOOD_TAGS) sim.registry.publish(`${REPOSITORY}:${tag}`, { files: { '/VERSION': tag } })
   sim.registry.publish(`${REPOSITORY}:no-shell`, { files: { '/VERSION': 'no-shell' }, behaviour: BAD_TAGS['no-shell'] })
+  for (const project of PROJECT_NAMES)
+    sim.registry.publish(publishedName(project), { files: { '/app/stale': 'pushed' } })
   sim.programs.push(behaviourOf)
 }
 

@@ -69,7 +69,7 @@ function drawService(
   }
   const service: ServiceDefinition = {
     ...base,
-    ...(mayBuild && chance(rng, 0.15) && { build: pick(rng, ['unnamed', 'named'] as const) }),
+    ...(mayBuild && chance(rng, 0.15) && { build: pick(rng, ['unnamed', 'named', 'published'] as const) }),
     ...(chance(rng, 0.6) && { env: true }),
     ...(chance(rng, 0.15) && { secret: true }),
     ...(chance(rng, 0.15) && { config: true }),

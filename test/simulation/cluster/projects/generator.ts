@@ -1,4 +1,5 @@
 // Draws the steps of a run. Each action is chosen by what the model expects at that time, so that most have something to act on.
+
 import { type Rng, seededRng } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { composeRun, composeUp, HABIT_ACTIONS, restart } from './actions/habits.js'
@@ -7,14 +8,13 @@ import { type Action, type Rates, Team } from './actions/team.js'
 import { DEPLOYER_ACTIONS, SIZE_FLAGS, VOLUME_ACTIONS } from './actions/volumes.js'
 import { deployerOf } from './checks/deployers.js'
 import { chance, drawProject } from './draw-project.js'
+import { PROJECT_NAMES } from './project.js'
 import { type Result, type RunOptions, runScript } from './run.js'
 
 export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
 
 const ACTIONS_PER_RUN = 16
 const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 m2', 'm1 w1', 'm1', 'm1']
-/** The name of the second begins with that of the first, as do the names of their volumes. */
-const STACKS = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
 
 /** How often each action has run, and how often it has taken effect. */
 export class Tally {
@@ -45,12 +45,12 @@ export function runSeed(seed: number, { tally, favoured, ...options }: Generator
   return runScript(
     { seed, hosts: pick(rng, TOPOLOGIES) },
     async (perform, operator) => {
-      const names = [...STACKS]
+      const names = [...PROJECT_NAMES]
       let teams: Team[] = []
       for (let i = 0; i < ACTIONS_PER_RUN; i++) {
         teams = teams.filter((team) => team.checkout)
         if (teams.length < teamCount && names.length > 0) {
-          const isFirst = names.length === STACKS.length
+          const isFirst = names.length === PROJECT_NAMES.length
           teams.push(new Team(names.shift()!, chance(rng, 0.4), { operator, perform, rng, rates }))
           await begin(teams.at(-1)!, isFirst)
           continue

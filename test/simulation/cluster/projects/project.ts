@@ -17,8 +17,8 @@ export interface ServiceDefinition {
   readonly kind?: 'job' | 'scheduled job' | 'address job'
   /** A tag of `REPOSITORY`. By default 1. */
   readonly tag?: string
-  /** The image is built from ./app. `named` also gives it a name. */
-  readonly build?: 'unnamed' | 'named'
+  /** The image is built from ./app. `named` also gives it a name, and `published` one that the registry has for another image. */
+  readonly build?: 'unnamed' | 'named' | 'published'
   /** In Compose's short syntax. */
   readonly mounts?: readonly string[]
   readonly replicas?: number
@@ -39,7 +39,11 @@ export interface Mount {
   readonly isReadOnly: boolean
 }
 
+/** The name of the second begins with that of the first, as do the names of their volumes. */
+export const PROJECT_NAMES = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
 export const REPOSITORY = 'registry.example.com/app'
+/** The name of a project's built image that is also in the registry. */
+export const publishedName = (project: string): string => `registry.example.com/${project}:1`
 /** The tags whose containers do not start. */
 export const BAD_TAGS = { missing: { failure: 'pull' }, 'no-shell': { failure: 'start' } } as const
 /** A program exits with status 1 if VERSION or a file below one of `CONFIGURATION` has this word. */
@@ -97,7 +101,10 @@ function serviceKeys({ name, services }: Project, key: string, service: ServiceD
   const isAwaited = kind === 'job' && Object.values(services).some((other) => other.dependsOn === key)
   const deploy = { ...(kind && !isAwaited && JOB_KEYS[kind]), replicas: service.replicas, ...(more.deploy as object) }
   return {
-    image: build ? (build === 'named' ? `${name}-image` : undefined) : `${REPOSITORY}:${tag}`,
+    image: build
+      ? { unnamed: undefined, named: `${name}-image`, published: publishedName(name) }[build]
+      : `${REPOSITORY}:${tag}`,
+    pull_policy: build === 'published' ? 'build' : undefined,
     build: build && BUILD_CONTEXT.source,
     init: true,
     command: ['sh', '-c', TEST + (kind ? '' : SERVER_COMMAND)],

@@ -1,12 +1,12 @@
 // The decisions of `shoal deploy` about files and data. test/integration/project-*.test.ts and protect.test.ts have one real path each.
-import { chmodSync, rmSync } from 'node:fs'
+import { chmodSync, rmSync, utimesSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import type { Container } from '../model/container.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
-import { publishImages } from './containers.js'
-import { BROKEN, composeFile, type Project } from './project.js'
+import { publishImages, versionOf } from './containers.js'
+import { BROKEN, composeFile, type Project, REPOSITORY } from './project.js'
 
 const APP_CONF = './app.conf:/etc/app/app.conf'
 
@@ -141,3 +141,90 @@ testOn('m1', 'a volume that a later release adds is protected too, without a con
   t.is(Copies.find(({ State }: { State: string }) => State === 'active').FileSystem.Size, 256 * 1024 ** 2)
   t.is(read(task(sim, 'db'), '/db/row'), 'kept')
 })
+
+testOn('m1', 'an update by a client of API 1.41 leaves the mounts as they are', async (t, sim) => {
+  const services = { web: { mounts: ['./site:/site:ro', './data/db:/db'] }, cron: { mounts: ['./data:/data'] } }
+  const project = checkout(sim, services, { 'site/index.html': 'welcome', 'data/db/rows': 'order' })
+  await project.succeed('deploy')
+  const first = task(sim, 'web')
+  await project.succeed('service scale shop_web=2', { apiVersion: '1.41' })
+  const replicas = sim.containers('shop_web').map((replica) => read(replica, '/site/index.html', '/db/rows'))
+  t.deepEqual([replicas, first.isRunning], [['welcome order', 'welcome order'], true])
+})
+
+const APP_FILES = {
+  'app/Dockerfile': `FROM ${REPOSITORY}:1\nCOPY . /app`,
+  'app/.dockerignore': '*.log',
+  'app/code': 'one',
+}
+
+testOn(
+  'm1 m2 m3',
+  'unchanged inputs of a build restart nothing, from any clone and through any manager',
+  async (t, sim) => {
+    const services = { app: { build: 'unnamed' } } as const
+    const project = checkout(sim, services, APP_FILES)
+    const restarts = async (from: Checkout, line: string, host: string): Promise<boolean> => {
+      const before = task(sim, 'app')
+      await from.succeed(line, { host })
+      return task(sim, 'app') !== before
+    }
+    await project.succeed('deploy')
+    const clone = checkout(sim, services, { ...APP_FILES, 'app/debug.log': 'ignored' }, 'bob')
+    utimesSync(`${clone.directory}/app/code`, 1000, 1000)
+    t.regex(await clone.succeed('deploy --dry-run', { host: 'm2' }), /not built again/)
+    t.false(await restarts(clone, 'deploy', 'm2'))
+    t.false(await restarts(project, 'deploy --build', 'm3'))
+
+    project.write({ 'app/code': 'two' })
+    t.true(await restarts(project, 'deploy', 'm2'))
+    t.is(read(task(sim, 'app'), '/app/code'), 'two')
+    t.false(await restarts(project, 'deploy', 'm1'), 'which has the earlier image under the name')
+
+    sim.registry.publish(`${REPOSITORY}:1`, { files: { '/VERSION': 'patched' } })
+    t.true(await restarts(project, 'deploy', 'm1'), 'a new base image')
+    t.is(read(task(sim, 'app'), '/VERSION'), 'patched')
+
+    await project.succeed('compose build --no-cache', { host: 'm1' })
+    t.true(await restarts(project, 'deploy', 'm1'), 'a build by hand')
+  },
+)
+
+testOn('m1', 'an image that no node has any longer is built again', async (t, sim) => {
+  const project = checkout(sim, { app: { build: 'unnamed' } }, APP_FILES)
+  await project.succeed('deploy')
+  await project.succeed('service rm shop_app')
+  await sim.until('its container is gone', () => sim.hosts[0]!.containers.size === 0)
+  await project.succeed('image rm --force shop-app')
+  t.regex(await project.succeed('deploy'), /Built/)
+  t.is(read(task(sim, 'app'), '/app/code'), 'one')
+})
+
+testOn('m1 w1', "a deploy runs its build, also if that has the layers of the registry's image", async (t, sim) => {
+  const app = { build: 'named', more: { image: `${REPOSITORY}:2` } } as const
+  const project = checkout(sim, { app }, { 'app/Dockerfile': `FROM ${REPOSITORY}:1\nENV VERSION=built` })
+  await project.succeed(`pull ${REPOSITORY}:1`)
+  await project.succeed('deploy --build')
+  const container = task(sim, 'app')
+  t.deepEqual([versionOf(container), read(container, '/VERSION')], ['built', '1'])
+  await project.succeed('deploy')
+  t.is(task(sim, 'app'), container)
+})
+
+testOn(
+  'm1',
+  'a one-time service with a health check may exit with 0, and a server that was healthy may not',
+  async (t, sim) => {
+    sim.programs.unshift(({ env }) => (env.includes('EXITS=1') ? { runMs: 100 } : undefined))
+    const service = (environment: object) => ({
+      more: { restart: undefined, command: ['run'], healthcheck: { test: 'check' }, environment },
+    })
+    const deploy = (release: number, db: object) =>
+      checkout(sim, { migrate: service({ EXITS: 1, RELEASE: release }), db: service(db) }, {}).run('deploy')
+    t.like(await deploy(1, {}), { status: 0 })
+    t.like(await deploy(2, {}), { status: 0 })
+    const { status, stderr } = await deploy(2, { EXITS: 1 })
+    t.is(status, 1)
+    t.regex(stderr, /shop_db.*rolled back/s)
+  },
+)

@@ -146,7 +146,14 @@ export const RELEASE_ACTIONS: readonly Action[] = [
   {
     name: 'deploy through another manager',
     weight: (team) => team.hosts.includes('m2') && (isDeployed(team) ? 1 : 25),
-    run: async (team) => (await deploy(team, '', { on: pick(team.rng, team.managers.slice(1)) }))?.status === 0,
+    async run(team) {
+      const on = pick(team.rng, team.managers.slice(1))
+      if ((await deploy(team, '', { on }))?.status !== 0) return false
+      // A manager without the build cache must restart nothing either.
+      if (Object.values(team.project.services).some(({ build }) => build))
+        await team.admin('deploy', { on: team.managers.find((other) => other !== on) })
+      return true
+    },
   },
   { name: 'dry run', weight: () => 1, run: (team) => edit(team).then(() => deploys(team, '--dry-run')) },
   { name: 'deploy from a fresh clone', weight: () => 1.5, run: (team) => clone(team, 'ann') },

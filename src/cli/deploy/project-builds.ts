@@ -1,0 +1,144 @@
+// Builds an image of a project, or takes that of the last deploy if the build's inputs are the same. Either way the
+// services get the image by its ID: its name may stand for another one in the registry or on another node.
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { ProjectImageJson } from '../../common/api/project.js'
+import { imageDigest } from '../../common/api/service-updates.js'
+import { splitTag } from '../../common/image-reference.js'
+import { serviceImageName } from '../../common/rules/spec-normal-form.js'
+import { findImage, type Image } from '../../compose/executor/engine.js'
+import { imageOf, type Project } from '../../compose/index.js'
+import { type Service, STACK } from '../../compose/stack/index.js'
+import { type Api, ApiError } from '../api.js'
+import { buildService } from '../compose/images.js'
+import { showProgress } from '../progress.js'
+import { registryAuthHeader } from '../registry-auth.js'
+import { findPreviousBuild } from '../stack/build.js'
+import { reportBuiltPlatforms } from '../stack/built-platforms.js'
+import type { StackDeploy } from '../stack/deploy.js'
+
+/** The builds of one deploy. */
+export class ProjectBuilds {
+  /** The images that this deploy has built or reused. */
+  readonly images: ProjectImageJson[] = []
+  /** The digests of base images in the cluster or a registry, by name. */
+  readonly #bases = new Map<string, Promise<string>>()
+
+  constructor(
+    private readonly run: StackDeploy,
+    private readonly project: Project,
+    private readonly last: { readonly images: readonly ProjectImageJson[]; readonly services: readonly Service[] },
+  ) {}
+
+  /** Gives a service its image. A dry run builds none. Returns the line for the plan, if there is one. */
+  async ensure(service: string): Promise<string | null> {
+    const { api, images, flags } = this.run
+    const name = imageOf(this.project, service)
+    const recorded = this.last.images.find((image) => image.Service === service && image.Name === name)
+    if (flags.dryRun && !recorded) return `Image ${name}: would be built`
+    const local = flags.dryRun
+      ? await findImage(api, name).catch(ifRefused(null))
+      : await findPreviousBuild(images, this.project, service)
+    const inputs = await this.#inputsDigest(service)
+    const isUnchanged = inputs !== '' && recorded?.InputsDigest === inputs && !this.#wasBuiltByHand(name, local)
+    if (isUnchanged && (await this.#reuse(recorded, local).catch(ifRefused(false))))
+      return `Image ${name}: not built again, since its inputs have not changed`
+    if (flags.dryRun) return `Image ${name}: would be built`
+    await this.#build(service, local, inputs)
+    return null
+  }
+
+  async #inputsDigest(service: string): Promise<string> {
+    const { buildInputsDigest } = await import('./build-inputs.js')
+    return buildInputsDigest(this.project, service, (name, pulls) => this.#resolveBase(name, pulls))
+  }
+
+  /** As the builder does, it prefers an image of this project, and then one that the manager has. */
+  async #resolveBase(given: string, pulls: boolean): Promise<string> {
+    const { api } = this.run
+    const name = serviceImageName(given)
+    const own = this.images.findLast((image) => serviceImageName(image.Name) === name)
+    if (own) return own.ID
+    const local = pulls ? null : await findImage(api, name)
+    const pulled = local?.RepoDigests?.filter((reference) => reference.startsWith(`${splitTag(name).repository}@`))
+    if (pulled?.length) return pulled.sort()[0]!.split('@')[1]!
+    const digest =
+      this.#bases.get(name) ?? imageDigest(api, name, registryAuthHeader(name)).then((found) => found.digest)
+    this.#bases.set(name, digest)
+    return digest
+  }
+
+  /** Whether the manager has another build of the name from after the last deploy, as by `compose build --no-cache`. */
+  #wasBuiltByHand(name: string, local: Image | null): boolean {
+    if (!local || [...this.last.images, ...this.images].some(({ ID }) => ID === local.Id)) return false
+    const taggedMs = Date.parse(local.Metadata?.LastTagTime ?? '')
+    return this.#deployed(name).every(({ UpdatedAt = '' }) => taggedMs > Date.parse(UpdatedAt))
+  }
+
+  #deployed(name: string): Service[] {
+    return this.last.services.filter(({ Spec }) => Spec.Labels[STACK.image] === name)
+  }
+
+  /** Returns false if no node can send the image. The manager gets it with its name, since other builds may begin with it. */
+  async #reuse(image: ProjectImageJson, local: Image | null): Promise<boolean> {
+    const { api, context, images, flags } = this.run
+    const name = serviceImageName(image.Name)
+    const reference = `${name}@${image.Digest}`
+    if (!flags.dryRun && local?.Id !== image.ID) {
+      const stream = await api.stream('POST', '/shoal/node/images', { query: { reference, digest: image.Digest } })
+      const fetched = showProgress(context.cli, stream, { quiet: true })
+      if (!(await fetched.then(() => true).catch(() => false))) return false
+      const { repository: repo, tag } = splitTag(name)
+      await api.post(`/images/${reference}/tag`, { query: { repo, tag } })
+    }
+    const found = flags.dryRun ? await imageDigest(api, reference, {}) : await imageDigest(api, name, {}, image.ID)
+    images.setBuilt(image.Name, image.ID, { ...found, digest: image.Digest })
+    this.images.push(image)
+    return true
+  }
+
+  async #build(service: string, local: Image | null, inputs: string): Promise<void> {
+    const { api, images, progress } = this.run
+    const name = imageOf(this.project, service)
+    const built = await this.#runBuild(service, local)
+    const found = await imageDigest(api, serviceImageName(name), {}, built)
+    const id = found.id ?? built
+    // An ID stands for one platform only.
+    const digest =
+      (found.platforms.length <= 1 && (await deployedDigest(api, this.#deployed(name), id))) || found.digest
+    images.setBuilt(name, id, { ...found, digest })
+    await reportBuiltPlatforms(images, this.project, service, progress)
+    // A file that was saved during the build may be in the image or not.
+    const InputsDigest = inputs !== '' && inputs === (await this.#inputsDigest(service)) ? inputs : ''
+    this.images.push({ Service: service, Name: name, ID: id, Digest: digest, InputsDigest })
+  }
+
+  /** Returns the image's ID, or for several platforms the digest of its index. */
+  async #runBuild(service: string, local: Image | null): Promise<string> {
+    const { context, progress } = this.run
+    const directory = mkdtempSync(join(tmpdir(), 'shoal-deploy-'))
+    try {
+      const file = join(directory, 'id')
+      await buildService(context.cli, this.project, service, local, { more: ['--iidfile', file], progress })
+      return readFileSync(file, 'utf8')
+    } finally {
+      rmSync(directory, { recursive: true, force: true })
+    }
+  }
+}
+
+/** The digest by which a service has this image already. A push gives an image a second one, which must restart nothing. */
+async function deployedDigest(api: Api, services: readonly Service[], id: string): Promise<string | undefined> {
+  for (const reference of new Set(services.map(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Image)))
+    if (reference.includes('@') && (await findImage(api, reference))?.Id === id) return reference.split('@')[1]
+  return undefined
+}
+
+/** Turns the manager's refusal into a value. A lost connection stays an error. */
+const ifRefused =
+  <T>(value: T) =>
+  (error: unknown): T => {
+    if (error instanceof ApiError && error.status !== 0) return value
+    throw error
+  }
