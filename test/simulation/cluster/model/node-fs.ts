@@ -69,7 +69,7 @@ function statsOf(inode: Inode, options: Options): fs.Stats {
   }
   const stats = Object.assign(Object.create(fs.Stats.prototype), numbers)
   Object.defineProperty(stats, 'mtime', { value: new Date(mtimeMs) })
-  if (optionsOf(options).bigint) for (const name of ['dev', 'ino', 'size']) stats[name] = BigInt(stats[name])
+  if (optionsOf(options).bigint) for (const name of ['dev', 'ino', 'rdev', 'size']) stats[name] = BigInt(stats[name])
   return stats
 }
 
