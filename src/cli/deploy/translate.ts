@@ -1,4 +1,5 @@
 import type { NodeJson } from '../../common/api/node.js'
+import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { Project } from '../../compose/index.js'
 import { imageOf } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
@@ -16,18 +17,22 @@ import { prepareImages } from './images.js'
 import { withStorableFiles } from './secrets-configs.js'
 
 /** Checks the project's keys, builds its images, and translates all but its mounts. */
-export async function buildAndTranslate(run: StackDeploy, declared: Project): Promise<Translation> {
+export async function buildAndTranslate(
+  run: StackDeploy,
+  declared: Project,
+  record: ProjectRecordJson | null,
+): Promise<Translation & { readonly builtImages: readonly ProjectImageJson[] }> {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
   const existing = await fetchExisting(api, declared.name)
   const swarm = await swarmFacts(api, declared, existing)
   // Refusals come before the builds, which take long.
   const { project: checked } = translateProject(input, swarm)
-  const imageLines = await prepareImages(run, declared, existing)
+  const { lines: imageLines, builtImages } = await prepareImages(run, declared, existing, record?.Manifest.Images)
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked)
   const { project, lines } = translateProject(input, { ...swarm, imageVolumes: await inheritedVolumes(run, declared) })
-  return { project, lines: [...imageLines, ...lines] }
+  return { project, lines: [...imageLines, ...lines], builtImages }
 }
 
 async function swarmFacts(api: Api, p: Project, { networks }: Existing): Promise<SwarmFacts> {

@@ -7,6 +7,7 @@ import { unconfirmedBackupProblems } from './confirmation.js'
 import { damageProblems } from './damage.js'
 import { downtimeProblems } from './downtime-problems.js'
 import { checkDumpLabel, dumpProblems, dumpWarnings } from './dumps.js'
+import { oldSwarmProblems } from './former-managers.js'
 import { imageBackupProblems } from './image-problems.js'
 import { checkBackupLabels, restoreCommandWarnings } from './policy.js'
 import { backupProblems } from './problems.js'
@@ -37,6 +38,7 @@ export const backups: Feature<BackupService> = {
     unconfirmedBackupProblems,
     imageBackupProblems,
     verificationProblems,
+    oldSwarmProblems,
   ],
   api: {
     service: Backups,

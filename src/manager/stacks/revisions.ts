@@ -1,4 +1,11 @@
-import { type Caller, RevisionOutcome, type Service, type ServiceSpec, StackRevision } from '#proto'
+import {
+  type Caller,
+  type ProjectManifest,
+  RevisionOutcome,
+  type Service,
+  type ServiceSpec,
+  StackRevision,
+} from '#proto'
 import { newObjectId, runAtOnce, type Steps } from '../../common/index.js'
 import { SOURCE_REPORTS } from '../../common/rules/source-label.js'
 import {
@@ -138,6 +145,7 @@ function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: N
   const next = {
     ...last,
     ...((outcome === OUTCOME_SUCCEEDED || last.outcome !== OUTCOME_SUCCEEDED) && versionFields(tx, revision)),
+    manifest: manifestOf(tx, last.stack),
     ...(managersSupport(tx, 'deployments') && isDecided && mayChange && { outcome }),
     ...(replacedIn && isOpen && !isPartial && { ranUntilReplaced: isReplacedRunning(revision, kept.slice(0, -1)) }),
   }
@@ -163,6 +171,7 @@ function append(
     services: [...services],
     specIds,
     ...versionFields(tx, revision),
+    manifest: manifestOf(tx, stack),
     authors: [...authors],
     ranUntilReplaced: isReplacedRunning(revision, kept),
     ...(managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }),
@@ -171,6 +180,9 @@ function append(
   else if (!equal(next, old)) tx.update('stackRevision', storedRevision(next))
   return [next]
 }
+
+const manifestOf = (view: ReadView, stack: string): ProjectManifest | null =>
+  view.get('projectRecord', stack)?.manifest ?? null
 
 const isReplacedRunning = (
   { stack, outcome, isPartial, replacedIn }: NewRevision,

@@ -83,7 +83,7 @@ function statsOf(inode: Inode, options: Options): fs.Stats {
   stats.atimeMs = stats.mtimeMs = inode.mtimeMs
   stats.ctimeMs = inode.ctimeMs
   stats.birthtimeMs = inode.birthtimeMs
-  if (optionsOf(options).bigint) for (const name of ['dev', 'ino', 'size']) stats[name] = BigInt(stats[name])
+  if (optionsOf(options).bigint) for (const name of ['dev', 'ino', 'rdev', 'size']) stats[name] = BigInt(stats[name])
   return stats
 }
 

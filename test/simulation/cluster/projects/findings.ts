@@ -1,10 +1,10 @@
 // What the seeds of a soak have met: failures, grouped by check and message, and known faults.
-import { STACKS } from './generator.js'
+import { PROJECT_NAMES } from './project.js'
 import type { Violation } from './violation.js'
 
 /** How many seeds a line of the report names. */
 const SEEDS_MAX = 5
-const STACK_NAME = new RegExp(`(?<![a-z])(${[...STACKS].reverse().join('|')})(?![a-z])`, 'g')
+const STACK_NAME = new RegExp(`(?<![a-z])(${[...PROJECT_NAMES].reverse().join('|')})(?![a-z])`, 'g')
 /** A word with a digit: an ID, a host, a time or a count. */
 const NUMBER = /[a-z]*\d[a-z\d]*/gi
 

@@ -11,7 +11,7 @@ import { eventCheck } from './tasks.js'
 
 export const NEVER = Number.POSITIVE_INFINITY
 /** The first is deployed as by `shoal deploy`, the second as by `stack deploy`. */
-const STACKS = ['slow', 'plain'] as const
+const PROJECT_NAMES = ['slow', 'plain'] as const
 
 /** What marks a service of `shoal deploy`. */
 export const OF_PROJECT = { host: HostOptions.create({ compose: ComposeOptions.create() }) }
@@ -19,7 +19,7 @@ export const OF_PROJECT = { host: HostOptions.create({ compose: ComposeOptions.c
 /** Deploys STACK_web with a new image that listens after this time. */
 export function deploySlow(
   sim: Simulation,
-  stack: (typeof STACKS)[number],
+  stack: (typeof PROJECT_NAMES)[number],
   listenMs: number,
   { timeoutMs, labels, ...options }: ServiceOptions & { readonly timeoutMs?: number } = {},
 ): Promise<Deployment> {
@@ -41,12 +41,12 @@ const neverListens = (sim: Simulation, image: string): boolean => sim.images.get
 
 export const slowStarts: Workload = {
   needs: [gateway],
-  setUp: async (sim) => void (await Promise.all(STACKS.map((stack) => deploySlow(sim, stack, 0)))),
+  setUp: async (sim) => void (await Promise.all(PROJECT_NAMES.map((stack) => deploySlow(sim, stack, 0)))),
   actions: [
     {
       name: 'deploy slow start',
       async run({ sim, rng }) {
-        const { state, error } = await deploySlow(sim, pick(rng, STACKS), pick(rng, [2000, 20_000, 45_000]))
+        const { state, error } = await deploySlow(sim, pick(rng, PROJECT_NAMES), pick(rng, [2000, 20_000, 45_000]))
         if (/accept connections/.test(error)) sim.fail('slow-start', `a slow start has failed its deploy: ${error}`)
         if (state !== DeploymentState.DEPLOYMENT_SUCCEEDED) throw conflict('deployFailed', error)
       },
@@ -54,7 +54,7 @@ export const slowStarts: Workload = {
     {
       name: 'deploy closed port',
       async run({ sim, rng }) {
-        const stack = pick(rng, STACKS)
+        const stack = pick(rng, PROJECT_NAMES)
         const { state, error } = await deploySlow(sim, stack, NEVER, { timeoutMs: 60_000 })
         if (stack === 'slow' && state === DeploymentState.DEPLOYMENT_SUCCEEDED)
           sim.fail('slow-start', 'a deploy has succeeded with a port that never opens')
@@ -76,7 +76,7 @@ export const slowStarts: Workload = {
     {
       name: 'slow-start',
       end(sim, fail) {
-        for (const { task, service, listensFromMs } of STACKS.flatMap((stack) => sim.containers(`${stack}_web`))) {
+        for (const { task, service, listensFromMs } of PROJECT_NAMES.flatMap((stack) => sim.containers(`${stack}_web`))) {
           const stored = sim.view().get('task', task.id)
           if (
             listensFromMs < sim.time.now - 10_000 &&
@@ -91,6 +91,6 @@ export const slowStarts: Workload = {
   ],
   explains: (sim, { kind, subject }) =>
     kind === 'tasks_missing' &&
-    STACKS.some((stack) => subject.name === `${stack}_web`) &&
+    PROJECT_NAMES.some((stack) => subject.name === `${stack}_web`) &&
     [...sim.images.values()].some(({ listenMs = 0 }) => listenMs > 10_000),
 }
