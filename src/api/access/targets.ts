@@ -135,6 +135,7 @@ const BACKUP_PARAMETERS = [
   'as',
   'at',
   'create',
+  'dump',
   'detach',
   'dryRun',
   'force',

@@ -132,7 +132,7 @@ export interface PlanWarning {
 export interface Removal {
   /** The same in each plan that has it. */
   readonly ID: string
-  readonly Kind: 'backup' | 'standby' | 'failover' | 'restore_points' | 'domain' | 'access_rule' | 'data'
+  readonly Kind: 'backup' | 'standby' | 'failover' | 'restore_points' | 'dump' | 'domain' | 'access_rule' | 'data'
   /** It follows the word "Remove". */
   readonly Message: string
 }

@@ -64,6 +64,13 @@ const DEFINITIONS = {
     isPublic: true,
     onlyIn: 'alerts',
   },
+  old_swarm_running: {
+    subjects: ['swarm'],
+    severity: 'critical',
+    meaning:
+      'The swarm was restored from a backup, and its [old managers](backups.md#old-hosts-that-return) have a leader again. Clients may write to both',
+    remedy: 'Switch off the hosts of the old swarm, and keep their disks',
+  },
   two_managers: {
     subjects: ['swarm'],
     severity: 'warning',
@@ -731,6 +738,12 @@ const DEFINITIONS = {
     subjects: ['volume'],
     severity: 'warning',
     meaning: 'A backup has succeeded, but may lack data',
+    remedy: 'Correct the cause that the message names, then run `shoal backup run VOLUME`',
+  },
+  dump_failed: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: "A group's last backup has its files, but the [dump](dumps.md) of a service has failed or shrunk",
     remedy: 'Correct the cause that the message names, then run `shoal backup run VOLUME`',
   },
   image_backup_failed: {

@@ -4,6 +4,7 @@ import type { Removal } from '../../common/api/project-plan.js'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/index.js'
 import { type DomainClaim, isSameClaim, labelClaims } from '../../common/rules/domain-claims.js'
 import { ALLOW_LABEL, AUTH_LABEL } from '../../common/rules/domain-labels.js'
+import { dumpCommandOf } from '../../common/rules/dumps.js'
 import { overlap } from '../../common/rules/mount-paths.js'
 import { PATH_LABEL } from '../../common/rules/project-labels.js'
 import { RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
@@ -52,6 +53,7 @@ export function specsWith(
 export function removalsOf(change: StackChange, recorded: readonly ProjectPath[] = []): Removal[] {
   const all = [
     ...protectionRemovals(change),
+    ...dumpRemovals(change),
     ...routeRemovals(change),
     ...volumeRemovals(change, recorded),
     ...hostPathRemovals(change, recorded),
@@ -85,6 +87,13 @@ function protectionRemovals({ before, after }: StackChange): Removal[] {
       return removal(kind, subject, `${what} of ${subject}`)
     }),
   )
+}
+
+function dumpRemovals({ before, after }: StackChange): Removal[] {
+  const withDump = (specs: Specs): string[] =>
+    specs.filter((spec) => dumpCommandOf(spec.annotations?.labels) !== '').map(nameOf)
+  const next = withDump(after)
+  return withDump(before).flatMap((name) => (next.includes(name) ? [] : removal('dump', name, `the dump of ${name}`)))
 }
 
 function routeRemovals({ before, after }: StackChange): Removal[] {

@@ -144,8 +144,8 @@ function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: N
   const isOpen = last.outcome === OUTCOME_PENDING && !last.isPartial
   const next = {
     ...last,
-    manifest: manifestOf(tx, last.stack),
     ...((outcome === OUTCOME_SUCCEEDED || last.outcome !== OUTCOME_SUCCEEDED) && versionFields(tx, revision)),
+    manifest: manifestOf(tx, last.stack),
     ...(managersSupport(tx, 'deployments') && isDecided && mayChange && { outcome }),
     ...(replacedIn && isOpen && !isPartial && { ranUntilReplaced: isReplacedRunning(revision, kept.slice(0, -1)) }),
   }
@@ -170,8 +170,8 @@ function append(
     description,
     services: [...services],
     specIds,
-    manifest: manifestOf(tx, stack),
     ...versionFields(tx, revision),
+    manifest: manifestOf(tx, stack),
     authors: [...authors],
     ranUntilReplaced: isReplacedRunning(revision, kept),
     ...(managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }),

@@ -45,8 +45,8 @@ function stoppedByConversion(view: ReadView, { id, stepCount, project }: Deploym
     return lastMove?.error === '' && moveIds.includes(lastMove.id)
   }
   return Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${i}`)).flatMap((step) => {
-    const service = step && step.action !== StepAction.STEP_KEEP && view.byName('service', step.name)
-    const isStopped = service && service.spec?.task?.container?.mounts.some(({ source }) => isConverted(source))
-    return isStopped ? [[service.id, step.state]] : []
+    if (!step || step.action === StepAction.STEP_KEEP) return []
+    const service = view.byName('service', step.name)
+    return service?.spec?.task?.container?.mounts.some(({ source }) => isConverted(source)) ? [[service.id, step.state]] : []
   })
 }

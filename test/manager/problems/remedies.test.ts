@@ -290,6 +290,9 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   label_ignored: labelled({ 'shoal.domian': 'a.test:80' }),
   gateway_missing: all(domain(), labelled({ 'shoal.domain': 'a.test:80' }), gateway({ enabled: false })),
   gateway_not_serving: all(gateway(), down('m1')),
+  old_swarm_running: cluster({
+    formerManagers: [proto.FormerManager.create({ hostname: 'm1', address: '192.0.2.1:2377', isRunning: true })],
+  }),
   gateway_address_missing: all(gateway(), ADDRESS_JOB),
   address_job_failed: all(
     ADDRESS_JOB,
@@ -453,6 +456,11 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   ),
   backup_shrunk: all(DB, job('db', { shrinkage: proto.BackupShrinkage.create({ previous: s.snapshot() }) })),
   backup_unreliable: all(DB, s.backedUp('db', { dataWarnings: ['a file has changed'] })),
+  dump_failed: all(
+    s.group('data.group', 'w1', ['db']),
+    service('web', [mount('db', { 'shoal.group': 'data' })], { labels: { 'shoal.dump': 'pg_dump' } }),
+    s.backedUp('data.group', { dumpFailures: [{ service: 'web', error: 'it has 1kB', pinnedId: '4f2a91c7' }] }),
+  ),
   image_backup_failed: all(s.target('main'), s.backedUp('swarm/main', { imageErrors: ['missing'] })),
   restore_failed: all(DB, job('db', { runs: [s.endedRun({ error: 'EIO', ...s.restoreOf('db') })] })),
   restore_waiting: all(DB, s.inProgress('db', { nodeId: '', ...s.restoreOf('db') })),

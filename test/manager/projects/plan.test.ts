@@ -211,6 +211,10 @@ test('each kind of removal is named', (t) => {
   t.deepEqual(removed(restricted, routed('p_b', { 'shoal.domain': 'a.example:3000' })), [rule])
   t.is(removed(restricted, routed('p_a', { 'shoal.domain': 'b.example:80' }))[1], rule)
 
+  const dumped = routed('p_a', { 'shoal.dump': 'pg_dumpall' })
+  t.deepEqual(removed(dumped, routed('p_a', {})), ['dump: the dump of p_a'])
+  t.deepEqual(removed(dumped, routed('p_a', { 'shoal.dump': 'pg_dump app' })), [])
+
   const path = mounting({ 'shoal.path': './data/' }, 'p_data')
   t.regex(
     removed(path, mounting({}, 'p_renamed')).join(),

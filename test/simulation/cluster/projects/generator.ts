@@ -1,4 +1,5 @@
 // Draws the steps of a run. Each action is chosen by what the model expects at that time, so that most have something to act on.
+
 import { type Rng, seededRng } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { composeRun, composeUp, HABIT_ACTIONS, restart } from './actions/habits.js'
@@ -7,14 +8,14 @@ import { type Action, type Rates, Team } from './actions/team.js'
 import { DEPLOYER_ACTIONS, SIZE_FLAGS, VOLUME_ACTIONS } from './actions/volumes.js'
 import { deployerOf } from './checks/deployers.js'
 import { chance, drawProject } from './draw-project.js'
+import { PROJECT_NAMES } from './project.js'
 import { type Result, type RunOptions, runScript } from './run.js'
 
 export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
 
-const ACTIONS_PER_RUN = 16
+/** How many actions and new projects a seed has by default. */
+const LENGTH = 16
 const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 m2', 'm1 w1', 'm1', 'm1']
-/** The name of the second begins with that of the first, as do the names of their volumes. */
-const STACKS = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat', 'docs', 'forum']
 
 /** How often each action has run, and how often it has taken effect. */
 export class Tally {
@@ -31,12 +32,16 @@ export class Tally {
 
 export interface GeneratorOptions extends RunOptions {
   readonly tally: Tally
+  readonly length?: number | undefined
   /** The names of actions that are drawn far more often. */
   readonly favoured?: () => readonly string[]
 }
 
 /** Runs the actions of a seed. A seed has its own weights and rates, so that its actions meet often. */
-export function runSeed(seed: number, { tally, favoured, ...options }: GeneratorOptions): Promise<Result> {
+export function runSeed(
+  seed: number,
+  { tally, favoured, length = LENGTH, ...options }: GeneratorOptions,
+): Promise<Result> {
   const rng = seededRng(seed ^ 0x5eed)
   const factors = new Map(ACTIONS.map(({ name }) => [name, pick(rng, [0.1, 1, 1, 4])]))
   const rate = (): number => pick(rng, [0, 0.03, 0.12])
@@ -45,12 +50,12 @@ export function runSeed(seed: number, { tally, favoured, ...options }: Generator
   return runScript(
     { seed, hosts: pick(rng, TOPOLOGIES) },
     async (perform, operator) => {
-      const names = [...STACKS]
+      const names = [...PROJECT_NAMES]
       let teams: Team[] = []
-      for (let i = 0; i < ACTIONS_PER_RUN; i++) {
+      for (let i = 0; i < length; i++) {
         teams = teams.filter((team) => team.checkout)
         if (teams.length < teamCount && names.length > 0) {
-          const isFirst = names.length === STACKS.length
+          const isFirst = names.length === PROJECT_NAMES.length
           teams.push(new Team(names.shift()!, chance(rng, 0.4), { operator, perform, rng, rates }))
           await begin(teams.at(-1)!, isFirst)
           continue
