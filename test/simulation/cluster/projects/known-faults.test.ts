@@ -5,6 +5,8 @@ import { runScenario } from './run.js'
 
 const knownFaults = readKnownFaults()
 
+if (knownFaults.length === 0) test('no fault is known', (t) => t.pass())
+
 for (const { name, title, scenario } of knownFaults)
   test.serial(`expected to fail: ${title}`, async (t) => {
     const { violation, commands } = await runScenario(scenario)

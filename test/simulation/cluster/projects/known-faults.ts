@@ -1,5 +1,5 @@
 // The faults of the product that are known and not fixed. Each is a scenario in known-faults/, with a signature.
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import { parseScenario, type Scenario } from './steps.js'
 import type { Violation } from './violation.js'
@@ -18,7 +18,8 @@ export interface KnownFault {
 }
 
 export function readKnownFaults(): KnownFault[] {
-  return readdirSync(DIRECTORY).map((file) => {
+  // Git keeps no empty directory.
+  return (existsSync(DIRECTORY) ? readdirSync(DIRECTORY) : []).map((file) => {
     const text = readFileSync(`${DIRECTORY}/${file}`, 'utf8')
     const { violation, commands = [] } = parse(text)
     return {
