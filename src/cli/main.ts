@@ -90,7 +90,10 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
   commandPath = path.join(' ')
   await program.parseAsync([...path, '--', ...read.rest], { from: 'user' }).catch(async (e: unknown) => {
     const reason = (e as NodeJS.ErrnoException).code === 'ECONNRESET' && (await (await cli.api()).revocation())
-    throw reason ? new Exit(1, reason) : e
+    if (reason) throw new Exit(1, reason)
+    if (e instanceof Error && e.message)
+      e.message = (await import('./context/wrong-context.js')).withContextRemedy(e, cli.flags)
+    throw e
   })
 }
 

@@ -37,6 +37,8 @@ export interface Tree {
   readonly placeholderFiles?: readonly string[]
   /** Relative paths that count as empty, whatever is on disk. */
   readonly mountPoints?: readonly MountPoint[]
+  /** Says which regular files are left out, by their relative paths. */
+  readonly excludes?: ((name: string) => boolean) | undefined
 }
 
 /** A place in a tree on which something else will be mounted. */
@@ -97,6 +99,8 @@ export async function* walkTree(tree: Tree, signal?: AbortSignal): AsyncGenerato
     }
     const requiredBelow = required.filter((other) => other.startsWith(prefix))
     const stats = lstatSync(path, { throwIfNoEntry: false }) ?? null
+    const isExcluded = name && requiredBelow.length === 0 && tree.excludes?.(decodeName(name))
+    if (isExcluded && (!stats || stats.isFile())) continue
     if (!stats && name && requiredBelow.length === 0) throw new TreeChangedError(path.toString())
     const entry = entryOf(name, path, stats)
     yield !stats && placeholders.includes(name) ? { ...entry, type: 'file' } : entry

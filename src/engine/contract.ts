@@ -2,7 +2,7 @@ import type { Readable, Writable } from 'node:stream'
 import type { Int64, UserMaps } from '../common/index.js'
 import type { SecretVariable } from '../common/rules/secret-env.js'
 import type { EndpointRecord, NetworkService, PortPublication } from '../overlay/index.js'
-import type { Digest, ImageService, RootfsPlan, SnapshotService, VolumeService } from '../runtime/index.js'
+import type { Digest, Image, ImageService, RootfsPlan, SnapshotService, VolumeService } from '../runtime/index.js'
 import type {
   ContainerConfig,
   ContainerState,
@@ -484,6 +484,8 @@ export interface Engine {
   readonly volumes: VolumeService
   readonly networks: NetworkService
   confinement(): Promise<Confinement>
+  /** Reads an image's /etc/passwd and /etc/group. Null stands for a missing file. */
+  imageAccounts(image: Pick<Image, 'id'>): Promise<{ readonly passwd: string | null; readonly group: string | null }>
   /** The built-in log drivers and the enabled log plugins. */
   logDrivers(): Promise<readonly string[]>
   /** Reads the CDI spec files, as far as they have changed. */

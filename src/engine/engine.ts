@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { newObjectId } from '../common/index.js'
 import { type ContainerRuntime, removeEmptyCgroup } from '../runtime/index.js'
 import { ContainerIndex } from './container/container-index.js'
 import { RecordStore } from './container/record.js'
@@ -78,6 +79,12 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
         modules: [...(hasProfile ? (['apparmor'] as const) : []), ...(selinux.isEnabled ? (['selinux'] as const) : [])],
         warnings: [apparmor.warning, selinux.warning].filter((t) => t !== ''),
       }
+    },
+
+    async imageAccounts({ id }) {
+      const key = newObjectId()
+      const plan = await modules.snapshots.prepare(key, id, { isBare: true, isSynced: false })
+      return ctx.accounts.get(plan).finally(() => modules.snapshots.remove(key))
     },
 
     logDrivers: () => ctx.logPlugins.drivers(),

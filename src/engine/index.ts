@@ -103,3 +103,4 @@ export function createEngine(options: EngineOptions, modules: EngineModules): En
       .digest('hex'),
   })
 }
+export { resolveUser } from './spec/user.js'

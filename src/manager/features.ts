@@ -15,6 +15,7 @@ import { maintenance } from './maintenance/index.js'
 import { nodeReports } from './node-reports/index.js'
 import { oneOff } from './one-off/index.js'
 import { operations } from './operations/index.js'
+import { projectTasks } from './project-tasks/index.js'
 import { protection } from './protection/index.js'
 import { quotas } from './quotas/index.js'
 import { rebalance } from './rebalance/index.js'
@@ -41,6 +42,7 @@ const BY_NAME = {
   backups,
   jobs,
   rebalance,
+  projectTasks,
   maintenance,
   operations,
   usage,

@@ -136,6 +136,7 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/stacks/:name/volumes': { target: stackInPath },
   'DELETE /shoal/stacks/:name/volumes': { target: stackInPath },
   'GET /shoal/stacks/:name/image': { target: stackInPath },
+  'GET /shoal/stacks/:name/image/user': { target: stackInPath },
   'GET /shoal/stacks/:name/image/volumes': { target: stackInPath },
   'GET /shoal/stacks/:name/nodes': { target: stackInPath },
   'GET /shoal/stacks/:name/files': { target: stackInPath },

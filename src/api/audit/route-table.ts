@@ -382,6 +382,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/stacks/:name/files',
   'GET /shoal/stacks/:name/grants',
   'GET /shoal/stacks/:name/image',
+  'GET /shoal/stacks/:name/image/user',
   'GET /shoal/stacks/:name/image/volumes',
   'GET /shoal/stacks/:name/logs',
   'GET /shoal/stacks/:name/nodes',

@@ -106,6 +106,7 @@ async function localResources(m: ApiModules, project: string): Promise<ComposeRe
 const containerJson = (m: ApiModules, { id, name, config, state, mounts }: ContainerView): ComposeContainer => ({
   ID: id,
   Name: name,
+  Hostname: config.Hostname ?? '',
   Labels: Object.fromEntries(
     Object.entries(config.Labels ?? {}).filter(([key]) => key.startsWith('com.docker.compose.')),
   ),

@@ -1,4 +1,5 @@
 // What `shoal deploy` asks the managers in order to translate a project's mounts.
+
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { ServiceSpec } from '#proto'
 import { invalid, isKind, STACK_LABEL } from '../../common/index.js'
@@ -10,28 +11,32 @@ import type { ApiModules } from '../contract.js'
 import { list, type Query, text } from '../query.js'
 import { clientGone } from '../streams.js'
 import { stackLogin } from './distribution.js'
+import { imageUser } from './image-user.js'
 
 type StackRoute = { Params: { name: string } }
+type ImageDefaults = Pick<NonNullable<Image['config']['config']>, 'Volumes' | 'User'>
 
 const CACHED_IMAGES_MAX = 1024
 
 export function registerStackPlanning(app: FastifyInstance, m: ApiModules): void {
   // By stack and pinned reference, since registries count each read of a manifest as a pull.
-  const cachedVolumes = new Map<string, string[]>()
+  const cached = new Map<string, ImageDefaults>()
+  const defaultsOf = async (request: FastifyRequest<StackRoute>, reference: string): Promise<ImageDefaults> => {
+    const key = `${request.params.name} ${reference}`
+    const { Volumes, User } = cached.get(key) ?? (await imageConfig(m, request, reference)).config ?? {}
+    if (cached.size >= CACHED_IMAGES_MAX) cached.clear()
+    if (digestIn(reference)) cached.set(key, { Volumes, User })
+    return { Volumes, User }
+  }
 
   app.get<StackRoute>('/shoal/stacks/:name/image/volumes', async (request) => {
-    m.cluster.control() // throws the explanation if this node is no manager
-    const stack = request.params.name
-    const reference = text(request.query as Query, 'reference')
-    if (reference === '') throw invalid('noReference', 'name the image with ?reference=')
-    if (request.scope && (stackOfImage(reference) ?? stack) !== stack)
-      throw invalid('otherStack', `image ${reference} belongs to another stack`)
-    const key = `${stack} ${reference}`
-    const volumes =
-      cachedVolumes.get(key) ?? Object.keys((await imageConfig(m, request, reference)).config?.Volumes ?? {})
-    if (cachedVolumes.size >= CACHED_IMAGES_MAX) cachedVolumes.clear()
-    if (digestIn(reference)) cachedVolumes.set(key, volumes)
-    return { Volumes: volumes }
+    const { Volumes } = await defaultsOf(request, imageReference(m, request))
+    return { Volumes: Object.keys(Volumes ?? {}) }
+  })
+
+  app.get<StackRoute>('/shoal/stacks/:name/image/user', async (request) => {
+    const reference = imageReference(m, request)
+    return imageUser(m, request, async () => (await defaultsOf(request, reference)).User ?? '')
   })
 
   app.get<StackRoute>('/shoal/stacks/:name/nodes', async (request) => {
@@ -48,6 +53,17 @@ export function registerStackPlanning(app: FastifyInstance, m: ApiModules): void
     const emulated = new Set(nodes.flatMap((node) => node.description?.emulatedArchitectures ?? []))
     return { NodeIDs: nodes.map((node) => node.id), EmulatedArchitectures: [...emulated] }
   })
+}
+
+/** Returns the image that a request names. @throws unless this is a manager, and the stack may use the image */
+function imageReference(m: ApiModules, request: FastifyRequest<StackRoute>): string {
+  m.cluster.control() // throws the explanation if this node is no manager
+  const stack = request.params.name
+  const reference = text(request.query as Query, 'reference')
+  if (reference === '') throw invalid('noReference', 'name the image with ?reference=')
+  if (request.scope && (stackOfImage(reference) ?? stack) !== stack)
+    throw invalid('otherStack', `image ${reference} belongs to another stack`)
+  return reference
 }
 
 /** Reads an image's configuration from this node, its registry, or another node. Only the last fetches layers. */

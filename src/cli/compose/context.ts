@@ -17,6 +17,8 @@ import {
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
+import { workingDirectory } from '../working-directory.js'
+import { existsOnlyResolved } from './resolved-directory.js'
 
 /** Flags between `compose` and its verb. */
 export interface ProjectFlags {
@@ -88,7 +90,11 @@ export class Context {
   #discovered: FoundProject | null = null
 
   #discover(): FoundProject {
-    if (this.#discovered) return this.#discovered
+    this.#discovered ??= this.#find(this.workingDirectory, this.warn)
+    return this.#discovered
+  }
+
+  #find(workingDirectory: string, warn: (text: string) => void): FoundProject {
     const f = this.flags()
     const request = {
       files: f.file ?? [],
@@ -97,11 +103,48 @@ export class Context {
       envFiles: f.envFile ?? [],
       profiles: f.profile ?? [],
       isCompatible: f.compatibility ?? false,
-      workingDirectory: process.cwd(),
+      workingDirectory,
       environment: process.env,
     }
-    this.#discovered = reading(() => findProject(disk, request, this.warn))
-    return this.#discovered
+    return reading(() => findProject(disk, request, warn))
+  }
+
+  #workingDirectory: string | null = null
+
+  /** The directory to which the flags' paths are relative. It may have symbolic links. */
+  get workingDirectory(): string {
+    this.#workingDirectory ??= workingDirectory()
+    return this.#workingDirectory
+  }
+
+  /**
+   * Resolves the symbolic links in the working directory if the daemon has the project only in that form, so that it keeps
+   * its name and its data. Call it before the project is read.
+   */
+  async keepResolvedDirectory(): Promise<void> {
+    const real = process.cwd()
+    if (this.workingDirectory === real) return
+    const [linked, resolved] = [this.#identityIn(this.workingDirectory), this.#identityIn(real)]
+    if (!resolved || resolved.directory === linked?.directory) return
+    if (linked && !(await existsOnlyResolved(await this.api(), { linked, resolved }))) return
+    if (linked && linked.name !== resolved.name)
+      this.warn(
+        `the project exists as ${resolved.name}, after the target of a symbolic link, and keeps that name. To keep it when the link changes, set COMPOSE_PROJECT_NAME=${resolved.name}`,
+      )
+    this.#workingDirectory = real
+    this.#discovered = null
+  }
+
+  /** The project's name and directory for a working directory; null if there is no valid project. */
+  #identityIn(directory: string): Pick<Project, 'name' | 'directory'> | null {
+    const warn = (): void => {}
+    try {
+      return reading(() => loadProject(disk, { ...this.#find(directory, warn), warn, isChecked: false }))
+    } catch (error) {
+      // The command reports it, if it needs the files.
+      if (error instanceof Exit) return null
+      throw error
+    }
   }
 
   /** The Compose files and the files of variables that the flags choose, and the project's directory. */

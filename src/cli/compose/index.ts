@@ -70,6 +70,8 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
     const context = new Context(cli, () => parent.opts() as ProjectFlags)
     for (const register of parts) register(parent, context)
     for (const command of parent.commands)
+      if (!WITHOUT_DAEMON.includes(command.name())) command.hook('preAction', () => context.keepResolvedDirectory())
+    for (const command of parent.commands)
       if (NO_DRY_RUN.includes(command.name()))
         command.hook('preAction', () => {
           if (parent.opts().dryRun)
@@ -80,6 +82,9 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
         })
   }
 }
+
+/** Subcommands that do not look for the project on the daemon. */
+const WITHOUT_DAEMON = ['config', 'convert', 'ls', 'version']
 
 /** Subcommands that make changes without a plan, and so reject --dry-run. */
 const NO_DRY_RUN = [

@@ -19,6 +19,7 @@ import { type Command, collect, Exit } from '../command.js'
 import { exitStatus } from '../container/session.js'
 import { clientConfigText } from '../registry-auth.js'
 import { proxySignals, streamTerminal } from '../streams.js'
+import { workingDirectory } from '../working-directory.js'
 import { bringUp, type CreateFlags, style } from './bring-up.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
@@ -108,7 +109,7 @@ async function changed(s: Service, command: readonly string[], f: RunFlags, isTe
     cap_add: added(s.cap_add, f.capAdd, f.capDrop),
     cap_drop: added(s.cap_drop, f.capDrop, f.capAdd),
     ports: [...(f.servicePorts ? (ports ?? []) : []), ...(f.publish ?? []).flatMap(parsePublished)],
-    volumes: [...(s.volumes ?? []), ...(f.volume ?? []).map((v) => parseMount(v, process.cwd()))],
+    volumes: [...(s.volumes ?? []), ...(f.volume ?? []).map((v) => parseMount(v, workingDirectory()))],
     ...(command.length > 0 ? { command } : {}),
     ...(f.user ? { user: f.user } : {}),
     ...(f.workdir ? { working_dir: f.workdir } : {}),

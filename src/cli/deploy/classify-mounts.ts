@@ -3,7 +3,7 @@
 import { basename, join, relative, resolve } from 'node:path'
 import type { MountPoint } from '../../common/directory-tree.js'
 import { AUTOSCALE_LABEL } from '../../common/rules/autoscale.js'
-import { isSocketPath, isSystemPath, isWithin, overlap } from '../../common/rules/mount-paths.js'
+import { isSocketPath, isSystemMount, isWithin, overlap } from '../../common/rules/mount-paths.js'
 import { projectFilesRepository } from '../../common/rules/project-files.js'
 import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'
 import { GROUP_LABEL, isSharedLabel } from '../../common/rules/volume-group.js'
@@ -273,8 +273,7 @@ class MountClassifier {
 
   #absolute(service: Service, mount: Mount): Translated {
     const path = mount.source!.startsWith('/') ? resolve(mount.source!) : mount.source!
-    const hasNoData = isSystemPath(path) || isWithin(path, '/tmp')
-    const isOnEachNode = isGlobal(service) || (hasNoData && !this.#isSharedDirectory(path))
+    const isOnEachNode = isGlobal(service) || (isSystemMount(path) && !this.#isSharedDirectory(path))
     // A directory in a socket's place would keep its server from starting.
     const bind = { ...mount.bind, create_host_path: createsSource(mount) && !isSocketPath(path) }
     return { kind: isOnEachNode ? 'system' : 'host', shownSource: path, mount: { ...mount, bind } }

@@ -64,7 +64,7 @@ export function checkLocalWriters(project: Project, plans: readonly SourcePlan[]
     if (writer)
       throw new Exit(
         1,
-        `${source.displayPath} is in use by ${writer} in a container on this machine: stop it, as with "docker compose stop", and run the command again`,
+        `${source.displayPath} is in use by ${writer} in a container on this machine: stop it, as with "docker --context default compose stop", and run the command again`,
       )
   }
 }

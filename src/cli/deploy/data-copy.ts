@@ -1,4 +1,5 @@
 // Copies a version into a volume: from this machine, or from a stopped container on the volume's home.
+
 import { statSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { addAbortSignal, Readable } from 'node:stream'
@@ -11,6 +12,7 @@ import type { DataSource, DeployContext } from './contract.js'
 import { localInfo, type SourcePlan } from './data-source.js'
 import { sourcePath, waitForVolume } from './data-volumes.js'
 import type { HostCopy } from './takeover-mounts.js'
+import { ownerOf, type PathOwner } from './tree-archive.js'
 
 /** How often the progress is shown: in place on a terminal, and elsewhere as a new line. */
 const PROGRESS_INTERVAL_MS = { live: 200, plain: 5000, quiet: 5000 } as const
@@ -18,18 +20,19 @@ const PROGRESS_INTERVAL_MS = { live: 200, plain: 5000, quiet: 5000 } as const
 /** Sends a local path. The volume is unchanged unless all of it has arrived. */
 export async function uploadSource(deploy: DeployContext, plan: SourcePlan): Promise<void> {
   const { source, volume, version, decision } = plan
-  const local = plan.local!
   const isEmpty = decision.action === 'empty'
+  // An empty volume needs nothing of its path, which may be unreadable.
+  const local = isEmpty ? null : plan.local
   const { Contents, Hostname } = await waitForVolume(deploy, volume)
-  if (!isEmpty && local.diskBytes > Contents.FreeBytes)
+  if (local && local.diskBytes > Contents.FreeBytes)
     throw new Exit(
       1,
       `${source.displayPath} has ${humanSize(local.diskBytes, 3)}, but volume ${volume} on ${Hostname} has space for ${humanSize(Contents.FreeBytes, 3)}: free some space, or first deploy a larger shoal.size without this copy. Then run the command again`,
     )
-  for (const warning of isEmpty ? [] : local.warnings) deploy.progress.warn(warning)
-  const copy = { name: source.displayPath, hostname: Hostname, totalBytes: local.sizeBytes }
+  for (const warning of local?.warnings ?? []) deploy.progress.warn(warning)
+  const copy = { name: source.displayPath, hostname: Hostname, totalBytes: local?.sizeBytes }
   await withProgress(deploy, copy, async (onProgress) => {
-    const archive = isEmpty ? emptyArchive(source) : local.archive({ onProgress })
+    const archive = local?.archive({ onProgress }) ?? emptyArchive(source, plan.local?.owners)
     const stream = addAbortSignal(deploy.signal, Readable.from(archive, { objectMode: false }))
     const path = `${sourcePath(volume)}/${version}`
     try {
@@ -40,8 +43,8 @@ export async function uploadSource(deploy: DeployContext, plan: SourcePlan): Pro
       stream.destroy()
     }
     const body: VersionInfo = {
-      ...localInfo(local),
-      Digest: isEmpty ? '' : await local.digest(),
+      ...(plan.local ? localInfo(plan.local) : { Origin: '', LocalFingerprint: '', Permissions: '' }),
+      Digest: (await local?.digest()) ?? '',
       FileName: source.fileName ?? '',
       IsData: isEmpty,
       Replaces: decision.action === 'replace',
@@ -51,10 +54,14 @@ export async function uploadSource(deploy: DeployContext, plan: SourcePlan): Pro
 }
 
 /** An archive with an empty file or directory that has the source's owner and mode. */
-function emptyArchive({ path, fileName }: DataSource): AsyncIterable<Uint8Array> {
-  const { uid, gid, mode } = statSync(path)
+function emptyArchive({ path, fileName }: DataSource, owners?: readonly PathOwner[]): AsyncIterable<Uint8Array> {
+  const stats = statSync(path)
+  const { uid, gid } = ownerOf({ name: '', stats }, owners)
   const archive = pack()
-  archive.entry({ name: fileName ?? './', type: fileName ? 'file' : 'directory', uid, gid, mode: mode & 0o7777 }, '')
+  archive.entry(
+    { name: fileName ?? './', type: fileName ? 'file' : 'directory', uid, gid, mode: stats.mode & 0o7777 },
+    '',
+  )
   archive.finalize()
   return archive as AsyncIterable<Uint8Array>
 }

@@ -1,7 +1,6 @@
 // Compares one writable source with its volume.
-import { createHash } from 'node:crypto'
-import { lstatSync, statSync } from 'node:fs'
-import { hostname } from 'node:os'
+
+import { lstatSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import {
   SMALL_SOURCE_BYTES,
@@ -12,10 +11,13 @@ import {
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { checkoutOrigin } from './checkout-origin.js'
+import { projectHosts } from './compose-host.js'
 import type { DataSource, DeployContext } from './contract.js'
-import { type Decision, decide, type LocalFacts } from './data-decision.js'
+import { type Decision, decide, type LocalFacts, versionPermissions } from './data-decision.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
-import { type LocalSource, resolveSource, scanSource } from './local-source.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
+import { type LocalSource, resolveSource, scanSource, Unreadable } from './local-source.js'
 import type { HostCopy } from './takeover-mounts.js'
 
 /** The label of a volume to which nothing was sent. */
@@ -50,20 +52,31 @@ export async function planSource(
   const local = await scanLocal(deploy, project, source).catch((error: unknown) => {
     // A database's directory often belongs to the container's user.
     if (!replaces && (from || contents?.State === 'data')) return null
-    throw error
+    if (replaces || !(error instanceof Unreadable)) throw error
+    if (deploy.flags.data === 'empty') return null
+    throw new Exit(1, `${error.message}. To deploy without its contents, use --data empty`)
   })
   if (replaces && !local?.exists)
     throw new Exit(1, `--replace ${source.displayPath}: the path does not exist: create it, or leave out the flag`)
   const plan = { source, volume, status, local, version: newVersionId(), fileName: source.fileName }
   if (from && !replaces) return { ...plan, decision: { action: 'takeOver', from }, fileName: from.fileName }
+  const isMounted = (await projectHosts(deploy, project.name)).isDeployed && status.WantedVersion !== ''
   const decision: Decision = local
-    ? await decide(local, contents, { data: deploy.flags.data, replaces })
-    : { action: 'keep', reason: 'data' }
+    ? await decide(local, contents, { data: deploy.flags.data, replaces, isMounted })
+    : unreadableDecision(source, status)
+  const isNew = decision.action !== 'keep' || (!isMounted && (contents?.State ?? 'empty') !== 'data')
+  if (isNew) for (const warning of (await local?.accessWarnings()) ?? []) deploy.progress.warn(warning)
   if (decision.action !== 'keep') return { ...plan, decision }
   // Another label would restart the tasks.
   const wanted = decision.reason === 'unchanged' ? '' : status.WantedVersion
   const version = wanted || contents?.Version?.ID || NO_VERSION
   return { ...plan, decision, version, fileName: storedFileName(source, status) }
+}
+
+/** A new volume starts empty, with the owner and mode of the path if those can be read. */
+function unreadableDecision({ path }: DataSource, { Contents: contents }: SourceStatus): Decision {
+  if ((contents?.State ?? 'empty') !== 'empty') return { action: 'keep', reason: 'data' }
+  return exists(path) ? { action: 'empty' } : { action: 'keep', reason: 'missing' }
 }
 
 /** Whether the cluster has a file or a directory. The local path cannot tell if it is missing. */
@@ -73,19 +86,28 @@ function storedFileName(source: DataSource, { Contents: contents }: SourceStatus
 }
 
 /** Scans a local path, and reads none of its files. */
-export async function scanLocal({ signal }: DeployContext, project: Project, source: DataSource): Promise<LocalData> {
+export async function scanLocal(
+  deploy: DeployContext,
+  project: Project,
+  source: DataSource,
+  withDesktopFiles = false,
+): Promise<LocalData> {
   const path = resolveSource(source, project.directory)
   // A file that only the cluster has is scanned as a missing directory.
   const fileName = exists(path) ? source.fileName : null
-  const scanned = await scanSource({ ...source, fileName }, { projectDirectory: project.directory, signal })
-  const { ino, birthtimeMs } = statSync(project.directory)
+  const scanned = await scanSource(
+    { ...source, fileName },
+    { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles },
+  )
+  const excludes = withDesktopFiles ? undefined : isDesktopFile
   return {
     ...scanned,
     isFile: source.fileName !== null,
     // Missing mount points are left out, since a new mount is no local change.
     // If the tree changes right now, a copy fails with the path.
-    fingerprint: (await summarizeTree({ path, fileName }).catch(() => null))?.fingerprint ?? 'changing',
-    origin: createHash('sha256').update(`${hostname()} ${ino} ${birthtimeMs}`).digest('hex'),
+    fingerprint: (await summarizeTree({ path, fileName, excludes }).catch(() => null))?.fingerprint ?? 'changing',
+    ...checkoutOrigin(project.directory),
+    ...(scanned.hasDesktopFiles && { whole: await scanLocal(deploy, project, source, true) }),
     has: (name) => (source.fileName === null ? exists(join(path, name)) : name === source.fileName),
   }
 }
@@ -104,7 +126,7 @@ function exists(path: string): boolean {
 export const localInfo = (local: LocalData): Pick<VersionInfo, 'Origin' | 'LocalFingerprint' | 'Permissions'> => ({
   Origin: local.origin,
   LocalFingerprint: local.fingerprint,
-  Permissions: local.permissionsDigest,
+  Permissions: versionPermissions(local),
 })
 
 /** Whether the copy is large enough to need `--data` or a confirmation, and no earlier one was. */

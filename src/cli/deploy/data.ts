@@ -1,15 +1,18 @@
 // The step of `shoal deploy` that fills the volumes of writable paths (docs/internals/project-data.md).
+
 import { resolve } from 'node:path'
 import { SOURCE_LABEL } from '../../common/rules/source-label.js'
 import { SMALL_SOURCE_BYTES, type VersionInfo } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { workingDirectory } from '../working-directory.js'
 import type { DataSource, DeployContext, PlannedStep } from './contract.js'
 import { checkLocalWriters, checkOtherData, confirmCopies } from './data-checks.js'
 import { importFromHost, uploadSource } from './data-copy.js'
 import { localInfo, planLine, planSource, type SourcePlan, scanLocal } from './data-source.js'
 import { createVolumes, newVersionId, sourceStatus, waitForVolume } from './data-volumes.js'
 import { planTakeover, type Takeover } from './takeover.js'
+import { withTakeoverHostnames } from './takeover-hostnames.js'
 import type { HostCopy } from './takeover-mounts.js'
 
 /** Compares the writable sources with their volumes, and looks for containers of `compose up` to take over. */
@@ -30,7 +33,7 @@ export async function planData(
   checkLocalWriters(declared, plans)
   for (const { source, decision } of plans)
     if (decision.action === 'keep' && decision.conflict) deploy.progress.warn(keptWarning(source, decision.conflict))
-  const project = plans.reduce(withVersion, declared)
+  const project = plans.reduce(withVersion, withTakeoverHostnames(declared, takeover.host))
   const volumeCopies = takeover.copies.filter(({ volume }) => !plans.some((plan) => plan.volume === volume))
   return {
     project,
@@ -55,7 +58,7 @@ export async function planData(
 /** Finds the source that --replace names, relative to the working directory or to the project. */
 function findSource(project: Project, sources: readonly DataSource[], given: string): DataSource {
   const found =
-    sources.find(({ path }) => path === resolve(given)) ??
+    sources.find(({ path }) => path === resolve(workingDirectory(), given) || path === resolve(given)) ??
     sources.find(({ path, displayPath }) => path === resolve(project.directory, given) || displayPath === given)
   if (found) return found
   const choices = sources.map(({ displayPath }) => displayPath).join(', ')

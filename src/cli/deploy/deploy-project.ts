@@ -128,7 +128,7 @@ async function checkAndPlan(run: StackDeploy, project: Project): Promise<Planned
 /** The line that names the project and the files that were read. */
 function filesLine(context: Context, { name, files }: Project): string {
   const paths = [...files, ...context.projectFiles().envFiles]
-  return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative('.', path))).join(', ')}`
+  return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative(context.workingDirectory, path))).join(', ')}`
 }
 
 /** Prints lines of the plan. With --quiet, only a dry run does. */

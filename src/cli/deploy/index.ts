@@ -32,6 +32,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       const progress = new Progress(cli, style(context, flags.quiet))
       try {
+        await context.keepResolvedDirectory()
         await deployProject(context, { ...flags, rollbackOnFailure: flags.rollback, showsLogs: true }, progress)
       } finally {
         progress.close()

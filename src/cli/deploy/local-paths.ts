@@ -53,8 +53,9 @@ export class LocalPaths {
     const mounts = Object.values(project.services)
       .flatMap((service) => service.volumes ?? [])
       .filter((mount) => mount.type === 'bind' && isLocalSource(project, mount.source!))
-    const paths = [...new Set(mounts.map((mount) => resolve(mount.source!)))]
-    this.#volumes = this.#existingVolumes(paths)
+    const written = [...new Set(mounts.map((mount) => resolve(mount.source!)))]
+    const paths = [...new Set(written.map((path) => this.#inProject(path)))]
+    this.#volumes = this.#existingVolumes(paths, written)
     this.#findAliases(paths)
     // Parents come first, so that a path inside a new volume becomes a part of it.
     const writable = mounts.filter((mount) => !mount.read_only).map((mount) => this.pathOf(mount.source!))
@@ -65,7 +66,22 @@ export class LocalPaths {
 
   /** The path that a mount's source stands for. */
   pathOf(source: string): string {
-    return this.#aliases.get(resolve(source)) ?? resolve(source)
+    const path = this.#inProject(resolve(source))
+    return this.#aliases.get(path) ?? path
+  }
+
+  /** Rewrites a path that leads into the project from outside, by a symbolic link, as one below the project's directory. */
+  #inProject(path: string): string {
+    const { directory } = this.project
+    if (isWithin(path, directory)) return path
+    const realDirectory = this.facts.realPath(directory)
+    // The shortest prefix counts, since the links inside the project are part of a path's name.
+    const parts = path.split('/')
+    for (let count = 2; count <= parts.length; count++) {
+      const real = this.facts.realPath(parts.slice(0, count).join('/'))
+      if (isWithin(real, realDirectory)) return resolve(directory, relative(realDirectory, real), ...parts.slice(count))
+    }
+    return path
   }
 
   /** The form of a path that is the same in each checkout: `./data`, `../shared` or `~/.config`. */
@@ -87,20 +103,27 @@ export class LocalPaths {
   }
 
   /** A path stays a volume once it is one, however the file mounts it later. A restored volume may lack its label. */
-  #existingVolumes(paths: readonly string[]): PathVolume[] {
+  #existingVolumes(paths: readonly string[], written: readonly string[]): PathVolume[] {
     const candidates = new Set<string>()
     for (const labels of this.facts.volumes.values())
       if (labels[PATH_LABEL]) candidates.add(labels[PATH_LABEL].replace(/\/$/, ''))
-    for (const path of paths)
+    for (const path of [...paths, ...written])
       for (let shown = this.displayPath(path); shown !== '.'; shown = dirname(shown)) candidates.add(shown)
-    return [...candidates].map((shown) => this.#volume(shown)).filter((volume) => volume.exists)
+    return [...candidates].map((shown) => this.#volume(shown, paths)).filter((volume) => volume.exists)
   }
 
-  #volume(displayPath: string): PathVolume {
+  /** The path of a volume's label. One that begins with `..` may be relative to the directory without its links. */
+  #pathOfLabel(displayPath: string, mounted: readonly string[]): string {
     const { project, facts } = this
-    const path = displayPath.startsWith('~')
-      ? resolve(facts.home, `.${displayPath.slice(1)}`)
-      : resolve(project.directory, displayPath)
+    if (displayPath.startsWith('~')) return this.#inProject(resolve(facts.home, `.${displayPath.slice(1)}`))
+    const bases = [project.directory, ...(isWithin(displayPath, '..') ? [facts.realPath(project.directory)] : [])]
+    const paths = bases.map((base) => this.#inProject(resolve(base, displayPath)))
+    return paths.find((path) => mounted.some((other) => overlap(path, other))) ?? paths[0]!
+  }
+
+  #volume(displayPath: string, mounted: readonly string[] = []): PathVolume {
+    const { project, facts } = this
+    const path = this.#pathOfLabel(displayPath, mounted)
     const key = stableName(displayPath)
     const labels = facts.volumes.get(`${project.name}_${key}`)
     const type = facts.typeOf(path)
@@ -118,6 +141,12 @@ export class LocalPaths {
     for (const [i, path] of paths.entries()) {
       const target = targets[i]!
       if (!isWithin(target, directory) || this.#volumes.some((volume) => volume.path === path)) continue
+      const linked = this.#volumes.findIndex((_, j) => isWithin(target, targets[paths.length + j]!))
+      if (linked >= 0 && !this.volumeOf(path) && !this.volumeOf(target)) {
+        // The volume was named after a link to this path.
+        this.#aliases.set(path, resolve(this.#volumes[linked]!.path, relative(targets[paths.length + linked]!, target)))
+        continue
+      }
       const isShared = targets.some((other, j) => j !== i && overlap(target, other))
       if (isShared) this.#aliases.set(path, target)
     }

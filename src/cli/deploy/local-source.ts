@@ -1,4 +1,5 @@
 // A local file or directory that a deploy sends to the cluster, with the messages for what can go wrong in reading it.
+
 import { createHash } from 'node:crypto'
 import { existsSync, lstatSync, readlinkSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
@@ -12,11 +13,15 @@ import {
 } from '../../common/directory-tree.js'
 import { isSystemPath, isWithin } from '../../common/rules/mount-paths.js'
 import { Exit } from '../command.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
+import { accessWarnings, type Ownership, ownershipOf, type PathUser } from './local-owners.js'
 import { type ArchiveOptions, archiveTree } from './tree-archive.js'
 
 /** A local path, and its form in messages. */
 export interface SourcePath extends Tree {
   readonly displayPath: string
+  /** Finds the services that mount it, and their users. */
+  readonly users?: () => Promise<readonly PathUser[]>
 }
 
 /** The options of `scanSource`. */
@@ -25,10 +30,12 @@ export interface ScanOptions {
   readonly signal?: AbortSignal
   /** Receives each entry. It may throw to end the scan. */
   readonly onEntry?: (entry: TreeEntry) => void
+  /** Includes the files of the Finder and of Windows, as the copies of 0.5.0 do. */
+  readonly withDesktopFiles?: boolean
 }
 
 /** A scanned source. Its methods throw an `Exit` with the path and the remedy. */
-export interface LocalSource {
+export interface LocalSource extends Ownership {
   readonly exists: boolean
   /** The total size of the files. */
   readonly sizeBytes: number
@@ -36,8 +43,12 @@ export interface LocalSource {
   readonly diskBytes: number
   /** The number of entries other than directories. */
   readonly fileCount: number
+  /** Whether files of the Finder or of Windows were left out. */
+  readonly hasDesktopFiles: boolean
   /** A digest of who may read and execute each entry. */
   readonly permissionsDigest: string
+  /** Returns a warning for each service that could not use the copy. */
+  accessWarnings(): Promise<string[]>
   /** Warnings about what a copy lacks, to print when the source is sent. */
   readonly warnings: readonly string[]
   /** Returns the digest of the contents. It reads the files, unless an earlier call or `archive` has. */
@@ -46,10 +57,19 @@ export interface LocalSource {
   archive(options?: Pick<ArchiveOptions, 'onProgress' | 'rootName'>): AsyncGenerator<Uint8Array>
 }
 
+/** The error for a path that this user may not read. */
+export class Unreadable extends Exit {}
+
 /** Scans a source's metadata, and reads no contents. A missing path is an empty directory. */
 export async function scanSource(source: SourcePath, options: ScanOptions): Promise<LocalSource> {
   const { signal } = options
-  const tree = { ...source, path: resolveSource(source, options.projectDirectory) }
+  let hasDesktopFiles = false
+  const excludes = (name: string): boolean => {
+    const isExcluded = !options.withDesktopFiles && isDesktopFile(name)
+    hasDesktopFiles ||= isExcluded
+    return isExcluded
+  }
+  const tree = { ...source, path: resolveSource(source, options.projectDirectory), excludes }
   const fail = (error: unknown): never => {
     throw readError(error, tree)
   }
@@ -58,15 +78,21 @@ export async function scanSource(source: SourcePath, options: ScanOptions): Prom
     knownDigest ??= digest
     if (digest !== knownDigest) throw new TreeChangedError(tree.path)
   }
+  const summary = await summarize(tree, options).catch(fail)
+  const { owners, ownersKey } = await ownershipOf(tree).catch(fail)
   return {
-    ...(await summarize(tree, options).catch(fail)),
+    ...summary,
+    hasDesktopFiles,
+    owners,
+    ownersKey,
+    accessWarnings: async () => accessWarnings({ ...tree, owners }, (await source.users?.()) ?? []).catch(fail),
     async digest() {
       knownDigest ??= await treeDigest(tree, signal).catch(fail)
       return knownDigest
     },
     async *archive(archiveOptions) {
       try {
-        yield* archiveTree(tree, { ...archiveOptions, signal, onDigest })
+        yield* archiveTree(tree, { ...archiveOptions, owners, signal, onDigest })
       } catch (error) {
         fail(error)
       }
@@ -106,7 +132,9 @@ export function realPath(path: string): string {
   }
 }
 
-async function summarize(tree: SourcePath, options: ScanOptions): Promise<Omit<LocalSource, 'digest' | 'archive'>> {
+type Summary = Pick<LocalSource, 'exists' | 'sizeBytes' | 'diskBytes' | 'fileCount' | 'permissionsDigest' | 'warnings'>
+
+async function summarize(tree: SourcePath, options: ScanOptions): Promise<Summary> {
   const project = realPath(options.projectDirectory)
   const permissions = createHash('sha256')
   const totals = { sizeBytes: 0, diskBytes: 0, fileCount: 0 }
@@ -164,7 +192,7 @@ function readError(error: unknown, source: SourcePath): unknown {
       `${shown} changed while it was copied: stop the program that writes to ${source.displayPath}, and run the command again`,
     )
   if (code === 'EACCES' || code === 'EPERM')
-    return new Exit(
+    return new Unreadable(
       1,
       `cannot read ${shown}: permission denied. Make it readable, or run the command as its owner or with sudo`,
     )

@@ -13,11 +13,13 @@ import { fetchDeployedStack } from './deployed-stack.js'
 import { withExternalVolumes } from './external-volumes.js'
 import { chooseNodes, withPinnedNodes } from './host-paths.js'
 import { deployedAnonymousVolumes, fetchImageVolumes } from './image-volumes.js'
+import { withPathUsers } from './local-owners.js'
 import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
 import { mountLine } from './mount-lines.js'
 import { planProjectFiles, sendProjectFiles, withFileVersions } from './project-files.js'
 import { withProtection } from './protection.js'
+import { serviceUsers } from './service-users.js'
 import { unmountedDataWarnings } from './unmounted-data.js'
 
 /** Plans what each mount becomes. `images` must have resolved and built the services' images. */
@@ -29,7 +31,10 @@ export async function planMounts(
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, declared, deployed)
-  const classified = classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes })
+  const classified = withPathUsers(
+    classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes }),
+    serviceUsers(deploy, declared, images),
+  )
   for (const warning of unmountedDataWarnings(classified, deployed)) deploy.context.warn(warning)
   const pinned = await chooseNodes(deploy, classified, deployed, await findComposeHost(deploy, declared.name))
   let versions = await planProjectFiles(deploy, classified, deployed)

@@ -16,7 +16,7 @@ import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, FILES_ROOT, type FilesSource } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import type { DeployedStack } from './deployed-stack.js'
-import { type LocalSource, scanSource } from './local-source.js'
+import { type LocalSource, type ScanOptions, scanSource } from './local-source.js'
 
 /** The limits of one path. Each manager stores a whole copy for each revision that has changed it. */
 const BYTES_MAX = 256e6
@@ -47,22 +47,36 @@ export async function planProjectFiles(
   for (const source of files) {
     const options = { projectDirectory: project.directory, signal: deploy.signal, onEntry: entryCheck(source) }
     const local = await scanSource(source, options)
-    const checksum = createHash('sha256')
-      .update(`${await local.digest()} ${local.permissionsDigest}`)
-      .digest('hex')
+    const checksums = await checksumsOf(source, local, options)
+    const checksum = checksums[0]!
     const stored = Files.filter(({ Reference }) => Reference.startsWith(`${source.repository}:`))
     const current = mounted.find(({ Source }) => stored.some(({ Reference }) => Reference === Source))
-    const same = stored.filter(({ Checksum }) => Checksum === checksum).map(({ Reference }) => Reference)
+    const same = stored.filter(({ Checksum }) => checksums.includes(Checksum)).map(({ Reference }) => Reference)
     const reference = same.find((other) => other === current?.Source) ?? same[0] ?? null
     // A checkout that lacks an ignored path, such as ./certs, must not empty it in the cluster.
     const kept = !local.exists &&
       current &&
       current.Source !== reference && { reference: current.Source!, kept: current }
     const version = { source, local, checksum, reference, ...kept }
-    if (version.reference === null) for (const warning of local.warnings) deploy.context.warn(warning)
+    if (version.reference === null)
+      for (const warning of [...local.warnings, ...(await local.accessWarnings())]) deploy.context.warn(warning)
     versions.push(version)
   }
   return versions
+}
+
+/** The checksum of a path, followed by that of a copy by 0.5.0 if that had files of the Finder or of Windows. */
+async function checksumsOf(source: FilesSource, local: LocalSource, options: ScanOptions): Promise<string[]> {
+  const whole = local.hasDesktopFiles
+    ? [await scanSource(source, { ...options, onEntry: undefined, withDesktopFiles: true })]
+    : []
+  return Promise.all(
+    [local, ...whole].map(async (scan) =>
+      createHash('sha256')
+        .update([await scan.digest(), scan.permissionsDigest, scan.ownersKey].filter(Boolean).join(' '))
+        .digest('hex'),
+    ),
+  )
 }
 
 /** Returns a check that ends the scan at the first entry that is past a limit, or that an image cannot have. */

@@ -1,8 +1,10 @@
 // Streams a local directory tree as a pax archive.
+
 import { createHash } from 'node:crypto'
 import {
   CHUNK_BYTES,
   ContentHash,
+  decodeName,
   type Extent,
   fileVersion,
   isZero,
@@ -12,6 +14,7 @@ import {
   type TreeEntry,
   walkTree,
 } from '../../common/directory-tree.js'
+import { isWithin } from '../../common/rules/mount-paths.js'
 import { tarPadding } from '../../common/tar-header.js'
 import { type TarEntry, TarWriter } from '../../common/tar-writer.js'
 
@@ -20,10 +23,20 @@ const HOLE_BYTES_MIN = 4096
 const SPARSE_BLOCKS_MAX = 65_536
 const TAR_TYPES = { directory: 'folder', file: 'file', symlink: 'link', fifo: 'pipe' } as const
 
+/** The owner that a part of a tree gets in an archive, in place of its own. */
+export interface PathOwner {
+  /** Relative to the tree; "" for all of it. */
+  readonly subpath: string
+  readonly uid: number
+  readonly gid: number
+}
+
 /** The options of `archiveTree`. */
 export interface ArchiveOptions {
   /** The name of the tree's root in the archive; "." by default. */
   readonly rootName?: string
+  /** The first that has an entry counts. */
+  readonly owners?: readonly PathOwner[] | undefined
   readonly signal?: AbortSignal | undefined
   /** Receives the total size of the files, or their parts, that have been read so far. */
   readonly onProgress?: (readBytes: number) => void
@@ -77,7 +90,7 @@ export async function* archiveTree(tree: Tree, options: ArchiveOptions = {}): As
   for await (const entry of walkTree(tree, signal)) {
     contents.addEntry(entry)
     versions.update(entryVersion(entry))
-    const header = headerOf(entry, rootName)
+    const header = headerOf(entry, rootName, options.owners)
     if (header?.type === 'file' && entry.stats) yield* writeFile(entry, header)
     else if (header) tar.begin(header)
     yield* tar.take()
@@ -91,7 +104,8 @@ export async function* archiveTree(tree: Tree, options: ArchiveOptions = {}): As
 const entryVersion = ({ name, stats }: TreeEntry): string => `${name}\0${stats ? fileVersion(stats) : ''}\0`
 
 /** Returns an entry's header without its size, or null if the entry is left out. */
-function headerOf({ type, name, target, stats }: TreeEntry, rootName: string): TarEntry | null {
+function headerOf(entry: TreeEntry, rootName: string, owners: ArchiveOptions['owners']): TarEntry | null {
+  const { type, name, target, stats } = entry
   if (type === 'socket' || type === 'device') return null
   return {
     type: TAR_TYPES[type],
@@ -99,11 +113,21 @@ function headerOf({ type, name, target, stats }: TreeEntry, rootName: string): T
     target,
     size: 0,
     mode: stats ? stats.mode & 0o7777 : 0o755,
-    owner: { uid: stats?.uid ?? 0, gid: stats?.gid ?? 0 },
+    owner: ownerOf(entry, owners),
     modified: Math.floor((stats?.mtimeMs ?? 0) / 1000) * 1e9,
     device: { major: 0, minor: 0 },
     attributes: {},
   }
+}
+
+/** The owner of an entry in an archive. A missing entry is root's. */
+export function ownerOf(
+  { name, stats }: Pick<TreeEntry, 'name' | 'stats'>,
+  owners: readonly PathOwner[] = [],
+): { readonly uid: number; readonly gid: number } {
+  const { uid = 0, gid = 0 } =
+    owners.find(({ subpath }) => subpath === '' || isWithin(decodeName(name), subpath)) ?? stats ?? {}
+  return { uid, gid }
 }
 
 /** Finds the parts of a file that are not zeros. It has to read the file, since Node.js has no SEEK_HOLE. */

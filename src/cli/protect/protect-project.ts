@@ -29,6 +29,7 @@ import { type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from '.
 
 /** Updates the project's compose.shoal.yaml, and says what the swarm still lacks. */
 export async function protectProject(context: Context, flags: ProtectFlags): Promise<void> {
+  await context.keepResolvedDirectory()
   const declared = loadDeployedProject(context)
   const path = shoalFilePath(context)
   const prompt = process.stdin.isTTY ? new Prompt(context.cli, process.stdin) : null
@@ -60,9 +61,9 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   for (const warning of [...projectWarnings(declared, classified, protection), ...health.warnings])
     context.warn(printable(warning))
   if (missing.length > 0) printLines(context, ['', 'Still missing:', ...missing.map((line) => `  - ${line}`)])
-  const shown = relative('.', path)
+  const shown = relative(context.workingDirectory, path)
   if (after === before) printLines(context, ['', `No change to ${shown}.`])
-  else if (flags.dryRun) printLines(context, ['', `Would write ${shown}:`, ...after.trimEnd().split(/\r?\n/)])
+  else if (flags.dryRun) printLines(context, ['', `Would write ${shown}:`, ...after.trimEnd().split(/\r\n?|\n/)])
   else printLines(context, ['', `Wrote ${shown}. To apply it: shoal deploy`])
 }
 

@@ -29,13 +29,13 @@ const MERGE_KEY = '<<'
 export function editLabels(text: string, edits: readonly LabelEdit[]): string {
   if (edits.length === 0) return text
   // With this schema all scalars are strings, so a value such as 0440 keeps its form.
-  const document: Document = parseDocument(text.replaceAll('\r\n', '\n'), { schema: 'failsafe' })
+  const document: Document = parseDocument(text.replace(/\r\n?/g, '\n'), { schema: 'failsafe' })
   if (document.errors.length > 0) throw cannotEdit(edits[0]!, 'the file is not a single YAML document')
   if (text === '') document.commentBefore = HEADER
   if (!isMap(document.contents)) document.contents = document.createNode({})
   for (const edit of edits) applyEdit(document, edit)
   const edited = document.toString({ lineWidth: 0, singleQuote: text.includes('"') ? null : true })
-  return text.includes('\r\n') ? edited.replaceAll('\n', '\r\n') : edited
+  return edited.replaceAll('\n', /\r\n?|\n/.exec(text)?.[0] ?? '\n')
 }
 
 function applyEdit(document: Document, edit: LabelEdit): void {

@@ -15,6 +15,8 @@ export interface ComposeMount {
 export interface ComposeContainer {
   readonly ID: string
   readonly Name: string
+  /** An older node does not send it. */
+  readonly Hostname?: string
   /** Only the labels of Compose. */
   readonly Labels: Readonly<Record<string, string>>
   readonly IsRunning: boolean

@@ -17,6 +17,7 @@ export interface ComposeOptionsJson {
   MayComplete?: boolean
   ExitIsFinal?: boolean
   ResolvesToSelf?: boolean
+  InitialHostname?: string
   Links?: string[] | null
   NetworkService?: string
   PidService?: string

@@ -13,6 +13,7 @@ import { HOLD_LABEL, REQUEST_HOLDS } from './request-hold.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from './restore-points.js'
 import { SECRET_ENV_LABEL, usesSecretEnv } from './secret-env.js'
 import { labelledVersion, SOURCE_LABEL } from './source-label.js'
+import { STACK_AFFINITY, WITH_STACK_LABEL } from './stack-affinity-label.js'
 import { mustSurviveHost, SURVIVE_LABEL } from './survive-label.js'
 import { GROUP_LABEL, labelledGroup } from './volume-group.js'
 import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
@@ -208,6 +209,10 @@ export const LABEL_GATES: readonly LabelGate[] = [
     feature: 'placement',
     usesIn: ({ service }) =>
       PLACEMENT_LABELS.filter((key) => key in service).map((key) => ({ what: `the label ${key}` })),
+  },
+  {
+    feature: STACK_AFFINITY,
+    usesIn: onService(`the label ${WITH_STACK_LABEL}`, ({ service }) => WITH_STACK_LABEL in service),
   },
   {
     feature: 'compose-options',

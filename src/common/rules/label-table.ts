@@ -314,6 +314,14 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'Services that each need a task on the node',
     usage: { default: 'none', example: 'api' },
   },
+  'shoal.placement.with-stack': {
+    places: ['service'],
+    role: 'deployer',
+    meaning:
+      "With `true`, its stack's services [run on its node](placement.md#stack-affinity). With `false`, it is left out of that",
+    usage: { default: '`true` for a service of a project that watches its host', example: 'true' },
+    values: ['true', 'false'],
+  },
   'shoal.placement.avoid': {
     places: ['service'],
     role: 'deployer',

@@ -35,3 +35,6 @@ export const isSystemPath = (path: string): boolean =>
   path === '/' ||
   isSocketPath(path) ||
   (SYSTEM_PATHS.some((system) => isWithin(path, system)) && !REMOVABLE_MEDIA.test(path))
+
+/** Whether each node has its own of a mounted path, with no data of a service in it: a path of the system, or one in /tmp. */
+export const isSystemMount = (path: string): boolean => isSystemPath(path) || isWithin(path, '/tmp')

@@ -292,6 +292,12 @@ const DEFINITIONS = {
     meaning: 'An update, a drain or a move has waited for five minutes because of `shoal.min-available`',
     remedy: 'Bring back the missing replicas, or lower the label',
   },
+  apart_from_stack: {
+    subjects: ['service'],
+    severity: 'warning',
+    meaning: 'It runs on another node than a service that [sees only its own node](placement.md#stack-affinity)',
+    remedy: 'Move its data or change its constraints, or give it the label `shoal.placement.with-stack=false`',
+  },
   would_not_survive: {
     subjects: ['service'],
     severity: 'warning',

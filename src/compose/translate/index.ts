@@ -1,9 +1,11 @@
 // Translates a Compose project into a stack that behaves as `compose up` does (docs/reference/projects.md). Pure.
+
 import type { Service } from '../model.js'
 import { imageOf } from '../plan.js'
 import type { Project } from '../project.js'
 import { checkServiceValues } from '../stack/unsupported.js'
 import { withComposeOptions } from './compose-options.js'
+import { stackAffinityLines, withStackAffinity } from './host-watchers.js'
 import { withLifecycle, withPreStartJobs } from './lifecycle.js'
 import { mapServices } from './map-services.js'
 import { withValidNames } from './names.js'
@@ -51,6 +53,7 @@ export function translateProject(
     (p) => mapServices(p, (s, name): Service => ({ ...s, image: imageOf(p, name) })),
     (p) => withVolumesFrom(p, swarm.imageVolumes),
     withPreStartJobs,
+    withStackAffinity,
     withPublishedPorts,
     (p) => withPlacement(p, swarm.nodeAddresses),
     withComposeOptions,
@@ -61,5 +64,5 @@ export function translateProject(
   ]
   const project = steps.reduce((p, step) => step(p), declared)
   checkServiceValues(project)
-  return { project, lines: portLines(declared) }
+  return { project, lines: [...portLines(declared), ...stackAffinityLines(declared)] }
 }

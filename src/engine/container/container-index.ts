@@ -1,4 +1,5 @@
 import { conflict, invalid, isKind, notFound } from '../../common/index.js'
+import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
 import type { Container } from './container.js'
 import { aliasOf } from './link-spec.js'
 
@@ -71,8 +72,19 @@ export class ContainerIndex {
       if (matches.length === 1) return this.#byId.get(matches[0]!)!
       if (matches.length > 1)
         throw notFound('ambiguousReference', `multiple IDs found with provided prefix: ${reference}`, { reference })
+      const task = this.#taskWithHostname(reference)
+      if (task) return task
     }
     throw notFound('noSuchContainer', `No such container: ${reference}`, { reference })
+  }
+
+  /** Finds the running task with this constant host name. Programs take their host name for their container's ID. */
+  #taskWithHostname(hostname: string): Container | undefined {
+    if (!isGeneratedHostname(hostname)) return undefined
+    return [...this.#byId.values()].findLast(
+      ({ record: { config }, live }) =>
+        config.Hostname === hostname && live !== null && config.Labels?.['com.docker.swarm.task.id'],
+    )
   }
 
   /** A name is a container's own, or "parent/alias" by a link of another container. */

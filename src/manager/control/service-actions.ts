@@ -3,6 +3,7 @@ import { type Clock, notFound, runInSlices, type Steps } from '../../common/inde
 import {
   BATCH_TASKS,
   byCreation,
+  constantHostname,
   isGlobal,
   isHalted,
   isWanted,
@@ -51,7 +52,12 @@ export async function applyServiceAction(
     switch (request.action) {
       case ServiceAction.SERVICE_STOP:
         for (const p of places) halted.add(p)
-        tx.update('service', { ...service, halt: Halt.create({ all: places.size === 0, places: [...halted] }) })
+        tx.update('service', {
+          ...service,
+          // The history may lose the last task before the next start.
+          hostname: service.hostname || constantHostname(tx, service),
+          halt: Halt.create({ all: places.size === 0, places: [...halted] }),
+        })
         return
       case ServiceAction.SERVICE_START:
         resumeSlots(tx, service, tasks, places, halted)

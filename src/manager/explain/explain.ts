@@ -25,6 +25,7 @@ import { PlacementPolicies } from '../placement/placement-policies.js'
 import { chooseNode } from '../scheduler/volume-constraints.js'
 import type { ReadView } from '../store/contract.js'
 import { type VolumeConstraint, VolumePlacement } from '../volume-model/placement.js'
+import { StackAffinity } from '../volume-model/stack-affinity.js'
 import { earlierExits } from './earlier-exits.js'
 import { PlacementExplainer } from './explain-placement.js'
 import { type ExplainedSlots, explainedSlots } from './explained-slots.js'
@@ -123,7 +124,13 @@ class NodeSet {
     const { view, nodes, counts } = this
     const successor = successorOf(task, view)
     const constraint = new VolumePlacement(view).constraintOf(successor)
-    const { node, reason } = chooseNode(successor, constraint, { view, nodes, counts, nowMs })
+    const { node, reason } = chooseNode(successor, constraint, {
+      view,
+      nodes,
+      counts,
+      nowMs,
+      affinity: new StackAffinity(view),
+    })
     return { node: node?.node ?? null, reason }
   }
 }

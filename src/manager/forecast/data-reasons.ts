@@ -1,5 +1,6 @@
 // What becomes of volumes and bind mounts.
 
+import { posix } from 'node:path'
 import { type Mount, MountType, type Node, type Task, type Volume } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
 import {
@@ -10,6 +11,7 @@ import {
   secondsText,
   timeText,
 } from '../../common/index.js'
+import { isSystemMount } from '../../common/rules/mount-paths.js'
 import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { wantsFailover } from '../failover/obstacles.js'
 import { unreachableManagers } from '../failover/quorum.js'
@@ -27,9 +29,6 @@ import type { DryRun } from './dry-run.js'
 import { type Failure, failoverWaitMs } from './failure.js'
 
 const FAILOVER_LABELS = `the labels ${SIZE_LABEL}, ${STANDBY_LABEL} and ${MAX_LOSS_LABEL}`
-/** Every host has these, and they hold no data of a service. */
-const SYSTEM_PATH =
-  /^\/(proc|sys|sys\/fs\/cgroup|dev|etc\/(localtime|hostname|hosts)|(var\/)?run\/shoal\/shoal\.sock)?\/?$/
 
 /** Returns the remedy for managers that could not react to the failure. */
 export function quorumRemedy({ view, commitObstacle }: Failure): string {
@@ -154,7 +153,7 @@ const mountsOf = (task: Task): readonly Mount[] => task.spec?.container?.mounts 
 
 /** False for caches, remote storage, and volumes with a home, which the scheduler follows. */
 function dependsOnNode({ view, index }: Pick<Failure, 'view' | 'index'>, task: Task, mount: Mount): boolean {
-  if (mount.type === MountType.BIND) return !SYSTEM_PATH.test(mount.source)
+  if (mount.type === MountType.BIND) return !isSystemMount(posix.resolve('/', mount.source))
   if (!hasLocalData(mount) || mount.volumeDriver?.options.type === 'tmpfs') return false
   const use = volumeUseOf(mount, task)
   if (use && findVolume(view, use.name)) return false

@@ -4,6 +4,7 @@ import { LABELS } from '../../common/rules/label-table.js'
 import { awaitsPort, domainPorts } from '../../common/rules/listening.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
+import { withoutConstantHostname } from './constant-hostname.js'
 import { matchesConstraints, matchesPlatforms } from './constraints.js'
 import { equal } from './equal.js'
 import { joinsGateway, usesGateway } from './gateway.js'
@@ -39,10 +40,13 @@ const comparedContainer = (container: TaskSpec['container'] | undefined): object
     : container?.host,
 })
 
-/** Whether the containers of two tasks differ only in what an update changes without a restart. */
+/** Whether the containers of two tasks differ only in their host names, and in what an update changes without a restart. */
 export const hasSameContainer = (a: Task, b: Task): boolean =>
   equal(a.spec?.container, b.spec?.container) ||
-  isSamePart(comparedContainer(a.spec?.container), comparedContainer(b.spec?.container))
+  isSamePart(
+    { ...comparedContainer(a.spec?.container), hostname: '' },
+    { ...comparedContainer(b.spec?.container), hostname: '' },
+  )
 
 /** One value for each label whose change takes effect while the task runs, so that all its values compare as equal. */
 const LIVE_LABELS = Object.fromEntries(
@@ -71,7 +75,7 @@ export function isDirty(task: Task, service: Service, node: Node | null): boolea
   // The first domain adds a network.
   if (usesGateway(service) && !joinsGateway(task)) return true
   if (usesReadiness(service.spec?.annotations) !== usesReadiness(task.serviceAnnotations)) return true
-  if (!isSameSpec(want, have)) return true
+  if (!isSameSpec(want, withoutConstantHostname(have, want, service))) return true
   // Its node would wait for ever for a port that no domain has any more.
   if (
     awaitsPort(task) &&

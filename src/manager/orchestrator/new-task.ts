@@ -16,6 +16,7 @@ import {
   PENDING_STATUS,
   recoveryMs,
   usesGateway,
+  withHostname,
 } from '../objects/index.js'
 
 const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
@@ -49,12 +50,15 @@ export function newTask(options: {
   readonly predecessorId?: string
   /** The task of the same specification that it replaces. */
   readonly restarts?: Task | undefined
+  /** The result of `constantHostname`. */
+  readonly hostname?: string
 }): Task {
   const { service, now, restarts } = options
+  const spec = taskSpecOf(service)
   return TaskType.create({
     id: options.id,
     meta: Meta.create({ createdAt: now, updatedAt: now }),
-    spec: taskSpecOf(service),
+    spec: spec && options.hostname ? withHostname(spec, options.hostname) : spec,
     specVersion: service.specVersion,
     serviceId: service.id,
     quotaConstraints: service.quotaConstraints,

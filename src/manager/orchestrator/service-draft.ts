@@ -16,6 +16,7 @@ import type { FeatureName } from '../../common/rules/features.js'
 import {
   byCreation,
   clusterMs,
+  constantHostname,
   hasFullDisk,
   hasMinAvailable,
   holdsNode,
@@ -345,6 +346,7 @@ export class ServiceDraft {
     const bare = newTask({
       id: this.newId(),
       service,
+      hostname: constantHostname(this.view, service),
       cluster: this.cluster,
       slot: global ? 0 : Number(options.key),
       nodeId: global ? options.key : '',

@@ -1,6 +1,7 @@
 import type { AnySpec, Service, ServiceSpec } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { labelGroup } from '../../common/rules/label-table.js'
+import { WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
 import { badSpec, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { AffinityGraph, candidateNames, type Member } from './affinity-graph.js'
@@ -94,6 +95,11 @@ function checkLabels(service: Member & { readonly spec: ServiceSpec }): void {
       throw badSpec(`the label ${key} does not apply to a global service: choose its nodes with constraints`)
   }
   checkStrategy(spec)
+  const withStack = labelOf(spec, WITH_STACK_LABEL)
+  if (withStack !== undefined && withStack !== 'true' && withStack !== 'false')
+    throw badSpec(`invalid label ${WITH_STACK_LABEL}=${JSON.stringify(withStack)}: use true or false`)
+  if (withStack === 'true' && !labelOf(spec, STACK_LABEL))
+    throw badSpec(`the label ${WITH_STACK_LABEL} is for a service of a stack: use ${WITH_LABEL}`)
   for (const label of [WITH_LABEL, AVOID_LABEL] as const) {
     const value = labelOf(spec, label)
     if (value === undefined) continue

@@ -1,6 +1,7 @@
 import { NodeAvailability, NodeState, type Service, type Task, TaskMoveState, TaskState } from '#proto'
 import {
   claimHolders,
+  constantHostname,
   holdsNode,
   isDirty,
   isInvalidNode,
@@ -158,7 +159,8 @@ function startMove({ view, service, newId }: MoveStepInput, planned: Task): (tx:
       return endMove(task.id, cancelled('the task is being replaced', 'neither'))(tx)
     const move = { ...task.move, state: TaskMoveState.TASK_MOVE_STARTED }
     const desiredState = TaskState.TASK_RUNNING
-    const bare = newTask({ id: newId(), service, cluster, slot, nodeId, desiredState, now: tx.now })
+    const hostname = constantHostname(tx, service)
+    const bare = newTask({ id: newId(), service, hostname, cluster, slot, nodeId, desiredState, now: tx.now })
     const history = (bare.spec?.restart?.maxAttempts ?? 0) > 0 ? restartHistory(bare, [task]) : null
     tx.update('task', { ...task, move })
     tx.create('task', { ...bare, createdByMove: move, restartHistory: history })

@@ -1,9 +1,11 @@
 import type { Service } from '#proto'
 import type { Steps } from '../../common/index.js'
+import { WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
 import { claimHolders, hostnameOf, type OperationClaim, stackOf } from '../objects/index.js'
 import { STRATEGY_LABEL, serviceName } from '../placement/placement-labels.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/contract.js'
+import { StackAffinity } from '../volume-model/stack-affinity.js'
 import { candidatesOf, describeMove, projectNodes } from './candidates.js'
 import type { RebalancePlan, SkippedService } from './contract.js'
 import { cancelCycles } from './cycle-canceling.js'
@@ -39,6 +41,7 @@ export function* planRebalance(input: PlanInput): Steps<RebalancePlan> {
 
   const stacks = input.services.map(({ spec }): OperationClaim => `stack/${stackOf(spec)}`)
   const deploying = new Set(claimHolders(view, 'rebalance', stacks).map(({ subject }) => subject))
+  const affinity = new StackAffinity(view)
   const skipped: SkippedService[] = []
   const distributions = new Map<string, Distribution>()
   for (const service of input.services.toSorted((a, b) => depthOf(a.id) - depthOf(b.id))) {
@@ -51,6 +54,12 @@ export function* planRebalance(input: PlanInput): Steps<RebalancePlan> {
         isTemporary: false,
       })
     else if ('reason' in candidates) skipped.push(candidates)
+    else if (affinity.setOf(serviceName(service)))
+      skipped.push({
+        service: serviceName(service),
+        reason: `stays with its stack (${WITH_STACK_LABEL})`,
+        isTemporary: false,
+      })
     else if (deploying.has(stackOf(service.spec)))
       skipped.push({ service: serviceName(service), reason: 'is being deployed', isTemporary: true })
     else if (candidates.sample !== null) {

@@ -8,22 +8,28 @@ import { lackOfSpace } from '../volume-model/free-space.js'
 import type { NewHomeConstraint } from '../volume-model/placement.js'
 import { sizeObstacle } from '../volume-model/sizes.js'
 
-/** Yields sets of nodes, the most suitable first. The last has all, so no task waits for the needs of another. */
+/**
+ * Yields sets of nodes, the most suitable first. The last has all, so no task waits for the needs of another.
+ * `preferred` are the nodes of the task's affinity set.
+ */
 export function* newHomeCandidates(
   nodes: readonly NodeInfo[],
   constraint: NewHomeConstraint,
+  preferred: readonly NodeInfo[],
 ): Iterable<readonly NodeInfo[]> {
   const { nodeIds, tasks, sizeBytes, volumes } = constraint.preference()
   for (const id of nodeIds) yield nodes.filter(({ node }) => node.id === id)
   // A service that fits nowhere waits whichever node is chosen.
   const placeable = tasks.filter(({ task }) => nodes.some((node) => canRun(task, node)))
   const suitable = nodes.filter((node) => placeable.every(({ task }) => canRun(task, node)))
-  yield suitable.filter(
+  const withRoom = suitable.filter(
     (info) =>
       fits(additionalReservation(placeable, info), info.available) &&
       !sizeObstacle(info.node, sizeBytes) &&
       !lackOfSpace(info.node, sizeBytes, volumes),
   )
+  yield withRoom.filter((node) => preferred.includes(node))
+  yield withRoom
   yield suitable
   yield nodes
 }

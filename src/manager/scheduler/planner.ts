@@ -21,9 +21,10 @@ import { PlacementPolicies } from '../placement/placement-policies.js'
 import { claimGeneric, fits, isEmptyReservation, reservationsOf } from '../placement/resources.js'
 import type { Commit, ReadView, StoreEvent, Transaction } from '../store/contract.js'
 import { type VolumeAssignment, VolumePlacement } from '../volume-model/placement.js'
+import { StackAffinity, WatcherIndex } from '../volume-model/stack-affinity.js'
 import { mountsNamedVolume, volumeUses } from '../volume-model/uses.js'
 import { importedPlacement } from './imported-tasks.js'
-import { type Choice, chooseNode } from './volume-constraints.js'
+import { type Choice, chooseNode, type SchedulingState } from './volume-constraints.js'
 
 export interface PlannerModules {
   readonly view: () => ReadView
@@ -47,6 +48,7 @@ export class Planner {
   /** From a task that a stop-first update is about to stop to its successor. */
   readonly #successors = new Map<string, string>()
   #reservations = this.#newReservations()
+  #watchers: WatcherIndex | null = null
   /** How many tasks became pending since the last plan. */
   arrived = 0
 
@@ -73,6 +75,7 @@ export class Planner {
     this.#nodes.clear()
     this.#counts = new ServiceCounts(new PlacementPolicies(() => this.#modules.view()))
     this.#pending = new TaskQueue(groupOf)
+    this.#watchers = new WatcherIndex(view)
     this.#inFlight.clear()
     this.#successors.clear()
     this.#reservations = this.#newReservations()
@@ -122,6 +125,7 @@ export class Planner {
   }
 
   #onEvent(event: StoreEvent): void {
+    this.#watchers?.observe(event)
     if (this.#counts.policies?.observe(event)) this.#retryUnschedulable()
     if (event.kind === 'task') {
       if (event.action === 'remove') {
@@ -201,12 +205,18 @@ export class Planner {
     if (this.#pending.hasWaiting) this.#modules.onRetry()
   }
 
+  #state(nowMs: number): SchedulingState & { readonly view: ReadView } {
+    const view = this.#modules.view()
+    const affinity = this.#watchers?.isEmpty ? undefined : new StackAffinity(view)
+    return { view, nodes: this.#nodes, counts: this.#counts, nowMs, affinity }
+  }
+
   /** Places some of the tasks that are due. Call `finish` when the writes have been made. */
   plan(now: Timestamp, isTimeUp?: () => boolean): TaskWrite[] {
     const nowMs = clusterMs(now)
     this.arrived = 0
     const writes: TaskWrite[] = []
-    const state = { view: this.#modules.view(), nodes: this.#nodes, counts: this.#counts, nowMs }
+    const state = this.#state(nowMs)
     const volumes = new VolumePlacement(state.view)
     const place = (task: Task, node: NodeInfo): void => {
       const assigned = assign(task, node, now)
@@ -231,7 +241,8 @@ export class Planner {
         const isSuccessor = this.#successors.get(task.predecessorId) === task.id
         const predecessor = isSuccessor ? state.view.get('task', task.predecessorId) : null
         if (predecessor !== null) this.#nodes.get(predecessor.nodeId)?.forget(predecessor.id)
-        const isFree = !this.#inherit(task) && constraint.kind === 'none' && predecessor === null
+        const isInSet = state.affinity?.setOf(task.serviceAnnotations?.name ?? '') !== undefined
+        const isFree = !this.#inherit(task) && constraint.kind === 'none' && predecessor === null && !isInSet
         const choice = chooseImported?.(task) ?? (isFree ? null : chooseNode(task, constraint, state))
         if (choice === null) tasks.push(task)
         else if (choice.node === null) leavePending(task, 'isRoutine' in constraint ? '' : choice.reason)
@@ -268,7 +279,7 @@ export class Planner {
 
   /** Where one more task would go. It reserves nothing. */
   probe(task: Task, now: Timestamp): Choice {
-    const state = { view: this.#modules.view(), nodes: this.#nodes, counts: this.#counts, nowMs: clusterMs(now) }
+    const state = this.#state(clusterMs(now))
     return chooseNode(task, new VolumePlacement(state.view).constraintOf(task), state)
   }
 

@@ -11,6 +11,7 @@ import { lackOfSpace } from '../volume-model/free-space.js'
 import { groupHomeObstacle } from '../volume-model/groups.js'
 import type { VolumeConstraint } from '../volume-model/placement.js'
 import { sizeObstacle } from '../volume-model/sizes.js'
+import type { StackAffinity, TaskCount } from '../volume-model/stack-affinity.js'
 import { newHomeCandidates } from './new-home.js'
 
 /** The nodes as the scheduler sees them at one moment. */
@@ -19,6 +20,8 @@ export interface SchedulingState {
   readonly nodes: ReadonlyMap<string, NodeInfo>
   readonly counts: ServiceCounts
   readonly nowMs: number
+  /** Absent if no service has the label for it. */
+  readonly affinity?: StackAffinity | undefined
 }
 
 /** A node, or the reason why there is none. */
@@ -29,8 +32,10 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
   const own = task.nodeId === '' ? null : state.nodes.get(task.nodeId)
   const all = own === null ? [...state.nodes.values()] : own ? [own] : []
   switch (constraint.kind) {
-    case 'none':
-      return bestOf(all, task, state)
+    case 'none': {
+      const choice = bestOf(nodesOfSet(all, [task], state), task, state)
+      return choice.node === null ? bestOf(all, task, state) : choice
+    }
     case 'wait':
       return { node: null, reason: constraint.reason }
     case 'home': {
@@ -56,7 +61,9 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
         sizeObstacle(node, constraint.sizeBytes) ??
         lackOfSpace(node, constraint.sizeBytes, constraint.volumes)
       const possible = all.filter((n) => hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !obstacleOn(n))
-      for (const candidates of newHomeCandidates(possible, constraint)) {
+      const colocated = state.affinity ? constraint.preference().tasks.map((other) => other.task) : []
+      const preferredNodes = nodesOfSet(possible, [task, ...colocated], state)
+      for (const candidates of newHomeCandidates(possible, constraint, preferredNodes)) {
         const choice = bestOf(candidates, task, state)
         if (choice.node !== null) return choice
       }
@@ -77,6 +84,16 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
     case 'prefer':
       return preferred(task, constraint, state) ?? bestOf(all, task, state)
   }
+}
+
+/** Those of the nodes on which the affinity set of one of the tasks should run; none if they are in no set. */
+function nodesOfSet(nodes: readonly NodeInfo[], tasks: readonly Task[], state: SchedulingState): NodeInfo[] {
+  const set = state.affinity?.setOf(...tasks.map((task) => task.serviceAnnotations?.name ?? ''))
+  if (!set) return []
+  // Unlike the store, the scheduler's nodes have the tasks that this pass has placed.
+  const count: TaskCount = (service, { id }) => state.nodes.get(id)?.tasksOfService(service.id) ?? 0
+  const best = new Set(state.affinity!.bestNodes(set, count).map(({ id }) => id))
+  return nodes.filter(({ node }) => best.has(node.id) && !node.status?.unresponsive)
 }
 
 /** Null if the task has to leave its data. */

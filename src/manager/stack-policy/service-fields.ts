@@ -83,6 +83,8 @@ const COMPOSE: Fields<ComposeOptions> = {
   mayComplete: 'allowed',
   exitIsFinal: 'allowed',
   resolvesToSelf: 'allowed',
+  // It becomes a name in DNS, which another stack's task may have.
+  initialHostname: refused('InitialHostname'),
   links: 'allowed',
   // The other service may be an admin's, with access to the host.
   networkService: refused('NetworkService'),

@@ -1,4 +1,5 @@
 // What the condition of a service means for a deployment or a revision. Pure.
+
 import {
   DeploymentStep,
   RestartCondition,
@@ -27,6 +28,7 @@ import {
   serviceCondition,
   stackOf,
   stackRevisions,
+  withoutConstantHostname,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { nameOf, serviceNamed, servicesOf, specNamed } from './steps.js'
@@ -143,7 +145,11 @@ export function hasFailedSince(view: ReadView, revision: StackRevision, base: St
   return revision.services.some((spec) => {
     const service = serviceNamed(view, revision.stack, nameOf(spec))
     if (!service) return false
-    const isOfRevision = (task: Task): boolean => equal(storedSpec({ ...spec, task: task.spec }).task, spec.task)
+    const isOfRevision = (task: Task): boolean =>
+      equal(
+        storedSpec({ ...spec, task: task.spec && withoutConstantHostname(task.spec, spec.task, service) }).task,
+        spec.task,
+      )
     const hasFailed = view.tasksOfService(service.id).some((task) => isNewFailure(task) && isOfRevision(task))
     return hasFailed && !equal(specNamed(base, nameOf(spec))?.task, spec.task)
   })

@@ -3,6 +3,7 @@
 import { type Node, NodeState, type Volume, VolumeState } from '#proto'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
+import { serviceName } from '../placement/placement-labels.js'
 import type { ReadView } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
 import { VOLUME_STANDBY, type VolumeUse } from './contract.js'
@@ -11,6 +12,7 @@ import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { type HomeChange, requiredTasks } from './required-tasks.js'
 import { currentCopy, needsConversion, sizeObstacle, wantedSizeBytes } from './sizes.js'
+import { affinityAfterFailover } from './stack-affinity.js'
 import { standbyStatus } from './standby-state.js'
 import { affinityObstacle, objectionTo } from './target-checks.js'
 import { homeUses } from './uses.js'
@@ -27,20 +29,25 @@ export const standbySupportObstacle = (node: Node): string | null =>
     ? sizeObstacle(node, 1)
     : `${hostnameOf(node)} runs a Shoal without standbys: upgrade it to ${versionNeededFor(VOLUME_STANDBY)}`
 
-/** The suitable node with the fewest homes and standbys, other than the present standby. The home has to be working. */
+/**
+ * The suitable node with the fewest homes and standbys, other than the present standby. A node that keeps an affinity set
+ * together comes first. The home has to be working.
+ */
 export function chooseStandby(view: ReadView, index: VolumeIndex, volume: Volume): StandbyChoice {
   const size = currentCopy(index, volume)?.size
   const unsupported = standbySupportObstacle(view.get('node', volume.home)!)
   if (unsupported) return { node: null, reason: unsupported }
   if (!size) return { node: null, reason: 'it has no size yet', needsConversion: true }
   const volumes = view.list('volume')
+  const users = index.services(volumeName(volume)).map(({ service }) => serviceName(service))
+  const affinityTo = affinityAfterFailover(view, volume, users)
   const ranked = view
     .list('node')
     .filter(
       ({ id, status }) => id !== volume.home && id !== volume.standby?.nodeId && status?.state === NodeState.NODE_READY,
     )
     .map((node) => ({ node, load: volumes.filter((v) => v.home === node.id || v.standby?.nodeId === node.id).length }))
-    .sort((a, b) => a.load - b.load)
+    .sort((a, b) => affinityTo(b.node) - affinityTo(a.node) || a.load - b.load)
   const obstacle = (node: Node, change: HomeChange): string | null =>
     nodeObstacle(view, index, volume, node, change) ?? lackOfSpace(node, size.sizeBytes, volumes)
   const forAll = ranked.find(({ node }) => obstacle(node, 'move') === null)

@@ -22,6 +22,7 @@ import { asGroup, asMember, groupNameConflict } from '../volume-model/groups.js'
 import { ambiguousMessage, newVolume, requireNoMove, saveVolume, withNewCopy } from '../volume-model/homes.js'
 import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
 import { sizeObstacle, wantedSizeBytes } from '../volume-model/sizes.js'
+import { StackAffinity } from '../volume-model/stack-affinity.js'
 import {
   isUnplaced,
   orphanedStandby,
@@ -59,7 +60,9 @@ export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, ne
       tx.create('volume', asMember(newVolume(newId(), member, labels), name))
     if (group.home !== '') continue
     const users = tasks.filter((task) => volumeUses(task).some((use) => use.group === name))
-    const node = chooseHome(tx, group, { users, nodeId: request.nodeId })
+    const affinity = new StackAffinity(tx, request.services)
+    const set = affinity.setOf(...users.map((task) => task.serviceId))
+    const node = chooseHome(tx, group, { users, nodeId: request.nodeId, preferred: set ? affinity.bestNodes(set) : [] })
     saveVolume(tx, withNewCopy(index, group, { node, origin: group.origin, copyId: newId() }))
   }
 }
@@ -116,11 +119,15 @@ const creationLabels = ({ labels }: VolumeUse, stack: string): Record<string, st
   [STACK_LABEL]: stack,
 })
 
-/** Chooses the node that has data of the group's tasks, or else the suitable node with the fewest tasks. */
+/** Chooses the node that has data of the group's tasks, or else the suitable node with the fewest tasks, a `preferred` one first. */
 function chooseHome(
   tx: Transaction,
   group: Volume,
-  { users, nodeId }: { readonly users: readonly Task[]; readonly nodeId: string },
+  {
+    users,
+    nodeId,
+    preferred,
+  }: { readonly users: readonly Task[]; readonly nodeId: string; readonly preferred: readonly Node[] },
 ): Node {
   const name = volumeName(group)
   const required = tx.get('node', nodeId) ?? nodeWithData(tx, users)
@@ -130,9 +137,10 @@ function chooseHome(
       'noHome',
       `${name} may be on ${hostnameOf(unreported)}, which has not reported to the leader yet: try again`,
     )
+  const isPreferred = ({ id }: Node): number => Number(preferred.some((node) => node.id === id))
   const ranked = (required ? [required] : tx.list('node'))
     .map((node) => ({ node, tasks: tx.tasksOfNode(node.id).filter(isWanted).length }))
-    .sort((a, b) => a.tasks - b.tasks)
+    .sort((a, b) => isPreferred(b.node) - isPreferred(a.node) || a.tasks - b.tasks)
   const best = ranked.find(({ node }) => homeObstacle(tx, group, users, node) === null)
   if (best) return best.node
   const reasons = ranked.slice(0, 3).map(({ node }) => homeObstacle(tx, group, users, node))

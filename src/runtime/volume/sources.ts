@@ -1,5 +1,6 @@
 // Fills this host's volumes with versions of their sources (docs/internals/project-data.md).
 
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { existsSync, statfsSync } from 'node:fs'
 import { opendir, realpath, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -116,11 +117,14 @@ export class VolumeSources {
         )
     })
     await this.#locked(name, async (directory) => {
+      const path = directory.partialPath(id)
       const IsData =
         before.sizeBytes > SMALL_SOURCE_BYTES ||
         before.modifiedMs > source.startedMs ||
-        (await treeDigest({ path: directory.partialPath(id) })) !== info.Digest
-      const stored = await this.#commit(reference, directory, { ...info, IsData, Replaces: true })
+        (await treeDigest({ path, excludes: isDesktopFile })) !== info.Digest
+      // The command leaves out the files of the Finder and of Windows, and the host's copy has them.
+      const Digest = IsData ? info.Digest : await treeDigest({ path })
+      const stored = await this.#commit(reference, directory, { ...info, Digest, IsData, Replaces: true })
       if (!(await this.#install(reference, directory, stored)))
         throw conflict('volumeInUse', `a container uses volume ${name}: stop it`)
     })

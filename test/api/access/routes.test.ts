@@ -38,6 +38,7 @@ const FOR_VIEWERS = [
 const FOR_DEPLOYERS = [
   ...FOR_VIEWERS,
   ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
+  ...withMethod('GET', '/shoal/stacks/:name/image/user'),
   ...withMethod('GET', '/shoal/stacks/:name/image/volumes /shoal/stacks/:name/nodes /shoal/stacks/:name/files'),
   'POST /shoal/stacks/:name/files',
   ...withMethod('POST', '/shoal/services/:id/forward /shoal/services/:id/run'),

@@ -302,3 +302,18 @@ test("the file's constraints choose the node of an absolute path", async (t) => 
   ])
   await t.throwsAsync(hostsOf(classify([on('w1', '/srv/x'), on('m1', '/srv/x')])), { message: /no node meets all/ })
 })
+
+test('a path has one volume however it is reached, also one that was named after a link', (t) => {
+  const links = { '/current': '/p', '/p/link': '/p/data' }
+  const realPath = (path: string): string =>
+    Object.entries(links).reduce((real, [link, target]) => real.replace(new RegExp(`^${link}(?=/|$)`), target), path)
+  const volumeOf = (source: string, existing?: string): string | undefined => {
+    const { project } = classify([[]])
+    const volumes = new Map(existing ? [[`${project.name}_${stableName(existing)}`, { 'shoal.path': `${existing}/` }]] : [])
+    return classify([[`${source}:/data`]], { realPath, volumes }).mounts[0]!.mount.source
+  }
+  t.is(volumeOf('../current/data'), stableName('./data'))
+  t.is(volumeOf('./data', '../current/data'), stableName('../current/data'))
+  t.is(volumeOf('./data', './link'), stableName('./link'))
+  t.is(volumeOf('./link', './data'), stableName('./data'))
+})

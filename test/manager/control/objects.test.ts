@@ -59,7 +59,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         quotaConstraints: [],
         appliesExtendedTimeout: false,
         survivalRisk: null,
-        addressJob: null,
+        addressJob: null, hostname: '',
       })
     })
   await put('abc111', 'one')

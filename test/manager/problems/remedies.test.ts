@@ -244,6 +244,15 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
       tx,
     )
   }),
+  apart_from_stack: all(
+    ...['proxy', 'web'].map((name) =>
+      service(name, [], {
+        spec: { annotations: { name, labels: { [STACK_LABEL]: 'shop', 'shoal.placement.with-stack': 'true' } } },
+      }),
+    ),
+    task('proxy.1', 'w1'),
+    task('web.1', 'w2'),
+  ),
   would_not_survive: all(
     labelled({ 'shoal.survive': 'host' }),
     serviceFields('web', {

@@ -67,6 +67,8 @@ function drawService(
     ...(!base.kind && chance(rng, 0.3) && pick(rng, FURTHER_KEYS)),
     ...(!base.kind && chance(rng, 0.8) && { deploy: monitor }),
   }
+  // A service that sees its host keeps the project on one node. A deployer may not have one.
+  if (mayBuild && 'tmpfs' in more) Object.assign(more, { pid: 'host' })
   const service: ServiceDefinition = {
     ...base,
     ...(mayBuild && chance(rng, 0.15) && { build: pick(rng, ['unnamed', 'named'] as const) }),

@@ -1,3 +1,4 @@
+import { changedHostnames, separatedServices } from './checks/one-host.js'
 import type { Simulation } from '../simulation.js'
 import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
@@ -231,7 +232,7 @@ export class Operator {
 
   async #checkTasks(stack: StackModel, limitMs: number): Promise<void> {
     const { sim } = this
-    await eventually(sim, limitMs, () => [...wrongTasks(sim, stack), ...stoppedServices(sim, stack)][0])
+    await eventually(sim, limitMs, () => [wrongTasks, stoppedServices, changedHostnames, separatedServices].flatMap((check) => [...check(sim, stack)])[0])
     observeData(sim, stack)
     stack.record(sim.clock.now())
   }

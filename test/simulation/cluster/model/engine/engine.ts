@@ -86,5 +86,6 @@ export class SimulatedEngine implements Engine {
   confinement = async () => ({ modules: [], warnings: [] })
   logDrivers = async () => ['json-file']
   devices = async () => ({ specDirs: [], devices: [], gpus: [], hasGpuDriver: false, warnings: [] })
+  imageAccounts = () => unmodelled(this.daemon.host.sim, 'imageAccounts')
   runBuildCommand = () => unmodelled(this.daemon.host.sim, 'runBuildCommand')
 }

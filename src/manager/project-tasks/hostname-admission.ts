@@ -1,0 +1,27 @@
+import type { Service } from '#proto'
+import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
+import type { ServiceChange } from '../feature/index.js'
+import { badSpec, CONSTANT_HOSTNAMES, constantHostname, managersSupport } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+
+/**
+ * Stores a service's constant host name. The initial one of a takeover is moved out of the specification, so that later
+ * deploys see no difference. @throws invalid `badSpec`
+ */
+export function withStoredHostname(view: ReadView, { old, next }: ServiceChange): Service {
+  const initial = next.spec?.task?.container?.host?.compose?.initialHostname ?? ''
+  if (initial !== '' && !isGeneratedHostname(initial))
+    throw badSpec(`invalid InitialHostname ${JSON.stringify(initial)}: use 12 hexadecimal digits, or set Hostname`)
+  const service = initial === '' ? next : withoutInitialHostname(next)
+  if (service.hostname !== '' || !managersSupport(view, CONSTANT_HOSTNAMES)) return service
+  // The old specification comes first, since its task loses the name if the service gets more replicas.
+  const hostname = initial || (old && constantHostname(view, old)) || constantHostname(view, service)
+  return hostname === '' ? service : { ...service, hostname }
+}
+
+function withoutInitialHostname(service: Service): Service {
+  const task = service.spec!.task!
+  const host = task.container!.host!
+  const container = { ...task.container!, host: { ...host, compose: { ...host.compose!, initialHostname: '' } } }
+  return { ...service, spec: { ...service.spec!, task: { ...task, container } } }
+}
