@@ -45,10 +45,10 @@ async function deploy(name: string, services: Record<string, object>): Promise<v
 async function requireRoutes(step: string): Promise<void> {
   const get = async (name: string): Promise<string> => {
     const args = ['wget', '-qO-', '-T', '3', '--header', `Host: ${name}.test`, `http://${m1.address}:8080/`]
-    return (await run('/bin/busybox', args)).stdout.trim()
+    return (await run('nsenter', [`--net=/run/netns/${m1.netns}`, '/bin/busybox', ...args])).stdout.trim()
   }
   for (const name of Object.values(ROUTED))
-    await until(`Traefik routes to ${name} ${step}`, async () => (await get(name)) === name, TIMEOUT_MS)
+    await until(`Traefik routes to ${name} ${step}`, TIMEOUT_MS / 1000, async () => (await get(name)) === name)
   console.log(`${step}: Traefik routes to ${Object.keys(ROUTED).join(', ')}`)
 }
 
@@ -77,7 +77,7 @@ try {
 
   const { NodeID } = (await tasks(m1, 'edge_proxy')).find((task) => task.DesiredState === 'running')!
   const host = (await ok(m1, 'node', 'inspect', '--format', '{{.Description.Hostname}}', NodeID!)).trim()
-  await l.powerOff(l.host(host))
+  await l.kill(l.host(host))
   await requireRoutes(`after the loss of ${host}`)
 } finally {
   await l.down()

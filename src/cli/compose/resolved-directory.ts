@@ -1,7 +1,8 @@
 // Finds the projects that were started through a symbolic link when Shoal still resolved the working directory.
-import { STACK_LABEL } from '../../common/index.js'
+import { ApiError } from '../../common/api/engine-client.js'
+import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import { type Container, LABEL, type Project } from '../../compose/index.js'
-import { type Api, ApiError } from '../api.js'
+import type { Api } from '../api.js'
 
 type Identity = Pick<Project, 'name' | 'directory'>
 type Labelled = { readonly Labels?: Readonly<Record<string, string>> | null }

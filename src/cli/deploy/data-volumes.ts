@@ -1,11 +1,12 @@
 // The requests that create a project's volumes before its services, and ask about their contents.
+import { isOwnLabel, isVirtualHost, WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
 import { randomBytes } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
-import type { Project } from '../../compose/index.js'
+import type { Project, Service } from '../../compose/index.js'
 import { type FindFile, STACK, serviceSpec } from '../../compose/stack/index.js'
 import { Exit } from '../command.js'
 import type { DeployContext } from './contract.js'
@@ -37,12 +38,34 @@ function placementSpec(project: Project, name: string): object {
   const { Name, Mode, EndpointSpec, TaskTemplate } = serviceSpec(project, name, noFile)
   const { Image, Mounts, HostConfig } = TaskTemplate.ContainerSpec as Record<string, unknown>
   const { Resources, Placement } = TaskTemplate as Record<string, unknown>
+  const affinity = affinityFields(project, project.services[name]!)
   return {
     Name,
-    Labels: { [STACK.namespace]: project.name },
+    Labels: { ...affinity.serviceLabels, [STACK.namespace]: project.name },
     Mode,
     EndpointSpec,
-    TaskTemplate: { ContainerSpec: { Image, Mounts, HostConfig }, Resources, Placement },
+    TaskTemplate: {
+      ContainerSpec: { Image, Mounts, HostConfig, Labels: affinity.labels, Env: affinity.env },
+      Resources,
+      Placement,
+      Networks: affinity.networks,
+    },
+  }
+}
+
+/** What puts a service into an affinity set, whose node a new home should be. Only its external networks exist already. */
+function affinityFields({ networks }: Project, service: Service) {
+  const pick = (labels: Service['labels'], test: (key: string) => boolean): Record<string, string> =>
+    Object.fromEntries(Object.entries(labels ?? {}).filter(([key]) => test(key)))
+  return {
+    serviceLabels: pick(service.deploy?.labels, (key) => key === WITH_STACK_LABEL),
+    labels: pick(service.labels, isOwnLabel),
+    env: Object.keys(service.environment ?? {})
+      .map((key) => `${key}=`)
+      .filter(isVirtualHost),
+    networks: Object.keys(service.networks ?? {}).flatMap((key) =>
+      networks[key]?.external ? { Target: networks[key].name } : [],
+    ),
   }
 }
 

@@ -87,7 +87,7 @@ const domain = (value: string | null): LabelEdit[] => [
 
 test('an edit keeps comments, tags, the forms of values and line ends', (t) => {
   for (const label of ['shoal.domain: old.test', '- shoal.domain=old.test'])
-    for (const lineEnd of ['\n', '\r\n']) {
+    for (const lineEnd of ['\n', '\r\n', '\r']) {
       const text = `# ours
 services:
   web:

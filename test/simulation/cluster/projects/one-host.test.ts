@@ -1,4 +1,5 @@
 // What a deployed project keeps of Compose on one host, and of the laptop that it comes from. The simulated laptop is a Mac.
+import { TaskState } from '#proto'
 import { chmodSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import { stringify } from 'yaml'
@@ -98,7 +99,12 @@ testOn('m1', 'the tasks of a project from before an upgrade stay, and pass their
   await sim.clock.sleep(30_000)
   await project.succeed('service scale shop_scaled=1')
   t.is(hostname(task(sim, 'shop_scaled')), 'c'.repeat(12))
-  t.is(hostname(await replaced(sim, 'shop_crashed', (old) => old.end(1))), 'a'.repeat(12))
+  const crash = ({ id }: Container) =>
+    sim.leaderStore().update((tx) => {
+      const old = tx.get('task', id)!
+      tx.update('task', { ...old, status: { ...old.status!, state: TaskState.TASK_FAILED } })
+    })
+  t.is(hostname(await replaced(sim, 'shop_crashed', crash)), 'a'.repeat(12))
 })
 
 testOn('m1 w1', "a takeover keeps the container's host name, and the next deploy changes nothing", async (t, sim) => {
