@@ -57,6 +57,9 @@ try {
   const tar = pack()
   tar.entry({ name: 'bin/busybox', mode: 0o755 }, readFileSync('/bin/busybox'))
   tar.entry({ name: 'traefik', mode: 0o755 }, readFileSync(program))
+  // A build without libraries may still name the dynamic loader.
+  const loader = /\/lib\w*\/ld-linux[\w.-]+/.exec(readFileSync(program).toString('latin1', 0, 8192))?.[0]
+  if (loader) tar.entry({ name: loader.slice(1), mode: 0o755 }, readFileSync(loader))
   tar.finalize()
   const query = new URLSearchParams({ fromSrc: '-', repo: image })
   await call(m1.socket, 'POST', `/images/create?${query}`, { stream: Readable.from(tar) })

@@ -1,8 +1,8 @@
 // Decides what a deploy does with a writable source (docs/reference/project-data.md). Pure.
 
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { SMALL_SOURCE_BYTES, type SourceContents, type SourceVersion } from '../../common/rules/volume-source.js'
 import type { DataFlags } from './contract.js'
-import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import type { LocalSource } from './local-source.js'
 
 /** What the decision needs to know about the local path. Only `digest` reads files. */

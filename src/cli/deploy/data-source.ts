@@ -2,6 +2,7 @@
 
 import { lstatSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import {
   SMALL_SOURCE_BYTES,
   type SourceStatus,
@@ -16,7 +17,6 @@ import { projectHosts } from './compose-host.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { type Decision, decide, type LocalFacts, versionPermissions } from './data-decision.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
-import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { type LocalSource, resolveSource, scanSource, Unreadable } from './local-source.js'
 import type { HostCopy } from './takeover-mounts.js'
 

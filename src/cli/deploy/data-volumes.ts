@@ -1,10 +1,11 @@
 // The requests that create a project's volumes before its services, and ask about their contents.
-import { isOwnLabel, isVirtualHost, WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
+
 import { randomBytes } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
+import { isOwnLabel, isVirtualHost, WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
 import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
 import type { Project, Service } from '../../compose/index.js'
 import { type FindFile, STACK, serviceSpec } from '../../compose/stack/index.js'

@@ -11,9 +11,9 @@ import {
   treeDigest,
   walkTree,
 } from '../../common/directory-tree.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { isSystemPath, isWithin } from '../../common/rules/mount-paths.js'
 import { Exit } from '../command.js'
-import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { accessWarnings, type Ownership, ownershipOf, type PathUser } from './local-owners.js'
 import { type ArchiveOptions, archiveTree } from './tree-archive.js'
 

@@ -1,6 +1,6 @@
 // Which services run on one node with a service that watches its host, and which node that is
 // (docs/reference/placement.md, "Stack affinity"). Pure.
-import { type Node, Service, type ServiceSpec, StepState, type Volume } from '#proto'
+import { MountType, type Node, Service, type ServiceSpec, StepState, type Volume } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
 import { isOwnLabel, isVirtualHost, WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
 import {
@@ -25,7 +25,7 @@ import { sampleTask, volumeUses } from './uses.js'
 
 /** Services that should run on one node. One that a deploy has yet to create has its name as its id. */
 export interface AffinitySet {
-  /** The members with the label. */
+  /** The members with the label; only those with a bind mount, if there are any. */
   readonly watchers: readonly Service[]
   readonly members: readonly Service[]
 }
@@ -160,7 +160,8 @@ export class StackAffinity {
       networksOf(spec).flatMap(({ target }) =>
         isNodeLocalNetwork(target) ? [] : (this.view.byName('network', target)?.id ?? target),
       )
-    const networks = new Set(services.filter(({ spec }) => stackOf(spec) === stack).flatMap(networkIds))
+    const own = services.filter(({ spec }) => stackOf(spec) === stack)
+    const networks = new Set(own.some(mountsHost) ? own.flatMap(networkIds) : [])
     return services.filter(
       (service) =>
         stackOf(service.spec) === stack ||
@@ -172,7 +173,10 @@ export class StackAffinity {
   #add(services: readonly Service[]): void {
     const overlapping = new Set(services.flatMap((service) => this.#byName.get(serviceName(service)) ?? []))
     const members = [...new Set([...services, ...[...overlapping].flatMap((set) => set.members)])]
-    const set = { members, watchers: members.filter(({ spec }) => isWatcher(spec)) }
+    const watchers = members.some(mountsHost)
+      ? members.filter(mountsHost)
+      : members.filter(({ spec }) => isWatcher(spec))
+    const set = { members, watchers }
     for (const member of members) this.#byName.set(serviceName(member), set)
   }
 }
@@ -183,6 +187,10 @@ function canJoin(service: Service): boolean {
   if (isGlobal(service) || stackOf(spec) === '' || labelOf(spec, WITH_STACK_LABEL) === 'false') return false
   return isWatcher(spec) || !(spec?.task?.placement?.preferences.length || spec?.task?.placement?.maxReplicas)
 }
+
+/** Whether a service has the label and a bind mount. Any deployer may set the label, so that alone must not move other stacks. */
+const mountsHost = ({ spec }: Service): boolean =>
+  isWatcher(spec) && (spec?.task?.container?.mounts.some(({ type }) => type === MountType.BIND) ?? false)
 
 function isDiscoverable({ spec }: Service): boolean {
   const { labels = {}, env = [] } = spec?.task?.container ?? {}

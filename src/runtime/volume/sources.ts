@@ -1,6 +1,5 @@
 // Fills this host's volumes with versions of their sources (docs/internals/project-data.md).
 
-import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { existsSync, statfsSync } from 'node:fs'
 import { opendir, realpath, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -14,6 +13,7 @@ import {
   unavailable,
   unlessAborted,
 } from '../../common/index.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { memberLabels } from '../../common/rules/volume-group.js'
 import {
   SMALL_SOURCE_BYTES,

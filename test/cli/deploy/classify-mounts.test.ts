@@ -309,7 +309,9 @@ test('a path has one volume however it is reached, also one that was named after
     Object.entries(links).reduce((real, [link, target]) => real.replace(new RegExp(`^${link}(?=/|$)`), target), path)
   const volumeOf = (source: string, existing?: string): string | undefined => {
     const { project } = classify([[]])
-    const volumes = new Map(existing ? [[`${project.name}_${stableName(existing)}`, { 'shoal.path': `${existing}/` }]] : [])
+    const volumes = new Map(
+      existing ? [[`${project.name}_${stableName(existing)}`, { 'shoal.path': `${existing}/` }]] : [],
+    )
     return classify([[`${source}:/data`]], { realPath, volumes }).mounts[0]!.mount.source
   }
   t.is(volumeOf('../current/data'), stableName('./data'))

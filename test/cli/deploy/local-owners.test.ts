@@ -37,7 +37,13 @@ async function scan(t: ExecutionContext, platform: string, script: string, ...us
 }
 
 test.serial("a Mac's files go to the user of the deepest mount, also if the path is missing", async (t) => {
-  const nested = await scan(t, 'darwin', 'mkdir -p data/db; touch data/a data/db/b', use(472), use(999, { subpath: 'db' }))
+  const nested = await scan(
+    t,
+    'darwin',
+    'mkdir -p data/db; touch data/a data/db/b',
+    use(472),
+    use(999, { subpath: 'db' }),
+  )
   t.is(nested.owners, '472/472 472/472 999/999 999/999')
   t.regex(nested.warnings, /^s472 runs as user 472 and cannot write to \.\/data\/db,[^\n]*$/)
   t.like(await scan(t, 'darwin', ':', use(472)), { owners: '472/472', warnings: '' })
@@ -56,7 +62,10 @@ test.serial('the owner of read-only files counts as a change only if the user ne
 test.serial('on Linux the owners stay, and a user without access gets a warning', async (t) => {
   const warnings = async (script: string, user: PathUser) => (await scan(t, 'linux', script, user)).warnings
   t.like(await scan(t, 'linux', 'mkdir data', use(472)), { owners: 'local', ownersKey: '' })
-  t.regex(await warnings('mkdir data', use(472)), /cannot write to \.\/data, which has the owner \d+:\d+ and the mode 755/)
+  t.regex(
+    await warnings('mkdir data', use(472)),
+    /cannot write to \.\/data, which has the owner \d+:\d+ and the mode 755/,
+  )
   t.regex(await warnings(':', use(472)), /cannot write to \.\/data, which is missing/)
   t.regex(await warnings('mkdir -m 777 data; touch data/db', use(472)), /cannot write to \.\/data\/db,/)
   t.is(await warnings('mkdir -m 777 data; touch data/.DS_Store data/a; chmod 444 data/a', use(472)), '')

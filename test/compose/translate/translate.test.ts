@@ -124,12 +124,17 @@ test('stack deploy refuses a bridge and a name with a dot by their lines', (t) =
 
 test('a service that sees the others only on its own host keeps the project on its node', (t) => {
   const label = (keys: string, other = 'restart: always') =>
-    translated(`a: {image: a, ${keys}}, b: {image: b, ${other}}`).services.a!.deploy?.labels?.['shoal.placement.with-stack']
+    translated(`a: {image: a, ${keys}}, b: {image: b, ${other}}`).services.a!.deploy?.labels?.[
+      'shoal.placement.with-stack'
+    ]
   const socket = 'volumes: ["/run/user/1000/docker.sock:/tmp/docker.sock:ro"]'
   for (const keys of [socket, 'volumes: ["/var/run/:/var/run:ro"]', 'volumes: ["/:/rootfs:ro"]', 'pid: host'])
     t.is(label(keys), 'true', keys)
   for (const keys of ['network_mode: host', 'extra_hosts: ["host.docker.internal:host-gateway"]'])
-    t.deepEqual([label(keys, 'ports: ["127.0.0.1:5432:5432"]'), label(keys, 'ports: ["5432:5432"]')], ['true', undefined])
+    t.deepEqual(
+      [label(keys, 'ports: ["127.0.0.1:5432:5432"]'), label(keys, 'ports: ["5432:5432"]')],
+      ['true', undefined],
+    )
   t.is(label('volumes: ["/etc/timezone:/etc/timezone:ro", "/sys/fs/cgroup:/sys/fs/cgroup"]'), undefined)
   t.is(label(`${socket}, deploy: {mode: global}`), undefined)
   t.is(label(`${socket}, command: [--providers.swarm]`), undefined)

@@ -59,7 +59,8 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         quotaConstraints: [],
         appliesExtendedTimeout: false,
         survivalRisk: null,
-        addressJob: null, hostname: '',
+        addressJob: null,
+        hostname: '',
       })
     })
   await put('abc111', 'one')

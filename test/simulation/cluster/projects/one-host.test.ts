@@ -1,8 +1,9 @@
 // What a deployed project keeps of Compose on one host, and of the laptop that it comes from. The simulated laptop is a Mac.
-import { TaskState } from '#proto'
+
 import { chmodSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import { stringify } from 'yaml'
+import { TaskState } from '#proto'
 import { FEATURES } from '../../../../src/common/rules/features.js'
 import type { Container } from '../model/container.js'
 import { Checkout } from '../operator/checkout.js'
@@ -73,7 +74,10 @@ testOn('m1 w1', 'one replica keeps its host name through crashes, updates, drain
 testOn('m1', 'the tasks of a project from before an upgrade stay, and pass their host names on', async (t, sim) => {
   const describe = async (features: readonly string[]): Promise<void> => {
     sim.host('m1')!.describe({ features: [...features] })
-    await sim.until('m1 has reported', () => sim.view().list('node')[0]!.description!.features.length === features.length)
+    await sim.until(
+      'm1 has reported',
+      () => sim.view().list('node')[0]!.description!.features.length === features.length,
+    )
   }
   await describe(FEATURES.filter((name) => name !== 'constant-hostnames'))
   const services = { crashed: {}, updated: {}, scaled: {} }
@@ -134,22 +138,45 @@ testOn('m1 m2 m3 w1', 'a service with the socket stays with its project in a mov
   await project.succeed('deploy')
   await sim.clock.sleep(60_000)
   void sim.host(target)!.powerOff(600_000)
-  await sim.until('all have failed over', () => hosts().length === 1 && !['none', target].includes(hosts()[0]!), 180_000)
-  t.deepEqual(sim.problems().filter(({ kind }) => kind === 'apart_from_stack'), [])
+  await sim.until(
+    'all have failed over',
+    () => hosts().length === 1 && !['none', target].includes(hosts()[0]!),
+    180_000,
+  )
+  t.deepEqual(
+    sim.problems().filter(({ kind }) => kind === 'apart_from_stack'),
+    [],
+  )
 })
 
 testOn('m1 w1 w2', "a proxy's node gets the labelled services of another project on its network", async (t, sim) => {
   const network = { networks: { edge: { external: true } }, volumes: { data: {} } }
   const onEdge = { networks: ['edge'], labels: { 'traefik.enable': 'true' } }
-  const edge = checkout(sim, 'edge', { proxy: { ...WATCHER, networks: ['edge'], volumes: [...WATCHER.volumes, 'data:/acme'] } }, network)
+  const edge = checkout(
+    sim,
+    'edge',
+    { proxy: { ...WATCHER, networks: ['edge'], volumes: [...WATCHER.volumes, 'data:/acme'] } },
+    network,
+  )
   await edge.succeed('network create --driver overlay edge')
   await edge.succeed('deploy')
   const [home] = hostsOf(sim, 'edge_proxy')
-  const shop = checkout(sim, 'shop', { web: { ...onEdge, volumes: ['./uploads:/uploads'] }, api: onEdge, plain: { networks: ['edge'] } }, network)
+  const shop = checkout(
+    sim,
+    'shop',
+    { web: { ...onEdge, volumes: ['./uploads:/uploads'] }, api: onEdge, plain: { networks: ['edge'] } },
+    network,
+  )
   shop.write({ 'uploads/f': 'x' })
   await shop.succeed('deploy')
   t.deepEqual(hostsOf(sim, 'shop_web', 'shop_api'), [home])
   t.notDeepEqual(hostsOf(sim, 'shop_plain'), [home])
+
+  const placement = { constraints: [`node.hostname!=${home}`] }
+  const claimant = { networks: ['edge'], deploy: { placement, labels: { 'shoal.placement.with-stack': 'true' } } }
+  await checkout(sim, 'other', { app: claimant }, network).succeed('deploy')
+  await sim.clock.sleep(20_000)
+  t.deepEqual(hostsOf(sim, 'shop_api'), [home], 'the label alone moves no other stack')
 
   await shop.succeed(`volume move shop_data.group ${home === 'w1' ? 'w2' : 'w1'}`)
   const problem = () => sim.problems().find(({ kind }) => kind === 'apart_from_stack')
@@ -159,16 +186,20 @@ testOn('m1 w1 w2', "a proxy's node gets the labelled services of another project
   await sim.until('it has ended', () => !problem() && hostsOf(sim, 'shop_web', 'shop_api').join() === home, 60_000)
 })
 
-testOn('m1 w1 w2', 'a project that is spread comes together once it has the label, but for those that opt out', async (t, sim) => {
-  const optOut = { deploy: { labels: { 'shoal.placement.with-stack': 'false' } } }
-  await checkout(sim, 'shop', { proxy: { ...WATCHER, ...optOut }, web: {}, worker: optOut }).succeed('deploy')
-  t.is(hostsOf(sim, 'shop_proxy', 'shop_web', 'shop_worker').length, 3)
-  const [proxy, worker] = [task(sim, 'shop_proxy'), task(sim, 'shop_worker')]
-  await checkout(sim, 'shop', { proxy: WATCHER, web: {}, worker: optOut }).succeed('deploy')
-  await sim.until('web has moved', () => task(sim, 'shop_web')?.host === proxy.host, 60_000)
-  await sim.clock.sleep(20_000)
-  t.true(task(sim, 'shop_proxy') === proxy && task(sim, 'shop_worker') === worker)
-})
+testOn(
+  'm1 w1 w2',
+  'a project that is spread comes together once it has the label, but for those that opt out',
+  async (t, sim) => {
+    const optOut = { deploy: { labels: { 'shoal.placement.with-stack': 'false' } } }
+    await checkout(sim, 'shop', { proxy: { ...WATCHER, ...optOut }, web: {}, worker: optOut }).succeed('deploy')
+    t.is(hostsOf(sim, 'shop_proxy', 'shop_web', 'shop_worker').length, 3)
+    const [proxy, worker] = [task(sim, 'shop_proxy'), task(sim, 'shop_worker')]
+    await checkout(sim, 'shop', { proxy: WATCHER, web: {}, worker: optOut }).succeed('deploy')
+    await sim.until('web has moved', () => task(sim, 'shop_web')?.host === proxy.host, 60_000)
+    await sim.clock.sleep(20_000)
+    t.true(task(sim, 'shop_proxy') === proxy && task(sim, 'shop_worker') === worker)
+  },
+)
 
 testOn('m1', "the Finder's files are not sent, and restart nothing", async (t, sim) => {
   const project = checkout(sim, 'shop', { web: { volumes: ['./conf:/conf', './site:/site:ro'] } })
@@ -186,18 +217,22 @@ testOn('m1', "the Finder's files are not sent, and restart nothing", async (t, s
   t.notRegex(await project.succeed('deploy'), /WARN/)
 })
 
-testOn('m1', 'behind a symbolic link a project has its name, unless it exists under that of the target', async (t, sim) => {
-  const project = checkout(sim, 'r1', { db: { volumes: ['./data:/data'] } })
-  const link = `${project.directory}/../current`.replace('r1/../', '')
-  symlinkSync('r1', link)
-  await project.succeed('deploy')
-  const db = task(sim, 'r1_db')
-  t.regex(await project.succeed('deploy', { env: { PWD: link } }), /exists as r1.*COMPOSE_PROJECT_NAME=r1/)
-  t.deepEqual(sim.containers(), [db])
+testOn(
+  'm1',
+  'behind a symbolic link a project has its name, unless it exists under that of the target',
+  async (t, sim) => {
+    const project = checkout(sim, 'r1', { db: { volumes: ['./data:/data'] } })
+    const link = `${project.directory}/../current`.replace('r1/../', '')
+    symlinkSync('r1', link)
+    await project.succeed('deploy')
+    const db = task(sim, 'r1_db')
+    t.regex(await project.succeed('deploy', { env: { PWD: link } }), /exists as r1.*COMPOSE_PROJECT_NAME=r1/)
+    t.deepEqual(sim.containers(), [db])
 
-  const next = project.directory.replace(/r1$/, 'r2')
-  renameSync(project.directory, next)
-  rmSync(link)
-  symlinkSync('r2', link)
-  t.regex(await project.succeed('deploy', { cwd: next, env: { PWD: link } }), /^Project current: compose.yaml$/m)
-})
+    const next = project.directory.replace(/r1$/, 'r2')
+    renameSync(project.directory, next)
+    rmSync(link)
+    symlinkSync('r2', link)
+    t.regex(await project.succeed('deploy', { cwd: next, env: { PWD: link } }), /^Project current: compose.yaml$/m)
+  },
+)

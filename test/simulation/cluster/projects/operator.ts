@@ -1,9 +1,9 @@
-import { changedHostnames, separatedServices } from './checks/one-host.js'
 import type { Simulation } from '../simulation.js'
 import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './checks/commands.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage } from './checks/deployers.js'
+import { changedHostnames, separatedServices } from './checks/one-host.js'
 import {
   changesState,
   checkRemedyRuns,
@@ -232,7 +232,14 @@ export class Operator {
 
   async #checkTasks(stack: StackModel, limitMs: number): Promise<void> {
     const { sim } = this
-    await eventually(sim, limitMs, () => [wrongTasks, stoppedServices, changedHostnames, separatedServices].flatMap((check) => [...check(sim, stack)])[0])
+    await eventually(
+      sim,
+      limitMs,
+      () =>
+        [wrongTasks, stoppedServices, changedHostnames, separatedServices].flatMap((check) => [
+          ...check(sim, stack),
+        ])[0],
+    )
     observeData(sim, stack)
     stack.record(sim.clock.now())
   }

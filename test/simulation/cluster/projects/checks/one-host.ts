@@ -15,7 +15,11 @@ class Hostnames extends Map<string, string> {
 }
 
 /** The containers of the servers whose possible releases all pass a test. */
-const serversWith = (sim: Simulation, stack: StackModel, test: (definition: ServiceDefinition) => unknown): Container[] =>
+const serversWith = (
+  sim: Simulation,
+  stack: StackModel,
+  test: (definition: ServiceDefinition) => unknown,
+): Container[] =>
   [...stack.services].flatMap(([service, releases]) =>
     releases.every((release) => release && !release.definition.kind && test(release.definition))
       ? taskContainers(sim, `${stack.name}_${service}`)
