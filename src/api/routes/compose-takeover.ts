@@ -1,6 +1,8 @@
-// The routes with which `shoal deploy` finds and stops a project of `compose up` (docs/internals/project-data.md).
+// The routes that find and stop a project of `compose up`. The leader uses those of the nodes, and the command of 0.5.0
+// those of the managers (docs/internals/projects.md, "Takeover").
 
 import { statSync } from 'node:fs'
+import { realpath } from 'node:fs/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import {
   COMPOSE_PROJECT_LABEL,
@@ -11,6 +13,8 @@ import {
   type ComposeResources,
 } from '../../common/api/compose-host.js'
 import { conflict, isKind, ShoalError } from '../../common/index.js'
+import { isSystemPath } from '../../common/rules/mount-paths.js'
+import { summarizeTree } from '../../common/rules/volume-source.js'
 import type { ContainerView } from '../../engine/index.js'
 import { isRestricted } from '../../manager/index.js'
 import type { NetworkRecord } from '../../overlay/index.js'
@@ -26,6 +30,8 @@ import { CREATE, type CreateBody, localSpec } from './networks.js'
 type P = { Params: { name: string } }
 type Body = { readonly Containers?: string[] | null; readonly Networks?: CreateBody[] | null }
 
+/** How many entries of a mounted directory are examined. */
+const ENTRIES_MAX = 1000
 const LIST_TIMEOUT_MS = 10_000
 /** How long a node waits until the stack's network of the same name is gone, and how often it checks. */
 const RELEASE_TIMEOUT_MS = 30_000
@@ -90,7 +96,7 @@ async function localResources(m: ApiModules, project: string): Promise<ComposeRe
   const { networks, volumes } = m.engine
   const containers = containersOf(m, project)
   return {
-    Containers: containers.map((container) => containerJson(m, container)),
+    Containers: await Promise.all(containers.map((container) => containerJson(m, container))),
     Networks: networksOf(m, project).map((network) => ({
       Name: network.name,
       OtherContainers: networks
@@ -103,7 +109,7 @@ async function localResources(m: ApiModules, project: string): Promise<ComposeRe
   }
 }
 
-const containerJson = (m: ApiModules, { id, name, config, state, mounts }: ContainerView): ComposeContainer => ({
+const containerJson = async (m: ApiModules, { id, name, config, state, mounts }: ContainerView): Promise<ComposeContainer> => ({
   ID: id,
   Name: name,
   Hostname: config.Hostname ?? '',
@@ -111,16 +117,34 @@ const containerJson = (m: ApiModules, { id, name, config, state, mounts }: Conta
     Object.entries(config.Labels ?? {}).filter(([key]) => key.startsWith('com.docker.compose.')),
   ),
   IsRunning: ['running', 'paused', 'restarting'].includes(state.status),
-  Mounts: mounts
-    .filter(({ type }) => type === 'bind' || type === 'volume')
-    .map((mount) => ({
-      Volume: mount.name,
-      Source: mount.source,
-      Destination: mount.destination,
-      IsWritable: mount.rw,
-      Kind: mount.type === 'volume' ? 'directory' : kindOf(m.hostPath?.(mount.source) ?? mount.source),
-    })),
+  Mounts: await Promise.all(
+    mounts
+      .filter(({ type }) => type === 'bind' || type === 'volume')
+      .map(async (mount) => {
+        const path = (mount.type === 'bind' && m.hostPath?.(mount.source)) || mount.source
+        const Kind = mount.type === 'volume' ? 'directory' : kindOf(path)
+        return {
+          Volume: mount.name,
+          Source: mount.source,
+          Destination: mount.destination,
+          IsWritable: mount.rw,
+          Kind,
+          ...(mount.rw && Kind === 'directory' && (mount.type === 'volume' || !isSystemPath(mount.source)) && (await contentsOf(path))),
+        }
+      }),
+  ),
 })
+
+/** Looks at the first entries of a directory. Empty files do not count, since the engine creates them as mount points. */
+async function contentsOf(path: string): Promise<Pick<ComposeMount, 'IsEmpty' | 'SizeBytes'>> {
+  try {
+    const { entries, sizeBytes } = await summarizeTree({ path: await realpath(path) }, ENTRIES_MAX)
+    return { IsEmpty: entries <= ENTRIES_MAX && sizeBytes === 0, SizeBytes: sizeBytes }
+  } catch {
+    // It changes right now, or the volume is not mounted. Either way it may have data.
+    return {}
+  }
+}
 
 function kindOf(path: string): ComposeMount['Kind'] {
   const stats = statSync(path, { throwIfNoEntry: false })

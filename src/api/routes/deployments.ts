@@ -3,6 +3,7 @@ import {
   type DeployedService,
   type Deployment,
   DeployRequest,
+  type DeployResponse,
   type NetworkSpec,
   ObjectKind,
   type ServiceSpec,
@@ -12,14 +13,19 @@ import {
   DEPLOYMENT_LIMITS,
   DEPLOYMENT_STATES,
   type DeploymentJson,
+  PATH_RESULTS,
   STEP_ACTIONS,
   STEP_STATES,
 } from '../../common/api/deployment.js'
+import type { ManifestJson } from '../../common/api/project.js'
+import { type CheckoutJson, PHASE_STATES, type PhaseName, type PlanJson } from '../../common/api/project-plan.js'
+import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
 import { conditionJson } from '../../common/rules/service-condition.js'
 import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
+import { CHECKOUT, MANIFEST, projectRecordJson, projectRequestFrom } from '../convert/project.js'
 import { timeJson } from '../convert/proto.js'
 import { serviceSpecFrom, withHostAddresses } from '../convert/service.js'
 import type { ServiceSpecBody } from '../convert/service-json.js'
@@ -54,6 +60,8 @@ type Body = Optional<{
   RollbackTo: number
   RestorePoint: string
   TimeoutSeconds: number
+  Manifest: Partial<ManifestJson>
+  Checkout: Partial<CheckoutJson>
 }>
 
 const DEPENDENCY = { Name: 'string', Condition: 'string', Optional: 'boolean' } as const
@@ -71,6 +79,8 @@ const BODY = {
   RollbackTo: 'number',
   RestorePoint: 'string',
   TimeoutSeconds: 'number',
+  Manifest: MANIFEST,
+  Checkout: CHECKOUT,
 } as const
 
 /** The deployments of a stack (docs/api.md, "Deployments"). */
@@ -79,6 +89,10 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   const large = { bodyLimit: DEPLOYMENT_LIMITS.bytes }
 
   app.get('/shoal/stacks/:name/capabilities', () => stacks().capabilities())
+
+  app.get<P>('/shoal/stacks/:name/project', async ({ params }) =>
+    projectRecordJson(await stacks().project(params.name)),
+  )
 
   app.get<P>('/shoal/stacks/:name/deployments', async ({ params }) =>
     (await stacks().deployments(params.name)).map(deploymentJson),
@@ -99,14 +113,13 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
 
   app.post<P>('/shoal/stacks/:name/deployments', large, async (http, reply) => {
     const { request, found } = await readRequest(m, http)
-    const Warnings = [...(await stacks().deploy(request)), ...found]
-    return reply.code(201).send({ ID: request.id, Warnings })
+    return reply.code(201).send({ ID: request.id, ...answerJson(await stacks().deploy(request), found) })
   })
 
   app.post<P>('/shoal/stacks/:name/deployments/dry-run', large, async (http) => {
     const { request, found } = await readRequest(m, http)
     const ofLeader = await stacks().dryRun(request)
-    return { Validated: ofLeader !== null, Warnings: [...(ofLeader ?? []), ...found] }
+    return { Validated: ofLeader !== null, ...answerJson(ofLeader, found) }
   })
 
   app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller }, reply) => {
@@ -120,6 +133,15 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
+/** The plan of a project has all warnings, each with a code. */
+function answerJson(response: DeployResponse | null, found: readonly string[]): { Warnings: string[]; Plan?: PlanJson } {
+  const Warnings = [...(response?.warnings ?? []), ...found]
+  if (!response?.plan) return { Warnings }
+  const plan = JSON.parse(response.plan) as PlanJson
+  const ofServices = Warnings.map((Message) => ({ Code: 'service', Message }) as const)
+  return { Warnings, Plan: { ...plan, Warnings: [...plan.Warnings, ...ofServices] } }
+}
+
 const deploymentJson = ({
   id,
   meta,
@@ -128,6 +150,8 @@ const deploymentJson = ({
   error,
   rollbackError,
   dataRestore,
+  project,
+  paths,
 }: Deployment): DeploymentJson => ({
   ID: id,
   CreatedAt: meta ? timeJson(meta.createdAt) : undefined,
@@ -135,6 +159,16 @@ const deploymentJson = ({
   State: DEPLOYMENT_STATES[state],
   Error: error,
   RollbackError: rollbackError,
+  ...(paths.length > 0 && {
+    Paths: paths.map(({ volume, result, message }) => ({
+      Volume: volume,
+      Result: PATH_RESULTS[result],
+      Message: message,
+    })),
+  }),
+  ...(project?.phases.length && {
+    Phases: project.phases.map(({ name, state, message }) => ({ Name: name as PhaseName, State: PHASE_STATES[state], Message: message })),
+  }),
   ...(dataRestore && {
     DataRestore: { ID: dataRestore.id, Volumes: dataRestore.volumes, Complete: dataRestore.isComplete },
   }),
@@ -167,11 +201,16 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
   const filters = [{ key: 'label', values: [`${STACK_LABEL}=${stack}`] }]
   const { objects } = await m.cluster.control().list({ kind: ObjectKind.KIND_SERVICE, filters })
   const stored = new Map(objects.map((o) => [o.service!.spec!.annotations?.name, o.service!.spec]))
+  if (body.Checkout && !body.Manifest) throw invalid('badBody', 'deployment.Checkout needs a Manifest')
+  // The takeover removes the networks of `compose up`, whose names the stack gets.
+  const replaced = m.engine.networks
+    .networks()
+    .flatMap((n) => (body.Manifest && n.scope === 'local' && n.labels[COMPOSE_PROJECT_LABEL] === stack ? n.name : []))
   const services: DeployedService[] = []
   for (const service of Services ?? []) {
     const json = object<ServiceSpecBody>(service.Spec ?? {}, SERVICE_BODY, 'service')
     const old = stored.get(json.Name ?? '') ?? null
-    const spec = await specFrom(m, json, service.RegistryAuth ?? '', old)
+    const spec = await specFrom(m, json, service.RegistryAuth ?? '', old, replaced)
     const unchangedAt = service.UnchangedAt ? { index: service.UnchangedAt } : null
     const ofVolumes = old ? volumeWarnings(spec, old) : await unnamedVolumeWarnings(m, spec)
     if (!unchangedAt) found.push(...(warnings(ofVolumes, json) ?? []).map((warning) => `${json.Name}: ${warning}`))
@@ -191,12 +230,13 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
       timeoutMs: body.TimeoutSeconds == null ? null : Math.min(body.TimeoutSeconds * 1000, Number.MAX_SAFE_INTEGER),
     },
     services,
-    networks: await Promise.all((Networks ?? []).map((network) => networkFrom(m, network))),
+    networks: await Promise.all((Networks ?? []).map((network) => networkFrom(m, network, replaced))),
     secrets: (Secrets ?? []).map((secret) => secretSpecFrom(secret)),
     configs: (Configs ?? []).map((config) => configSpecFrom(config)),
     restorePoint: body.RestorePoint ?? '',
     prune: body.Prune ?? false,
     retained: body.Retain ?? [],
+    project: body.Manifest ? projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId }) : null,
   })
 }
 
@@ -205,16 +245,17 @@ async function specFrom(
   json: ServiceSpecBody,
   auth: string,
   old: ServiceSpec | null,
+  replaced: readonly string[],
 ): Promise<ServiceSpec> {
   try {
-    return withLabelSettings(withHostAddresses(serviceSpecFrom(await withNetworks(m, json), auth), json, old), old)
+    return withLabelSettings(withHostAddresses(serviceSpecFrom(await withNetworks(m, json, replaced), auth), json, old), old)
   } catch (cause) {
     const { kind, code, message } = ShoalError.from(cause)
     throw new ShoalError(kind, code, `service ${json.Name}: ${message}`, {}, { cause })
   }
 }
 
-async function networkFrom(m: ApiModules, body: CreateBody): Promise<NetworkSpec> {
+async function networkFrom(m: ApiModules, body: CreateBody, replaced: readonly string[]): Promise<NetworkSpec> {
   const name = body.Name ?? ''
   const driver = body.Driver || 'overlay'
   if (PREDEFINED.has(name) || name === 'default')
@@ -224,7 +265,7 @@ async function networkFrom(m: ApiModules, body: CreateBody): Promise<NetworkSpec
       'notForServices',
       `The network ${name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
     )
-  if (m.engine.networks.networks().some((n) => n.scope === 'local' && n.name === name))
+  if (!replaced.includes(name) && m.engine.networks.networks().some((n) => n.scope === 'local' && n.name === name))
     throw conflict('networkNameInUse', `network with name ${name} already exists`)
   checkConfig(body, driver)
   await m.engine.networks.requireDriver(driver)

@@ -146,12 +146,12 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
 }
 
 /** Replaces local network ids by names. Managers know only the predefined networks, by name. */
-export async function withNetworks(m: ApiModules, spec: ServiceSpecBody): Promise<ServiceSpecBody> {
+export async function withNetworks(m: ApiModules, spec: ServiceSpecBody, replaced: readonly string[] = []): Promise<ServiceSpecBody> {
   for (const n of [...(spec.Networks ?? []), ...(spec.TaskTemplate?.Networks ?? [])]) {
     const local = m.engine.networks
       .networks()
       .find((x) => x.scope === 'local' && (x.id === n.Target || x.name === n.Target))
-    if (!local) continue
+    if (!local || replaced.includes(n.Target ?? '')) continue
     if (PREDEFINED.has(local.name)) n.Target = local.name
     else if (local.id === n.Target || !(await isInSwarm(m, local.name)))
       throw forbidden(

@@ -1,108 +1,100 @@
-// Compares one writable source with its volume.
-
-import { lstatSync } from 'node:fs'
-import { basename, join } from 'node:path'
+// Describes a writable path for the leader's plan.
+import { type CheckoutOrigin, checkoutOrigin } from './checkout-origin.js'
 import { isDesktopFile } from '../../common/rules/desktop-files.js'
-import {
-  SMALL_SOURCE_BYTES,
-  type SourceStatus,
-  summarizeTree,
-  type VersionInfo,
-} from '../../common/rules/volume-source.js'
-import { humanSize } from '../../common/size.js'
+import { comparedPermissions, sentForm } from './sent-form.js'
+import { lstatSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import type { CheckoutSource } from '../../common/api/project-plan.js'
+import { SMALL_SOURCE_BYTES, summarizeTree } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
-import { checkoutOrigin } from './checkout-origin.js'
-import { projectHosts } from './compose-host.js'
 import type { DataSource, DeployContext } from './contract.js'
-import { type Decision, decide, type LocalFacts, versionPermissions } from './data-decision.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
 import { type LocalSource, resolveSource, scanSource, Unreadable } from './local-source.js'
-import type { HostCopy } from './takeover-mounts.js'
-
-/** The label of a volume to which nothing was sent. */
-const NO_VERSION = '0000000000000000'
 
 /** A scanned local path. */
-export type LocalData = LocalSource & LocalFacts
-
-/** What a deploy does with a source. */
-export interface SourcePlan {
-  readonly source: DataSource
-  readonly volume: string
-  readonly status: SourceStatus
-  /** Null if the path cannot be read, and is not needed. */
-  readonly local: LocalData | null
-  readonly decision: Decision | { readonly action: 'takeOver'; readonly from: HostCopy }
-  /** The value for the label shoal.source. */
-  readonly version: string
-  /** The name of the file in the volume after the deploy, or null for a directory. */
-  readonly fileName: string | null
+export interface LocalData extends LocalSource, CheckoutOrigin {
+  readonly fingerprint: string
+  /** The path with its files of the Finder and of Windows, if it has any. */
+  readonly whole?: LocalData
+  /** Whether a path below the source exists. */
+  has(path: string): boolean
 }
 
-/** `from` is the host's path that a takeover copies in place of the local one. */
-export async function planSource(
+/** A writable path, and what the leader is told about it. */
+export interface ScannedSource {
+  readonly source: DataSource
+  /** Null if the path cannot be read. */
+  readonly local: LocalData | null
+  readonly json: CheckoutSource
+  /** Whether its volume has neither data nor a service yet. */
+  readonly isNew: boolean
+}
+
+/** Scans a path. A large one is read only if nothing else tells whether it has changed. */
+export async function describeSource(
   deploy: DeployContext,
   project: Project,
-  { source, replaces, from }: { readonly source: DataSource; readonly replaces: boolean; readonly from?: HostCopy },
-): Promise<SourcePlan> {
-  const volume = project.volumes[source.volumeKey]!.name!
-  const status = await sourceStatus(deploy, volume)
-  const { Contents: contents } = status
-  const local = await scanLocal(deploy, project, source).catch((error: unknown) => {
-    // A database's directory often belongs to the container's user.
-    if (!replaces && (from || contents?.State === 'data')) return null
-    if (replaces || !(error instanceof Unreadable)) throw error
-    if (deploy.flags.data === 'empty') return null
-    throw new Exit(1, `${error.message}. To deploy without its contents, use --data empty`)
+  { source, replaces, isMounted }: { readonly source: DataSource; readonly replaces: boolean; readonly isMounted: boolean },
+): Promise<ScannedSource> {
+  const Volume = project.volumes[source.volumeKey]!.name!
+  let error = ''
+  const scanned = await scanLocal(deploy, project, source).catch((caught: unknown) => {
+    // The plan decides whether the path is needed.
+    if (replaces || !(caught instanceof Exit)) throw caught
+    const { data, allowMissing } = deploy.flags
+    if (!(caught instanceof Unreadable)) error = caught.message
+    // With --allow-missing, a path that counts as empty could replace the cluster's files.
+    else if (data !== 'empty' || allowMissing?.length) error = `${caught.message}. A new volume can start without it: use --data empty`
+    return null
   })
-  if (replaces && !local?.exists)
+  if (replaces && !scanned?.exists)
     throw new Exit(1, `--replace ${source.displayPath}: the path does not exist: create it, or leave out the flag`)
-  const plan = { source, volume, status, local, version: newVersionId(), fileName: source.fileName }
-  if (from && !replaces) return { ...plan, decision: { action: 'takeOver', from }, fileName: from.fileName }
-  const isMounted = (await projectHosts(deploy, project.name)).isDeployed && status.WantedVersion !== ''
-  const decision: Decision = local
-    ? await decide(local, contents, { data: deploy.flags.data, replaces, isMounted })
-    : unreadableDecision(source, status)
-  const isNew = decision.action !== 'keep' || (!isMounted && (contents?.State ?? 'empty') !== 'data')
-  if (isNew) for (const warning of (await local?.accessWarnings()) ?? []) deploy.progress.warn(warning)
-  if (decision.action !== 'keep') return { ...plan, decision }
-  // Another label would restart the tasks.
-  const wanted = decision.reason === 'unchanged' ? '' : status.WantedVersion
-  const version = wanted || contents?.Version?.ID || NO_VERSION
-  return { ...plan, decision, version, fileName: storedFileName(source, status) }
-}
-
-/** A new volume starts empty, with the owner and mode of the path if those can be read. */
-function unreadableDecision({ path }: DataSource, { Contents: contents }: SourceStatus): Decision {
-  if ((contents?.State ?? 'empty') !== 'empty') return { action: 'keep', reason: 'data' }
-  return exists(path) ? { action: 'empty' } : { action: 'keep', reason: 'missing' }
-}
-
-/** Whether the cluster has a file or a directory. The local path cannot tell if it is missing. */
-function storedFileName(source: DataSource, { Contents: contents }: SourceStatus): string | null {
-  if (contents?.Version) return contents.Version.FileName || null
-  return contents?.OnlyFile === basename(source.path) ? contents.OnlyFile : null
+  // The plan also explains why the home cannot be asked.
+  const status = scanned && (await sourceStatus(deploy, Volume).catch(() => null))
+  const contents = status?.Contents
+  const version = contents?.Version ?? null
+  const local = scanned && (await sentForm(scanned, version))
+  const isNew = status !== null && !isMounted && contents?.State !== 'data'
+  // Docker Desktop lets a service write to a directory that it has created. So that is sent, for the sake of its owner.
+  const isCreated = isNew && version === null && Boolean(local?.ownersKey)
+  const sent = contents?.State === 'unchanged' ? contents.Version : null
+  const needsDigest =
+    local?.exists &&
+    (local.sizeBytes <= SMALL_SOURCE_BYTES ||
+      (local.sizeBytes === sent?.SizeBytes && local.fingerprint !== sent.LocalFingerprint))
+  const json: CheckoutSource = {
+    Path: source.displayPath,
+    RelativePath: relative(project.directory, source.path),
+    Volume,
+    NewVersion: newVersionId(),
+    Error: error,
+    Exists: local ? local.exists || isCreated : error !== '' || exists(source.path),
+    FileName: source.fileName ?? '',
+    SizeBytes: local?.sizeBytes ?? 0,
+    DiskBytes: local?.diskBytes ?? 0,
+    FileCount: local?.contentFileCount ?? 0,
+    // If a file changes or cannot be read, the upload says so.
+    Digest: needsDigest ? await local.digest().catch(() => '') : '',
+    Permissions: local ? comparedPermissions(local, version?.Permissions ?? '', isMounted) : '',
+    Fingerprint: local?.fingerprint ?? '',
+    Origin: (local?.formerOrigin === version?.Origin ? local?.formerOrigin : local?.origin) ?? '',
+    MissingFile: (local?.exists && contents?.Paths.find((path) => !local.has(path) && !isDesktopFile(path))) || '',
+    Replaces: replaces,
+    IsSent: false,
+  }
+  return { source, local: scanned, json, isNew }
 }
 
 /** Scans a local path, and reads none of its files. */
-export async function scanLocal(
-  deploy: DeployContext,
-  project: Project,
-  source: DataSource,
-  withDesktopFiles = false,
-): Promise<LocalData> {
+export async function scanLocal(deploy: DeployContext, project: Project, source: DataSource, withDesktopFiles = false): Promise<LocalData> {
   const path = resolveSource(source, project.directory)
   // A file that only the cluster has is scanned as a missing directory.
   const fileName = exists(path) ? source.fileName : null
-  const scanned = await scanSource(
-    { ...source, fileName },
-    { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles },
-  )
+  const scanned = await scanSource({ ...source, fileName }, { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles })
   const excludes = withDesktopFiles ? undefined : isDesktopFile
   return {
     ...scanned,
-    isFile: source.fileName !== null,
     // Missing mount points are left out, since a new mount is no local change.
     // If the tree changes right now, a copy fails with the path.
     fingerprint: (await summarizeTree({ path, fileName, excludes }).catch(() => null))?.fingerprint ?? 'changing',
@@ -122,38 +114,3 @@ function exists(path: string): boolean {
   }
 }
 
-/** The record of a version, as far as it describes the local path. */
-export const localInfo = (local: LocalData): Pick<VersionInfo, 'Origin' | 'LocalFingerprint' | 'Permissions'> => ({
-  Origin: local.origin,
-  LocalFingerprint: local.fingerprint,
-  Permissions: versionPermissions(local),
-})
-
-/** Whether the copy is large enough to need `--data` or a confirmation, and no earlier one was. */
-export const needsConfirmation = ({ decision, local, status }: SourcePlan): boolean =>
-  (decision.action === 'copy' || decision.action === 'update') &&
-  local!.diskBytes > SMALL_SOURCE_BYTES &&
-  (status.Contents?.Version?.SizeBytes ?? 0) <= SMALL_SOURCE_BYTES
-
-/** The source's line in the plan. */
-export const planLine = (plan: SourcePlan): string => `Data ${plan.source.displayPath}: ${planText(plan)}`
-
-function planText({ decision, local, status }: SourcePlan): string {
-  const size = humanSize(local?.diskBytes ?? 0, 3)
-  const hasFiles = (status.Contents?.State ?? 'empty') !== 'empty'
-  const former = hasFiles ? ", and keep the cluster's files as a former copy" : ''
-  switch (decision.action) {
-    case 'copy':
-    case 'replace':
-      return `copy ${size}${former}`
-    case 'update':
-      return `changed: copy ${size}, and restart the tasks that mount it`
-    case 'empty':
-      return 'starts empty'
-    case 'takeOver':
-      return `copy ${decision.from.description}${former}`
-    case 'keep':
-      if (decision.reason === 'unchanged') return 'unchanged'
-      return hasFiles ? `keep the data on ${status.Hostname}` : 'starts empty, since the path does not exist'
-  }
-}

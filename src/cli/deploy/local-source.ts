@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import { existsSync, lstatSync, readlinkSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
+import { isPlaceholder } from '../../common/api/project-plan.js'
 import {
   decodeName,
   type Tree,
@@ -45,6 +46,8 @@ export interface LocalSource extends Ownership {
   readonly fileCount: number
   /** Whether files of the Finder or of Windows were left out. */
   readonly hasDesktopFiles: boolean
+  /** The number of files that are neither empty nor placeholders. */
+  readonly contentFileCount: number
   /** A digest of who may read and execute each entry. */
   readonly permissionsDigest: string
   /** Returns a warning for each service that could not use the copy. */
@@ -132,12 +135,12 @@ export function realPath(path: string): string {
   }
 }
 
-type Summary = Pick<LocalSource, 'exists' | 'sizeBytes' | 'diskBytes' | 'fileCount' | 'permissionsDigest' | 'warnings'>
+type Summary = Pick<LocalSource, 'exists' | 'sizeBytes' | 'diskBytes' | 'fileCount' | 'contentFileCount' | 'permissionsDigest' | 'warnings'>
 
 async function summarize(tree: SourcePath, options: ScanOptions): Promise<Summary> {
   const project = realPath(options.projectDirectory)
   const permissions = createHash('sha256')
-  const totals = { sizeBytes: 0, diskBytes: 0, fileCount: 0 }
+  const totals = { sizeBytes: 0, diskBytes: 0, fileCount: 0, contentFileCount: 0 }
   // One example of each kind is enough.
   const warnings = new Map<TreeEntry['type'], string>()
   for await (const entry of walkTree(tree, options.signal)) {
@@ -147,6 +150,7 @@ async function summarize(tree: SourcePath, options: ScanOptions): Promise<Summar
     permissions.update(`${readPermissions(entry)}\n`)
     if (type !== 'directory') totals.fileCount++
     if (type === 'file' && stats) {
+      if (stats.size > 0 && !isPlaceholder(entry.name)) totals.contentFileCount++
       totals.sizeBytes += stats.size
       totals.diskBytes += Math.min(stats.size, stats.blocks * 512)
     }

@@ -4,7 +4,7 @@ import { Exit } from '../command.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { scanSource } from '../deploy/local-source.js'
-import { activeCopy, fetchProjectVolumes, measureVolumes } from '../deploy/project-volumes.js'
+import { activeCopy, fetchProjectVolumes, measureVolumes } from './project-volumes.js'
 
 /** A measurement of a project's data. */
 export interface DataSize {

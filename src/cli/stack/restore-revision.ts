@@ -11,11 +11,13 @@ import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
+import { confirm, isInteractive } from '../deploy/confirm.js'
+import { removalLines } from '../deploy/plan-lines.js'
 import { Poller } from '../polling.js'
 import { confirmPointRestore } from '../volume/points.js'
 import { cancelDeployment } from './cancel.js'
 import { canSubmitDeployment, type DeploymentBody, sizeWarning } from './capabilities.js'
-import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
+import { dryRunDeployment, fetchPlan, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { rollBackFromClient } from './fallback/deploy.js'
 import { fetchRevisions, type Revision, stackPath } from './history.js'
 import { authHeader } from './images.js'
@@ -46,8 +48,6 @@ export async function restoreRevision(
   f: RollbackFlags,
   progress: Progress,
 ): Promise<void> {
-  if (f.force && !f.withData)
-    throw new Exit(1, '--force needs --with-data: a rollback of the services alone does not ask')
   const api = await context.api()
   const revisions = await fetchRevisions(api, stack)
   const named = number === undefined ? undefined : chooseRevision(stack, revisions, number)
@@ -68,11 +68,24 @@ export async function restoreRevision(
   if (data && !isRunByLeader) throw new Exit(1, '--with-data needs a rollback that the managers run: upgrade them')
   if (!isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
   await checkImages(api, stack, plan, f)
-  const isEmpty = !data && plan.services.length + plan.orphans.length === 0
+  const present = revisions.at(-1)!.SourceVersions ?? {}
+  const changedVolumes = Object.entries(revision.SourceVersions ?? {}).flatMap(([volume, version]) =>
+    isRunByLeader && (present[volume] ?? version) !== version ? volume : [],
+  )
+  const isEmpty = !data && changedVolumes.length === 0 && plan.services.length + plan.orphans.length === 0
   if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
   if (data) printDataRollback(context, data)
+  const isProject = services.some(({ Spec }) => (Spec.TaskTemplate.ContainerSpec.HostConfig as { Compose?: object })?.Compose)
+  if (f.force && !f.withData && !isProject)
+    throw new Exit(1, '--force needs --with-data: a rollback of the services alone does not ask')
+  const hasPlan = isProject && isRunByLeader && !isEmpty
+  const ofLeader = hasPlan ? await fetchPlan(api, stack, request, context.warn) : undefined
+  const removals = ofLeader ? removalLines(ofLeader) : []
+  context.cli.out(removals.map((line) => `${printable(line)}\n`).join(''))
+  // The leader repeats them as warnings, for clients that do not read its plan.
+  const warn = (text: string): void => (removals.includes(text) ? undefined : context.warn(text))
   if (f.dryRun) {
-    if (!isEmpty && !(isRunByLeader && (await dryRunDeployment(api, stack, request, context.warn)))) {
+    if (!isEmpty && !(isRunByLeader && (await dryRunDeployment(api, stack, request, warn)))) {
       if (isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
       context.warn(UNVALIDATED_WARNING)
     }
@@ -84,12 +97,14 @@ export async function restoreRevision(
       context.cli,
       `This restarts ${stack} with the services and data of revision ${revision.Revision}. The present data is kept as a restore point.`,
     )
+  else if (removals.length > 0 && !f.force && isInteractive() && !(await confirm({ context, progress }, 'Roll back with these removals?')))
+    throw new Exit(1, 'nothing was rolled back')
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
   if (hasDeployments && (isEmpty || tooLarge)) await cancelDeployment(api, stack)
   if (isEmpty) return
   if (!isRunByLeader)
     return rollBackFromClient({ api, progress, flags: f, warn: context.warn }, { stack, plan, revision, services })
-  const id = await startDeployment(api, stack, request, context.warn)
+  const id = await startDeployment(api, stack, request, warn)
   const poller = new Poller(api, context.warn)
   await followDeployment(poller, { stack, id, detach: f.detach }, progress)
   if (!data) return

@@ -1,6 +1,7 @@
 // Deployments of stacks, as the API serves them (docs/api.md, "Deployments").
 import { invalid } from '../errors.js'
 import type { ConditionJson } from '../rules/service-condition.js'
+import type { PhaseJson } from './project-plan.js'
 import { binarySize } from '../size.js'
 
 /** The size of a deployment's request. */
@@ -46,6 +47,16 @@ export const DEPLOYMENT_STATES = [
 ] as const
 export const STEP_ACTIONS = ['keep', 'create', 'update', 'replace', 'remove'] as const
 export const STEP_STATES = ['pending', 'releasing', 'applied', 'converged', 'failed', 'skipped'] as const
+/** In the order of `PathResult`. */
+export const PATH_RESULTS = ['pending', 'installed', 'unchanged', 'not_rolled_back', 'failed', 'unknown'] as const
+
+/** What a deployment has done with a project's writable path. */
+export interface PathJson {
+  readonly Volume: string
+  readonly Result: (typeof PATH_RESULTS)[number]
+  /** Which files the volume has, and where the others are. "" if there is nothing to report. */
+  readonly Message: string
+}
 
 export interface DeploymentJson {
   readonly ID: string
@@ -58,6 +69,10 @@ export interface DeploymentJson {
   readonly DataRestore?: { readonly ID: string; readonly Volumes: readonly string[]; readonly Complete: boolean }
   /** Once it has ended: the revision to which a rollback with data would undo it, if there is one. Not in a list. */
   readonly DataRevision?: number
+  /** Absent if it concerns no writable path, and before 0.6.0. */
+  readonly Paths?: readonly PathJson[]
+  /** Of a project's deployment that does more than update services. Some go on after it has ended. */
+  readonly Phases?: readonly PhaseJson[]
   /** Not in a list. */
   readonly Services?: readonly StepJson[]
 }

@@ -51,6 +51,7 @@ import { beginRun, isDirty, missingDependencies, newIteration } from '../orchest
 import { checkQuotas } from '../quotas/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
+import { undoneChangeWarnings } from '../projects/service-changes.js'
 import { supersedeDeployment, withAuthor } from '../stacks/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { sampleTask } from '../volume-model/uses.js'
@@ -127,8 +128,9 @@ export class ServiceControl {
     const warnings = await this.store.update((tx) => {
       const from = tx.get('service', request.id)?.spec ?? null
       const warnings = this.updateIn(tx, request, caller)
-      checkQuotas(tx, [{ from, to: tx.get('service', request.id)!.spec }])
-      return warnings
+      const to = tx.get('service', request.id)!.spec
+      checkQuotas(tx, [{ from, to }])
+      return [...warnings, ...undoneChangeWarnings(from!, to!)]
     })
     if (!request.onlyRegistryAuth) warnings.push(...this.featureWarnings(this.store.view(), request.id))
     return { warnings }

@@ -86,10 +86,12 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
       `other tasks may take the room on its standby first${details(refusal)}`,
       "lower the reservations, or keep other services off the standby's node with a constraint",
     )
-  const obstacle = protectionOf(protectionContext(failure), volume).reason
+  const { reason: obstacle, lostSince } = protectionOf(protectionContext(failure), volume)
+  // The first copy and the arming end by themselves.
+  const isPassing = !lostSince && (!volume.isArmed || obstacle === BEING_ARMED)
   return because(
-    `would not fail over${details(obstacle)}`,
-    `${obstacle === BEING_ARMED ? 'wait' : 'correct that'}; \`shoal volume ls --cluster\` shows when it is protected`,
+    `would not fail over${isPassing ? ' yet' : ''}${details(obstacle)}`,
+    `${isPassing ? 'wait' : 'correct that'}; \`shoal volume ls --cluster\` shows when it is protected`,
   )
 }
 

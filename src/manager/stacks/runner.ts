@@ -13,9 +13,11 @@ import { truncated } from '../../common/printable.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { callerNamed } from '../access/index.js'
 import { clusterMs, isDeploying, WorkLoop } from '../objects/index.js'
+import { beginUndo, needsUndo, phaseNamed, phaseObstacle, recordSteps, withServicesDone } from '../projects/phases.js'
+import type { Planner } from '../projects/planner.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { acceptDeployment } from './accept.js'
+import { acceptDeployment, type Validation } from './accept.js'
 import { applySteps } from './apply.js'
 import { auditedUpdate } from './audit.js'
 import type { DeploymentModules } from './contract.js'
@@ -23,6 +25,8 @@ import { type Conditions, conditionsOf } from './convergence.js'
 import { planDataRestore } from './data-restore-plan.js'
 import { requestPointsForSteps } from './deploy-points.js'
 import { endDeployment } from './end.js'
+import { awaitsPaths, errorOfPaths } from './path-results.js'
+import { applyVersions } from './path-versions.js'
 import { planDeployment } from './plan.js'
 import { removeUnusedSpecs, storedRevision, updateWithSpecs } from './revision-specs.js'
 import { decidedRevisions, revisionsWithLateFailures, specsOf } from './revisions.js'
@@ -75,15 +79,15 @@ export class DeploymentRunner {
     this.#loop.kick()
   }
 
-  /** Returns warnings. Other stacks are accepted and deployed meanwhile, unless both have a shared quota. */
-  accept(request: DeployRequest): Promise<string[]> {
+  /** Other stacks are accepted and deployed meanwhile, unless both have a shared quota. */
+  accept(request: DeployRequest, planner?: Planner): Promise<Validation> {
     const { stack } = request
     const quotas = this.modules.store.view().list('stackQuota')
     const sharesQuota = quotas.some(({ id, isShared }) => isShared && matchesStack(id, stack))
-    const accept = async (): Promise<string[]> => {
+    const accept = async (): Promise<Validation> => {
       await this.#mutex.run(async () => this.#accepting.add(stack))
       try {
-        return await acceptDeployment(this.modules, request)
+        return await acceptDeployment(this.modules, request, planner)
       } finally {
         this.#accepting.delete(stack)
         this.#needsCleanUp = true
@@ -127,18 +131,33 @@ export class DeploymentRunner {
 
   async #advance(deployment: Deployment): Promise<void> {
     if (deployment.dataRestore?.isComplete === false) return this.#restoreData(deployment)
+    const obstacle = phaseObstacle(deployment)
+    // A phase before the services has changed none, and one after them does not make them bad.
+    if (obstacle) return obstacle.error ? this.#end(deployment, obstacle.error) : undefined
     const { store, clock } = this.modules
     const view = store.view()
     const steps = stepsOf(view, deployment)
     const watched = steps.filter(({ state }) => state === StepState.STEP_APPLIED || state === StepState.STEP_RELEASING)
-    if (watched.length === 0 && !steps.some(isWaiting)) return this.#finish(deployment, errorOfSteps(steps), steps)
+    if (watched.length === 0 && !steps.some(isWaiting)) return this.#finishSteps(deployment, steps)
     const conditions = await runInSlices(conditionsOf(view, deployment.stack, watched), { clock })
-    const began = deployment.firstStep === 0 ? deployment.meta?.createdAt : deployment.meta?.updatedAt
+    const started = phaseNamed(deployment, 'services')?.startedAt ?? deployment.meta?.createdAt
+    const began = deployment.firstStep === 0 ? started : deployment.meta?.updatedAt
     const elapsedMs = clusterMs(store.now()) - clusterMs(began)
     const blockedMs = this.#timeBlocked(watched, conditions)
     const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
     await this.#storeEnded(deployment, ended)
     await this.#applyInBatches(deployment, ready)
+  }
+
+  /** Waits for the homes of the writable paths, unless a service has failed. */
+  async #finishSteps(deployment: Deployment, steps: readonly DeploymentStep[]): Promise<void> {
+    const { store } = this.modules
+    const error = errorOfSteps(steps)
+    if (error) return this.#finish(deployment, error, steps)
+    await this.#update(deployment, (tx) => applyVersions(tx, deployment, []))
+    const endedMs = Math.max(...[deployment, ...steps].map(({ meta }) => clusterMs(meta?.updatedAt)))
+    if (awaitsPaths(store.view(), deployment, clusterMs(store.now()) - endedMs)) return
+    return this.#finish(deployment, errorOfPaths(store.view(), deployment), steps)
   }
 
   async #restoreData(deployment: Deployment): Promise<void> {
@@ -187,7 +206,10 @@ export class DeploymentRunner {
         if (!isUnchanged(tx, deployment)) return []
         const context = { writer, stack: deployment.stack, caller: this.#caller(tx, deployment) }
         requestPointsForSteps(tx, deployment, ready)
-        return applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
+        const changes = applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
+        applyVersions(tx, deployment, ready)
+        recordSteps(tx, deployment, ready)
+        return changes
       })
     } catch (caught) {
       const { kind, code, message, fields } = ShoalError.from(caught)
@@ -205,7 +227,9 @@ export class DeploymentRunner {
   async #finish(deployment: Deployment, cause: string, ended: readonly DeploymentStep[] = []): Promise<void> {
     const { store, logger } = this.modules
     const failed = ended.filter((step) => hasFailed(step) && step.message)
-    const isStillStarting = failed.length > 0 && failed.every((step) => step.isStillStarting)
+    // The containers of a takeover have to run again, so its tasks cannot be left running.
+    const isStillStarting =
+      failed.length > 0 && failed.every((step) => step.isStillStarting) && !needsUndo(store.view(), deployment)
     const error = isStillStarting ? `${cause}\n${STILL_STARTING}` : cause
     const { id, stack, options, stepCount } = deployment
     const isRollback = deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK
@@ -227,7 +251,23 @@ export class DeploymentRunner {
       logger.warn('deployment failed, rolling back', { stack, id, error })
       return this.#update(deployment, (tx) => tx.update('deployment', next))
     }
-    if (!error) await this.#removeUnused(deployment, isRollback ? deployment.createdIds : [])
+    const next = error || isRollback ? null : withServicesDone(deployment)
+    if (next) return this.#update(deployment, (tx) => tx.update('deployment', next))
+    if (!error || (isRollback && !errorOfSteps(ended)))
+      await this.#removeUnused(deployment, isRollback ? deployment.createdIds : [])
+    return this.#end(deployment, error)
+  }
+
+  /** Stores the final state, once a takeover that has failed is undone. */
+  async #end(deployment: Deployment, error: string): Promise<void> {
+    const { store, logger } = this.modules
+    const { id, stack } = deployment
+    const isRollback = deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK
+    if ((error || isRollback) && needsUndo(store.view(), deployment))
+      return this.#update(deployment, (tx) => {
+        const undoing = needsUndo(tx, deployment) ? beginUndo(tx, deployment) : deployment
+        if (undoing !== deployment) tx.update('deployment', undoing)
+      })
     const result = isRollback
       ? {
           state: error ? DeploymentState.DEPLOYMENT_ROLLBACK_FAILED : DeploymentState.DEPLOYMENT_ROLLED_BACK,

@@ -1,12 +1,14 @@
 // The labels that apply to a volume, which are not always those of its mounts. Pure.
 import { type Service, type Task, UpdateState, type Volume } from '#proto'
 import { LABELS } from '../../common/rules/label-table.js'
-import { memberLabels } from '../../common/rules/volume-group.js'
-import { volumeKind } from '../../common/rules/volume-kind.js'
+import { labelledGroup, memberLabels } from '../../common/rules/volume-group.js'
+import { isMember, volumeKind } from '../../common/rules/volume-kind.js'
+import { SIZE_LABEL } from '../../common/rules/volume-size.js'
 import type { Kind, Tables } from '../store/contract.js'
 import { BACKUP_LABEL, isBackupLabel } from './contract.js'
 import { mountLabels } from './homes.js'
 import { volumeName } from './lookup.js'
+import { plannedLabels } from './planned-conversions.js'
 import { withKeptSize } from './sizes.js'
 import { sampleTask, sampleTasksByVolume, volumeUses } from './uses.js'
 import { type ServiceUse, VolumeIndex } from './volume-index.js'
@@ -18,6 +20,15 @@ type Labels = Readonly<Record<string, string>>
  * where nodes, arming, protection and the forecast read them. To check a change in advance, pass `indexWith`.
  */
 export function effectiveLabels(index: VolumeIndex, volume: Volume): Labels {
+  const labels = mountedLabels(index, volume)
+  const name = volumeName(volume)
+  const planned = isMember(volume) ? undefined : plannedLabels(index.view, name)
+  // The size of a volume that joins a group is that group's.
+  const size = planned && [name, '', null].includes(labelledGroup(planned)) ? planned[SIZE_LABEL] : undefined
+  return size === undefined ? labels : { ...labels, [SIZE_LABEL]: size }
+}
+
+function mountedLabels(index: VolumeIndex, volume: Volume): Labels {
   const stored = volume.spec?.annotations?.labels ?? {}
   const mounted = mountLabels(index, volumeName(volume))
   switch (volumeKind(volume).type) {

@@ -1,0 +1,104 @@
+// Reads a project for a deploy, and notes which files and variables have defined it.
+import { existsSync } from 'node:fs'
+import { relative, resolve } from 'node:path'
+import { isScalar, parseDocument, visit } from 'yaml'
+import type { ManifestJson, ProjectRecordJson } from '../../common/api/project.js'
+import type { CheckoutJson } from '../../common/api/project-plan.js'
+import { disk } from '../../compose/host-files.js'
+import { type Project, withoutUnused } from '../../compose/index.js'
+import type { Context } from '../compose/context.js'
+import { once } from '../stack/deploy.js'
+import { shoalFilePath } from './load.js'
+
+/** A project, and what the leader compares with its last deploy. */
+export interface Definition {
+  readonly project: Project
+  readonly record: ProjectRecordJson | null
+  readonly manifest: Pick<ManifestJson, 'Files' | 'EnvFiles' | 'OtherFiles' | 'Variables' | 'ShoalFile' | 'ShoalFileText'>
+  readonly checkout: Pick<CheckoutJson, 'NamesFiles' | 'MissingFiles' | 'KeptFiles' | 'UnsetVariables'>
+}
+
+/** The keys whose values may be secrets, and the largest compose.shoal.yaml that a record keeps. */
+const SECRET_KEYS = ['environment', 'content', 'args', 'command', 'entrypoint', 'test', 'driver_opts', 'options']
+const TEXT_BYTES_MAX = 64 * 1024
+
+/** Reads a project. If the checkout lacks the compose.shoal.yaml of the last deploy, that of the record is read. */
+export async function loadDefinition(
+  context: Context,
+  fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
+  isAllowedMissing: (path: string) => boolean,
+): Promise<Definition> {
+  const warn = once(context.warn)
+  const path = shoalFilePath(context)
+  const found = read(context, warn, existsSync(path) ? { path, text: null } : null)
+  const record = await fetchRecord(found.project.name)
+  const { ShoalFile = '', ShoalFileText: text = null } = record?.Manifest ?? {}
+  const kept = resolve(found.project.directory, ShoalFile)
+  if (found.manifest.ShoalFile || text === null || isAllowedMissing(kept)) return { ...found, record }
+  return { ...read(context, warn, { path: kept, text }), record }
+}
+
+function read(
+  context: Context,
+  warn: (text: string) => void,
+  shoalFile: { readonly path: string; readonly text: string | null } | null,
+): Omit<Definition, 'record'> {
+  const { files: given, envFiles, directory, lookup } = context.projectFiles()
+  const files = shoalFile && given.length > 0 ? [...given.filter((f) => f !== shoalFile.path), shoalFile.path] : given
+  const contents = new Map<string, Uint8Array | null>()
+  const variables = new Map<string, boolean>()
+  const full = context.fullProject(
+    {
+      files,
+      warn,
+      lookup(name) {
+        variables.set(name, lookup(name) !== undefined)
+        return lookup(name)
+      },
+    },
+    {
+      home: disk.home,
+      read(path) {
+        const isKept = path === shoalFile?.path && shoalFile.text !== null
+        contents.set(path, isKept ? Buffer.from(shoalFile.text) : disk.read(path))
+        return contents.get(path)!
+      },
+    },
+  )
+  const shown = (path: string): string => (path === '-' ? path : relative(directory, path))
+  const others = [...contents.keys()].filter((path) => !files.includes(path))
+  const names = (isSet: boolean): string[] => [...variables.keys()].filter((n) => variables.get(n) === isSet).sort()
+  return {
+    // Labels can refer to secrets and configs that no service mounts, such as a domain's certificate.
+    project: { ...withoutUnused(full), secrets: full.secrets, configs: full.configs },
+    manifest: {
+      Files: files.map(shown),
+      EnvFiles: envFiles.map(shown),
+      OtherFiles: others.filter((path) => contents.get(path)).map(shown),
+      Variables: names(true).map((Name) => ({ Name, IsFromFile: process.env[Name] === undefined })),
+      ShoalFile: shoalFile ? shown(shoalFile.path) : '',
+      ShoalFileText: shoalFile && storableText(contents.get(shoalFile.path)),
+    },
+    checkout: {
+      NamesFiles: Boolean(context.flags().file?.length || lookup('COMPOSE_FILE')),
+      MissingFiles: others.filter((path) => !contents.get(path)).map(shown),
+      KeptFiles: typeof shoalFile?.text === 'string' ? [shown(shoalFile.path)] : [],
+      UnsetVariables: names(false),
+    },
+  }
+}
+
+/** The text of compose.shoal.yaml without its comments; null if it may have secrets. */
+function storableText(bytes: Uint8Array | null | undefined): string | null {
+  if (!bytes || bytes.length > TEXT_BYTES_MAX || bytes.includes(0)) return null
+  const document = parseDocument(new TextDecoder().decode(bytes), { schema: 'failsafe' })
+  let mayHaveSecrets = document.errors.length > 0
+  Object.assign(document, { comment: null, commentBefore: null })
+  visit(document, {
+    Node: (_, node) => void Object.assign(node, { comment: null, commentBefore: null }),
+    Pair(_, { key }) {
+      mayHaveSecrets ||= isScalar(key) && SECRET_KEYS.includes(String(key.value))
+    },
+  })
+  return mayHaveSecrets ? null : document.toString({ lineWidth: 0 })
+}

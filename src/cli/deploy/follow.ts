@@ -1,0 +1,99 @@
+// Submits a project's deployment and shows its progress. The result does not depend on this command.
+import { randomUUID } from 'node:crypto'
+import type { DeploymentJson } from '../../common/api/deployment.js'
+import type { PlanJson } from '../../common/api/project-plan.js'
+import { systemClock } from '../../common/clock.js'
+import { Exit } from '../command.js'
+import { followOperation } from '../operation-wait.js'
+import { Poller } from '../polling.js'
+import { cancelOnInterrupt } from '../stack/cancel.js'
+import type { DeploymentBody } from '../stack/capabilities.js'
+import { type PlannedStack, reportResources, type StackDeploy } from '../stack/deploy.js'
+import { isInProgress, startDeployment } from '../stack/deployment.js'
+import { stackPath } from '../stack/history.js'
+import { waitForPredecessors } from '../stack/removed-tasks.js'
+import { StepLogs } from '../stack/step-logs.js'
+import { followDeployment, RolledBack } from '../stack/wait.js'
+import { fetchDeployedStack } from './deployed-stack.js'
+import { withHeartbeat } from './heartbeat.js'
+import { unfinishedVolumesText } from './new-volumes.js'
+
+type Print = (line: string) => void
+
+/** Waits until a deployment and all its phases have ended. Returns the deployment. */
+export async function followPhases(
+  { api, context }: StackDeploy,
+  { stack, id }: { readonly stack: string; readonly id: string },
+  show: (deployment: DeploymentJson) => void,
+): Promise<DeploymentJson> {
+  const poller = new Poller(api, context.warn)
+  const statusOf = (deployment: DeploymentJson) => {
+    show(deployment)
+    const isOpen = deployment.Phases?.some(({ State }) => State === 'pending' || State === 'running')
+    return { state: isOpen || isInProgress(deployment) ? 'running' : 'completed' } as const
+  }
+  return followOperation(poller, { read: () => poller.get(`${stackPath(stack)}/deployments/${id}`), statusOf })
+}
+
+/** Returns a function that prints the new messages of a deployment's phases, except those that its error has. */
+export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (deployment: DeploymentJson) => void {
+  const shown = new Map<string, string>()
+  return ({ Phases = [] }) => {
+    for (const { Name, State, Message } of Phases) {
+      const isInError = Name === 'undo' ? State !== 'running' : ['takeover', 'convert'].includes(Name) && ['failed', 'skipped'].includes(State)
+      if (Message === '' || isInError || shown.get(Name) === Message) continue
+      shown.set(Name, Message)
+      progress.close()
+      if (State === 'failed') warn(Message)
+      else print(Message)
+    }
+  }
+}
+
+interface Submission {
+  readonly planned: PlannedStack
+  readonly request: DeploymentBody
+  readonly plan: PlanJson
+  readonly print: Print
+}
+
+/** @throws Exit unless the deployment succeeds */
+export async function submitAndFollow(run: StackDeploy, { planned, request, plan, print }: Submission): Promise<void> {
+  const { api, context, progress, flags, warn } = run
+  const target = { stack: planned.project.name, id: randomUUID() }
+  const creates = planned.plan.services.some((step) => step.do === 'create')
+  const before = creates ? await fetchDeployedStack(api, target.stack) : null
+  if (creates) await waitForPredecessors(api, target.stack, progress)
+  let printLine = print
+  const show = phasePrinter(run, (line) => printLine(line))
+  const deploy = async (): Promise<void> => {
+    await startDeployment(api, target.stack, { ...request, ID: target.id }, warn)
+    reportResources(planned, progress)
+    // The services are written only after the phases before them.
+    if (flags.detach && plan.Phases[0] !== 'services') return
+    const poller = new Poller(api, context.warn)
+    const logs = new StepLogs(api, poller.clock)
+    await followDeployment(poller, { ...target, detach: flags.detach, logs, onRead: show }, progress)
+  }
+  // Ctrl-C undoes a takeover, since the user wants the containers back.
+  const cancels = flags.cancelOnInterrupt || (plan.Takeover !== null && !flags.detach)
+  const awaitUndo = async (): Promise<void> => {
+    const ended = plan.Takeover && (await followPhases(run, target, () => {}).catch(() => null))
+    const undo = ended?.Phases?.find(({ Name }) => Name === 'undo')
+    if (undo?.Message) context.cli.err(`${undo.Message}\n`)
+  }
+  try {
+    await (cancels ? cancelOnInterrupt({ cli: context.cli, api, progress }, target, deploy, awaitUndo) : deploy())
+  } catch (error) {
+    if (!(error instanceof RolledBack) || !before) throw error
+    const after = await fetchDeployedStack(api, target.stack).catch(() => before)
+    throw new Exit(1, error.message + unfinishedVolumesText(planned.plan.services, { before, after }))
+  }
+  progress.close()
+  if (flags.detach || !plan.Phases.includes('standby')) return
+  await withHeartbeat(systemClock, print, async (printStep) => {
+    printLine = printStep
+    // The deploy has succeeded, whatever becomes of this wait.
+    await followPhases(run, target, show).catch((error: Error) => warn(`the deploy has succeeded, and its standby is still being set up: ${error.message.split('\n')[0]}`))
+  })
+}
