@@ -6,8 +6,8 @@ import type { StackModel } from '../model/stack.js'
 import { isAbsolute, mountsOf, type ServiceDefinition } from '../project.js'
 import { Violation } from '../violation.js'
 
-/** By the ID of a service: the host name of its first task. */
-class Hostnames extends Map<string, string> {
+/** By the ID of a service: the host name of its first task, or null once it has been scaled up. */
+class Hostnames extends Map<string, string | null> {
   // biome-ignore lint/complexity/noUselessConstructor: `Simulation.state` passes an argument, which a map would read
   constructor() {
     super()
@@ -30,6 +30,9 @@ const serversWith = (
 export function* changedHostnames(sim: Simulation, stack: StackModel): Iterable<Violation> {
   const known = sim.state(Hostnames)
   for (const container of serversWith(sim, stack, ({ replicas, more }) => !replicas && !more?.hostname)) {
+    if (taskContainers(sim, container.service).some(({ task }) => task.slot !== container.task.slot))
+      known.set(container.task.serviceId, null)
+    if (known.get(container.task.serviceId) === null) continue
     const hostname = container.record.config.Hostname || container.id
     const first = known.get(container.task.serviceId) ?? hostname
     known.set(container.task.serviceId, first)
