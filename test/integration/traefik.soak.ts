@@ -44,7 +44,16 @@ async function deploy(name: string, services: Record<string, object>): Promise<v
 
 async function requireRoutes(step: string): Promise<void> {
   const get = async (name: string): Promise<string> => {
-    const args = ['-s', '--noproxy', '*', '--max-time', '3', '--header', `Host: ${name}.test`, `http://${m1.address}:8080/`]
+    const args = [
+      '-s',
+      '--noproxy',
+      '*',
+      '--max-time',
+      '3',
+      '--header',
+      `Host: ${name}.test`,
+      `http://${m1.address}:8080/`,
+    ]
     return (await run('nsenter', [`--net=/run/netns/${m1.netns}`, 'curl', ...args])).stdout.trim()
   }
   for (const name of Object.values(ROUTED))

@@ -109,7 +109,10 @@ async function localResources(m: ApiModules, project: string): Promise<ComposeRe
   }
 }
 
-const containerJson = async (m: ApiModules, { id, name, config, state, mounts }: ContainerView): Promise<ComposeContainer> => ({
+const containerJson = async (
+  m: ApiModules,
+  { id, name, config, state, mounts }: ContainerView,
+): Promise<ComposeContainer> => ({
   ID: id,
   Name: name,
   Hostname: config.Hostname ?? '',
@@ -129,7 +132,10 @@ const containerJson = async (m: ApiModules, { id, name, config, state, mounts }:
           Destination: mount.destination,
           IsWritable: mount.rw,
           Kind,
-          ...(mount.rw && Kind === 'directory' && (mount.type === 'volume' || !isSystemPath(mount.source)) && (await contentsOf(path))),
+          ...(mount.rw &&
+            Kind === 'directory' &&
+            (mount.type === 'volume' || !isSystemPath(mount.source)) &&
+            (await contentsOf(path))),
         }
       }),
   ),

@@ -1,6 +1,5 @@
 // Uploads a writable path as a new version of its volume.
-import { ownerOf, type PathOwner } from './tree-archive.js'
-import { versionPermissions } from './sent-form.js'
+
 import { statSync } from 'node:fs'
 import { addAbortSignal, Readable } from 'node:stream'
 import { pack } from 'tar-stream'
@@ -11,6 +10,8 @@ import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
 import type { ScannedSource } from './data-source.js'
 import { sourcePath, waitForVolume } from './data-volumes.js'
+import { versionPermissions } from './sent-form.js'
+import { ownerOf, type PathOwner } from './tree-archive.js'
 
 /** How often the progress is shown: in place on a terminal, and elsewhere as a new line. */
 const PROGRESS_INTERVAL_MS = { live: 200, plain: 5000, quiet: 5000 } as const

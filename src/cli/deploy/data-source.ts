@@ -1,16 +1,17 @@
 // Describes a writable path for the leader's plan.
-import { type CheckoutOrigin, checkoutOrigin } from './checkout-origin.js'
-import { isDesktopFile } from '../../common/rules/desktop-files.js'
-import { comparedPermissions, sentForm } from './sent-form.js'
+
 import { lstatSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { CheckoutSource } from '../../common/api/project-plan.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { SMALL_SOURCE_BYTES, summarizeTree } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { type CheckoutOrigin, checkoutOrigin } from './checkout-origin.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
 import { type LocalSource, resolveSource, scanSource, Unreadable } from './local-source.js'
+import { comparedPermissions, sentForm } from './sent-form.js'
 
 /** A scanned local path. */
 export interface LocalData extends LocalSource, CheckoutOrigin {
@@ -35,7 +36,11 @@ export interface ScannedSource {
 export async function describeSource(
   deploy: DeployContext,
   project: Project,
-  { source, replaces, isMounted }: { readonly source: DataSource; readonly replaces: boolean; readonly isMounted: boolean },
+  {
+    source,
+    replaces,
+    isMounted,
+  }: { readonly source: DataSource; readonly replaces: boolean; readonly isMounted: boolean },
 ): Promise<ScannedSource> {
   const Volume = project.volumes[source.volumeKey]!.name!
   let error = ''
@@ -45,7 +50,8 @@ export async function describeSource(
     const { data, allowMissing } = deploy.flags
     if (!(caught instanceof Unreadable)) error = caught.message
     // With --allow-missing, a path that counts as empty could replace the cluster's files.
-    else if (data !== 'empty' || allowMissing?.length) error = `${caught.message}. A new volume can start without it: use --data empty`
+    else if (data !== 'empty' || allowMissing?.length)
+      error = `${caught.message}. A new volume can start without it: use --data empty`
     return null
   })
   if (replaces && !scanned?.exists)
@@ -87,11 +93,19 @@ export async function describeSource(
 }
 
 /** Scans a local path, and reads none of its files. */
-export async function scanLocal(deploy: DeployContext, project: Project, source: DataSource, withDesktopFiles = false): Promise<LocalData> {
+export async function scanLocal(
+  deploy: DeployContext,
+  project: Project,
+  source: DataSource,
+  withDesktopFiles = false,
+): Promise<LocalData> {
   const path = resolveSource(source, project.directory)
   // A file that only the cluster has is scanned as a missing directory.
   const fileName = exists(path) ? source.fileName : null
-  const scanned = await scanSource({ ...source, fileName }, { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles })
+  const scanned = await scanSource(
+    { ...source, fileName },
+    { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles },
+  )
   const excludes = withDesktopFiles ? undefined : isDesktopFile
   return {
     ...scanned,
@@ -113,4 +127,3 @@ function exists(path: string): boolean {
     return false
   }
 }
-

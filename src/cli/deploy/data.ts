@@ -1,11 +1,12 @@
 // The part of `shoal deploy` that sends writable paths to their volumes (docs/internals/project-data.md).
-import { workingDirectory } from '../working-directory.js'
+
 import { resolve } from 'node:path'
 import type { PathPlan, PlanJson } from '../../common/api/project-plan.js'
 import { SOURCE_LABEL } from '../../common/rules/source-label.js'
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { workingDirectory } from '../working-directory.js'
 import { confirm } from './confirm.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { uploadSource } from './data-copy.js'
@@ -34,7 +35,8 @@ export function findSource(project: Project, sources: readonly DataSource[], fla
   )
 }
 
-export const pathPlanOf = ({ Paths }: PlanJson, source: string): PathPlan => Paths.find(({ Source }) => Source === source)!
+export const pathPlanOf = ({ Paths }: PlanJson, source: string): PathPlan =>
+  Paths.find(({ Source }) => Source === source)!
 
 /** Adds a path's version to its volume's labels, and has the mounts fit the file or directory that it will have. */
 export function withVersion(project: Project, source: DataSource, { Version, FileName }: PathPlan): Project {
@@ -67,7 +69,11 @@ export function checkLocalWriters(project: Project, sources: readonly ScannedSou
 }
 
 /** Warns of the services that could not use a path that is sent, or that starts empty. */
-export async function warnOfAccess(deploy: DeployContext, sources: readonly ScannedSource[], plan: PlanJson): Promise<void> {
+export async function warnOfAccess(
+  deploy: DeployContext,
+  sources: readonly ScannedSource[],
+  plan: PlanJson,
+): Promise<void> {
   for (const { local, json, isNew } of sources) {
     const { Action } = pathPlanOf(plan, json.Volume)
     if (Action === 'take_over' || (Action === 'keep' && !isNew)) continue

@@ -86,8 +86,17 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   const plan = await askLeader(planned.request!)
 
-  const described = { project: planned.project, deployed: mounts.deployed, plan, pinned: pinnedNodes(mounts.classified, plan.HostPaths) }
-  print(...mounts.classified.mounts.map((mount) => mountLine(mount, described)), ...planLines(plan), ...translation.lines)
+  const described = {
+    project: planned.project,
+    deployed: mounts.deployed,
+    plan,
+    pinned: pinnedNodes(mounts.classified, plan.HostPaths),
+  }
+  print(
+    ...mounts.classified.mounts.map((mount) => mountLine(mount, described)),
+    ...planLines(plan),
+    ...translation.lines,
+  )
   if (progress.style === 'quiet' && !flags.dryRun) for (const line of removalLines(plan)) run.warn(line)
   else print(...removalLines(plan))
   const orphans = flags.prune ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
@@ -129,9 +138,15 @@ async function recordAfterTakeover(
 
 /** Whether a value of a flag names this absolute path, relative to the working directory or to the project. */
 const namesPath = (context: Context, values: readonly string[] | undefined, path: string): boolean =>
-  (values ?? []).some((given) => [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path))
+  (values ?? []).some((given) =>
+    [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path),
+  )
 
-function checkoutOf({ api, context, flags }: DeployContext, definition: Definition, mounts: ScannedMounts): CheckoutJson {
+function checkoutOf(
+  { api, context, flags }: DeployContext,
+  definition: Definition,
+  mounts: ScannedMounts,
+): CheckoutJson {
   const { project, sources, files } = mounts.classified
   const last = definition.record?.Manifest
   const lastFiles = last ? [...last.Files, ...last.EnvFiles, ...last.OtherFiles, SHOAL_FILE] : []
@@ -160,7 +175,10 @@ function checkoutOf({ api, context, flags }: DeployContext, definition: Definiti
 async function planServices(run: StackDeploy, project: Project): Promise<PlannedStack> {
   const planned = await planChanges(run, await checkStack(run, withLiteralText(withStartFirst(project))))
   if (planned.request) return planned
-  throw new Exit(1, 'shoal deploy needs a deployment that the leader runs: correct what the warning names, or use "shoal stack deploy"')
+  throw new Exit(
+    1,
+    'shoal deploy needs a deployment that the leader runs: correct what the warning names, or use "shoal stack deploy"',
+  )
 }
 
 /** On a terminal, asks before a deploy that removes something. */

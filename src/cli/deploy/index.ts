@@ -27,7 +27,11 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     .option('--no-build', 'do not build any image')
     .option('--no-rollback', 'keep the services of a failed deploy, for their logs')
     .option('--replace <path>', "replace the cluster's data with this local path, and keep a former copy", collect)
-    .option('--take-over <path>', "replace the cluster's data of this path or volume with that of \"compose up\"", collect)
+    .option(
+      '--take-over <path>',
+      'replace the cluster\'s data of this path or volume with that of "compose up"',
+      collect,
+    )
     .option('-y, --yes', 'do not ask before a deploy that removes protection, a domain or a mount of data')
     .action(async (given: Flags, command: Command) => {
       const flags = checkDeployFlags(given, command)

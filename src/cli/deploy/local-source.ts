@@ -135,7 +135,10 @@ export function realPath(path: string): string {
   }
 }
 
-type Summary = Pick<LocalSource, 'exists' | 'sizeBytes' | 'diskBytes' | 'fileCount' | 'contentFileCount' | 'permissionsDigest' | 'warnings'>
+type Summary = Pick<
+  LocalSource,
+  'exists' | 'sizeBytes' | 'diskBytes' | 'fileCount' | 'contentFileCount' | 'permissionsDigest' | 'warnings'
+>
 
 async function summarize(tree: SourcePath, options: ScanOptions): Promise<Summary> {
   const project = realPath(options.projectDirectory)

@@ -1,9 +1,5 @@
 // Describes a project's mounts for the leader's plan, and applies that plan to them (docs/reference/project-mounts.md).
 
-import { withPathUsers } from './local-owners.js'
-import { serviceUsers } from './service-users.js'
-import { withTakeoverHostnames } from './takeover-hostnames.js'
-import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import type { CheckoutJson, PlanJson } from '../../common/api/project-plan.js'
@@ -11,6 +7,7 @@ import { labelledGroup } from '../../common/rules/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import type { ImageResolver } from '../stack/images.js'
+import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, classifyMounts } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import { findSource, pathPlanOf, withVersion } from './data.js'
@@ -19,10 +16,13 @@ import { type DeployedStack, fetchDeployedStack } from './deployed-stack.js'
 import { withExternalVolumes } from './external-volumes.js'
 import { colocatedPaths, pinnedNodes, withPinnedNodes } from './host-paths.js'
 import { deployedAnonymousVolumes, fetchImageVolumes } from './image-volumes.js'
+import { withPathUsers } from './local-owners.js'
 import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
 import { describeProjectFiles, type ScannedFiles, withFileVersions } from './project-files.js'
 import { checkedProtectionLabels, withProtection } from './protection.js'
+import { serviceUsers } from './service-users.js'
+import { withTakeoverHostnames } from './takeover-hostnames.js'
 
 /** A project's mounts, with what the local paths contain. */
 export interface ScannedMounts {
@@ -33,7 +33,11 @@ export interface ScannedMounts {
 }
 
 /** Classifies the mounts, and scans the local paths. `images` must have resolved and built the services' images. */
-export async function scanMounts(deploy: DeployContext, declared: Project, images: ImageResolver): Promise<ScannedMounts> {
+export async function scanMounts(
+  deploy: DeployContext,
+  declared: Project,
+  images: ImageResolver,
+): Promise<ScannedMounts> {
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, declared, deployed)
@@ -43,10 +47,18 @@ export async function scanMounts(deploy: DeployContext, declared: Project, image
   )
   const mounted = deployed.services.flatMap(({ Spec }) => mountsOfSpec(Spec, 'volume')).map(({ Source }) => Source)
   const { project } = classified
-  const replaced = (deploy.flags.replace ?? []).map((path) => findSource(project, classified.sources, '--replace', path))
+  const replaced = (deploy.flags.replace ?? []).map((path) =>
+    findSource(project, classified.sources, '--replace', path),
+  )
   const files = await describeProjectFiles(deploy, classified)
   const sources = await Promise.all(
-    classified.sources.map((source) => describeSource(deploy, project, { source, replaces: replaced.includes(source), isMounted: mounted.includes(project.volumes[source.volumeKey]!.name) })),
+    classified.sources.map((source) =>
+      describeSource(deploy, project, {
+        source,
+        replaces: replaced.includes(source),
+        isMounted: mounted.includes(project.volumes[source.volumeKey]!.name),
+      }),
+    ),
   )
   return { classified, deployed, files, sources }
 }

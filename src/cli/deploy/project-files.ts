@@ -31,7 +31,10 @@ export interface ScannedFiles {
 }
 
 /** Reads the project files, and finds the versions that the cluster has already. */
-export async function describeProjectFiles(deploy: DeployContext, { project, files }: Classification): Promise<ScannedFiles[]> {
+export async function describeProjectFiles(
+  deploy: DeployContext,
+  { project, files }: Classification,
+): Promise<ScannedFiles[]> {
   if (files.length === 0) return []
   const { Files } = await deploy.api.get<{ Files: ProjectFilesJson[] }>(`${stackPath(project.name)}/files`)
   const scanned: ScannedFiles[] = []
@@ -51,7 +54,8 @@ export async function describeProjectFiles(deploy: DeployContext, { project, fil
       StoredVersions: stored.map(({ Reference }) => Reference),
       SameVersions: stored.filter(({ Checksum }) => checksums.includes(Checksum)).map(({ Reference }) => Reference),
     }
-    if (json.SameVersions.length === 0) for (const warning of [...local.warnings, ...(await local.accessWarnings())]) deploy.context.warn(warning)
+    if (json.SameVersions.length === 0)
+      for (const warning of [...local.warnings, ...(await local.accessWarnings())]) deploy.context.warn(warning)
     scanned.push({ source, local, checksum, json })
   }
   return scanned
@@ -100,7 +104,10 @@ export async function sendProjectFiles(
   for (const scanned of files) {
     const { json } = scanned
     const added = pathPlanOf(plan, json.Repository).Action === 'copy' ? [await send(deploy, stack, scanned)] : []
-    const versions = { StoredVersions: [...json.StoredVersions, ...added], SameVersions: [...json.SameVersions, ...added] }
+    const versions = {
+      StoredVersions: [...json.StoredVersions, ...added],
+      SameVersions: [...json.SameVersions, ...added],
+    }
     sent.push({ ...scanned, json: { ...json, ...versions } })
   }
   return sent

@@ -6,7 +6,10 @@ type Form = Pick<LocalSource, 'sizeBytes' | 'digest'> & { readonly fingerprint: 
 type Permissions = Pick<LocalSource, 'permissionsDigest' | 'ownersKey'>
 
 /** Returns the path with its files of the Finder and of Windows if the version has exactly those, as one of 0.5.0 may. */
-export async function sentForm<T extends Form>(local: T & { readonly whole?: T }, sent: SourceVersion | null): Promise<T> {
+export async function sentForm<T extends Form>(
+  local: T & { readonly whole?: T },
+  sent: SourceVersion | null,
+): Promise<T> {
   const { whole } = local
   if (!whole || whole.sizeBytes !== sent?.SizeBytes) return local
   const isSame =

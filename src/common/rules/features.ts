@@ -98,7 +98,14 @@ const SINCE_0_5_0 = [
   'standby-max-interval',
 ] as const
 
-const SINCE_0_6_0 = ['listening-ports', 'request-holds', 'project-records', 'source-reports', 'constant-hostnames', 'stack-affinity'] as const
+const SINCE_0_6_0 = [
+  'listening-ports',
+  'request-holds',
+  'project-records',
+  'source-reports',
+  'constant-hostnames',
+  'stack-affinity',
+] as const
 
 /** The features by the release that added them, the oldest first. */
 const RELEASES = [

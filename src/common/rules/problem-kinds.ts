@@ -613,7 +613,8 @@ const DEFINITIONS = {
   protection_pending: {
     subjects: ['stack'],
     severity: 'warning',
-    meaning: "A project's standby or automatic failover has [waited for hosts](protect.md#what-the-swarm-needs), and now waits for a deploy",
+    meaning:
+      "A project's standby or automatic failover has [waited for hosts](protect.md#what-the-swarm-needs), and now waits for a deploy",
     remedy: "Run `shoal deploy` in the project's directory",
   },
   protection_lost: {

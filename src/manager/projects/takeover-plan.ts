@@ -1,6 +1,6 @@
 // Plans the takeover of a project from `compose up`, and the rule "data is replaced only by a flag that names it"
 // (docs/reference/project-data.md, "Takeover"). Pure.
-import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
+
 import { Takeover, TakeoverCopy, type TakeoverHost, TakeoverState } from '#proto'
 import {
   COMPOSE_LABELS,
@@ -10,6 +10,7 @@ import {
 } from '../../common/api/compose-host.js'
 import type { TakeoverPlan } from '../../common/api/project-plan.js'
 import { ShoalError } from '../../common/index.js'
+import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import type { SourceStatus, VersionInfo } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
@@ -48,7 +49,9 @@ export function planTakeover(context: PlanContext, newVersion: () => string): Pl
   const matched = matchMounts(checkout, host)
   for (const Message of matched.warnings) warnings.push({ Code: 'takeover_mount_left', Message })
   const copies = matched.copies.filter((copy) => isCopied(context, host, copy))
-  const elsewhere = checkout.Volumes.filter(({ Name }) => ![host.NodeID, ''].includes(findVolume(view, Name)?.home ?? ''))
+  const elsewhere = checkout.Volumes.filter(
+    ({ Name }) => ![host.NodeID, ''].includes(findVolume(view, Name)?.home ?? ''),
+  )
   for (const { Name } of elsewhere) checkOtherHome(context, host, { name: Name, copies })
   const isReplaced = ({ volume }: HostCopy): boolean => checkout.Sources.some((s) => s.Volume === volume && s.Replaces)
   return {
