@@ -66,7 +66,7 @@ export async function describeSource(
   const isCreated = isNew && version === null && Boolean(local?.ownersKey)
   const sent = contents?.State === 'unchanged' ? contents.Version : null
   const needsDigest =
-    local?.exists &&
+    local &&
     (local.sizeBytes <= SMALL_SOURCE_BYTES ||
       (local.sizeBytes === sent?.SizeBytes && local.fingerprint !== sent.LocalFingerprint))
   const json: CheckoutSource = {
