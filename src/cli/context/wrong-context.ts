@@ -5,7 +5,8 @@ import { contextName, type HostFlags } from '../host.js'
 import { allContexts } from './store.js'
 
 /** The errors whose own remedies would change the engine that the command has reached. */
-const NO_SWARM = /This node is not (a swarm manager|part of a swarm)|has no status API/
+const NO_SWARM =
+  /This node is not (a swarm manager|part of a swarm)|has no status API|shoal deploy needs Shoal .* on the managers/
 const NO_SHOAL = /Cannot connect to the Shoal daemon|This machine has no Shoal daemon/
 
 /**
