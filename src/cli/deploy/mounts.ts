@@ -7,6 +7,7 @@ import { labelledGroup } from '../../common/rules/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import type { ImageResolver } from '../stack/images.js'
+import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, classifyMounts } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import { findSource, pathPlanOf, withVersion } from './data.js'
@@ -15,10 +16,13 @@ import { type DeployedStack, fetchDeployedStack } from './deployed-stack.js'
 import { withExternalVolumes } from './external-volumes.js'
 import { colocatedPaths, pinnedNodes, withPinnedNodes } from './host-paths.js'
 import { deployedAnonymousVolumes, fetchImageVolumes } from './image-volumes.js'
+import { withPathUsers } from './local-owners.js'
 import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
 import { describeProjectFiles, type ScannedFiles, withFileVersions } from './project-files.js'
 import { checkedProtectionLabels, withProtection } from './protection.js'
+import { serviceUsers } from './service-users.js'
+import { withTakeoverHostnames } from './takeover-hostnames.js'
 
 /** A project's mounts, with what the local paths contain. */
 export interface ScannedMounts {
@@ -37,7 +41,11 @@ export async function scanMounts(
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, declared, deployed)
-  const classified = classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes })
+  const classified = withPathUsers(
+    classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes }),
+    serviceUsers(deploy, declared, images),
+  )
+  const mounted = deployed.services.flatMap(({ Spec }) => mountsOfSpec(Spec, 'volume')).map(({ Source }) => Source)
   const { project } = classified
   const replaced = (deploy.flags.replace ?? []).map((path) =>
     findSource(project, classified.sources, '--replace', path),
@@ -45,7 +53,11 @@ export async function scanMounts(
   const files = await describeProjectFiles(deploy, classified)
   const sources = await Promise.all(
     classified.sources.map((source) =>
-      describeSource(deploy, project, { source, replaces: replaced.includes(source) }),
+      describeSource(deploy, project, {
+        source,
+        replaces: replaced.includes(source),
+        isMounted: mounted.includes(project.volumes[source.volumeKey]!.name),
+      }),
     ),
   )
   return { classified, deployed, files, sources }
@@ -85,7 +97,7 @@ export function withPlan({ classified, files, sources }: ScannedMounts, plan: Pl
     (project, { source, json }) => withVersion(project, source, pathPlanOf(plan, json.Volume)),
     withProtection(pinned, plan.PendingLabels),
   )
-  return withFileVersions(labelled, files, plan)
+  return withFileVersions(withTakeoverHostnames(labelled, plan.Takeover), files, plan)
 }
 
 /** Classifies a project's mounts without asking registries. Of the images' volumes, it knows those that are deployed. */

@@ -179,6 +179,8 @@ export interface TakeoverPlan {
   /** The node that has to be the home of the project's data; "" if the cluster has the data elsewhere. */
   readonly HomeNodeID: string
   readonly Containers: readonly string[]
+  /** By service: the host name that the engine has given its only container. */
+  readonly ContainerHostnames: Readonly<Record<string, string>>
   /** The volumes that get a copy of a container's mount, and what that is. */
   readonly Copies: readonly { readonly Volume: string; readonly From: string }[]
 }
