@@ -115,6 +115,7 @@ const containerJson = async (
 ): Promise<ComposeContainer> => ({
   ID: id,
   Name: name,
+  Hostname: config.Hostname ?? '',
   Labels: Object.fromEntries(
     Object.entries(config.Labels ?? {}).filter(([key]) => key.startsWith('com.docker.compose.')),
   ),

@@ -1,4 +1,5 @@
 // Uploads a writable path as a new version of its volume.
+
 import { statSync } from 'node:fs'
 import { addAbortSignal, Readable } from 'node:stream'
 import { pack } from 'tar-stream'
@@ -9,6 +10,8 @@ import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
 import type { ScannedSource } from './data-source.js'
 import { sourcePath, waitForVolume } from './data-volumes.js'
+import { versionPermissions } from './sent-form.js'
+import { ownerOf, type PathOwner } from './tree-archive.js'
 
 /** How often the progress is shown: in place on a terminal, and elsewhere as a new line. */
 const PROGRESS_INTERVAL_MS = { live: 200, plain: 5000, quiet: 5000 } as const
@@ -17,18 +20,19 @@ const PROGRESS_INTERVAL_MS = { live: 200, plain: 5000, quiet: 5000 } as const
 export async function uploadSource(deploy: DeployContext, scanned: ScannedSource, plan: PathPlan): Promise<void> {
   const { Source: volume, Version: version, Action: action } = plan
   const { source } = scanned
-  const local = scanned.local!
   const isEmpty = action === 'empty'
+  // An empty volume needs nothing of its path, which may be unreadable.
+  const local = isEmpty ? null : scanned.local
   const { Contents, Hostname } = await waitForVolume(deploy, volume)
-  if (!isEmpty && local.diskBytes > Contents.FreeBytes)
+  if (local && local.diskBytes > Contents.FreeBytes)
     throw new Exit(
       1,
       `${source.displayPath} has ${humanSize(local.diskBytes, 3)}, but volume ${volume} on ${Hostname} has space for ${humanSize(Contents.FreeBytes, 3)}: free some space, or first deploy a larger shoal.size without this copy. Then run the command again`,
     )
-  for (const warning of isEmpty ? [] : local.warnings) deploy.progress.warn(warning)
-  const copy = { name: source.displayPath, hostname: Hostname, totalBytes: local.sizeBytes }
+  for (const warning of local?.warnings ?? []) deploy.progress.warn(warning)
+  const copy = { name: source.displayPath, hostname: Hostname, totalBytes: local?.sizeBytes ?? 0 }
   await withProgress(deploy, copy, async (onProgress) => {
-    const archive = isEmpty ? emptyArchive(source) : local.archive({ onProgress })
+    const archive = local?.archive({ onProgress }) ?? emptyArchive(source, scanned.local?.owners)
     const stream = addAbortSignal(deploy.signal, Readable.from(archive, { objectMode: false }))
     const path = `${sourcePath(volume)}/${version}`
     try {
@@ -39,10 +43,10 @@ export async function uploadSource(deploy: DeployContext, scanned: ScannedSource
       stream.destroy()
     }
     const body: VersionInfo = {
-      Origin: local.origin,
-      LocalFingerprint: local.fingerprint,
-      Permissions: local.permissionsDigest,
-      Digest: isEmpty ? '' : await local.digest(),
+      Origin: scanned.local?.origin ?? '',
+      LocalFingerprint: scanned.local?.fingerprint ?? '',
+      Permissions: scanned.local ? versionPermissions(scanned.local) : '',
+      Digest: (await local?.digest()) ?? '',
       FileName: source.fileName ?? '',
       IsData: isEmpty,
       Replaces: action === 'replace',
@@ -52,8 +56,10 @@ export async function uploadSource(deploy: DeployContext, scanned: ScannedSource
 }
 
 /** An archive with an empty file or directory that has the source's owner and mode. */
-function emptyArchive({ path, fileName }: DataSource): AsyncIterable<Uint8Array> {
-  const { uid, gid, mode } = statSync(path)
+function emptyArchive({ path, fileName }: DataSource, owners?: readonly PathOwner[]): AsyncIterable<Uint8Array> {
+  const stats = statSync(path, { throwIfNoEntry: false }) ?? null
+  const { uid, gid } = ownerOf({ name: '', stats }, owners)
+  const mode = stats?.mode ?? 0o755
   const archive = pack()
   archive.entry({ name: fileName ?? './', type: fileName ? 'file' : 'directory', uid, gid, mode: mode & 0o7777 }, '')
   archive.finalize()

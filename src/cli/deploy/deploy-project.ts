@@ -26,7 +26,7 @@ import {
 import { fetchPlan } from '../stack/deployment.js'
 import { confirm, isInteractive } from './confirm.js'
 import type { DataFlags, DeployContext } from './contract.js'
-import { checkLocalWriters, confirmCopies, findPath, findSource, sendSources } from './data.js'
+import { checkLocalWriters, confirmCopies, findPath, findSource, sendSources, warnOfAccess } from './data.js'
 import { type Definition, loadDefinition } from './definition.js'
 import { followPhases, phasePrinter, submitAndFollow } from './follow.js'
 import { printForecast } from './forecast.js'
@@ -79,6 +79,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   // The specifications depend on the first plan, which has the versions of the paths and their nodes.
   const layout = await askLeader({ Services: [] })
   checkLocalWriters(mounts.classified.project, mounts.sources, layout)
+  await warnOfAccess(deploy, mounts.sources, layout)
   let planned = await planServices(run, withPlan(mounts, layout))
   // This comes first, since it explains why the managers find the project's ports and domains in use.
   if (planned.existing.services.length === 0)
@@ -137,7 +138,9 @@ async function recordAfterTakeover(
 
 /** Whether a value of a flag names this absolute path, relative to the working directory or to the project. */
 const namesPath = (context: Context, values: readonly string[] | undefined, path: string): boolean =>
-  (values ?? []).some((given) => [resolve(given), resolve(context.projectFiles().directory, given)].includes(path))
+  (values ?? []).some((given) =>
+    [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path),
+  )
 
 function checkoutOf(
   { api, context, flags }: DeployContext,
@@ -198,5 +201,5 @@ const planJson = (plan: PlanJson, planned: PlannedStack, Warnings: readonly Plan
 /** The line that names the project and the files that were read. */
 function filesLine(context: Context, { name, files }: Project): string {
   const paths = [...files, ...context.projectFiles().envFiles]
-  return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative('.', path))).join(', ')}`
+  return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative(context.workingDirectory, path))).join(', ')}`
 }

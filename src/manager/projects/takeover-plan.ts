@@ -1,5 +1,6 @@
 // Plans the takeover of a project from `compose up`, and the rule "data is replaced only by a flag that names it"
 // (docs/reference/project-data.md, "Takeover"). Pure.
+
 import { Takeover, TakeoverCopy, type TakeoverHost, TakeoverState } from '#proto'
 import {
   COMPOSE_LABELS,
@@ -9,6 +10,7 @@ import {
 } from '../../common/api/compose-host.js'
 import type { TakeoverPlan } from '../../common/api/project-plan.js'
 import { ShoalError } from '../../common/index.js'
+import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import type { SourceStatus, VersionInfo } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
@@ -59,6 +61,7 @@ export function planTakeover(context: PlanContext, newVersion: () => string): Pl
       Hostname: host.Hostname,
       HomeNodeID: elsewhere.some(({ Group }) => Group) ? '' : host.NodeID,
       Containers: host.Containers.map(({ Name }) => Name).sort(),
+      ContainerHostnames: generatedHostnames(host),
       Copies: copies.map(({ volume, description }) => ({ Volume: volume, From: description })),
     },
     stored: {
@@ -185,6 +188,18 @@ const storedHost = ({ NodeID, Hostname, Containers, Networks }: ComposeHost): Ta
   ),
   networks: Networks.map(({ Definition }) => JSON.stringify(Definition)),
 })
+
+/** By service: the generated host name of its container, if it has exactly one. */
+function generatedHostnames({ Containers }: ComposeHost): Record<string, string> {
+  const containers = Containers.filter(({ Labels }) => Labels[COMPOSE_LABELS.isOneOff] !== 'True')
+  const entries = containers.flatMap(({ ID, Hostname, Labels }) => {
+    const service = Labels[COMPOSE_LABELS.service] ?? ''
+    const hostname = Hostname || ID.slice(0, 12)
+    const isOnly = containers.filter((other) => other.Labels[COMPOSE_LABELS.service] === service).length === 1
+    return isOnly && isGeneratedHostname(hostname) ? [[service, hostname]] : []
+  })
+  return Object.fromEntries(entries)
+}
 
 /** Groups containers so that each group depends only on earlier ones. */
 export function startOrder(containers: readonly ComposeContainer[]): ComposeContainer[][] {
