@@ -1,4 +1,4 @@
-// What messages say about the projects of `shoal deploy`. The store has no record of them, so services tell. Pure.
+// What messages say about the projects of `shoal deploy`. Their services tell, since a stack of 0.5.0 has no record. Pure.
 import type { Mount, Service } from '#proto'
 import { listText } from '../../common/rules/incidents.js'
 import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'

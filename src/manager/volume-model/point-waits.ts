@@ -47,6 +47,8 @@ function stoppedByConversion(view: ReadView, { id, stepCount, project }: Deploym
   return Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${i}`)).flatMap((step) => {
     if (!step || step.action === StepAction.STEP_KEEP) return []
     const service = view.byName('service', step.name)
-    return service?.spec?.task?.container?.mounts.some(({ source }) => isConverted(source)) ? [[service.id, step.state]] : []
+    return service?.spec?.task?.container?.mounts.some(({ source }) => isConverted(source))
+      ? [[service.id, step.state]]
+      : []
   })
 }
