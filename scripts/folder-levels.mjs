@@ -7,7 +7,9 @@ function folderOf(path) {
   const [, name, first, rest] = path.split('/')
   if (rest === undefined) return name === 'manager' && !first.startsWith('contract.') ? ASSEMBLY : null
   // The helpers for objects take the store's views, and its indexes use them.
-  return name === 'manager' && first === 'objects' ? 'manager/store' : `${name}/${first}`
+  if (name === 'manager' && first === 'objects') return 'manager/store'
+  // A project's deployment is that of a stack, with further phases.
+  return name === 'manager' && first === 'projects' ? 'manager/stacks' : `${name}/${first}`
 }
 
 const isWithinPackage = ([file, target]) => file.split('/')[1] === target.split('/')[1]

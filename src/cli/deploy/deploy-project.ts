@@ -13,6 +13,7 @@ import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { socketOf } from '../dial.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
+import { confirm, isInteractive, removalLines } from '../stack/confirm.js'
 import {
   checkStack,
   createDeploy,
@@ -24,7 +25,6 @@ import {
   type StackDeploy,
 } from '../stack/deploy.js'
 import { fetchPlan } from '../stack/deployment.js'
-import { confirm, isInteractive } from './confirm.js'
 import type { DataFlags, DeployContext } from './contract.js'
 import { checkLocalWriters, confirmCopies, findPath, findSource, sendSources, warnOfAccess } from './data.js'
 import { type Definition, loadDefinition } from './definition.js'
@@ -35,7 +35,7 @@ import { abortOnInterrupt } from './interrupt.js'
 import { declaredNames, fetchProjectRecord, manifestOf } from './manifest.js'
 import { mountLine } from './mount-lines.js'
 import { describeMounts, type ScannedMounts, scanMounts, withPlan } from './mounts.js'
-import { planLines, removalLines } from './plan-lines.js'
+import { planLines } from './plan-lines.js'
 import { sendProjectFiles } from './project-files.js'
 import { renamedProjectWarnings } from './renamed-project.js'
 import { withStartFirst } from './start-first.js'

@@ -39,5 +39,3 @@ function conversionLines({ Message, DataBytes }: ConversionPlan): string[] {
     `  ${DataBytes === null ? 'The data' : humanSize(DataBytes, 3)} is copied while the services run. Then those that mount it stop for ${downtime}, plus their own time to stop and start`,
   ]
 }
-
-export const removalLines = ({ Removals }: PlanJson): string[] => Removals.map(({ Message }) => `Remove ${Message}`)

@@ -1,10 +1,16 @@
 import { unlessAborted } from '../../common/abort.js'
+import type { PlanJson } from '../../common/api/project-plan.js'
 import { readLine } from '../command.js'
-import type { DeployContext } from './contract.js'
+import type { Context } from '../compose/context.js'
+import type { Progress } from '../compose/progress.js'
 
 /** Asks a question on the terminal, and returns whether the answer is yes. */
 export async function confirm(
-  { context, progress, signal }: Pick<DeployContext, 'context' | 'progress'> & Partial<DeployContext>,
+  {
+    context,
+    progress,
+    signal,
+  }: { readonly context: Context; readonly progress: Progress; readonly signal?: AbortSignal },
   question: string,
 ): Promise<boolean> {
   progress.close()
@@ -14,3 +20,5 @@ export async function confirm(
 
 /** Whether a person can see a question, and answer it. */
 export const isInteractive = (): boolean => Boolean(process.stdin.isTTY && process.stderr.isTTY)
+
+export const removalLines = ({ Removals }: PlanJson): string[] => Removals.map(({ Message }) => `Remove ${Message}`)

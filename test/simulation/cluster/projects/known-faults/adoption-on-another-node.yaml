@@ -1,0 +1,16 @@
+# the adoption of a former copy on another node than the group's home leaves its services running, or refuses
+# Cause: manager/volumes/adopt.ts does not look at the other volumes of the services, which then need two nodes.
+violation: '^running: \w+ has no running task'
+commands: ['\$ shoal volume (move|failover) [^]*\n\$ shoal volume adopt --force --retired LAST']
+seed: 1
+hosts: m1 w1
+steps:
+  - { compose: ann/shop, name: shop, services: { web: { mounts: [./uploads:/data/uploads, db:/data/named] } } }
+  - { shoal: node update --availability pause w1, in: ann/shop }
+  - { shoal: deploy, in: ann/shop }
+  - { shoal: node update --availability active w1, in: ann/shop }
+  - { write: /data/uploads, stack: shop, service: web }
+  - { edit: ./uploads/import, in: ann/shop, text: import }
+  - { shoal: deploy --replace ./uploads, in: ann/shop }
+  - { shoal: volume move shop_data.group w1, in: ann/shop }
+  - { shoal: volume adopt --force --retired shop_uploads-1e7611c8 m1, in: ann/shop }
