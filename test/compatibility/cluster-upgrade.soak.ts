@@ -2,10 +2,11 @@
 // upgraded node by node, as in docs/manual/maintenance.md. Nothing is lost, no container restarts, and each object can
 // be changed afterwards.
 import assert from 'node:assert/strict'
-import { clock, type LabHost, running, until } from '../integration/support.js'
+import { running, until } from '../integration/support.js'
 import { Cluster, WAIT_S } from './cluster.js'
 import { createObjects, OBJECT_KINDS } from './objects.js'
 import { builtCheckout, previousRevision } from './previous-release.js'
+import { check, failed, report, waitUntilHealthy, waitUntilUpgraded } from './upgrade-checks.js'
 
 /** The lists of stored objects, and the fields of their items that an upgrade must keep. */
 const STORED: Readonly<Record<string, readonly string[]>> = {
@@ -64,37 +65,7 @@ async function containers(c: Cluster): Promise<string[]> {
   return found.sort()
 }
 
-/** Waits until `node ls` shows the host with this build's version, and all nodes as ready. */
-async function waitUntilUpgraded(c: Cluster, host: LabHost, version: string): Promise<void> {
-  await until(`${host.name} is ready with ${version}`, WAIT_S, async () => {
-    const list = await c.shoal('node ls --format {{.Hostname}},{{.Status}},{{.ManagerStatus}},{{.EngineVersion}}')
-    assert.doesNotMatch(list, /Down|Unknown|Unreachable/)
-    return list.split('\n').some((row) => row.startsWith(`${host.name},`) && row.endsWith(`+shoal${version}`))
-  })
-}
-
-async function waitUntilHealthy(c: Cluster): Promise<void> {
-  await until('the cluster reports no problem', WAIT_S, async () => {
-    assert.deepEqual((await c.get<{ Problems: Json[] }>('/shoal/status')).Problems, [])
-    return true
-  })
-}
-
 const checkout = builtCheckout(process.argv[2] ?? previousRevision())
-const startMs = clock.monotonic()
-const report = (text: string): void => console.log(`${Math.round((clock.monotonic() - startMs) / 1000)} s: ${text}`)
-
-const failed: string[] = []
-/** The soak continues after a failed check, so that one run shows all failures. */
-async function check(what: string, action: () => Promise<unknown>): Promise<void> {
-  try {
-    await action()
-    report(`ok: ${what}`)
-  } catch (e) {
-    report(`FAILED: ${what}: ${(e as Error).message}`)
-    failed.push(what)
-  }
-}
 
 const c = await Cluster.up({ name: 'iupgrade', subnet: '10.97.6', checkout, managers: 3, workers: 1 })
 try {

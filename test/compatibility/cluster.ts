@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { netnsPath } from '../../src/lab/kernel.js'
 import { call, type Lab, type LabHost, lab, SHOALD, swarm, until, webImage } from '../integration/support.js'
-import { run, start } from '../support/run.js'
+import { type Result, run, start } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
 
 export const METRICS_ADDRESS = '127.0.0.1:9323'
@@ -22,6 +22,15 @@ export interface ClusterOptions {
   readonly checkout: string
   readonly managers: number
   readonly workers: number
+}
+
+export interface CommandOptions {
+  /** The checkout whose `shoal` command is used. */
+  readonly client?: string
+  readonly host?: LabHost
+  readonly cwd?: string
+  readonly input?: string
+  readonly timeoutS?: number
 }
 
 export const shoaldOf = (checkout: string): string =>
@@ -85,14 +94,16 @@ exec "$(cat "${dir}/$(hostname).shoald" 2>/dev/null || echo '${shoaldOf(checkout
   /** Runs a command that has to succeed on the first manager. A string is split at its spaces. */
   async shoal(command: string | readonly string[], input = ''): Promise<string> {
     const args = typeof command === 'string' ? command.split(' ') : command
-    const env = { ...process.env, DOCKER_HOST: `unix://${this.manager.socket}`, DOCKER_CONFIG: this.file('client') }
-    const { status, stdout, stderr } = await run(resolve(this.client, 'bin/shoal'), args, {
-      env,
-      input,
-      timeout: WAIT_S * 1000,
-    })
+    const { status, stdout, stderr } = await this.run(args, { input })
     assert.equal(status, 0, `shoal ${args.join(' ')}: ${stdout}${stderr}`)
     return stdout.trim()
+  }
+
+  /** Runs a command with any exit status. */
+  run(args: readonly string[], options: CommandOptions = {}): Promise<Result> {
+    const { client = this.client, host = this.manager, timeoutS = WAIT_S, cwd, input } = options
+    const env = { ...process.env, DOCKER_HOST: `unix://${host.socket}`, DOCKER_CONFIG: this.file('client') }
+    return run(resolve(client, 'bin/shoal'), args, { env, cwd, input, timeout: timeoutS * 1000 })
   }
 
   get<T>(path: string, host = this.manager): Promise<T> {

@@ -23,7 +23,7 @@ const YEARLY = '0 0 1 7 *'
 const DOMAIN = 'shop.internal'
 
 /** Waits until the output matches. */
-async function eventually(what: string, expected: RegExp | string, read: () => Promise<string>): Promise<void> {
+export async function eventually(what: string, expected: RegExp | string, read: () => Promise<string>): Promise<void> {
   await until(what, WAIT_S, async () => {
     const output = (await read()).trim()
     if (typeof expected === 'string') assert.equal(output, expected)
@@ -36,7 +36,7 @@ const prints = (c: Cluster, command: string, expected: RegExp | string): Promise
   eventually(`shoal ${command}`, expected, () => c.shoal(command))
 
 /** Waits until a script has this output in each task of a service. */
-const inTasks = (c: Cluster, service: string, script: string, expected: RegExp | string): Promise<void> =>
+export const inTasks = (c: Cluster, service: string, script: string, expected: RegExp | string): Promise<void> =>
   eventually(`${service}: ${script}`, expected, async () => {
     const all = await nodes(c.manager)
     const outputs = new Set<string>()

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { KEPT_LAB, knownOf } from './data-root.js'
+import { BACKUP_TARGET, createProject, GROUP, PROJECT_FILE } from './data-root-project.js'
 import { clock, docker, Lab, labDir, ok, running, until } from './support.js'
 
 const [shoald, out] = process.argv.slice(2).map((path) => resolve(path))
@@ -88,27 +89,36 @@ try {
   )
   await running(h, 'svc', 1, 60)
   const shoal = join(dirname(shoald), 'shoal')
+  const project = await createProject(shoal, h, `${image}:1`)
+  writeFileSync(join(dir, 'm1', PROJECT_FILE), JSON.stringify(project, null, 1))
   execFileSync(shoal, ['-H', `unix://${h.socket}`, 'swarm', 'backup', join(dir, 'm1/backup')], { stdio: 'inherit' })
 
   writeFileSync(join(dir, 'm1/known.json'), JSON.stringify(await knownOf(h), null, 1))
   process.kill(l.daemonPid(h), 'SIGTERM')
   await until('the daemon ends', 60, async () => !l.isUp(h))
+  // This unmounts the image of the sized volume.
+  await l.kill(h, { flushes: true })
+  execFileSync('fallocate', ['--dig-holes', join(h.dataRoot, 'volumes', GROUP, 'volume.img')])
   // Random bytes that only take room; they are put aside again.
   execFileSync('tar', [
     '-C',
     join(dir, 'm1'),
     '--sort=name',
+    '--sparse',
     '--numeric-owner',
     '--xattrs',
     '--xattrs-include=*',
     '--exclude=*.reserve',
     '--exclude=*.removals',
     '--exclude=cache',
+    '--exclude=backup-cache',
     '-czf',
     out,
     'data',
     'known.json',
     'backup',
+    PROJECT_FILE,
+    BACKUP_TARGET,
   ])
   process.stdout.write(`${out}: ${readFileSync(out).length} bytes\n`)
 } finally {

@@ -1,13 +1,19 @@
 // A data root that an earlier release left opens whole in today's daemon: now, and when its certificates have long run out.
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import test from 'ava'
+import { requireBtrfs } from '../support/btrfs.js'
+import { requireProgram } from '../support/skip.js'
 import { KEPT_LAB, knownOf } from './data-root.js'
-import { docker, type Lab, type LabHost, lab, ok, SHOALD, tasks, until } from './support.js'
+import { checkProject, PROJECT_FILE, type ProjectState } from './data-root-project.js'
+import { clock, docker, type Lab, type LabHost, lab, ok, SHOALD, tasks, until } from './support.js'
 
 const YEAR_MS = 365 * 24 * 3600 * 1000
+/** How long the host of a project has been off when it starts again. */
+const STOPPED_MS = 60_000
+const SHOAL = join(dirname(SHOALD), 'shoal')
 const kept = readdirSync('test/data').filter((name) => /^data-root-.*\.tar\.gz$/.test(name))
 
 let l: Lab
@@ -28,9 +34,11 @@ test.after.always(async () => {
   rmSync(dir, { recursive: true, force: true })
 })
 
-/** The daemon with the unpacked data root, its wall clock so far ahead. */
-async function open(file: string, aheadMs: number): Promise<void> {
+/** The daemon with the unpacked data root, its wall clock so far ahead. Returns the data root's project, if it has one. */
+async function open(file: string, aheadMs: number): Promise<ProjectState | null> {
   await l.kill(h)
+  const projectFile = join(dirname(h.dataRoot), PROJECT_FILE)
+  rmSync(projectFile, { force: true })
   rmSync(h.dataRoot, { recursive: true, force: true })
   execFileSync('tar', [
     '-C',
@@ -41,17 +49,24 @@ async function open(file: string, aheadMs: number): Promise<void> {
     '-xzf',
     join('test/data', file),
   ])
+  const project = existsSync(projectFile) ? (JSON.parse(readFileSync(projectFile, 'utf8')) as ProjectState) : null
+  if (project) {
+    requireBtrfs()
+    requireProgram('restic')
+  }
+  const offsetMs = aheadMs + (project ? project.recordedMs + STOPPED_MS - clock.now() : 0)
   const ns = Buffer.alloc(8)
-  ns.writeBigInt64LE(BigInt(aheadMs) * 1_000_000n)
+  ns.writeBigInt64LE(BigInt(Math.round(offsetMs)) * 1_000_000n)
   writeFileSync(join(dirname(h.socket), 'clock'), ns)
   await l.start(h)
+  return project
 }
 
 for (const file of kept)
   for (const years of file === kept[0] ? [0, 3] : [0])
     test.serial(`${file} opens whole, ${years} years later`, async (t) => {
       t.timeout(240_000)
-      await open(file, years * YEAR_MS)
+      const project = await open(file, years * YEAR_MS)
       const place = dirname(h.dataRoot)
       const known = JSON.parse(readFileSync(join(place, 'known.json'), 'utf8')) as Record<string, unknown>
       await until('the manager answers', 60, () => ok(h, 'node', 'ls', '-q'))
@@ -79,6 +94,7 @@ for (const file of kept)
           return id && (await ok(h, 'logs', id)) === 'kept in a secret\nkept in a config'
         })
       await service()
+      if (project) await checkProject(t, SHOAL, h, project)
 
       await ok(h, 'swarm', 'leave', '--force')
       const restore = [
@@ -90,7 +106,7 @@ for (const file of kept)
         h.address,
         join(place, 'backup'),
       ]
-      const r = spawnSync(join(dirname(SHOALD), 'shoal'), restore, { encoding: 'utf8', timeout: 60_000 })
+      const r = spawnSync(SHOAL, restore, { encoding: 'utf8', timeout: 60_000 })
       t.is(r.status, 0, r.stderr)
       await service()
     })

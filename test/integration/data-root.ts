@@ -20,7 +20,7 @@ export async function knownOf(h: LabHost): Promise<Record<string, unknown>> {
     id: await ok(h, 'info', '-f', '{{.ID}}'),
     containers: sorted(
       containers
-        .filter((c) => !c.Names[0]!.startsWith('/svc'))
+        .filter((c) => !/^\/(svc|shop_)/.test(c.Names[0]!))
         .map((c) => JSON.stringify([c.Names, c.Id, c.Image, c.Command, c.Mounts])),
     ),
     images: sorted(images.map((i) => JSON.stringify([i.RepoTags, i.Id, i.Labels]))),
