@@ -1,19 +1,18 @@
 // The plan's line for each mount: what it becomes, where, and whether it is protected. Pure.
 import { basename } from 'node:path'
+import type { PlanJson } from '../../common/api/project-plan.js'
 import { labelledGroup } from '../../common/rules/volume-group.js'
 import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
-import { humanSize } from '../../common/size.js'
 import type { Mount, Project } from '../../compose/index.js'
 import { type ClassifiedMount, HOME_LABEL, isPlainVolume } from './classify-mounts.js'
 import type { DeployedStack } from './deployed-stack.js'
 import type { PinnedNode } from './host-paths.js'
-import type { FilesVersion } from './project-files.js'
 
 export interface MountPlan {
   /** The project with the final labels of its volumes. */
   readonly project: Project
   readonly deployed: DeployedStack
-  readonly versions: readonly FilesVersion[]
+  readonly plan: Pick<PlanJson, 'Paths'>
   readonly pinned: ReadonlyMap<string, PinnedNode>
 }
 
@@ -23,7 +22,7 @@ export const mountLine = (classified: ClassifiedMount, plan: MountPlan): string 
 function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: MountPlan): string {
   switch (kind) {
     case 'files':
-      return `project files, ${describeVersion(plan.versions.find(({ source }) => source.repository === mount.source)!)}`
+      return `project files, ${plan.plan.Paths.find(({ Source }) => Source === mount.source)!.Message}`
     case 'volume':
       return describeVolume(mount, plan)
     case 'anonymous':
@@ -37,12 +36,6 @@ function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: 
     case 'other':
       return `${mount.type}, on any node`
   }
-}
-
-function describeVersion({ local, reference, kept }: FilesVersion): string {
-  if (kept) return 'missing here, so the deployed version stays'
-  if (!local.exists) return 'missing here, so an empty directory'
-  return reference ? 'in the cluster already' : `${humanSize(local.sizeBytes, 3)} to send`
 }
 
 function describeVolume(mount: Mount, { project, deployed }: MountPlan): string {

@@ -6,9 +6,7 @@ import { checkStandbyLabels } from '../../common/rules/volume-standby.js'
 import { didYouMean } from '../../common/suggest.js'
 import { isMapping, type Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
-import type { DeployContext } from './contract.js'
 import { isProjectData } from './data-group.js'
-import { fetchStandbyShortage } from './standby-hosts.js'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -38,11 +36,8 @@ export function protectionLabels(project: Project): Labels {
   return Object.fromEntries(entries)
 }
 
-/** Adds the labels to each volume of the project's data. Those that need more hosts are left out, with a warning. */
-export async function withProtection(
-  { api, progress }: Pick<DeployContext, 'api' | 'progress'>,
-  project: Project,
-): Promise<Project> {
+/** Reads the labels of the project's data, and checks their values. @throws Exit with the line of a mistake */
+export function checkedProtectionLabels(project: Project): Labels {
   const wanted = protectionLabels(project)
   try {
     volumeSizeBytes(wanted)
@@ -50,9 +45,12 @@ export async function withProtection(
   } catch (error) {
     throw new Exit(1, project.withLocation(VOLUME_LABELS_PATH, (error as Error).message))
   }
-  const shortage = await fetchStandbyShortage(api, project, wanted)
-  if (shortage) progress.warn(shortage.message)
-  const labels = Object.fromEntries(Object.entries(wanted).filter(([key]) => !shortage?.labels.includes(key)))
+  return wanted
+}
+
+/** Adds the labels to each volume of the project's data, except those that wait for more hosts. */
+export function withProtection(project: Project, pending: readonly string[]): Project {
+  const labels = Object.fromEntries(Object.entries(protectionLabels(project)).filter(([key]) => !pending.includes(key)))
   const volumes = Object.entries(project.volumes).map(([key, volume]) => [
     key,
     isProjectData(volume) ? { ...volume, labels: { ...volume.labels, ...labels } } : volume,

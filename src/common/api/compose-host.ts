@@ -1,6 +1,13 @@
 // What a node has of a project that `compose up` has started (docs/internals/project-data.md, "Takeover").
 
 export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project'
+/** The labels of Compose's containers that a takeover reads. */
+export const COMPOSE_LABELS = {
+  service: 'com.docker.compose.service',
+  directory: 'com.docker.compose.project.working_dir',
+  isOneOff: 'com.docker.compose.oneoff',
+  dependencies: 'com.docker.compose.depends_on',
+} as const
 
 /** A bind mount or volume of a container. */
 export interface ComposeMount {
@@ -10,11 +17,17 @@ export interface ComposeMount {
   readonly Destination: string
   readonly IsWritable: boolean
   readonly Kind: 'file' | 'directory' | 'other'
+  /** Whether a writable directory has no files, as one that the engine has created. Absent before 0.6.0. */
+  readonly IsEmpty?: boolean
+  /** The size of its first files. */
+  readonly SizeBytes?: number
 }
 
 export interface ComposeContainer {
   readonly ID: string
   readonly Name: string
+  /** An older node does not send it. */
+  readonly Hostname?: string
   /** Only the labels of Compose. */
   readonly Labels: Readonly<Record<string, string>>
   readonly IsRunning: boolean

@@ -27,6 +27,7 @@ export type ReasonKind =
   | 'local_data'
   | 'bind_mount'
   | 'image'
+  | 'image_pull'
   | 'host_port'
   | 'gateway'
   | 'address_job'

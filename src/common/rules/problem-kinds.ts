@@ -299,6 +299,12 @@ const DEFINITIONS = {
     meaning: 'An update, a drain or a move has waited for five minutes because of `shoal.min-available`',
     remedy: 'Bring back the missing replicas, or lower the label',
   },
+  apart_from_stack: {
+    subjects: ['service'],
+    severity: 'warning',
+    meaning: 'It runs on another node than a service that [sees only its own node](placement.md#stack-affinity)',
+    remedy: 'Move its data or change its constraints, or give it the label `shoal.placement.with-stack=false`',
+  },
   would_not_survive: {
     subjects: ['service'],
     severity: 'warning',
@@ -341,6 +347,15 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning: 'An update or a rollback has failed',
     remedy: 'Correct the service, or run `shoal service rollback --stable SERVICE`',
+  },
+  deploy_removed: {
+    subjects: ['stack'],
+    severity: 'warning',
+    isPast: true,
+    meaning:
+      "A deploy or rollback has [removed](project-record.md#removals) a project's backups, standby, domain, access rule or mount of data. It is one message",
+    remedy: 'If that was not intended, run `shoal stack rollback STACK`',
+    onlyIn: 'alerts',
   },
   deploy_failed: {
     subjects: ['stack'],
@@ -601,6 +616,13 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning: 'It is not in the group that its `shoal.group` names, or the members of a group disagree on a label',
     remedy: 'Convert it with `shoal volume move VOLUME NODE`, or give all members the same labels',
+  },
+  protection_pending: {
+    subjects: ['stack'],
+    severity: 'warning',
+    meaning:
+      "A project's standby or automatic failover has [waited for hosts](protect.md#what-the-swarm-needs), and now waits for a deploy",
+    remedy: "Run `shoal deploy` in the project's directory",
   },
   protection_lost: {
     subjects: ['volume'],

@@ -6,7 +6,8 @@ import { isProjectFiles } from '../../common/rules/project-files.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
 import { digestIn } from '../images/source-selector.js'
 import { IMAGES_LABEL, resolveTag } from '../images/tag-resolution.js'
-import { activeAddressJobs, isGlobal } from '../objects/index.js'
+import { activeAddressJobs, hostnameOf, isGlobal } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
 import { hostnames } from '../volume-model/homes.js'
 import { type Baseline, reason } from './baseline.js'
 import type { Failure } from './failure.js'
@@ -17,7 +18,11 @@ export type ImageLocations = ReadonlyMap<string, readonly NodeAnswer[]>
 
 const registryOf = (reference: string): string => `https://${splitDomain(reference).domain}`
 
-/** One for each image that a replacement may need. All nodes are asked if its registry can fail with a host. */
+/** Whether the image's registry is outside the swarm, so that it cannot fail with a host. */
+export const hasOutsideRegistry = (view: ReadView, reference: string): boolean =>
+  locateServer(view, registryOf(reference)).type === 'outside'
+
+/** One for each image that a replacement may need. Standbys are asked too, and all nodes if its registry can fail with a host. */
 export function imageRequests({ view, services }: Baseline): LocateImageRequest[] {
   const nodeByImage = new Map<string, string | undefined>()
   for (const { spec } of activeAddressJobs(view))
@@ -27,15 +32,37 @@ export function imageRequests({ view, services }: Baseline): LocateImageRequest[
     for (const image of imagesOfTask(service.spec?.task)) nodeByImage.set(image, nodeByImage.get(image))
     for (const task of ready) for (const image of imagesOfTask(task.spec)) nodeByImage.set(image, task.nodeId)
   }
+  const standbys = view.list('volume').flatMap(({ standby }) => standby ?? [])
+  const standbyIds = (reference: string): string[] =>
+    standbys.flatMap(({ nodeId, images }) => (images.includes(reference) ? nodeId : []))
   return [...nodeByImage].map(([reference, nodeId]) => ({
     reference,
-    nodeIds: nodeId && locateServer(view, registryOf(reference)).type === 'outside' ? [nodeId] : [],
+    nodeIds: nodeId && hasOutsideRegistry(view, reference) ? [...new Set([nodeId, ...standbyIds(reference)])] : [],
   }))
 }
 
 /** The reasons why a replacement could not get its container's image, or one that it mounts. */
 export const imageReasons = (failure: Failure, images: ImageLocations, task: Task): Reason[] =>
   imagesOfTask(task.spec).flatMap((reference) => reasonsForImage(failure, images, task, reference))
+
+/** What a failover takes longer if the standby has to pull an image, in ms. It first asks the failed home for the layers. */
+export const PULL_MS = 180_000
+
+/** The images of a replacement that its node should have as a standby, and lacks so far. */
+export function unpulledImageReasons({ view }: Failure, images: ImageLocations, task: Task): Reason[] {
+  const wanted = view.list('volume').flatMap(({ standby }) => (standby?.nodeId === task.nodeId ? standby.images : []))
+  return imagesOfTask(task.spec)
+    .filter(
+      (reference) => wanted.includes(reference) && !images.get(reference)?.some(({ nodeId }) => nodeId === task.nodeId),
+    )
+    .map((reference) =>
+      reason(
+        'image_pull',
+        `the standby ${hostnameOf(view.get('node', task.nodeId)!)} does not have image ${reference.split('@')[0]} yet, and would pull it first`,
+        `wait until it has pulled the image, or run \`shoal image distribute ${reference}\``,
+      ),
+    )
+}
 
 function reasonsForImage({ view, lost }: Failure, images: ImageLocations, task: Task, reference: string): Reason[] {
   const answers = images.get(reference) ?? []

@@ -28,7 +28,7 @@ import { dataLeftBehind, failoverReason, missingSources, volumeReason } from './
 import type { DryRun } from './dry-run.js'
 import { type Failure, startMs } from './failure.js'
 import { fileServerReasons } from './file-servers.js'
-import { type ImageLocations, imageReasons, registryReasons } from './image-reasons.js'
+import { type ImageLocations, imageReasons, PULL_MS, registryReasons, unpulledImageReasons } from './image-reasons.js'
 import { memoryReasons } from './memory-reasons.js'
 import { addressReasons, placementReason } from './placement-reasons.js'
 import { quorumReason } from './swarm-reasons.js'
@@ -181,7 +181,9 @@ function* verdictOf(
         'publish them in ingress mode, or let clients try all hosts',
       ),
     )
-  return { outcome: 'returns', reasons, downtimeMs: waitMs + startMs(ready) }
+  const pulls = state.volumes.length > 0 && first ? unpulledImageReasons(context, context.images, first) : []
+  const downtimeMs = waitMs + startMs(ready) + (pulls.length > 0 ? PULL_MS : 0)
+  return { outcome: 'returns', reasons: [...reasons, ...pulls], downtimeMs }
 }
 
 /**

@@ -6,7 +6,6 @@ import {
   DeploymentState,
   type DeploymentStep,
   type DeployRequest,
-  ProjectDeployment,
   StepAction,
 } from '#proto'
 import { checkDeployerObjects, checkStackSize } from '../../common/api/deployment.js'
@@ -23,6 +22,10 @@ import {
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
+import { authorizeConversions } from '../projects/convert-phase.js'
+import type { ProjectPlan } from '../projects/plan.js'
+import { type Planner, requireNoTakeover } from '../projects/planner.js'
+import { updateRecord } from '../projects/record.js'
 import { checkQuotas } from '../quotas/index.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -40,19 +43,32 @@ import { haveSameDefinitions, storedSpec } from './stored-spec.js'
 
 const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
 
+/** What a deployment does beside its steps, and the warnings about it. */
+export interface Validation {
+  readonly warnings: string[]
+  /** Null for a stack that is no project. */
+  readonly plan: ProjectPlan | null
+}
+
+const NO_PLAN: Planner = () => null
+
 /**
- * Returns warnings. A request with the id of a stored deployment changes nothing. No deployment of the stack may
- * make progress meanwhile. @throws unavailable if the request should be repeated
+ * A request with the id of a stored deployment changes nothing. No deployment of the stack may make progress meanwhile.
+ * @throws unavailable if the request should be repeated
  */
-export async function acceptDeployment(modules: DeploymentModules, request: DeployRequest): Promise<string[]> {
+export async function acceptDeployment(
+  modules: DeploymentModules,
+  request: DeployRequest,
+  planner = NO_PLAN,
+): Promise<Validation> {
   const { store, writer } = modules
   const { id, stack, options, caller, client } = request
   requireStack(caller, stack)
   checkId(id)
   const known = store.view().get('deployment', id)
-  if (known?.stack === stack) return []
+  if (known?.stack === stack) return { warnings: [], plan: null }
   if (known) throw conflict('exists', `another stack has a deployment ${id}: choose another ID`)
-  const warnings = await validateDeployment(modules, request)
+  const { warnings, plan } = await validateDeployment(modules, request, planner)
 
   const author = caller?.user ?? ''
   const isCancelled = (view: ReadView): boolean => view.get('deployment', id)?.stack === stack
@@ -77,20 +93,22 @@ export async function acceptDeployment(modules: DeploymentModules, request: Depl
     createdIds,
     stepCount: steps.length,
     isCurrent: true,
-    project: request.project && ProjectDeployment.create({ manifest: request.project.manifest }),
+    project: plan?.deployment ?? null,
   })
   await storeSteps(store, deployment, steps)
   await updateWithSpecs(store, specsOf(view, stack), (tx) => {
     if (isCancelled(tx)) return
     if (!haveSameDefinitions(specsOf(view, stack), specsOf(tx, stack)))
       throw unavailable('stackChanged', `stack ${stack} has changed during the request: try again`)
+    requireNoTakeover(tx, stack)
+    if (plan?.takeover) updateRecord(tx, stack, { takeover: plan.takeover })
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
     const baseRevision =
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
     tx.create('deployment', { ...deployment, baseRevision, dataRestore, paths: changedPaths(tx, deployment) })
   })
-  return warnings
+  return { warnings, plan }
 }
 
 const recordPresent = (tx: Transaction, stack: string): number =>
@@ -144,16 +162,20 @@ export function requireFeatures(view: ReadView, writer: StackWriter, request: De
   for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }
 
-/** Makes all changes in a transaction that is not proposed. This is all that a dry run does. Returns warnings. */
+/** Makes all changes in a transaction that is not proposed. This is all that a dry run does. */
 export async function validateDeployment(
   { store, clock, writer }: DeploymentModules,
   request: DeployRequest,
-): Promise<string[]> {
+  planner = NO_PLAN,
+): Promise<Validation> {
   const { stack, caller } = request
   requireStack(caller, stack)
   checkRequest(request)
   const tx = store.dryRun()
   requireFeatures(tx, writer, request)
+  requireNoTakeover(tx, stack)
+  // The command needs the plan of its paths to make the specifications.
+  if (request.project && request.services.length === 0) return { warnings: [], plan: planner(tx, []) }
   if (request.restorePoint) beginDataRestore(store.dryRun(), request, newObjectId())
   const check = checker(clock)
   const warnings: string[] = []
@@ -162,6 +184,11 @@ export async function validateDeployment(
   for (const resource of resourcesOf(tx, request))
     await check(`${resource.kind} ${nameOf(resource.spec)}`, () => writer.put(tx, resource, caller))
   const steps = stepsFor(tx, request)
+  const plan = planner(tx, steps)
+  const conversions = plan?.deployment?.conversions ?? []
+  // The checks of the services must not ask for what the deployment does itself.
+  if (conversions.length > 0)
+    tx.create('deployment', Deployment.create({ id: newObjectId(), stack, project: plan!.deployment }))
   const batch = new ServiceBatch(
     tx,
     { writer, stack, caller },
@@ -172,9 +199,10 @@ export async function validateDeployment(
     .filter(({ action }) => action !== StepAction.STEP_KEEP)
     .map(({ name, previousSpec }) => ({ from: previousSpec, to: serviceNamed(tx, stack, name)?.spec ?? null }))
   checkQuotas(tx, changes, { isDeployment: true })
+  authorizeConversions(tx, caller, conversions)
   for (const step of steps.filter(({ spec, action }) => spec && action !== StepAction.STEP_KEEP))
     await checkService(step, () => writer.serviceWarnings(tx, serviceNamed(tx, stack, step.name)!))
-  return [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))]
+  return { warnings: [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))], plan }
 }
 
 /** Runs checks, and names the object in their errors. It pauses between them, since each may read all services. */

@@ -9,6 +9,7 @@ import { groupOf, isGroup, withKind } from '../../common/rules/volume-kind.js'
 import { hasFeature, hostnameOf, managersSupport, matchesConstraints, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { plannedLabels, plannedMembers } from './planned-conversions.js'
 import { isCurrentCopy } from './reported-copies.js'
 import { isPerNode, type NodeCopy, VolumeIndex } from './volume-index.js'
 
@@ -32,6 +33,11 @@ export function groupChange(index: VolumeIndex, name: string): GroupChange | nul
   const own = volumeObject(index.view, name)
   if (isGroup(own)) return null
   const from = groupOf(own) ?? ''
+  const planned = plannedLabels(index.view, name)
+  if (planned) {
+    const to = labelledGroup(planned) ?? from
+    return to === from ? null : { name, from, to, labels: planned, isFromMount: true }
+  }
   const mount = index.services(name).find(({ service, use }) => use.group !== null && !isPerNode(service, use))
   const stack = mount && stackOf(mount.service.spec)
   const labels = mount
@@ -47,7 +53,11 @@ const withoutStack = ({ [STACK_LABEL]: _, ...labels }: Labels): Labels => labels
 
 /** The changes of all volumes that have an object or that a service names. */
 export function groupChanges(index: VolumeIndex): GroupChange[] {
-  const names = new Set([...index.view.list('volume').map(volumeName), ...index.allServices.keys()])
+  const names = new Set([
+    ...index.view.list('volume').map(volumeName),
+    ...index.allServices.keys(),
+    ...plannedMembers(index.view),
+  ])
   const changes = [...names].sort().flatMap((name) => groupChange(index, name) ?? [])
   return changes.length > 0 && managersSupport(index.view, VOLUME_GROUPS) ? changes : []
 }

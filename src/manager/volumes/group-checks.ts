@@ -22,6 +22,7 @@ import {
   hasNoData,
 } from '../volume-model/groups.js'
 import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { isConversionPlanned } from '../volume-model/planned-conversions.js'
 import { sampleTask, volumeUseOf, volumeUses } from '../volume-model/uses.js'
 import { type ServiceUse, VolumeIndex } from '../volume-model/volume-index.js'
 
@@ -129,6 +130,7 @@ export function groupWarnings(view: ReadView, service: Service): string[] {
   const index = new VolumeIndex(view)
   const before = usesOf({ ...service, spec: service.previousSpec })
   const ofUse = (use: VolumeUse): string[] => {
+    if (isConversionPlanned(view, use.name)) return []
     const change = groupChange(index, use.name)
     if (change) {
       const { cause, conversion } = pendingConversion(index, change)
@@ -190,7 +192,7 @@ export const groupProblems: ProblemRule = (view) => {
   })
   const pending = groupChanges(index)
     .filter((change) => !hasNoData(index, change) && !volumeObject(view, change.name)?.move)
-    .filter(({ name }) => index.services(name).length > 0)
+    .filter(({ name }) => index.services(name).length > 0 && !isConversionPlanned(view, name))
     .map((change) => {
       const { cause, conversion } = pendingConversion(index, change)
       return problem(change.name, { cause, ...conversionRemedy(view, change.name, conversion) })

@@ -26,6 +26,7 @@ import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
 import { lackOfSpace } from '../volume-model/free-space.js'
 import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { isConversionPlanned } from '../volume-model/planned-conversions.js'
 import {
   currentCopy,
   needsConversion,
@@ -148,7 +149,7 @@ export function sizeWarnings(view: ReadView, service: Service): string[] {
       const found = dataCopy(view, index, name)
       const sizeBytes = labelledSizeBytes(labels) ?? 0
       const mismatch = found && sizeMismatch(found.copy, sizeBytes, hostnameOf(found.node))
-      return mismatch && !losesMember(view, name)
+      return mismatch && !losesMember(view, name) && !isConversionPlanned(view, name)
         ? [`volume ${name} ${mismatch.cause}: ${mismatch.conversion.text}`]
         : []
     }),
@@ -178,7 +179,7 @@ export const sizeProblems: ProblemRule = (view) => {
   })
   const ofLabels = view.list('volume').flatMap((volume): Problem[] => {
     const [name, copy, sizeBytes] = [volumeName(volume), currentCopy(index, volume), wantedSizeBytes(volume)]
-    if (!copy || copy.size?.mountError || volume.move) return []
+    if (!copy || copy.size?.mountError || volume.move || isConversionPlanned(view, name)) return []
     if (needsConversion(copy, sizeBytes) && losesMember(view, name)) return []
     const pending = sizeMismatch(copy, sizeBytes, volume.homeHostname)
     const mismatch: Finding | null =
