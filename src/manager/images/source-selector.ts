@@ -6,6 +6,7 @@ import {
   type ImageTag,
   type NodeAnswer,
   NodeRole,
+  NodeState,
   type PermitImageRequest,
 } from '#proto'
 import { joinHostPort } from '../../common/host-port.js'
@@ -48,6 +49,8 @@ export interface ImageLookup {
   readonly nodeId: string
   readonly reference: string
   readonly avoid: readonly string[]
+  /** The nodes that it has as sources already. */
+  readonly sourceIds?: readonly string[]
   /**
    * The digest that the reference stands for; empty if the reference has none, or if nodes have to say what they have
    * under it.
@@ -92,6 +95,16 @@ export class ImageSourceSelector {
 
   /** @throws forbidden `notManager` if no task of a worker needs the image */
   async find(lookup: ImageLookup): Promise<FindImageResponse> {
+    const found = await this.#findSources(lookup)
+    return { ...found, downIds: (lookup.sourceIds ?? []).filter((id) => this.#isDown(id)) }
+  }
+
+  #isDown(nodeId: string): boolean {
+    const node = this.modules.store.view().get('node', nodeId)
+    return !node || node.status?.state === NodeState.NODE_DOWN
+  }
+
+  async #findSources(lookup: ImageLookup): Promise<FindImageResponse> {
     const mayChooseDigest = this.#authorize(lookup) === 'granted'
     this.#evictExpired()
     // A task's tag does not entitle its node to any image whose digest it knows.

@@ -199,8 +199,8 @@ export class ImageDistribution {
     o: FetchOptions,
   ): Promise<string> {
     const { clock, logger, images } = this.deps
-    const find = (avoid: readonly string[]): Promise<FindImageResponse> =>
-      this.#find(swarm, { reference, digest, avoid: [...avoid] })
+    const find = (avoid: readonly string[], sourceIds: readonly string[] = []): Promise<FindImageResponse> =>
+      this.#find(swarm, { reference, digest, avoid: [...avoid], sourceIds: [...sourceIds] })
     const begunMs = clock.monotonic()
     let source: PeerImageSource | null = null
     let pending: PendingPull | null = null

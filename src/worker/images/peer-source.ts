@@ -1,5 +1,5 @@
 import type { FindImageResponse, ImageSource as Sender } from '#proto'
-import { type Clock, digestOf, notFound, ShoalError, unavailable } from '../../common/index.js'
+import { type Clock, digestOf, notFound, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { type Descriptor, type Digest, type FetchedManifest, fetched, type ImageSource } from '../../runtime/index.js'
 import { ChunkedDownload, type ChunkFetcher } from './chunked-download.js'
@@ -22,8 +22,8 @@ export interface SourceModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly connect: (sender: Sender, image: Digest) => PeerClient
-  /** Asks the managers again for nodes, except those to avoid. */
-  readonly find: (avoid: readonly string[]) => Promise<FindImageResponse>
+  /** Asks the managers again for nodes, except those to avoid, and which of the present sources are down. */
+  readonly find: (avoid: readonly string[], sourceIds: readonly string[]) => Promise<FindImageResponse>
 }
 
 /** One image that other nodes have. Everything that they send is verified, here or while it is unpacked. */
@@ -34,6 +34,8 @@ export class PeerImageSource implements ImageSource {
   readonly #senders = new Map<Digest, Set<string>>()
   readonly #sentBytes = new Map<string, number>()
   readonly #avoid = new Set<string>()
+  /** The requests in flight, with their nodes. */
+  readonly #requests = new Map<AbortController, string>()
   /** For each layer that is being fetched: its fetchers, with their nodes. */
   readonly #fetchers = new Set<Map<ChunkFetcher, string>>()
   /** The layer that its reader abandoned as corrupt. */
@@ -80,7 +82,7 @@ export class PeerImageSource implements ImageSource {
     const failed = new Set<string>()
     const from = (peer: PeerClient) => async (hedgeSignal: AbortSignal) => {
       try {
-        const data = await peer.document(digest, DOCUMENT_BYTES_MAX, hedgeSignal)
+        const data = await this.#request(peer, hedgeSignal, (s) => peer.document(digest, DOCUMENT_BYTES_MAX, s))
         if (digestOf(data) === digest) return data
         this.#excludePeer(peer, digest)
         throw notFound('blobMissing', `node ${peer.name} sent corrupt data for ${digest}`)
@@ -92,6 +94,10 @@ export class PeerImageSource implements ImageSource {
     let failure: unknown = notFound('blobMissing', `no node has ${digest}`)
     for (;;) {
       const peers = this.#usable().filter((p) => !failed.has(p.nodeId))
+      const poll = this.deps.clock.every(
+        SOURCE_POLL_INTERVAL_MS,
+        () => void this.#refreshSources(failed).catch(() => {}),
+      )
       try {
         if (peers.length === 0) throw failure
         return await hedgedRequest(this.deps.clock, peers.map(from), HEDGE_DELAY_MS, signal)
@@ -100,7 +106,20 @@ export class PeerImageSource implements ImageSource {
         failure = e
         await this.#refreshSources(failed)
         if (this.#usable().every((p) => failed.has(p.nodeId))) throw failure
+      } finally {
+        poll.cancel()
       }
+    }
+  }
+
+  /** Sends a request that also ends when the managers report the node as down. */
+  async #request<T>(peer: PeerClient, signal: AbortSignal, send: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const down = new AbortController()
+    this.#requests.set(down, peer.nodeId)
+    try {
+      return await unlessAborted(send(AbortSignal.any([signal, down.signal])), down.signal)
+    } finally {
+      this.#requests.delete(down)
     }
   }
 
@@ -120,6 +139,7 @@ export class PeerImageSource implements ImageSource {
   /** The layer from `offset` on, from all nodes that are free for it. */
   async blob(d: Descriptor, offset: number): Promise<AsyncIterable<Uint8Array>> {
     if (this.#usable().length === 0) await this.#refreshSources()
+    if (this.#usable().length === 0) throw notFound('blobMissing', `no node that is up has ${d.digest}`)
     const fetchers = new Map<ChunkFetcher, string>()
     this.#fetchers.add(fetchers)
     let lastDataMs = this.deps.clock.monotonic()
@@ -186,7 +206,7 @@ export class PeerImageSource implements ImageSource {
     this.#senders.set(digest, senders)
     return {
       fetch: async (from, to, signal) => {
-        const bytes = await peer.bytes(digest, { from, to }, signal, onBytes)
+        const bytes = await this.#request(peer, signal, (s) => peer.bytes(digest, { from, to }, s, onBytes))
         senders.add(nodeId)
         this.#sentBytes.set(nodeId, (this.#sentBytes.get(nodeId) ?? 0) + to - from)
         return bytes
@@ -210,7 +230,12 @@ export class PeerImageSource implements ImageSource {
   }
 
   async #refreshSources(failed: ReadonlySet<string> = new Set()): Promise<void> {
-    const next = await this.deps.find([...this.#avoid, ...failed])
+    const sourceIds = new Set([...this.found.sources.map((s) => s.nodeId), ...this.#requests.values()])
+    const next = await this.deps.find([...this.#avoid, ...failed], [...sourceIds])
+    this.found = { ...this.found, sources: this.found.sources.filter((s) => !next.downIds.includes(s.nodeId)) }
+    for (const [request, nodeId] of this.#requests)
+      if (next.downIds.includes(nodeId))
+        request.abort(unavailable('nodeDown', `node ${this.#peer(nodeId).name} is down`))
     if (next.digest === this.found.digest) this.found = next
     else if (next.digest !== '') throw unavailable('imageChanged', 'the image was rebuilt during the transfer')
   }

@@ -1,5 +1,6 @@
 import test from 'ava'
-import { ImageCluster, type Trouble } from './cluster.js'
+import { SOURCE_POLL_INTERVAL_MS } from '../../../src/worker/images/options.js'
+import { ImageCluster, SESSION_MS, type Trouble } from './cluster.js'
 
 const NONE: Trouble = { busyMs: 0, busy: 0, broken: 0, off: 0, leaderMs: 1e9 }
 
@@ -27,3 +28,16 @@ for (const { title, nodes, trouble, seconds } of SCENARIOS)
       t.is(c.registryAsked, 0, `seed ${seed}`)
     }
   })
+
+test('the registry is asked soon after the only source is down, at whatever point of the transfer', async (t) => {
+  let interrupted = 0
+  for (let offMs = 0; offMs < 1_200; offMs += 20) {
+    const c = new ImageCluster(1, 2, NONE).start()
+    c.nodes[0]!.offSince = offMs
+    await c.run(Math.ceil((offMs + SESSION_MS + SOURCE_POLL_INTERVAL_MS) / 1000) + 1)
+    if (c.missing.length === 0) continue
+    interrupted++
+    t.true(c.registryAsked > 0, `off after ${offMs} ms`)
+  }
+  t.true(interrupted > 10)
+})

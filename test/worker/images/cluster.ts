@@ -7,6 +7,7 @@ import {
   Node,
   NodeAnswer,
   NodeRole,
+  NodeState,
   NodeStatus,
 } from '#proto'
 import { type Clock, notFound, type Rng, ShoalError, seededRng, unavailable } from '../../../src/common/index.js'
@@ -15,6 +16,7 @@ import { ImageSourceSelector } from '../../../src/manager/images/source-selector
 import type { Store } from '../../../src/manager/store/index.js'
 import type { Descriptor } from '../../../src/runtime/index.js'
 import type { Manifest } from '../../../src/runtime/registry/media-types.js'
+import { isTransient } from '../../../src/runtime/registry/retry.js'
 import { ImageDistribution } from '../../../src/worker/images/distribution.js'
 import { CHUNK_BYTES, PEER_IDLE_TIMEOUT_MS } from '../../../src/worker/images/options.js'
 import type { PeerClient } from '../../../src/worker/images/peer-client.js'
@@ -22,7 +24,7 @@ import type { PeerImageSource } from '../../../src/worker/images/peer-source.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 /** After so long without a sign of life the managers end a node's session, in ms. */
-const SESSION_MS = 8_000
+export const SESSION_MS = 8_000
 /** A task that failed is made anew after so long, in ms. */
 const RESTART_MS = 5_000
 
@@ -150,9 +152,13 @@ export class ImageCluster {
   }
 
   #newLeader(): ImageSourceSelector {
+    const stateOf = (id: string): NodeState =>
+      this.clock.now() - this.nodes.find((n) => n.id === id)!.offSince > SESSION_MS
+        ? NodeState.NODE_DOWN
+        : NodeState.NODE_READY
     const view = {
       get: (_kind: string, id: string) =>
-        Node.create({ id, role: NodeRole.MANAGER, status: NodeStatus.create({ address: id }) }),
+        Node.create({ id, role: NodeRole.MANAGER, status: NodeStatus.create({ address: id, state: stateOf(id) }) }),
     }
     return new ImageSourceSelector({
       clock: this.clock,
@@ -167,6 +173,8 @@ export class ImageCluster {
 
   async #ask(node: SimNode, query: ImageQuery, waitMs: number): Promise<NodeAnswer | null> {
     const { clock } = this
+    // The leader does not ask a node that is down.
+    if (clock.now() - node.offSince > SESSION_MS) return null
     const late = new AbortController()
     const answer = await Promise.race([
       this.#at(node).then(() => this.#images.get(node.id)!.handleQuery(query)),
@@ -262,7 +270,7 @@ export class ImageCluster {
               node.put(d.digest, at)
             }
           } catch (e) {
-            if (++failures >= 5) throw e
+            if (!isTransient(e) || ++failures >= 5) throw e
             await this.clock.sleep(200 * 2 ** failures)
           }
       }),
