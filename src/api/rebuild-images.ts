@@ -12,7 +12,7 @@ export interface ImageReport {
   readonly findings: RepositoryFinding[]
 }
 
-/** Loads the services' images from a target, before the swarm starts their tasks. */
+/** Loads images of services from a target. */
 export async function rebuildImages(
   backend: Pick<BackupBackend, 'restoreImages'>,
   repository: BackupRepository,

@@ -83,6 +83,7 @@ test('the target alone brings back a service with its images, and it serves only
     )
   t.is(await inTask(m2, 'app_web', 'touch /go; cat /version'), '2')
   t.notRegex(await rebuild, /WARNING/)
+  t.regex(await rebuild, /Image restored.*Swarm of .*The services are starting.*Image restored/s)
   t.is(await until('the page is served', 60, () => visit(m2)), 'saved')
 
   const token = await succeeds(m2, ['swarm', 'join-token', '-q', 'worker'])

@@ -317,8 +317,23 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       // Before the wait: a restore command needs its service's image.
       for (const text of [...plan.warnings, ...images.warnings, ...images.errors])
         onProgress({ status: `WARNING: ${text}` })
-      await followRuns({ backups: manager(), clock, onProgress, signal }, plan.restores, (run) => run.nodeId === '')
-      if (images.errors.length > 0) throw unavailable('imagesNotRestored', images.errors.join('\n'))
+      const errors = [...images.errors]
+      try {
+        await followRuns({ backups: manager(), clock, onProgress, signal }, plan.restores, (run) => run.nodeId === '')
+        if (plan.hasServices) onProgress({ status: 'The services are starting: "shoal status" shows when they run.' })
+        if (plan.domains.length > 0 && !b.ReadOnly && !b.NoVolumes)
+          onProgress({
+            status: `Point these domains at this host, or at another node with the gateway: ${plan.domains.join(', ')}`,
+          })
+      } finally {
+        // A rebuild cannot be repeated, so this outlasts a failed restore and the client's connection.
+        const follower = { onProgress, signal: new AbortController().signal }
+        const older = await rebuildImages(backend, imageRepository(access), plan.olderImages, follower)
+        for (const finding of older.findings) await manager().reportFinding(finding)
+        for (const text of older.errors) onProgress({ status: `WARNING: ${text}` })
+        errors.push(...older.errors)
+      }
+      if (errors.length > 0) throw unavailable('imagesNotRestored', errors.join('\n'))
     })
   })
 }

@@ -19,7 +19,7 @@ import { homeName, memberNames, volumeName } from '../volume-model/lookup.js'
 import { VolumeIndex } from '../volume-model/volume-index.js'
 import { activeRun, jobOf, volumeOfJob, withRun } from './jobs.js'
 import { replicaWithLaterBackup } from './replicas.js'
-import { savedImages } from './service-images.js'
+import { inLoadOrder, savedImages } from './service-images.js'
 import { shrinkageRemedy, shrinkageText } from './shrinkage.js'
 import { readBackup, writeBackup } from './swarm-backup-file.js'
 import { credentialsText, parseCredentials, type TargetAccess } from './targets.js'
@@ -55,22 +55,24 @@ export async function prepareRebuild(
 ): Promise<
   RebuildPlan & {
     readonly hasServices: boolean
+    /** The images that tasks start from. */
     readonly images: readonly BackupImage[]
+    /** The images that only a rollback needs. */
+    readonly olderImages: readonly BackupImage[]
+    /** The names that the gateway serves. */
+    readonly domains: readonly string[]
     readonly file: AsyncIterable<Uint8Array>
   }
 > {
   const backup = await readBackup(asStream([file]), null)
   const { state, plan } = planRebuild(StoreSnapshot.decode(backup.state), options)
+  const { services, tasks } = state
+  const images = savedImages(services, options.imageKeys ?? [], tasks, state.stackRevisions, state.revisionSpecs)
   return {
     ...plan,
     hasServices: state.services.length > 0,
-    images: savedImages(
-      state.services,
-      options.imageKeys ?? [],
-      state.tasks,
-      state.stackRevisions,
-      state.revisionSpecs,
-    ),
+    ...inLoadOrder(images, services, tasks),
+    domains: state.domains.flatMap(({ id, routes, redirectTo }) => (routes.length > 0 || redirectTo ? id : [])).sort(),
     file: asStream(writeBackup({ ...backup, unlockKey: null }, backup.manifest, pieces(StoreSnapshot.encode(state)))),
   }
 }

@@ -90,3 +90,19 @@ export function savedImages(
     return key ? { ...image, digest: parseImageKey(key).digest } : image
   })
 }
+
+/**
+ * Divides the images of a rebuild into those that tasks start from, and those that only a rollback needs. An image that no
+ * current specification has gets its tag only if that is free, so the latest of them come first. Pure.
+ */
+export function inLoadOrder(
+  all: readonly BackupImage[],
+  services: readonly Service[],
+  tasks: readonly Task[],
+): { readonly images: readonly BackupImage[]; readonly olderImages: readonly BackupImage[] } {
+  const needed = new Set(serviceImages(services, tasks).map(({ reference }) => reference))
+  return {
+    images: all.filter(({ reference }) => needed.has(reference)),
+    olderImages: all.filter(({ reference }) => !needed.has(reference)).reverse(),
+  }
+}

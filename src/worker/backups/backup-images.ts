@@ -161,7 +161,7 @@ async function removeUnused(
   }
 }
 
-/** Loads the images that have a backup, and reports on each. Where several share a tag, the last one gets it. */
+/** Loads the images that have a backup, and reports on each. Only the current image of a service takes a tag from another image. */
 export async function restoreImages(
   ctx: Omit<ImageContext, 'onProgress'>,
   images: readonly BackupImage[],
@@ -176,7 +176,10 @@ export async function restoreImages(
       if (backup) {
         report({ image, state: 'loading' })
         await loadImage(ctx, backup)
-        await archives.tag(parseImageKey(backup.images[0]!), { isPulled: backup.mode === PULLED_IMAGE })
+        await archives.tag(parseImageKey(backup.images[0]!), {
+          isPulled: backup.mode === PULLED_IMAGE,
+          movesTag: image.services.length > 0,
+        })
         report({ image, state: 'restored' })
       } else if (image.services.length > 0) {
         const isAvailable = (await archives.has(image)) || (await archives.isInRegistry(image, signal))

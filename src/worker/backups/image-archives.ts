@@ -135,15 +135,19 @@ export class ImageArchives {
 
   /**
    * Gives a loaded image the tag in its reference, by which the next deploy finds it. `isPulled`: it came from a
-   * registry, which may have a newer image under that tag.
+   * registry, which may have a newer image under that tag. `movesTag`: also if another image has the tag.
    */
-  async tag(image: NamedImage, { isPulled }: { readonly isPulled: boolean }): Promise<void> {
+  async tag(
+    image: NamedImage,
+    { isPulled, movesTag }: { readonly isPulled: boolean; readonly movesTag: boolean },
+  ): Promise<void> {
     const { images } = this.modules
     const found = await images.share.find(image.reference, image.digest)
     if (!found) throw notFound('noSuchImage', `the backup has no image with the digest ${image.digest}`)
     if (isId(image.reference)) return
     const { tag, ...repository } = withDefaultTag(parseReference(image.reference))
-    if (tag) await images.tag(nameOf(image), familiarString({ ...repository, tag, digest: null }))
+    const name = familiarString({ ...repository, tag, digest: null })
+    if (tag && (movesTag || !(await images.share.find(name)))) await images.tag(nameOf(image), name)
     if (isPulled) await images.share.markPublished(nameOf(image))
   }
 

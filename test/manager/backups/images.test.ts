@@ -1,6 +1,6 @@
 import { BackupResult, JobResult, UpdateConfig, UpdateOrder } from '#proto'
 import { imageBackupProblems } from '../../../src/manager/backups/image-problems.js'
-import { savedImages } from '../../../src/manager/backups/service-images.js'
+import { inLoadOrder, savedImages } from '../../../src/manager/backups/service-images.js'
 import { serviceSpec, updateService } from '../../simulation/cluster/commands.js'
 import { type BackupScript, MINUTE, testBackups } from './script.js'
 
@@ -91,5 +91,12 @@ testBackups(
     const keys = c.last('backupState').operation.backupState!.images
     t.deepEqual(keys, ['app:3', `app:2#${DIGEST}`, 'app:4'])
     t.like(savedImages([c.service], keys, c.store.view().list('task'))[1], { reference: 'app:2', digest: DIGEST })
+    const tasks = c.store.view().list('task')
+    const { images, olderImages } = inLoadOrder(savedImages([c.service], keys, tasks), [c.service], tasks)
+    t.deepEqual(
+      [images, olderImages].map((list) => list.map(({ reference }) => reference)),
+      [['app:2', 'app:4'], ['app:3']],
+      'a rebuild first loads what tasks run',
+    )
   },
 )
