@@ -1,5 +1,5 @@
-import { readFile, rm } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { readFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { makeDurableDirectory, replaceFile } from './durable-file.js'
 
 /** Replaces a file, and makes its directory if that is missing. See `replaceFile`. */
@@ -17,6 +17,3 @@ export async function readIfPresent(path: string): Promise<string | null> {
     throw e
   }
 }
-
-/** Removes a file or directory with all that is in it. Nothing happens if it does not exist. */
-export const removeTree = (...parts: string[]): Promise<void> => rm(join(...parts), { recursive: true, force: true })

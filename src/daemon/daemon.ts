@@ -157,7 +157,7 @@ export class Daemon {
       { ...o, cgroupParent: cgroups.parent, stateDir: execRoot, capacity, cpus },
       logger,
     )
-    if (allocatable) await deprioritizeBackgroundPrograms(backgroundGroup(cgroups.parent), clock, logger)
+    await deprioritizeBackgroundPrograms(allocatable && backgroundGroup(cgroups.parent), clock, logger)
 
     const images = createImageService(
       {

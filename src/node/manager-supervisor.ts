@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { type Clock, isOutOfSpace, type Rng, ShoalError } from '../common/index.js'
 import type { Logger } from '../common/log.js'
-import { removeTree } from '../common/state-files.js'
+import { removeTree } from '../common/remove-tree.js'
 import type { Manager, ManagerModules, ManagerOptions } from '../manager/index.js'
 import { forgetRaftState } from '../raft/index.js'
 import { bindAddress } from './addresses.js'
@@ -195,7 +195,7 @@ export class ManagerSupervisor {
     if (isDemoted) this.#onDemoted?.()
     this.#onDemoted = null
     await forgetRaftState(join(this.options.dir, 'raft'))
-    await removeTree(this.options.dir, 'history')
+    await removeTree(join(this.options.dir, 'history'))
     this.reset()
   }
 

@@ -3,7 +3,8 @@ import { readdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { Mutex, parseWithChecksum, ShoalError, stringifyWithChecksum, syncDirectory } from '../common/index.js'
-import { readIfPresent, removeTree, writeDurable } from '../common/state-files.js'
+import { removeTree } from '../common/remove-tree.js'
+import { readIfPresent, writeDurable } from '../common/state-files.js'
 import { type NodeIdentity, readIdentity, sealNodeKey } from '../manager/index.js'
 
 /** A node's persistent swarm state, in <data-root>/swarm/. */
@@ -160,7 +161,7 @@ export class NodeStateStore {
     const names = await readdir(join(this.dir, dir)).catch((): string[] => [])
     for (const name of names.filter((n) => n.startsWith(`${basename(FILES.key)}-`)))
       if (join(dir, name) === waiting) await this.#commitKey(waiting)
-      else await removeTree(this.dir, dir, name)
+      else await removeTree(join(this.dir, dir, name))
   }
 
   saveState(state: NodeState): Promise<void> {
@@ -221,7 +222,7 @@ export class NodeStateStore {
 
   async wipe(): Promise<void> {
     await this.leave()
-    await removeTree(this.dir, 'worker') // before node.json.left, without which it would look like damage
+    await removeTree(join(this.dir, 'worker')) // before node.json.left, without which it would look like damage
     await removeTree(this.dir)
   }
 }

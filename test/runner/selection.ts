@@ -54,6 +54,7 @@ const NOT_PURE = [
   'cli/deploy/build-inputs',
   'cli/dial-ssh',
   'common/directory-listing',
+  'common/remove-tree',
   'common/small-files',
   'compose/docker-compose-version',
   'daemon/boundaries',

@@ -1,6 +1,7 @@
-import { mkdir, rm } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { invalid, newHexId, ShoalError, shortId } from '../../common/index.js'
+import { removeTree } from '../../common/remove-tree.js'
 import { type Digest, familiarString, LayerTool, parseReference, withDefaultTag } from '../../runtime/index.js'
 import { parseDockerfile, planStages } from '../dockerfile/parse.js'
 import { openContext } from './build-context.js'
@@ -97,7 +98,7 @@ class ClassicBuilder implements Builder {
       }
       return image
     } finally {
-      await rm(dir, { recursive: true, force: true })
+      await removeTree(dir)
     }
   }
 }

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import type { CacheOption, Definition } from '#proto/buildkit'
@@ -14,6 +14,7 @@ import {
   type Statement,
 } from '../../build/index.js'
 import { ShoalError, unavailable } from '../../common/index.js'
+import { removeTree } from '../../common/remove-tree.js'
 import { type Descriptor, hostPlatform, type LayerTool } from '../../runtime/index.js'
 import { SessionClient } from '../client/session-client.js'
 import { NO_SESSION, type Sessions } from '../client/sessions.js'
@@ -266,7 +267,7 @@ export class Build {
     for (const result of this.#results) this.place.results.expire(result)
     for (const sources of this.#sources) sources.release()
     const opened = await this.#opened?.catch(() => null)
-    if (opened) await rm(opened.dir, { recursive: true, force: true })
+    if (opened) await removeTree(opened.dir)
   }
 
   async #solve(plans: readonly Plan[]): Promise<readonly Solved[]> {

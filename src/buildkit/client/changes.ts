@@ -1,7 +1,7 @@
-import { rm } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { type FileStat, Packet, PacketType } from '#proto/buildkit'
 import type { CachedCopy } from '../../build/client.js'
+import { removeTree } from '../../common/remove-tree.js'
 import { rawPath } from '../wire/file-stat.js'
 import { type CachedList, CachedListWriter } from './cached-list.js'
 import { needsContentCheck } from './content-check.js'
@@ -162,7 +162,7 @@ export class Changes {
       if (old.kind === 'folder') this.#removedDir = `${old.path}/`
       const { into } = await this.open()
       this.#touch(handler)
-      await rm(rawPath(into, old.path), { recursive: true })
+      await removeTree(rawPath(into, old.path))
     }
   }
 

@@ -1,6 +1,8 @@
 // The check after a backup that reads only what is new (docs/internals/volume-backups.md, "Incremental checks").
+
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { removeTree } from '../../common/remove-tree.js'
 import { writeDurable } from '../../common/state-files.js'
 import { FULL_CHECK_GROWTH, FULL_CHECK_INTERVAL_MS, NEW_INDEX_FILES_MAX } from './options.js'
 import type { RepositoryFiles, StoredFile } from './repository-files.js'
@@ -102,7 +104,7 @@ export class IncrementalCheck {
   /** Reads all index and snapshot files from the target, and looks up each blob of the uncommitted snapshots. */
   async #areNewSnapshotsComplete(): Promise<boolean> {
     // The node's cache would hide damage, and without any cache restic makes a request for each directory.
-    const removeCache = (): Promise<void> => rm(this.#emptyCacheDir, { recursive: true, force: true })
+    const removeCache = (): Promise<void> => removeTree(this.#emptyCacheDir)
     await removeCache()
     const args = ['stats', '--json', '--mode', 'raw-data', '--tag', INCOMPLETE, '--cache-dir', this.#emptyCacheDir]
     const output = await this.#read(args).finally(removeCache)

@@ -1,9 +1,10 @@
-import { lstat, mkdir, rename, rm } from 'node:fs/promises'
+import { lstat, mkdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { BackupResult, type BackupSnapshot, type LoadDumpOperation, type StageVolumeOperation } from '#proto'
 import { conflict, labelledSizeBytes } from '../../common/index.js'
+import { removeTree } from '../../common/remove-tree.js'
 import { TASK_LABEL } from '../task-label.js'
 import type { NodeVolumes } from '../volumes/index.js'
 import { DATA_DIR, DUMP_FILE, type OperationContext } from './backup-volume.js'
@@ -117,7 +118,7 @@ export async function restoreFiles(
   await repository.restore(snapshot.id, parent, included)
   for (const { member, path } of wanted)
     await rename(member === '' ? await restoredData(parent) : await restoredMember(parent, member), path)
-  await rm(parent, { recursive: true })
+  await removeTree(parent)
 }
 
 /** A member's directory in a group's snapshot that was restored to `parent`. */

@@ -1,7 +1,7 @@
 import type { StatsFs } from 'node:fs'
 import { mkdir, mkdtemp, statfs } from 'node:fs/promises'
 import { humanSize, unavailable } from '../../common/index.js'
-import { removeTree } from '../../common/state-files.js'
+import { removeTree } from '../../common/remove-tree.js'
 import { RESERVED_BYTES, RESERVED_FRACTION } from './options.js'
 
 /** The free space that temporary files may take. The rest is left to containers and the daemon. */

@@ -1,6 +1,7 @@
 import { readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { internal, invalid } from '../../../common/index.js'
+import { removeTree } from '../../../common/remove-tree.js'
 import { checkOut, runGit } from '../../context/git.js'
 import type { GitStep } from '../../graph.js'
 import type { StepRun } from '../deps.js'
@@ -68,7 +69,7 @@ async function dropGitFiles(root: string): Promise<void> {
     () => true,
     () => false,
   )
-  await rm(join(root, '.git'), { recursive: true, force: true })
+  await removeTree(join(root, '.git'))
   if (!hasModules) return
   for (const entry of await readdir(root, { recursive: true, withFileTypes: true }))
     if (entry.name === '.git' && entry.isFile()) await rm(join(entry.parentPath, entry.name))
