@@ -3,10 +3,12 @@ import {
   type DeployedService,
   type Deployment,
   DeployRequest,
+  type DeployResponse,
   type NetworkSpec,
   ObjectKind,
   type ServiceSpec,
 } from '#proto'
+import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import {
   checkStackSize,
   DEPLOYMENT_LIMITS,
@@ -17,13 +19,14 @@ import {
   STEP_STATES,
 } from '../../common/api/deployment.js'
 import type { ManifestJson } from '../../common/api/project.js'
+import { type CheckoutJson, PHASE_STATES, type PhaseName, type PlanJson } from '../../common/api/project-plan.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
 import { conditionJson } from '../../common/rules/service-condition.js'
 import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
 import { API_VERSION, type ApiModules } from '../contract.js'
 import { withNewerServiceFields } from '../convert/newer-fields.js'
-import { MANIFEST, manifestFrom, projectRecordJson } from '../convert/project.js'
+import { CHECKOUT, MANIFEST, projectRecordJson, projectRequestFrom } from '../convert/project.js'
 import { timeJson } from '../convert/proto.js'
 import { serviceSpecFrom } from '../convert/service.js'
 import type { ServiceSpecBody } from '../convert/service-json.js'
@@ -59,6 +62,7 @@ type Body = Optional<{
   RestorePoint: string
   TimeoutSeconds: number
   Manifest: Partial<ManifestJson>
+  Checkout: Partial<CheckoutJson>
 }>
 
 const DEPENDENCY = { Name: 'string', Condition: 'string', Optional: 'boolean' } as const
@@ -77,6 +81,7 @@ const BODY = {
   RestorePoint: 'string',
   TimeoutSeconds: 'number',
   Manifest: MANIFEST,
+  Checkout: CHECKOUT,
 } as const
 
 /** The deployments of a stack (docs/api.md, "Deployments"). */
@@ -109,14 +114,13 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
 
   app.post<P>('/shoal/stacks/:name/deployments', large, async (http, reply) => {
     const { request, found } = await readRequest(m, http)
-    const Warnings = [...(await stacks().deploy(request)), ...found]
-    return reply.code(201).send({ ID: request.id, Warnings })
+    return reply.code(201).send({ ID: request.id, ...answerJson(await stacks().deploy(request), found) })
   })
 
   app.post<P>('/shoal/stacks/:name/deployments/dry-run', large, async (http) => {
     const { request, found } = await readRequest(m, http)
     const ofLeader = await stacks().dryRun(request)
-    return { Validated: ofLeader !== null, Warnings: [...(ofLeader ?? []), ...found] }
+    return { Validated: ofLeader !== null, ...answerJson(ofLeader, found) }
   })
 
   app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller }, reply) => {
@@ -130,6 +134,18 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
+/** The plan of a project has all warnings, each with a code. */
+function answerJson(
+  response: DeployResponse | null,
+  found: readonly string[],
+): { Warnings: string[]; Plan?: PlanJson } {
+  const Warnings = [...(response?.warnings ?? []), ...found]
+  if (!response?.plan) return { Warnings }
+  const plan = JSON.parse(response.plan) as PlanJson
+  const ofServices = Warnings.map((Message) => ({ Code: 'service', Message }) as const)
+  return { Warnings, Plan: { ...plan, Warnings: [...plan.Warnings, ...ofServices] } }
+}
+
 const deploymentJson = ({
   id,
   meta,
@@ -138,6 +154,7 @@ const deploymentJson = ({
   error,
   rollbackError,
   dataRestore,
+  project,
   paths,
 }: Deployment): DeploymentJson => ({
   ID: id,
@@ -150,6 +167,13 @@ const deploymentJson = ({
     Paths: paths.map(({ volume, result, message }) => ({
       Volume: volume,
       Result: PATH_RESULTS[result],
+      Message: message,
+    })),
+  }),
+  ...(project?.phases.length && {
+    Phases: project.phases.map(({ name, state, message }) => ({
+      Name: name as PhaseName,
+      State: PHASE_STATES[state],
       Message: message,
     })),
   }),
@@ -185,11 +209,16 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
   const filters = [{ key: 'label', values: [`${STACK_LABEL}=${stack}`] }]
   const { objects } = await m.cluster.control().list({ kind: ObjectKind.KIND_SERVICE, filters })
   const stored = new Map(objects.map((o) => [o.service!.spec!.annotations?.name, o.service!.spec]))
+  if (body.Checkout && !body.Manifest) throw invalid('badBody', 'deployment.Checkout needs a Manifest')
+  // The takeover removes the networks of `compose up`, whose names the stack gets.
+  const replaced = m.engine.networks
+    .networks()
+    .flatMap((n) => (body.Manifest && n.scope === 'local' && n.labels[COMPOSE_PROJECT_LABEL] === stack ? n.name : []))
   const services: DeployedService[] = []
   for (const service of Services ?? []) {
     const json = object<ServiceSpecBody>(service.Spec ?? {}, SERVICE_BODY, 'service')
     const old = stored.get(json.Name ?? '') ?? null
-    const spec = await specFrom(m, json, service.RegistryAuth ?? '', old)
+    const spec = await specFrom(m, json, service.RegistryAuth ?? '', old, replaced)
     const unchangedAt = service.UnchangedAt ? { index: service.UnchangedAt } : null
     const ofVolumes = old ? volumeWarnings(spec, old) : await unnamedVolumeWarnings(m, spec)
     if (!unchangedAt) found.push(...(warnings(ofVolumes, json) ?? []).map((warning) => `${json.Name}: ${warning}`))
@@ -209,13 +238,15 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
       timeoutMs: body.TimeoutSeconds == null ? null : Math.min(body.TimeoutSeconds * 1000, Number.MAX_SAFE_INTEGER),
     },
     services,
-    networks: await Promise.all((Networks ?? []).map((network) => networkFrom(m, network))),
+    networks: await Promise.all((Networks ?? []).map((network) => networkFrom(m, network, replaced))),
     secrets: (Secrets ?? []).map((secret) => secretSpecFrom(secret)),
     configs: (Configs ?? []).map((config) => configSpecFrom(config)),
     restorePoint: body.RestorePoint ?? '',
     prune: body.Prune ?? false,
     retained: body.Retain ?? [],
-    project: body.Manifest ? { manifest: manifestFrom(body.Manifest), checkout: '' } : null,
+    project: body.Manifest
+      ? projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId })
+      : null,
   })
 }
 
@@ -224,9 +255,10 @@ async function specFrom(
   json: ServiceSpecBody,
   auth: string,
   old: ServiceSpec | null,
+  replaced: readonly string[],
 ): Promise<ServiceSpec> {
   try {
-    const body = withNewerServiceFields(await withNetworks(m, json), old, API_VERSION)
+    const body = withNewerServiceFields(await withNetworks(m, json, replaced), old, API_VERSION)
     return withLabelSettings(serviceSpecFrom(body, auth), old)
   } catch (cause) {
     const { kind, code, message } = ShoalError.from(cause)
@@ -234,7 +266,7 @@ async function specFrom(
   }
 }
 
-async function networkFrom(m: ApiModules, body: CreateBody): Promise<NetworkSpec> {
+async function networkFrom(m: ApiModules, body: CreateBody, replaced: readonly string[]): Promise<NetworkSpec> {
   const name = body.Name ?? ''
   const driver = body.Driver || 'overlay'
   if (PREDEFINED.has(name) || name === 'default')
@@ -244,7 +276,7 @@ async function networkFrom(m: ApiModules, body: CreateBody): Promise<NetworkSpec
       'notForServices',
       `The network ${name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
     )
-  if (m.engine.networks.networks().some((n) => n.scope === 'local' && n.name === name))
+  if (!replaced.includes(name) && m.engine.networks.networks().some((n) => n.scope === 'local' && n.name === name))
     throw conflict('networkNameInUse', `network with name ${name} already exists`)
   checkConfig(body, driver)
   await m.engine.networks.requireDriver(driver)

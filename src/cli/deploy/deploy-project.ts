@@ -1,38 +1,42 @@
-// The steps of `shoal deploy`, in their order.
+// The steps of `shoal deploy`, in their order. The leader makes the plan, and carries it out (docs/internals/projects.md).
 
-import { relative } from 'node:path'
-import { STILL_STARTING } from '../../common/api/deployment.js'
-import { systemClock } from '../../common/clock.js'
+import { relative, resolve } from 'node:path'
+import type { ProjectRecordJson } from '../../common/api/project.js'
+import type { CheckoutJson, PlanJson, PlanWarning } from '../../common/api/project-plan.js'
 import { printable } from '../../common/printable.js'
-import { SHARED_BY_REPLICAS } from '../../common/rules/volume-writers.js'
+import { SHOAL_FILE } from '../../common/rules/project-labels.js'
 import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
+import { addManagerCommand } from '../add-manager-command.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
+import { socketOf } from '../dial.js'
+import type { DeploymentBody } from '../stack/capabilities.js'
 import {
-  applyChanges,
   checkStack,
   createDeploy,
   type DeployFlags,
   dryRunText,
+  once,
   type PlannedStack,
   planChanges,
   type StackDeploy,
-  validateChanges,
 } from '../stack/deploy.js'
-import { RolledBack } from '../stack/wait.js'
-import type { DataFlags, DeployContext, PlannedStep } from './contract.js'
-import { convertData, planConversions, withoutConversionWarnings } from './conversion.js'
-import { fetchDeployedStack } from './deployed-stack.js'
+import { fetchPlan } from '../stack/deployment.js'
+import { confirm, isInteractive } from './confirm.js'
+import type { DataFlags, DeployContext } from './contract.js'
+import { checkLocalWriters, confirmCopies, findPath, findSource, sendSources, warnOfAccess } from './data.js'
+import { type Definition, loadDefinition } from './definition.js'
+import { followPhases, phasePrinter, submitAndFollow } from './follow.js'
 import { printForecast } from './forecast.js'
-import { withHeartbeat } from './heartbeat.js'
+import { pinnedNodes } from './host-paths.js'
 import { abortOnInterrupt } from './interrupt.js'
-import { loadDeployedProject, shoalFilePath } from './load.js'
-import { withFreeNetworkNames } from './local-networks.js'
-import { fetchProjectRecord, manifestOf } from './manifest.js'
-import { planMounts } from './mounts.js'
-import { unfinishedVolumesText } from './new-volumes.js'
+import { declaredNames, fetchProjectRecord, manifestOf } from './manifest.js'
+import { mountLine } from './mount-lines.js'
+import { describeMounts, type ScannedMounts, scanMounts, withPlan } from './mounts.js'
+import { planLines, removalLines } from './plan-lines.js'
+import { sendProjectFiles } from './project-files.js'
 import { renamedProjectWarnings } from './renamed-project.js'
 import { withStartFirst } from './start-first.js'
 import { buildAndTranslate } from './translate.js'
@@ -41,106 +45,161 @@ export type ProjectDeployFlags = DeployFlags & DataFlags
 
 /** Deploys a Compose project as a stack. No data is sent and nothing is stopped until all checks have passed. */
 export async function deployProject(context: Context, flags: ProjectDeployFlags, progress: Progress): Promise<void> {
-  const declared = loadDeployedProject(context)
-  const run = withoutConversionWarnings(withoutSharingWarnings(await createDeploy(context, flags, progress)))
+  const warnings: PlanWarning[] = []
+  const { warn: printWarning } = context
+  context.warn = once((Message) => {
+    if (!warnings.some((known) => known.Message === Message)) warnings.push({ Code: 'checkout', Message })
+    printWarning(Message)
+  })
+  const print = (...lines: readonly string[]): void => {
+    if (flags.json || (progress.style === 'quiet' && !flags.dryRun)) return
+    context.cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
+  }
+  let run!: StackDeploy
+  const fetchRecord = async (name: string): Promise<ProjectRecordJson | null> => {
+    run = await createDeploy(context, flags, progress)
+    return recordAfterTakeover(run, name, print)
+  }
+  const definition = await loadDefinition(context, fetchRecord, (path) => namesPath(context, flags.allowMissing, path))
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
-  printLines(deploy, [filesLine(context, declared)])
+  const { name } = definition.project
+  print(filesLine(context, definition.project))
 
-  const translation = await buildAndTranslate(run, declared, await fetchProjectRecord(run.api, declared.name))
-  const { project } = translation
-  const mounts = await planMounts(deploy, project, run.images)
-
-  const planned = await checkAndPlan(run, await withFreeNetworkNames(run.api, mounts.project))
+  const translation = await buildAndTranslate(run, definition.project, definition.record)
+  const Manifest = manifestOf(definition, translation.project, translation.builtImages)
+  const mounts = await scanMounts(deploy, translation.project, run.images)
+  const Checkout = checkoutOf(deploy, definition, mounts)
+  const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {
+    const plan = (await fetchPlan(run.api, name, { ...request, Manifest, Checkout }, run.warn))!
+    warnings.push(...plan.Warnings.filter(({ Message }) => !warnings.some((known) => known.Message === Message)))
+    for (const { Message } of plan.Warnings) run.warn(Message)
+    return plan
+  }
+  // The specifications depend on the first plan, which has the versions of the paths and their nodes.
+  const layout = await askLeader({ Services: [] })
+  checkLocalWriters(mounts.classified.project, mounts.sources, layout)
+  await warnOfAccess(deploy, mounts.sources, layout)
+  let planned = await planServices(run, withPlan(mounts, layout))
   // This comes first, since it explains why the managers find the project's ports and domains in use.
   if (planned.existing.services.length === 0)
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
-  await validateChanges(run, planned)
-  printLines(deploy, [...mounts.lines, ...translation.lines, ...(await planConversions(deploy, planned.project))])
+  const plan = await askLeader(planned.request!)
+
+  const described = {
+    project: planned.project,
+    deployed: mounts.deployed,
+    plan,
+    pinned: pinnedNodes(mounts.classified, plan.HostPaths),
+  }
+  print(
+    ...mounts.classified.mounts.map((mount) => mountLine(mount, described)),
+    ...planLines(plan),
+    ...translation.lines,
+  )
+  if (progress.style === 'quiet' && !flags.dryRun) for (const line of removalLines(plan)) run.warn(line)
+  else print(...removalLines(plan))
   const orphans = flags.prune ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
   if (orphans.length > 0)
     run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
-  if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project }, flags))
+  if (flags.json) return context.cli.out(`${JSON.stringify(planJson(plan, planned, warnings), null, 2)}\n`)
+  if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project: translation.project }, flags))
 
-  await namingNewVolumes(run, planned, () =>
-    applyStep(run, mounts, interrupt, manifestOf(declared, translation.builtImages)),
-  )
-  progress.close()
-  const print = (line: string): void => printLines(deploy, [line])
-  await withHeartbeat(systemClock, print, (printStep) => finishProtection(deploy, planned.project, printStep))
-}
-
-/** Runs the deploy, and adds to its error the volumes that its rollback may have left half set up. */
-async function namingNewVolumes(
-  { api }: StackDeploy,
-  { project, plan }: PlannedStack,
-  apply: () => Promise<void>,
-): Promise<void> {
-  if (!plan.services.some((step) => step.do === 'create')) return apply()
-  const before = await fetchDeployedStack(api, project.name)
-  await apply().catch(async (error: unknown) => {
-    if (!(error instanceof RolledBack)) throw error
-    const after = await fetchDeployedStack(api, project.name).catch(() => before)
-    throw new Exit(1, error.message + unfinishedVolumesText(plan.services, { before, after }))
+  const Sources = await abortOnInterrupt(interrupt, async () => {
+    await confirmRemovals(deploy, plan)
+    await confirmCopies(deploy, plan)
+    const files = await sendProjectFiles(deploy, name, mounts.files, layout)
+    const sources = await sendSources(deploy, withPlan(mounts, layout), mounts.sources, layout)
+    // The stack may have changed during a long copy.
+    if (layout.Uploads.length > 0) planned = await planServices(run, withPlan({ ...mounts, files }, layout))
+    return { Sources: sources.map(({ json }) => json), Files: files.map(({ json }) => json) }
   })
+  const accepted = { ...Checkout, ...Sources, AcceptedRemovals: plan.Removals.map(({ ID }) => ID) }
+  await submitAndFollow(run, { planned, plan, print, request: { ...planned.request!, Manifest, Checkout: accepted } })
+  // The deploy has succeeded, with or without a forecast.
+  if (!flags.detach && Manifest.ShoalFile)
+    await printForecast(deploy, planned.project, print).catch((error: Error) =>
+      run.warn(`the deploy has succeeded, but there is no forecast: ${error.message.split('\n')[0]}`),
+    )
 }
 
-/** Converts the data that its labels ask for. A project with compose.shoal.yaml then gets its forecast. */
-async function finishProtection(deploy: DeployContext, project: Project, print: (line: string) => void): Promise<void> {
-  const { context, flags, progress } = deploy
-  await convertData(deploy, project, print)
-  if (flags.detach || !project.files.includes(shoalFilePath(context))) return
-  // The deploy has succeeded, with or without a forecast.
-  await printForecast(deploy, project, print).catch((error: Error) =>
-    progress.warn(`the deploy has succeeded, but there is no forecast: ${error.message.split('\n')[0]}`),
+/** Reads the record. A takeover that an earlier command has begun ends first, since its result decides the plan. */
+async function recordAfterTakeover(
+  run: StackDeploy,
+  stack: string,
+  print: (line: string) => void,
+): Promise<ProjectRecordJson | null> {
+  const record = await fetchProjectRecord(run.api, stack)
+  if (!record?.TakeoverID || run.flags.dryRun) return record
+  print(`Waiting for the takeover of an earlier deploy. To undo it: shoal stack cancel ${stack}`)
+  await followPhases(run, { stack, id: record.TakeoverID }, phasePrinter(run, print))
+  return fetchProjectRecord(run.api, stack)
+}
+
+/** Whether a value of a flag names this absolute path, relative to the working directory or to the project. */
+const namesPath = (context: Context, values: readonly string[] | undefined, path: string): boolean =>
+  (values ?? []).some((given) =>
+    [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path),
+  )
+
+function checkoutOf(
+  { api, context, flags }: DeployContext,
+  definition: Definition,
+  mounts: ScannedMounts,
+): CheckoutJson {
+  const { project, sources, files } = mounts.classified
+  const last = definition.record?.Manifest
+  const lastFiles = last ? [...last.Files, ...last.EnvFiles, ...last.OtherFiles, SHOAL_FILE] : []
+  const missingName = (given: string): string =>
+    findPath(project, [...sources, ...files], given)?.displayPath ??
+    lastFiles.find((file) => namesPath(context, [given], resolve(project.directory, file))) ??
+    given
+  const volumeName = (given: string): string =>
+    Object.values(project.volumes).find(({ name }) => name === given)?.name ??
+    project.volumes[findSource(project, sources, '--take-over', given).volumeKey]!.name!
+  return {
+    ...definition.checkout,
+    ...describeMounts(mounts, declaredNames(definition.project)),
+    Directory: project.directory,
+    NodeID: '',
+    IsLocal: socketOf(api.target) !== null,
+    AddManagerCommand: addManagerCommand(api.host),
+    AllowMissing: (flags.allowMissing ?? []).map(missingName),
+    Data: flags.data ?? '',
+    TakeOver: (flags.takeOver ?? []).map(volumeName),
+    AcceptedRemovals: [],
+  }
+}
+
+/** Makes the specifications, and compares them with the stack's. */
+async function planServices(run: StackDeploy, project: Project): Promise<PlannedStack> {
+  const planned = await planChanges(run, await checkStack(run, withLiteralText(withStartFirst(project))))
+  if (planned.request) return planned
+  throw new Exit(
+    1,
+    'shoal deploy needs a deployment that the leader runs: correct what the warning names, or use "shoal stack deploy"',
   )
 }
 
-/** Sends a step's files and data, and runs the deployment. */
-async function applyStep(
-  run: StackDeploy,
-  step: PlannedStep,
-  interrupt: AbortController,
-  Manifest: object,
-): Promise<void> {
-  let undoing: Promise<void> | undefined
-  const undo = async (): Promise<void> => {
-    undoing ??= step.undo?.().catch((error: Error) => run.warn(error.message))
-    await undoing
-  }
-  try {
-    // The stack may have changed during a long copy, so it is planned again.
-    const planned = await abortOnInterrupt(interrupt, async () => checkAndPlan(run, await step.apply()))
-    const request = planned.request && { ...planned.request, Manifest }
-    await applyChanges(run, { ...planned, request }, step.undo && undo)
-  } catch (error) {
-    await undo()
-    // Undoing a takeover has removed the task after all.
-    if (step.undo && error instanceof Exit) error.message = error.message.replace(`\n${STILL_STARTING}`, '')
-    throw error
-  }
-  await step.finish?.()
+/** On a terminal, asks before a deploy that removes something. */
+async function confirmRemovals(deploy: DeployContext, { Removals }: PlanJson): Promise<void> {
+  if (Removals.length === 0 || deploy.flags.yes || !isInteractive()) return
+  if (!(await confirm(deploy, 'Deploy with these removals?'))) throw new Exit(1, 'nothing was deployed')
 }
 
-/** Drops the managers' advice to give each replica its own volume, which would split a project's data. */
-const withoutSharingWarnings = (run: StackDeploy): StackDeploy => ({
-  ...run,
-  warn(text) {
-    if (!text.includes(SHARED_BY_REPLICAS)) run.warn(text)
-  },
+/** The output of `--dry-run --json`: the plan, with the changes of each service, and the command's own warnings. */
+const planJson = (plan: PlanJson, planned: PlannedStack, Warnings: readonly PlanWarning[]): object => ({
+  Project: planned.project.name,
+  ...plan,
+  Services: plan.Services.map((step) => ({
+    ...step,
+    Changes: planned.plan.services.find(({ spec }) => spec.Name === step.Name)?.changes ?? [],
+  })),
+  Warnings,
 })
-
-async function checkAndPlan(run: StackDeploy, project: Project): Promise<PlannedStack> {
-  return planChanges(run, await checkStack(run, withLiteralText(withStartFirst(project))))
-}
 
 /** The line that names the project and the files that were read. */
 function filesLine(context: Context, { name, files }: Project): string {
   const paths = [...files, ...context.projectFiles().envFiles]
-  return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative('.', path))).join(', ')}`
-}
-
-/** Prints lines of the plan. With --quiet, only a dry run does. */
-function printLines({ context, progress, flags }: DeployContext, lines: readonly string[]): void {
-  if (progress.style !== 'quiet' || flags.dryRun) context.cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
+  return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative(context.workingDirectory, path))).join(', ')}`
 }

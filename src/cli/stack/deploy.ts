@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { networkBody } from '../../compose/executor/engine.js'
-import type { Project } from '../../compose/index.js'
+import { LABEL, type Project } from '../../compose/index.js'
 import {
   type Existing,
   inactiveProfileWarnings,
@@ -25,12 +25,12 @@ import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
 import { labelWarnings, standbyWarnings } from './label-warnings.js'
 import { orphanWriterWarnings } from './orphan-writers.js'
+import { projectWarning } from './over-project.js'
 import { checkPermissions, plannedChanges, stackNetwork } from './permissions.js'
 import { checkDefinitions } from './preflight.js'
 import { servicesWithHealth } from './queries.js'
 import { waitForPredecessors } from './removed-tasks.js'
 import { chooseFiles, type FileStep, fileLabel, finder } from './secrets-configs.js'
-import { StepLogs } from './step-logs.js'
 import { followDeployment } from './wait.js'
 
 /** The flags of `stack deploy`. */
@@ -44,8 +44,6 @@ export interface DeployFlags {
   /** `--resolve-image always` was given, and is not only the default. */
   readonly requiresDigests?: boolean
   readonly rollbackOnFailure?: boolean
-  /** The progress and the error quote the logs of tasks. */
-  readonly showsLogs?: boolean
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
 }
@@ -82,7 +80,11 @@ export interface PlannedStack extends CheckedStack {
 export async function deploy(context: Context, declared: Project, f: DeployFlags, progress: Progress): Promise<void> {
   const run = await createDeploy(context, f, progress)
   for (const warning of oneHostWarnings(declared)) run.warn(warning)
-  const checked = await checkStack(run, declared)
+  const checking = begin(checkStack(run, declared))
+  // It explains a refusal of the checks, such as that of the project's network.
+  const overProject = await projectWarning(run.api, declared.name)
+  if (overProject) run.warn(overProject)
+  const checked = await checking
   await buildImages(run, checked)
   const planned = await planChanges(run, checked)
   if (!f.dryRun) return applyChanges(run, planned)
@@ -101,7 +103,7 @@ export async function createDeploy(context: Context, flags: DeployFlags, progres
 /** Compares a project with the swarm, and resolves its images. It changes nothing. */
 export async function checkStack({ api, flags, images, warn }: StackDeploy, declared: Project): Promise<CheckedStack> {
   const submittable = begin(canSubmitDeployment(api, declared.name, warn))
-  const existing = await fetchExisting(api, declared.name)
+  const existing = withoutComposeNetworks(await fetchExisting(api, declared.name), declared)
   const p = withDeployedVolumes(declared, existing.services, warn)
   const hasDeployments = await submittable
   // Without deployments, the deploy ends with the command anyway.
@@ -176,22 +178,14 @@ async function deploymentRequest(
 }
 
 /** Has the managers validate the changes, without making them. */
-export async function validateChanges({ api, warn }: StackDeploy, planned: PlannedStack): Promise<void> {
+async function validateChanges({ api, warn }: StackDeploy, planned: PlannedStack): Promise<void> {
   const { project, plan, request } = planned
   if (request && (await dryRunDeployment(api, project.name, request, warn))) return
   for (const warning of [...standbyWarnings(plan.services), UNVALIDATED_WARNING]) warn(warning)
 }
 
-/**
- * Submits the deployment and follows it. With `afterCancel`, a signal cancels the deployment and then calls it.
- *
- * @throws Exit unless the deployment succeeds
- */
-export async function applyChanges(
-  run: StackDeploy,
-  planned: PlannedStack,
-  afterCancel?: () => Promise<void>,
-): Promise<void> {
+/** Submits the deployment and follows it. @throws Exit unless the deployment succeeds */
+async function applyChanges(run: StackDeploy, planned: PlannedStack): Promise<void> {
   const { context, api, progress, flags, warn } = run
   const { project, plan, request } = planned
   if (plan.services.some((s) => s.do === 'create')) await waitForPredecessors(api, project.name, progress)
@@ -201,11 +195,10 @@ export async function applyChanges(
     await startDeployment(api, project.name, { ...request, ID: target.id }, warn)
     reportResources(planned, progress)
     const poller = new Poller(api, context.warn)
-    const logs = flags.showsLogs ? new StepLogs(api, poller.clock) : undefined
-    await followDeployment(poller, { ...target, detach: flags.detach, logs }, progress)
+    await followDeployment(poller, { ...target, detach: flags.detach }, progress)
   }
-  if (!flags.cancelOnInterrupt && !afterCancel) return submitAndFollow()
-  await cancelOnInterrupt({ cli: context.cli, api, progress }, target, submitAndFollow, afterCancel)
+  if (!flags.cancelOnInterrupt) return submitAndFollow()
+  await cancelOnInterrupt({ cli: context.cli, api, progress }, target, submitAndFollow)
 }
 
 /** Makes the changes with the requests of the Engine API, as `docker stack deploy` does. */
@@ -237,7 +230,8 @@ function begin<T>(request: Promise<T>): Promise<T> {
   return request
 }
 
-function reportResources({ project: p, plan, files }: PlannedStack, progress: Progress): void {
+/** Shows the networks, secrets and configs that the leader has written when it accepted the deployment. */
+export function reportResources({ project: p, plan, files }: PlannedStack, progress: Progress): void {
   const written = files.filter((s) => s.id === null)
   const created = [
     ...plan.networks.map((key) => `Network ${networkName(p, key)}`),
@@ -248,7 +242,8 @@ function reportResources({ project: p, plan, files }: PlannedStack, progress: Pr
     progress.reportAll(written.filter((s) => s.isUpdate).map(fileLabel), state)
 }
 
-const once = (warn: (text: string) => void): ((text: string) => void) => {
+/** Returns a function that passes each text on once. */
+export const once = (warn: (text: string) => void): ((text: string) => void) => {
   const messages = new Set<string>()
   return (text) => {
     if (!messages.has(text)) warn(text)
@@ -263,6 +258,15 @@ export async function fetchExisting(api: Api, stack: string): Promise<Existing> 
     api.get<Existing['networks']>('/networks'),
   ])
   return { services, tasks, networks }
+}
+
+/** The takeover of a project removes the local networks of `compose up`, so its own of the same names are new. */
+function withoutComposeNetworks(existing: Existing, { name, services }: Project): Existing {
+  if (!Object.values(services).some((service) => service.composeOptions)) return existing
+  const networks = existing.networks.filter(
+    ({ Scope, Labels }) => Scope !== 'local' || Labels?.[LABEL.project] !== name,
+  )
+  return { ...existing, networks }
 }
 
 /** The message about the first external network, secret or config that cannot be used; null if there is none. */

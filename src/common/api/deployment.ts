@@ -2,6 +2,7 @@
 import { invalid } from '../errors.js'
 import type { ConditionJson } from '../rules/service-condition.js'
 import { binarySize } from '../size.js'
+import type { PhaseJson } from './project-plan.js'
 
 /** The size of a deployment's request. */
 export interface DeploymentSize {
@@ -70,6 +71,8 @@ export interface DeploymentJson {
   readonly DataRevision?: number
   /** Absent if it concerns no writable path, and before 0.6.0. */
   readonly Paths?: readonly PathJson[]
+  /** Of a project's deployment that does more than update services. Some go on after it has ended. */
+  readonly Phases?: readonly PhaseJson[]
   /** Not in a list. */
   readonly Services?: readonly StepJson[]
 }

@@ -14,6 +14,7 @@ import {
   unavailable,
   unlessAborted,
 } from '../../common/index.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { NO_VERSION } from '../../common/rules/source-label.js'
 import { memberLabels } from '../../common/rules/volume-group.js'
 import {
@@ -142,11 +143,14 @@ export class VolumeSources {
         )
     })
     await this.#locked(name, async (directory) => {
+      const path = directory.partialPath(id)
       const IsData =
         before.sizeBytes > SMALL_SOURCE_BYTES ||
         before.modifiedMs > source.startedMs ||
-        (await treeDigest({ path: directory.partialPath(id) })) !== info.Digest
-      const stored = await this.#commit(reference, directory, { ...info, IsData, Replaces: true })
+        (await treeDigest({ path, excludes: isDesktopFile })) !== info.Digest
+      // The command leaves out the files of the Finder and of Windows, and the host's copy has them.
+      const Digest = IsData ? info.Digest : await treeDigest({ path })
+      const stored = await this.#commit(reference, directory, { ...info, Digest, IsData, Replaces: true })
       if (!(await this.#install(reference, directory, stored)))
         await discard(directory, stored, conflict('volumeInUse', `a container uses volume ${name}: stop it`))
     })

@@ -1,6 +1,6 @@
 import { request } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { ShoalError } from '../../common/index.js'
+import { ShoalError } from './errors.js'
 
 /**
  * Sends a request to another node by a connection of its own, and returns the objects of its response one by one. If the
@@ -11,6 +11,7 @@ export async function* requestJsonLines(
   method: 'GET' | 'POST',
   path: string,
   signal: AbortSignal,
+  body?: object,
 ): AsyncGenerator<Record<string, unknown>> {
   const end = (): void => void connection.destroy()
   signal.addEventListener('abort', end, { once: true })
@@ -19,11 +20,11 @@ export async function* requestJsonLines(
     signal.throwIfAborted()
     if (connection.destroyed) throw new ShoalError('unavailable', 'nodeSilent', 'the node has closed the connection')
     const response = await new Promise<import('node:http').IncomingMessage>((resolve, reject) => {
-      const headers = { host: 'node', connection: 'close' }
+      const headers = { host: 'node', connection: 'close', ...(body && { 'content-type': 'application/json' }) }
       request({ createConnection: () => connection, method, path, headers })
         .on('response', resolve)
         .on('error', reject)
-        .end()
+        .end(body && JSON.stringify(body))
     })
     let rest = ''
     response.setEncoding('utf8')
