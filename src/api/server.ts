@@ -33,6 +33,7 @@ import { registerComposeState } from './routes/compose-state.js'
 import { registerComposeTakeover } from './routes/compose-takeover.js'
 import { registerConfigs } from './routes/configs.js'
 import { registerContainers } from './routes/containers.js'
+import { registerDeployedProject } from './routes/deployed-project.js'
 import { registerDistribution } from './routes/distribution.js'
 import { registerEvents } from './routes/events.js'
 import { registerExec } from './routes/exec.js'
@@ -236,6 +237,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerVolumes(app, modules)
   if (modules.backups) registerBackups(app, modules, modules.backups)
   registerComposeState(app, modules)
+  registerDeployedProject(app, modules)
   registerMigrate(app, modules)
   registerPlugins(app, modules)
   registerSwarm(app, modules)

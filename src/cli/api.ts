@@ -75,6 +75,11 @@ export class Api implements EngineClient {
     this.failover?.setContainer(reference)
   }
 
+  /** Names the Compose project that the command acts on. Any manager of the context can then serve it, if it is deployed. */
+  setProject(name: string): void {
+    this.failover?.setProject(name)
+  }
+
   /** @param command such as "stack deploy" */
   static async fromFlags(
     flags: Parameters<typeof resolveTarget>[0],

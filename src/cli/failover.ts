@@ -4,6 +4,7 @@ import { request } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { json } from 'node:stream/consumers'
+import type { DeployedJson } from '../common/api/compose-host.js'
 import { ApiError } from '../common/api/engine-client.js'
 import type { Clock } from '../common/clock.js'
 
@@ -26,7 +27,7 @@ const CLUSTER_COMMAND =
 const TASK_REFERENCE = /^[^.]+\.|^[0-9a-f]{12,}$/
 
 /** The fields of a probe's response that are read. */
-interface ProbeResponse {
+interface ProbeResponse extends Partial<DeployedJson> {
   readonly status: number
   readonly Role?: string
   readonly ID?: string
@@ -48,7 +49,9 @@ export class Failover {
   readonly #slowHosts = new Set<string>()
   /** The container that the command acts on; "" if there is not exactly one. */
   #container = ''
-  /** The managers for which that container is a task's. */
+  /** The Compose project that the command acts on, or "". */
+  #project = ''
+  /** The managers for which that container is a task's, or that project is only a stack. */
   readonly #taskHosts = new Set<string>()
 
   constructor(
@@ -70,6 +73,10 @@ export class Failover {
 
   setContainer(reference: string): void {
     this.#container = reference
+  }
+
+  setProject(name: string): void {
+    this.#project = name
   }
 
   /** @throws with the error of each manager, if none is available */
@@ -136,12 +143,23 @@ export class Failover {
     if (
       (this.swarmId || Role === 'admin') &&
       !CLUSTER_COMMAND.test(this.command) &&
+      !(await this.#isStack(host, signal)) &&
       !(await this.#isTask(host, signal))
     )
       throw new Error(
         `not used, since "shoal ${this.command}" may act on one host${this.swarmId ? `: choose it with shoal -H ${host}` : ''}${this.#container && '; a task, such as SERVICE.1, can be reached through any manager'}`,
       )
     return host
+  }
+
+  /** Whether the command's project is deployed, and has no containers on the manager, so that the command acts on its stack. */
+  async #isStack(host: string, signal: AbortSignal): Promise<boolean> {
+    if (this.#project === '') return false
+    if (this.#taskHosts.has(host)) return true
+    const path = `/shoal/stacks/${encodeURIComponent(this.#project)}/deployed`
+    const { IsDeployed, HasContainers } = await this.#probe(host, SLOW_PROBE_TIMEOUT_MS, signal, path)
+    if (IsDeployed && !HasContainers) this.#taskHosts.add(host)
+    return this.#taskHosts.has(host)
   }
 
   /** Whether the manager takes the command's container for a task's, which is the same on every manager. */

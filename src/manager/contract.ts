@@ -80,6 +80,8 @@ export interface AttachmentClient {
   attach(request: AttachNetworkRequest): Promise<AttachNetworkResponse>
   /** Releases the address. Idempotent. */
   detach(taskId: string): Promise<void>
+  /** Whether the Compose project of this name is deployed as a stack, so that it must get no containers. */
+  isProjectDeployed(name: string): Promise<boolean>
 }
 
 /** A node's key and certificates (PEM), and what the certificate says. */

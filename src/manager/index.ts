@@ -36,6 +36,7 @@ export {
   stackOf,
   volumeJobId,
 } from './objects/index.js'
+export { isProjectService } from './objects/one-off.js'
 export type { Operation } from './objects/operations.js'
 export { checkSlot, stopReason } from './one-off/index.js'
 export type { OperationStatus } from './operations/index.js'

@@ -92,6 +92,7 @@ const FOR_VIEWERS: Rules = {
   'GET /shoal/stacks/:name/revisions': { target: stackInPath, filter: filters.byRole },
   'GET /shoal/stacks/:name/volumes': { target: stackInPath, filter: filters.byRole },
   'GET /shoal/stacks/:name/capabilities': { target: stackInPath },
+  'GET /shoal/stacks/:name/deployed': { target: stackInPath },
   'GET /shoal/stacks/:name/deployments': { target: stackInPath },
   'GET /shoal/stacks/:name/deployments/:id': { target: stackInPath },
   // The manager lists only the caller's stacks.

@@ -376,6 +376,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/stacks/:name/capabilities',
   'POST /shoal/stacks/:name/check',
   'GET /shoal/stacks/:name/compose',
+  'GET /shoal/stacks/:name/deployed',
   'GET /shoal/stacks/:name/deployments',
   'GET /shoal/stacks/:name/deployments/:id',
   'POST /shoal/stacks/:name/deployments/dry-run',

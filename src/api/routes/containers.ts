@@ -20,6 +20,7 @@ import { isWaitingTask } from '../task-containers.js'
 import { registerArchive } from './container-archive.js'
 import { registerContainerLifecycle } from './container-lifecycle.js'
 import { registerContainerStreams } from './container-streams.js'
+import { refuseSecondCopy } from './deployed-project.js'
 
 type Params = { id: string }
 
@@ -56,6 +57,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
     const given = object<CreateContainerBody>(request.body, CREATE_BODY, 'container')
     object(given, { HostConfig: IGNORED_INTEGERS }, 'container')
     const body = createBodyOf(given, request.apiVersion)
+    await refuseSecondCopy(m, 'container', body.Labels)
     await ensureNetworks(m, networksOf(body))
     const made = await containers.create(body, {
       name: text(q, 'name'),

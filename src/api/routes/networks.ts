@@ -29,6 +29,8 @@ import { withNetworks } from '../swarm-networks.js'
 import { isSet, unknownFieldWarnings } from '../unknown-fields.js'
 import { registerNetworkDoctor } from './network-doctor.js'
 import { registerNetworkSize } from './network-size.js'
+import { isRestricted } from '../../manager/index.js'
+import { refuseSecondCopy } from './deployed-project.js'
 
 interface IpamBody {
   Driver?: string
@@ -170,6 +172,7 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       throw forbidden('predefinedNetwork', `operation is not permitted on predefined ${b.Name} network`)
     const driver = b.Driver || 'bridge'
     checkConfig(b, driver)
+    if (!isRestricted(request.caller)) await refuseSecondCopy(m, 'network', b.Labels)
     const warnings = [
       ...unknownFieldWarnings(b, CREATE),
       ...ignoredLabels(b.Labels, 'network').map(labelWarning),

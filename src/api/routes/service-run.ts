@@ -12,6 +12,7 @@ type P = { Params: { id: string } }
 
 const RUN_BODY: ShapeOf<RunBody> = {
   Cmd: 'string[]',
+  ImageCmd: 'boolean',
   Entrypoint: 'string',
   Env: 'string[]',
   User: 'string',
@@ -49,7 +50,7 @@ export function registerServiceRun(app: FastifyInstance, m: ApiModules): void {
 }
 
 function parseRunBody(body: RunBody): CreateOneOffRequest {
-  if (!body.Cmd?.length && !body.Entrypoint)
+  if (!body.Cmd?.length && !body.Entrypoint && !body.ImageCmd)
     throw invalid('noCommand', 'no command specified: give a command or an entrypoint')
   const volumes = VOLUME_MODES.get(body.Volumes ?? 'rw')
   if (volumes === undefined)

@@ -19,6 +19,7 @@ import { volumeEvent } from '../object-events.js'
 import { pruneEvent, Removals, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, type Query } from '../query.js'
 import { isSet } from '../unknown-fields.js'
+import { refuseSecondCopy } from './deployed-project.js'
 
 /** The calls about volumes. */
 export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
@@ -64,6 +65,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
       )
     const labels = labelsToValidate(b.Labels, volumes.copies.get(b.Name ?? '')?.labels)
     checkStandbyLabels(labels)
+    if (!volumes.copies.get(b.Name ?? '')) await refuseSecondCopy(m, 'volume', b.Labels)
     if (b.Name && labels[SIZE_LABEL] !== undefined) await growExisting(m, b.Name, volumeSizeBytes(labels))
     const v = await volumes.create({
       name: b.Name || undefined,

@@ -20,6 +20,7 @@ import type { Api } from '../api.js'
 import { type Command, collect, Exit } from '../command.js'
 import { clientConfigText } from '../registry-auth.js'
 import type { Context } from './context.js'
+import { refuseSecondCopy } from './deployed.js'
 import { dockerComposeVersion } from './docker-compose-version.js'
 import { ensureImages, type ImageFlags } from './images.js'
 import type { Progress } from './progress.js'
@@ -151,7 +152,8 @@ export async function bringUp(
   if (f.renewAnonVolumes && !f.recreate) context.warn('--renew-anon-volumes has no effect with --no-recreate')
   const project = withApiSocket(withScaleAndPlatform(context.project(services, f.deps), f.scale), clientConfigText)
   checkForContainers(project)
-  const { images, ...existing } = await fetchExisting(api, project)
+  const [, { images, ...existing }] = await Promise.all([context.deployed(), fetchExisting(api, project)])
+  await refuseSecondCopy(context, project, { containers: existing.containers, untouched: o.untouched ?? [] })
   // Query the version of the host's docker compose while images are pulled. The `await` below reports an error.
   const installed = existing.containers.length === 0 ? dockerComposeVersion(project) : undefined
   installed?.catch(() => {})

@@ -1,3 +1,4 @@
+import type { DeployedJson } from '../../common/api/compose-host.js'
 import { ShoalError } from '../../common/errors.js'
 import { Limiter } from '../../common/mutex.js'
 import { disk } from '../../compose/host-files.js'
@@ -17,6 +18,8 @@ import {
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
+import { fetchDeployed } from './deployed.js'
+import type { ProjectStack } from './project-stack.js'
 
 /** Flags between `compose` and its verb. */
 export interface ProjectFlags {
@@ -156,8 +159,47 @@ export class Context {
       .sort((a, b) => (a.Names[0]! < b.Names[0]! ? -1 : 1))
   }
 
+  #deployed: Promise<DeployedJson> | null = null
+
+  /** Whether the project is deployed as a stack. */
+  deployed(): Promise<DeployedJson> {
+    const { name } = this.projectOrName()
+    this.#deployed ??= this.api().then((api) => fetchDeployed(api, name))
+    return this.#deployed
+  }
+
+  #usesStack: Promise<boolean> | null = null
+
   /**
-   * The containers that a verb applies to. `orphans` includes those of services that the files no longer have.
+   * Whether the verb applies to the project's stack: the project is deployed, and has no containers here. If it has both,
+   * this warns once. With `oneOff`, the containers of `compose run` count too. The first call decides.
+   */
+  usesStack({ oneOff = false } = {}): Promise<boolean> {
+    const decide = async (): Promise<boolean> => {
+      const { name } = this.projectOrName()
+      if (!(await this.deployed()).IsDeployed) return false
+      if ((await this.containers(name, { oneOff })).length === 0) return true
+      this.warn(
+        `project ${name} is also deployed as a stack. This command acts only on its containers on this host: to reach the stack, remove them with "shoal compose down"`,
+      )
+      return false
+    }
+    this.#usesStack ??= decide()
+    return this.#usesStack
+  }
+
+  #stack: Promise<ProjectStack> | null = null
+
+  /** The project's stack, if the verb applies to that; it then says so once. */
+  async stack(): Promise<ProjectStack | null> {
+    if (!(await this.usesStack())) return null
+    this.#stack ??= import('./project-stack.js').then(({ openStack }) => openStack(this))
+    return this.#stack
+  }
+
+  /**
+   * The containers that a verb applies to, which are those of the tasks if it applies to the stack. `orphans` includes those
+   * of services that the files no longer have.
    *
    * @throws Exit for a name that no service has
    */
@@ -166,6 +208,8 @@ export class Context {
     o: { readonly all?: boolean; readonly oneOff?: boolean; readonly orphans?: boolean } = {},
   ): Promise<SelectedContainers> {
     const { name, project } = this.projectOrName()
+    const stack = await this.stack()
+    if (stack) return { name, project, containers: await stack.containers(services, o) }
     const isOwn = (c: Container): boolean =>
       !project || c.Labels[LABEL.service]! in project.services || c.Labels[LABEL.service]! in project.disabled
     const containers = (await this.containers(name, { ...o, services })).filter((c) => o.orphans || isOwn(c))

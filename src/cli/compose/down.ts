@@ -16,6 +16,7 @@ import {
 import { type Command, Exit, whole } from '../command.js'
 import { anonymousVolumesOf, style } from './bring-up.js'
 import type { Context } from './context.js'
+import { stackRefusal } from './deployed.js'
 import { Progress } from './progress.js'
 
 interface DownFlags {
@@ -58,6 +59,7 @@ export async function down(context: Context, services: readonly string[], flags:
   const { name, project } = context.projectOrName()
   for (const s of services)
     if (project && !(s in project.services) && !(s in project.disabled)) throw new Exit(1, `no such service: ${s}`)
+  if (await context.usesStack({ oneOff: f.removeOrphans })) throw stackRefusal(name, 'down')
   const api = await context.api()
   const label = { label: [`${LABEL.project}=${name}`] }
   const [all, labelledNetworks, labelledVolumes, allHooks] = await Promise.all([
@@ -78,7 +80,14 @@ export async function down(context: Context, services: readonly string[], flags:
   const external = Object.values(project?.networks ?? {}).flatMap((n) => (n.external ? [n.name] : []))
   const networks = labelledNetworks.filter((n) => !external.includes(n.Name))
   const isRemoved = removedVolumes(project, services, containers)
-  const volumes = labelledVolumes.filter((v) => isRemoved(v.Name))
+  const declaredVolumes = labelledVolumes.filter((v) => isRemoved(v.Name))
+  // A stack has the same names for its volumes and images.
+  const { IsDeployed } = await context.deployed()
+  const volumes = IsDeployed ? [] : declaredVolumes
+  const removedImages = IsDeployed ? [] : images(project, f.rmi, services)
+  for (const { Name } of IsDeployed ? declaredVolumes : [])
+    context.warn(`the volume ${Name} is kept, since the stack may use it: "shoal volume rm" removes one that it does not`)
+  if (IsDeployed && f.rmi) context.warn('the images are kept, since the stack may use them')
   if (project && services.length === 0) {
     const declared = Object.values(project.volumes).map((v) => v.name)
     for (const { Name } of labelledVolumes.filter((v) => !declared.includes(v.Name)))
@@ -128,7 +137,7 @@ export async function down(context: Context, services: readonly string[], flags:
     await Promise.all(removals)
     await Promise.all([
       ...volumes.map((v) => removeResource(`Volume ${v.Name}`, `/volumes/${encodeURIComponent(v.Name)}`)),
-      ...images(project, f.rmi, services).map((i) => removeResource(`Image ${i}`, `/images/${encodeURIComponent(i)}`)),
+      ...removedImages.map((i) => removeResource(`Image ${i}`, `/images/${encodeURIComponent(i)}`)),
     ])
     // Networks are removed last, because `compose ls` finds a project by them if this is interrupted.
     await Promise.all(networks.map((n) => removeResource(`Network ${n.Name}`, `/networks/${n.Id}`)))

@@ -1,5 +1,6 @@
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { Context, INVALID_FLAG, type ProjectFlags } from './context.js'
+import { refuseForStack } from './deployed.js'
 
 type RegisterSubcommands = (parent: Command, context: Context) => void
 
@@ -78,6 +79,7 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
               `${command.name()} does not support --dry-run: it is available for up, create, scale and down`,
             )
         })
+    for (const command of parent.commands) command.hook('preAction', () => refuseForStack(context, command.name()))
   }
 }
 

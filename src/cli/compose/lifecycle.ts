@@ -21,6 +21,7 @@ import { style } from './bring-up.js'
 import type { Context, SelectedContainers } from './context.js'
 import { withInterruptibleHooks } from './interrupt-hooks.js'
 import { Progress } from './progress.js'
+import type { StackLifecycle } from './stack-lifecycle.js'
 
 /** Registers `stop`, `start`, `restart`, `kill`, `pause`, `unpause`, `rm` and `wait`. */
 export function registerLifecycle(parent: Command, context: Context): void {
@@ -34,6 +35,14 @@ export function registerLifecycle(parent: Command, context: Context): void {
     } finally {
       progress.close()
     }
+  }
+  /** Null unless the verb applies to the project's stack. */
+  const stackLifecycle = async (progress: Progress, f: { timeout?: number } = {}): Promise<StackLifecycle | null> => {
+    const stack = await context.stack()
+    if (!stack) return null
+    if (f.timeout !== undefined)
+      throw stack.flagRefusal('--timeout', 'leave it out, or set stop_grace_period and run "shoal deploy"')
+    return new (await import('./stack-lifecycle.js')).StackLifecycle(stack, progress)
   }
   /** Makes a call for each container in one of these states. `words` are shown before and after it. */
   const each = async (
@@ -59,12 +68,16 @@ export function registerLifecycle(parent: Command, context: Context): void {
 
   timed(verb('stop', 'Stop services')).action((services: string[], f: { timeout?: number }) =>
     withProgress(async (progress, api) => {
+      const stack = await stackLifecycle(progress, f)
+      if (stack) return stack.stop(services)
       const { project, containers } = await context.selectContainers(services)
       await stopAll(api, project, containers, { timeout: f.timeout, progress })
     }),
   )
   verb('start', 'Start services').action((services: string[]) =>
     withProgress(async (progress, api) => {
+      const stack = await stackLifecycle(progress)
+      if (stack) return stack.start(services)
       const chosen = await context.selectContainers(services)
       if (chosen.containers.length === 0)
         throw new Exit(1, `the project ${chosen.name} has no container to start: shoal compose up creates them`)
@@ -80,6 +93,8 @@ export function registerLifecycle(parent: Command, context: Context): void {
         const requested = f.deps
           ? withDependents(context.projectOrName().project, services, (d) => d.restart ?? false)
           : services
+        const stack = await stackLifecycle(progress, f)
+        if (stack) return stack.restart(services, requested)
         const { project, containers } = await context.selectContainers(requested)
         await inDependencyOrder('dependencies', boundToRestart(project), containers, async (c) => {
           progress.report(`Container ${containerName(c)}`, 'Restarting')

@@ -6,9 +6,11 @@ import { portsText } from '../container/ls.js'
 import { align, type Row } from '../format/table.js'
 import { ago, goTime, humanSize } from '../format/units.js'
 import type { Context } from './context.js'
+import { deployedProjects } from './deployed.js'
 import { ended, publishers, short, wideTable } from './rows.js'
 
-interface Summary extends Container {
+/** A container of `GET /containers/json`. */
+export interface Summary extends Container {
   readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, object>> | null }
   readonly Image: string
   readonly ImageID: string
@@ -106,7 +108,7 @@ async function ps(context: Context, services: readonly string[], f: PsFlags): Pr
   const found = (containers as Summary[]).filter((c) => states.length === 0 || states.includes(c.State))
   if (f.services)
     return context.cli.out([...new Set(found.map((c) => c.Labels[LABEL.service]!))].map((s) => `${s}\n`).join(''))
-  if (f.quiet) return context.cli.out(found.map((c) => `${c.Id}\n`).join(''))
+  if (f.quiet) return context.cli.out(found.map((c) => c.Id && `${c.Id}\n`).join(''))
   const cut = (text: string): string => (f.trunc && text.length > 20 ? `${text.slice(0, 19)}…` : text)
   const rows = found.map(
     (c): Row => ({
@@ -149,10 +151,11 @@ function registerProjects(parent: Command, cli: Cli): void {
     .option('--format <format>', 'format the output. Values: [table | json]', 'table')
     .option('-q, --quiet', 'only display project names')
     .action(async (f: { all?: boolean; filter?: string[]; format: string; quiet?: boolean }) => {
-      const all = await (await cli.api()).get<Container[]>('/containers/json', {
-        all: f.all ?? false,
-        filters: { label: [LABEL.project, LABEL.hash] },
-      })
+      const api = await cli.api()
+      const [all, deployed] = await Promise.all([
+        api.get<Container[]>('/containers/json', { all: f.all ?? false, filters: { label: [LABEL.project, LABEL.hash] } }),
+        deployedProjects(api),
+      ])
       const projects = new Map<string, Container[]>()
       for (const c of all)
         projects.set(c.Labels[LABEL.project]!, [...(projects.get(c.Labels[LABEL.project]!) ?? []), c])
@@ -160,6 +163,8 @@ function registerProjects(parent: Command, cli: Cli): void {
       const left = f.all ? await networksOf(cli, [...projects.keys()]) : new Map<string, number>()
       const names = filters(f.filter)?.name
       const isNamed = (name: string): boolean => !names || names.some((n) => name.includes(n))
+      if (deployed.some(isNamed))
+        cli.err(`Deployed as stacks, which "shoal stack ls" lists: ${deployed.filter(isNamed).join(', ')}\n`)
       const rows = [...projects]
         .filter(([name]) => isNamed(name))
         .map(([Name, containers]) => {

@@ -7,7 +7,7 @@ import { LogPrinter, shortName } from './log-lines.js'
 import { printLog } from './log-stream.js'
 import { hasColour } from './terminal.js'
 
-interface LogFlags {
+export interface LogFlags {
   readonly follow?: boolean
   readonly index?: number
   readonly since?: string
@@ -86,10 +86,12 @@ export function registerLogs(parent: Command, context: Context): void {
 
 async function logs(context: Context, services: readonly string[], f: LogFlags): Promise<void> {
   const api = await context.api()
-  const { name, containers } = await context.selectContainers(services)
-  const chosen = containers.filter((c) => !f.index || Number(c.Labels[LABEL.number]) === f.index)
   const isColoured = f.color && hasColour(process.stdout, context.flags().ansi)
   const printer = new LogPrinter({ hasPrefix: f.logPrefix, hasColour: isColoured })
+  const stack = await context.stack()
+  if (stack) return (await import('./stack-logs.js')).printServiceLogs(stack, services, f, printer)
+  const { name, containers } = await context.selectContainers(services)
+  const chosen = containers.filter((c) => !f.index || Number(c.Labels[LABEL.number]) === f.index)
   const short = (container: string): string => shortName(name, container)
   printer.expect(chosen.map((c) => short(containerName(c))))
   const query = { since: timestamp(f.since), until: timestamp(f.until), tail: f.tail, timestamps: f.timestamps }

@@ -24,7 +24,7 @@ import type { Context } from './context.js'
 import { Progress } from './progress.js'
 import { terminalFlags } from './terminal.js'
 
-interface RunFlags {
+export interface RunFlags {
   readonly build?: boolean
   readonly capAdd?: string[]
   readonly capDrop?: string[]
@@ -124,6 +124,9 @@ async function run(context: Context, service: string, command: readonly string[]
   const hasTerminal = process.stdin.isTTY === true && process.stdout.isTTY === true
   const isTerminal = f.TTY && f.tty !== false && !f.detach && hasTerminal
   const progress = new Progress(context.cli, style(context, f.quiet))
+  const stack = await context.stack()
+  if (stack)
+    return (await import('./stack-run.js')).runInStack(stack, { service, command, flags: f, isTerminal }, progress)
   const create: CreateFlags = {
     pull: f.pull,
     build: f.build,

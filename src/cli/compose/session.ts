@@ -89,14 +89,16 @@ export function registerSession(parent: Command, context: Context): void {
       const target = splitReference(to)
       // A copy from a service reads from one container. A copy to a service writes to all of its containers.
       const isForAll = !source && target && !f.index
-      const containers = isForAll ? (await context.selectContainers([target.container])).containers : []
+      // A task that has stopped never runs again, and its node may have only an old copy of its volumes.
+      const all = !((source ?? target) && (await context.stack()))
+      const containers = isForAll ? (await context.selectContainers([target.container], { all })).containers : []
       if (containers.length > 1 && from === '-')
         throw new Exit(1, `${target!.container} has several containers: choose one with --index`)
       for (const c of containers) await copy(cli, from, `${c.Id}:${target!.path}`, f)
       if (containers.length > 0) return
       const place = async (text: string, reference: typeof source): Promise<string> =>
         reference
-          ? `${(await context.serviceContainer(reference.container, f.index, true)).Id}:${reference.path}`
+          ? `${(await context.serviceContainer(reference.container, f.index, all)).Id}:${reference.path}`
           : text
       await copy(cli, await place(from, source), await place(to, target), f)
     })

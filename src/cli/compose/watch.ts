@@ -7,6 +7,7 @@ import type { Api } from '../api.js'
 import { type Command, Exit } from '../command.js'
 import { bringUp, type CreateFlags, style } from './bring-up.js'
 import type { Context } from './context.js'
+import { stackRefusal } from './deployed.js'
 import { Progress } from './progress.js'
 import { sync } from './sync.js'
 
@@ -34,6 +35,7 @@ export function registerWatch(parent: Command, context: Context): void {
       const api = await context.api()
       const project = context.project(services)
       const rules = rulesOf(context, project)
+      if (await context.usesStack()) throw stackRefusal(project.name, 'watch')
       if (f.up) {
         const progress = new Progress(context.cli, style(context, f.quiet))
         await bringUp(context, api, services, { ...FLAGS, build: hasBuilds(project) }, { progress }).finally(() =>

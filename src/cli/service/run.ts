@@ -1,4 +1,5 @@
 import { RUN_FAILED, type RunBody } from '../../common/api/run-stream.js'
+import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, environment } from '../command.js'
 import { envFile } from '../key-value-file.js'
 import { parseSlot, refusalText } from './access.js'
@@ -49,18 +50,23 @@ export function registerRun(parent: Command, cli: Cli): void {
         WorkingDir: flags.workdir,
         Tty: tty,
         OpenStdin: stdin,
-        ConsoleSize: tty && process.stdout.isTTY ? [process.stdout.rows, process.stdout.columns] : [],
         Slot: parseSlot(flags.slot),
         Volumes: flags.volumes,
       }
-      const api = await cli.api()
-      const socket = await api
-        .hijack(`/shoal/services/${encodeURIComponent(service)}/run`, { body, stdin: true })
-        .catch((error: unknown) => {
-          throw new Exit(RUN_FAILED, refusalText(error))
-        })
-      const result = await streamRun(socket, { tty, stdin })
-      if (result.Error) throw new Exit(result.ExitCode, result.Error)
-      process.exitCode = result.ExitCode
+      await runOneOff(await cli.api(), service, body)
     })
+}
+
+/** Runs a one-off container of a service on this terminal, and sets the exit status. @throws Exit if it has not run to its end */
+export async function runOneOff(api: Api, service: string, given: RunBody): Promise<void> {
+  const { Tty: tty = false, OpenStdin: stdin = false } = given
+  const ConsoleSize = tty && process.stdout.isTTY ? [process.stdout.rows, process.stdout.columns] : []
+  const socket = await api
+    .hijack(`/shoal/services/${encodeURIComponent(service)}/run`, { body: { ...given, ConsoleSize }, stdin: true })
+    .catch((error: unknown) => {
+      throw new Exit(RUN_FAILED, refusalText(error))
+    })
+  const result = await streamRun(socket, { tty, stdin })
+  if (result.Error) throw new Exit(result.ExitCode, result.Error)
+  process.exitCode = result.ExitCode
 }

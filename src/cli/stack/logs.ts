@@ -41,12 +41,17 @@ export async function printStackLogs(cli: Cli, stack: string, f: LogFlags): Prom
     })
   const prefixes = new TaskPrefixes(api, services)
   for await (const { isStderr, line } of logLines(stream, false)) {
-    // A line is "TIME ATTRIBUTES TEXT", where the attributes are URL-encoded pairs.
-    const [head = '', time = '', pairs = ''] = /^(\S*) (\S*) /.exec(line) ?? []
-    const prefix = await prefixes.of(new URLSearchParams(pairs.replaceAll(',', '&')))
+    const { time, attributes, text } = splitLogLine(line)
+    const prefix = await prefixes.of(attributes)
     const out = isStderr ? cli.err : cli.out
-    out(`${f.timestamps ? `${time} ` : ''}${prefix} | ${line.slice(head.length)}\n`, 'raw')
+    out(`${f.timestamps ? `${time} ` : ''}${prefix} | ${text}\n`, 'raw')
   }
+}
+
+/** Splits a line of a log with timestamps and details: "TIME ATTRIBUTES TEXT", where the attributes are URL-encoded pairs. */
+export function splitLogLine(line: string): { time: string; attributes: URLSearchParams; text: string } {
+  const [head = '', time = '', pairs = ''] = /^(\S*) (\S*) /.exec(line) ?? []
+  return { time, attributes: new URLSearchParams(pairs.replaceAll(',', '&')), text: line.slice(head.length) }
 }
 
 /** Names tasks as "shop_web.1@m1", padded to the longest so far. */

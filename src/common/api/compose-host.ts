@@ -1,6 +1,21 @@
 // What a node has of a project that `compose up` has started (docs/internals/project-data.md, "Takeover").
 
 export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project'
+/** The label that is "True" on the containers of `compose run`, and on the one-off services that it creates in a stack. */
+export const COMPOSE_ONE_OFF_LABEL = 'com.docker.compose.oneoff'
+
+/** The response of `GET /shoal/stacks/NAME/deployed`, which every node serves. */
+export interface DeployedJson {
+  /** Whether the stack has services of `shoal deploy`. False on a worker that gets no answer from the managers. */
+  readonly IsDeployed: boolean
+  readonly IsManager: boolean
+  /** Whether this node has containers of `compose up` or `compose run` for the project. */
+  readonly HasContainers: boolean
+}
+
+/** The refusal of containers for a project that is deployed. */
+export const secondCopyText = (project: string): string =>
+  `project ${project} is deployed as a stack, and this would create a second copy of it. To update it, run "shoal deploy"; to start it, "shoal compose start"; for a one-off command, "shoal compose run". For a separate copy, choose another name with -p`
 
 /** A bind mount or volume of a container. */
 export interface ComposeMount {

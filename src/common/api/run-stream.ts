@@ -4,6 +4,8 @@ import { invalid } from '../errors.js'
 /** The body of `POST /shoal/services/ID/run`. */
 export interface RunBody {
   readonly Cmd?: string[]
+  /** Allows an empty `Cmd`, with which the image's command runs. */
+  readonly ImageCmd?: boolean | undefined
   readonly Entrypoint?: string | undefined
   readonly Env?: string[]
   readonly User?: string

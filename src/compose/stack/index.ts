@@ -24,6 +24,8 @@ export { hasEnded, hasFailed, type State, slotOf, stateOf } from './state.js'
 export {
   deployedSpec,
   hasSchedule,
+  isOfProject,
+  isOneOffService,
   isJob,
   runsOnce,
   type Service,

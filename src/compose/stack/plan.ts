@@ -5,7 +5,7 @@ import type { Project } from '../project.js'
 import { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 import { differences } from './spec-diff.js'
 import { stateOf } from './state.js'
-import { deployedSpec, isJob, modeName, type Service, type ServiceSpec, type Task } from './types.js'
+import { deployedSpec, isJob, isOneOffService, modeName, type Service, type ServiceSpec, type Task } from './types.js'
 
 /** What the swarm has already. `services` are those of the stack, `networks` all that exist. */
 export interface Existing {
@@ -70,7 +70,7 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
       (key) => !p.networks[key]?.external && !existing.networks.some((n) => n.Name === networkName(p, key)),
     ),
     services: withComposeRestarts(p, services, names),
-    orphans: existing.services.filter((s) => !declared.has(s.Spec.Name)),
+    orphans: existing.services.filter((s) => !declared.has(s.Spec.Name) && !isOneOffService(s.Spec)),
   }
 }
 

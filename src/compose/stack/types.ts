@@ -7,6 +7,7 @@ import type {
   TaskSpecJson,
   UpdateConfigJson,
 } from '../../common/api/service-spec.js'
+import { COMPOSE_ONE_OFF_LABEL } from '../../common/api/compose-host.js'
 import type { TaskJson } from '../../common/api/task.js'
 import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
 import { isRunOnceJob } from '../../common/rules/runs-once.js'
@@ -77,3 +78,9 @@ export const runsOnce = ({ Mode, Schedule, Labels }: ServiceSpec): boolean =>
 /** Whether the labels of a service or of its containers give it a schedule. */
 export const hasSchedule = ({ Labels, TaskTemplate }: ServiceSpec): boolean =>
   'shoal.schedule' in { ...(TaskTemplate.ContainerSpec.Labels as object), ...Labels }
+/** Whether `shoal deploy` has made the service. It gives each one Compose options. */
+export const isOfProject = ({ TaskTemplate }: ServiceSpec): boolean =>
+  Boolean((TaskTemplate.ContainerSpec.HostConfig as ContainerSpecJson['HostConfig'])?.Compose)
+/** Whether `compose run` has created the service for one container. */
+export const isOneOffService = (spec: ServiceSpec): boolean =>
+  spec.Labels?.[COMPOSE_ONE_OFF_LABEL] === 'True' && spec.Mode.Replicated?.Replicas === 0 && isOfProject(spec)

@@ -7,8 +7,9 @@ import {
   ObjectKind,
 } from '#proto'
 import { callUnary, dialGrpc, type TlsIdentity } from '../../common/grpc/index.js'
-import { isKind, type ShoalError, unavailable } from '../../common/index.js'
+import { isKind, type ShoalError, STACK_LABEL, unavailable } from '../../common/index.js'
 import type { AttachmentClient, ControlApi } from '../contract.js'
+import { isProjectService } from '../objects/index.js'
 
 /** How long one manager may take, in ms. An address is given within 20 s or not at all. */
 const CALL_DEADLINE_MS = 25_000
@@ -22,6 +23,11 @@ export const localAttachments = (control: ControlApi): AttachmentClient => ({
   },
   attach: (request) => control.attachNetwork(request),
   detach: (taskId) => ignoreNotFound(control.remove({ kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
+  async isProjectDeployed(name) {
+    const filters = [{ key: 'label', values: [`${STACK_LABEL}=${name}`] }]
+    const { objects } = await control.list({ kind: ObjectKind.KIND_SERVICE, filters })
+    return objects.some(({ service }) => isProjectService(service!, name))
+  },
 })
 
 /** On a worker: asks its managers until one answers. */
@@ -55,6 +61,7 @@ export function remoteAttachments(options: {
       callManager(Control.AttachNetwork, request),
     detach: (taskId) =>
       ignoreNotFound(callManager(Control.Remove, { kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
+    isProjectDeployed: async (name) => (await callManager(Control.FindProject, { name })).isDeployed,
   }
 }
 

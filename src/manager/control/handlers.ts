@@ -4,6 +4,7 @@ import {
   type AttachNetworkRequest,
   type CreateRequest,
   Empty,
+  type FindProjectRequest,
   type GetRequest,
   type ListRequest,
   ListResponse,
@@ -18,6 +19,7 @@ import { IncrementalReply, type Peer, peerOf, toServiceError, unary } from '../.
 import { ShoalError, unavailable } from '../../common/index.js'
 import type { ControlApi } from '../contract.js'
 import { LOCAL_NODES } from '../logs/broker.js'
+import { localAttachments } from './attachment-client.js'
 import { NodeAccess } from './node-access.js'
 
 export interface ControlHandlers {
@@ -83,6 +85,10 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
       (q: AttachNetworkRequest) => control.attachNetwork(q),
       (q, peer) => access.attachNetwork(q, peer),
     ),
+    FindProject: nodeCall(
+      (q: FindProjectRequest) => findProject(control, q),
+      (q) => findProject(options.forwarding, q),
+    ),
     Watch: streaming<WatchRequest, unknown>((q, signal, call) => {
       options.authorise(peerOf(call))
       return control.watch(q, signal)
@@ -96,6 +102,10 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
     }),
   } as grpc.UntypedServiceImplementation
 }
+
+const findProject = async (control: ControlApi, { name }: FindProjectRequest): Promise<{ isDeployed: boolean }> => ({
+  isDeployed: await localAttachments(control).isProjectDeployed(name),
+})
 
 /** The store's objects never change, so the list stays consistent while it is sent. */
 function* encodeEach({ objects }: ListResponse): Generator<Uint8Array> {

@@ -11,7 +11,7 @@ import {
   StepState,
 } from '#proto'
 import { notFound } from '../../common/index.js'
-import { isDeploying, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
+import { isOneOffService, isDeploying, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
 import { recordOutcome } from '../projects/record.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
@@ -141,6 +141,7 @@ export function supersedeDeployment(
   { from, to }: Record<'from' | 'to', ServiceSpec | null>,
   caller: Caller | null,
 ): void {
+  if ([from, to].every((spec) => !spec || isOneOffService(spec))) return
   const by = `${from && to ? 'an update' : to ? 'the creation' : 'the removal'} of service ${nameOf(from ?? to)}`
   for (const stack of new Set([stackOf(from), stackOf(to)])) {
     if (stack === '') continue

@@ -1,7 +1,7 @@
 import { RevisionOutcome, type Service, StackCheckpoint, type StackCheckpointRequest, UpdateState } from '#proto'
 import { type Clock, isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { describesFailure, requireManagers, stackOf } from '../objects/index.js'
+import { isOneOffService, describesFailure, requireManagers, stackOf } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/index.js'
 import { recordDeployment } from './end.js'
 import { historyWarnings, updateWithSpecs } from './revision-specs.js'
@@ -199,6 +199,7 @@ export class RevisionRecorder {
 function revisedStacks(event: StoreEvent): string[] {
   if (event.kind !== 'service' || event.old?.pendingDelete) return []
   const { old, object } = event
+  if ([old, object].every((service) => !service || isOneOffService(service.spec))) return []
   const stacks = [...new Set([stackOf(old?.spec), stackOf(object?.spec)])].filter((stack) => stack !== '')
   if (stacks.length === 0 || event.action !== 'update' || object.pendingDelete) return stacks
   return isRevised(old!.spec!, object.spec!) ? stacks : []

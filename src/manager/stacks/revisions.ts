@@ -8,7 +8,7 @@ import {
 } from '#proto'
 import { newObjectId, runAtOnce, type Steps } from '../../common/index.js'
 import { SOURCE_REPORTS } from '../../common/rules/source-label.js'
-import {
+import { isOneOffService,
   equal,
   hasSucceeded,
   isDeploying,
@@ -48,7 +48,7 @@ export function withAuthor(next: Service, old: Service, caller: Caller | null): 
 export function unrecordedAuthors(view: ReadView, stack: string): string[] {
   const recorded = revisionsOf(view, stack).at(-1)
   return view.list('service').flatMap((service) => {
-    if (service.author === '' || stackOf(service.spec) !== stack) return []
+    if (service.author === '' || stackOf(service.spec) !== stack || isOneOffService(service.spec)) return []
     const last = specNamed(recorded, nameOf(service.spec))
     const isChanged = service.pendingDelete ? last !== undefined : !last || isRevised(last, service.spec!)
     return isChanged ? [service.author] : []

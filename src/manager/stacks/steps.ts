@@ -7,7 +7,7 @@ import {
   StepAction,
   StepState,
 } from '#proto'
-import { isDeploying, stackOf } from '../objects/index.js'
+import { isOneOffService, isDeploying, stackOf } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
 /** How many services the error of a deployment names. */
@@ -16,7 +16,7 @@ const ERRORS_MAX = 50
 export const nameOf = (spec: Pick<ServiceSpec, 'annotations'> | null): string => spec?.annotations?.name ?? ''
 
 export const servicesOf = (view: ReadView, stack: string): Service[] =>
-  view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete)
+  view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete && !isOneOffService(s.spec))
 
 /** Null also if a service outside the stack has the name. */
 export function serviceNamed(view: ReadView, stack: string, name: string): Service | null {

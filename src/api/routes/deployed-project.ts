@@ -1,0 +1,84 @@
+// Tells whether a Compose project is deployed as a stack, and refuses a second copy of it (docs/reference/project-commands.md).
+import type { FastifyInstance } from 'fastify'
+import {
+  COMPOSE_ONE_OFF_LABEL,
+  COMPOSE_PROJECT_LABEL,
+  type DeployedJson,
+  secondCopyText,
+} from '../../common/api/compose-host.js'
+import { conflict } from '../../common/index.js'
+import { isProjectService } from '../../manager/index.js'
+import type { ApiModules } from '../contract.js'
+import { isTaskContainer } from '../task-containers.js'
+
+type Labels = Readonly<Record<string, string>>
+
+/** How long a node waits for the managers' answer, in ms. Compose has to work without them. */
+const ANSWER_TIMEOUT_MS = 3000
+const SERVICE_LABEL = 'com.docker.compose.service'
+/** The label that Compose gives each kind of object. The project's label is not enough: containers inherit it from images. */
+const COMPOSE_LABELS = {
+  container: 'com.docker.compose.config-hash',
+  network: 'com.docker.compose.network',
+  volume: 'com.docker.compose.volume',
+} as const
+
+export function registerDeployedProject(app: FastifyInstance, m: ApiModules): void {
+  app.get<{ Params: { name: string } }>(
+    '/shoal/stacks/:name/deployed',
+    async ({ params }): Promise<DeployedJson> => ({
+      IsDeployed: await isDeployed(m, params.name),
+      IsManager: m.cluster.state().controlAvailable,
+      HasContainers: containerLabels(m, params.name).length > 0,
+    }),
+  )
+}
+
+/**
+ * Refuses an object of Compose for a project that is deployed. Containers that this node has beside the stack can be recreated,
+ * and can get networks, volumes and one-off containers. @throws conflict
+ */
+export async function refuseSecondCopy(
+  m: ApiModules,
+  kind: keyof typeof COMPOSE_LABELS,
+  labels: Labels | null | undefined,
+): Promise<void> {
+  const project = labels?.[COMPOSE_PROJECT_LABEL]
+  if (!project || !(COMPOSE_LABELS[kind] in labels)) return
+  const existing = containerLabels(m, project).filter((other) => !isOneOff(other))
+  const isOfService = kind === 'container' && !isOneOff(labels)
+  if (existing.some((other) => !isOfService || other[SERVICE_LABEL] === labels[SERVICE_LABEL])) return
+  if (await isDeployed(m, project)) throw conflict('projectDeployed', secondCopyText(project))
+}
+
+const isOneOff = (labels: Labels): boolean => labels[COMPOSE_ONE_OFF_LABEL] === 'True'
+
+/** The labels of each container that Compose has created for the project on this node. */
+const containerLabels = ({ engine }: ApiModules, project: string): Labels[] =>
+  engine.containers
+    .list()
+    .flatMap((container) => (isTaskContainer(container) ? [] : (container.config.Labels ?? [])))
+    .filter((labels) => labels[COMPOSE_PROJECT_LABEL] === project && COMPOSE_LABELS.container in labels)
+
+/** Without an answer of the leader, a manager goes by its own replica, and a worker knows of no project. */
+async function isDeployed({ cluster, clock, logger }: ApiModules, project: string): Promise<boolean> {
+  const { controlAvailable: isManager, isDisconnected } = cluster.state()
+  const isInReplica = (): boolean =>
+    cluster
+      .view()
+      .list('service')
+      .some((service) => isProjectService(service, project))
+  // A manager asks only to confirm, since its replica may lag behind a `stack rm`.
+  const managers = (isManager ? isInReplica() : !isDisconnected) && cluster.attachments()
+  if (!managers) return false
+  return new Promise((resolve) => {
+    const timer = clock.after(ANSWER_TIMEOUT_MS, () => resolve(isManager))
+    void managers.client
+      .isProjectDeployed(project)
+      .then(resolve, (error: unknown) => {
+        logger.debug('failed to ask whether a project is deployed', { project, error: String(error) })
+        resolve(isManager)
+      })
+      .finally(() => timer.cancel())
+  })
+}

@@ -1,0 +1,152 @@
+// The stack of a deployed project, with its services under their names in the Compose file.
+import type { ProjectRecordJson, ProjectServiceJson } from '../../common/api/project.js'
+import type { ServiceJson } from '../../common/api/service.js'
+import type { TaskJson } from '../../common/api/task.js'
+import type { Project } from '../../compose/index.js'
+import { isOneOffService, type Service } from '../../compose/stack/types.js'
+import { swarmServiceName } from '../../compose/translate/names.js'
+import { type Api, ApiError } from '../api.js'
+import { Exit } from '../command.js'
+import type { Context } from './context.js'
+import type { Summary } from './lists.js'
+import { taskContainers } from './task-containers.js'
+
+/** A dependency on a service, by its name in the file. */
+export interface Dependency {
+  readonly name: string
+  readonly condition: string
+  readonly isOptional: boolean
+}
+
+/** A service of the stack. */
+export interface StackService {
+  /** Its name in the Compose file. */
+  readonly name: string
+  readonly json: ServiceJson
+  /** Whether both the files and the last deploy lack it. */
+  readonly isOrphan: boolean
+}
+
+/** Reads the stack, and says that the command acts on it. @throws Exit on a worker */
+export async function openStack(context: Context): Promise<ProjectStack> {
+  const { name, project } = context.projectOrName()
+  if (!(await context.deployed()).IsManager)
+    throw new Exit(
+      1,
+      `project ${name} is deployed as a stack, and this node is not a manager: run the command on one, or with its --context`,
+    )
+  const api = await context.api()
+  const [services, record] = await Promise.all([
+    api.get<(ServiceJson & Service)[]>('/services', { filters: { label: [`com.docker.stack.namespace=${name}`] } }),
+    api.get<ProjectRecordJson>(`/shoal/stacks/${encodeURIComponent(name)}/project`).catch((error: unknown) => {
+      // A viewer may not read the record, and older managers have none.
+      if (error instanceof ApiError && [403, 404].includes(error.status)) return null
+      throw error
+    }),
+  ])
+  context.cli.err(`Project ${name} is deployed: using its stack\n`)
+  const deployed = services.filter(({ Spec }) => !isOneOffService(Spec))
+  return new ProjectStack(context, api, { name, project, services: deployed, recorded: record?.Manifest.Services ?? [] })
+}
+
+interface StackFacts {
+  readonly name: string
+  /** Null without files. */
+  readonly project: Project | null
+  readonly services: readonly ServiceJson[]
+  readonly recorded: readonly ProjectServiceJson[]
+}
+
+export class ProjectStack {
+  readonly name: string
+  readonly services: readonly StackService[]
+  readonly #declared: Project['services']
+  /** The names in the file, by those in the swarm. */
+  readonly #names: ReadonlyMap<string, string>
+
+  constructor(
+    readonly context: Context,
+    readonly api: Api,
+    private readonly facts: StackFacts,
+  ) {
+    const { name, project, services, recorded } = facts
+    this.name = name
+    this.#declared = { ...project?.disabled, ...project?.services }
+    this.#names = new Map([
+      ...recorded.map(({ Service, Name }) => [Service, Name] as const),
+      ...Object.keys(this.#declared).map((key) => [swarmServiceName(project!, key), key] as const),
+    ])
+    this.services = services
+      .map((json) => ({
+        name: this.#nameOf(json.Spec.Name),
+        json,
+        isOrphan: project !== null && !this.#names.has(json.Spec.Name),
+      }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  #nameOf(service: string): string {
+    return this.#names.get(service) ?? service.slice(this.name.length + 1)
+  }
+
+  /** Undefined for a service that is not deployed. */
+  find(name: string): StackService | undefined {
+    return this.services.find((service) => service.name === name)
+  }
+
+  /** @throws Exit for a name that neither the files nor the stack have */
+  requireKnown(name: string): void {
+    if (!this.find(name) && !Object.hasOwn(this.#declared, name)) throw new Exit(1, `no such service: ${name}`)
+  }
+
+  /** The named services, or all. @throws Exit for one that is not deployed */
+  select(names: readonly string[], { orphans = false } = {}): StackService[] {
+    if (names.length === 0) return this.services.filter(({ isOrphan }) => orphans || !isOrphan)
+    for (const name of names) {
+      this.requireKnown(name)
+      if (!this.find(name)) throw new Exit(1, `service "${name}" is not deployed: ${this.deployRemedy(name)}`)
+    }
+    return this.services.filter(({ name }) => names.includes(name))
+  }
+
+  /** Says how to deploy a service of the files. */
+  deployRemedy(name: string): string {
+    const profile = this.#declared[name]?.profiles?.[0]
+    return `run "shoal deploy${profile ? ` --profile ${profile}` : ''}"`
+  }
+
+  /** The dependencies of a service as it was deployed. If the record has none, those of the files count. */
+  dependenciesOf(name: string): Dependency[] {
+    const recorded = this.facts.recorded.find(({ Service }) => Service === this.find(name)?.json.Spec.Name)?.DependsOn
+    if (recorded?.length)
+      return recorded.map(({ Service, Condition, IsOptional }) => ({
+        name: this.#nameOf(Service),
+        condition: Condition,
+        isOptional: IsOptional,
+      }))
+    return Object.entries(this.#declared[name]?.depends_on ?? {}).map(([other, { condition = '', required }]) => ({
+      name: other,
+      condition,
+      isOptional: required === false,
+    }))
+  }
+
+  /** The tasks of the named services, or of all, as containers. `all` includes the replicas that do not run. */
+  async containers(
+    names: readonly string[],
+    { all = true, orphans = false }: { readonly all?: boolean; readonly orphans?: boolean },
+  ): Promise<Summary[]> {
+    for (const name of names) this.requireKnown(name)
+    const services = names.length > 0 ? names.flatMap((name) => this.find(name) ?? []) : this.select([], { orphans })
+    if (services.length === 0) return []
+    const tasks = await this.api.get<TaskJson[]>('/tasks', { filters: { service: services.map(({ json }) => json.ID) } })
+    return [...new Set(services)]
+      .flatMap((service) => taskContainers(this.name, service, tasks, Date.now()))
+      .filter(({ State }) => all || State === 'running' || State === 'paused')
+  }
+
+  /** The error for a flag that a stack cannot honour. */
+  flagRefusal(flag: string, remedy: string): Exit {
+    return new Exit(1, `${flag} is not supported for a deployed project: ${remedy}`)
+  }
+}

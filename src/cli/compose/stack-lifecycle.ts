@@ -1,0 +1,196 @@
+// `compose stop`, `start` and `restart` for a deployed project, by the routes of `service stop`, `start` and `restart`.
+import { BLOCKED_TIMEOUT_MS } from '../../common/api/deployment.js'
+import type { TaskJson } from '../../common/api/task.js'
+import { printable } from '../../common/printable.js'
+import type { ConditionJson } from '../../common/rules/service-condition.js'
+import { hasEnded, isJob } from '../../compose/stack/index.js'
+import { Exit } from '../command.js'
+import { downText, type Poller, pollerFor } from '../polling.js'
+import { changesOnly } from '../service/converge.js'
+import { pollCondition } from '../service/wait.js'
+import type { Progress } from './progress.js'
+import type { ProjectStack, StackService } from './project-stack.js'
+import { isUp } from './task-containers.js'
+
+const POLL_MS = 200
+const HEALTHY = 'service_healthy'
+const COMPLETED = 'service_completed_successfully'
+
+const rowOf = ({ json }: StackService): string => `Service ${json.Spec.Name}`
+
+/** Stops, starts and restarts the services of a project's stack, in the order of `depends_on`. */
+export class StackLifecycle {
+  readonly #poller: Poller
+
+  constructor(
+    private readonly stack: ProjectStack,
+    private readonly progress: Progress,
+  ) {
+    this.#poller = pollerFor(stack.api, stack.context.cli)
+  }
+
+  /** Stops each service after those that depend on it. */
+  async stop(names: readonly string[]): Promise<void> {
+    const services = this.stack.select(names)
+    const dependents = ({ name }: StackService): StackService[] =>
+      services.filter((other) => this.#dependencies(other.name).some((service) => service.name === name))
+    await inOrder(services, dependents, async (service) => {
+      this.progress.report(rowOf(service), 'Stopping')
+      await this.#post(service, 'stop')
+      await this.#untilStopped(service)
+      this.progress.report(rowOf(service), 'Stopped')
+    })
+  }
+
+  /** Starts the services and what they depend on. As in Compose, one that has exited runs again. */
+  start(names: readonly string[]): Promise<void> {
+    return this.#start(this.stack.select(names), { repeatsCompleted: true })
+  }
+
+  /** Starts what a service depends on, and waits for its conditions. A dependency that has completed does not run again. */
+  async startDependencies(name: string): Promise<void> {
+    const missing = this.stack.dependenciesOf(name).find((d) => !d.isOptional && !this.stack.find(d.name))
+    if (missing)
+      throw new Exit(
+        1,
+        `${name} depends on ${missing.name}, which is not deployed: ${this.stack.deployRemedy(missing.name)}, or add --no-deps`,
+      )
+    await this.#start(this.#dependencies(name), { repeatsCompleted: false })
+    await this.#untilDependenciesMet(name)
+  }
+
+  /** `withDependents` has the named services, and those that restart with them. A scheduled job runs only if it is named. */
+  async restart(names: readonly string[], withDependents: readonly string[]): Promise<void> {
+    const others = withDependents.flatMap((name) => this.stack.find(name) ?? [])
+    const services = [...new Set([...this.stack.select(names), ...others])]
+    await inOrder(
+      services,
+      ({ name }) => this.#dependencies(name),
+      async (service) => {
+        if (service.json.Spec.Schedule && !names.includes(service.name)) return this.#post(service, 'start')
+        this.progress.report(rowOf(service), 'Restarting')
+        await this.#post(service, 'restart')
+        await this.#until(service, '', { acceptsRollback: false })
+        this.progress.report(rowOf(service), 'Started')
+      },
+    )
+  }
+
+  async #start(named: readonly StackService[], { repeatsCompleted }: { repeatsCompleted: boolean }): Promise<void> {
+    const services = new Set(named)
+    for (const { name } of services) for (const dependency of this.#dependencies(name)) services.add(dependency)
+    await inOrder(
+      [...services],
+      ({ name }) => this.#dependencies(name),
+      async (service) => {
+        const { Halt, Condition } = await this.#poller.get<StackService['json']>(`/services/${service.json.ID}`, {
+          condition: 'tasks',
+        })
+        const isComplete = Condition?.Reason === 'completed'
+        if (!Halt && isComplete && !(repeatsCompleted && named.includes(service))) return
+        const isRunning = Condition && !isComplete && Condition.Running >= Condition.Desired
+        if (!Halt && (isRunning || service.json.Spec.Schedule)) return this.progress.report(rowOf(service), 'Running')
+        await this.#untilDependenciesMet(service.name)
+        this.progress.report(rowOf(service), 'Starting')
+        await this.#post(service, 'start')
+        if (!service.json.Spec.Schedule) await this.#until(service, '')
+        this.progress.report(rowOf(service), 'Started')
+      },
+    )
+  }
+
+  #dependencies(name: string): StackService[] {
+    return this.stack.dependenciesOf(name).flatMap((dependency) => this.stack.find(dependency.name) ?? [])
+  }
+
+  async #post({ json }: StackService, verb: 'stop' | 'start' | 'restart'): Promise<void> {
+    await this.stack.api.post(`/shoal/services/${json.ID}/${verb}`)
+  }
+
+  #tasks({ json }: StackService, filters: object = {}): Promise<TaskJson[]> {
+    return this.#poller.get('/tasks', { filters: { service: [json.ID], ...filters } })
+  }
+
+  async #untilDependenciesMet(name: string): Promise<void> {
+    for (const { name: other, condition, isOptional } of this.stack.dependenciesOf(name)) {
+      const service = this.stack.find(other)
+      if (!service || service.json.Spec.Schedule || (condition !== HEALTHY && condition !== COMPLETED)) continue
+      this.progress.report(rowOf(service), 'Waiting')
+      try {
+        await this.#until(service, condition)
+        this.progress.report(rowOf(service), condition === HEALTHY ? 'Healthy' : 'Exited')
+      } catch (error) {
+        if (!isOptional || !(error instanceof Exit)) throw error
+        this.progress.warn(`optional dependency ${other} of ${name}: ${error.message}`)
+      }
+    }
+  }
+
+  /** Waits for a condition of `depends_on`, or else until the containers have started. @throws Exit if that will not happen */
+  async #until(service: StackService, wanted: string, { acceptsRollback = true } = {}): Promise<void> {
+    const { ID, Spec } = service.json
+    const notify = changesOnly(this.#poller.notify)
+    const isMet = async ({ Reason, Desired, Started, Running }: ConditionJson): Promise<boolean> => {
+      if (wanted === COMPLETED) return Reason === 'completed'
+      if (Running >= Desired && Reason !== 'unschedulable') return true
+      // The tasks of a job may run one after another.
+      const needed = isJob(Spec.Mode) ? 1 : Desired
+      if (wanted === HEALTHY || Started < Math.max(needed, 1)) return false
+      const tasks = await this.#tasks(service, { '_up-to-date': ['true'], 'desired-state': ['running', 'complete'] })
+      return tasks.filter(isUp).length >= needed
+    }
+    const target = { service: ID, acceptsRollback, isReplaced: () => false }
+    for await (const { condition, error, activity, blockedMs } of pollCondition(this.#poller, target)) {
+      const { State, Reason, Message } = condition
+      // An update that has been paused says nothing about the tasks.
+      const isRelevant = !acceptsRollback || !Reason.endsWith('_paused')
+      if (!(State === 'failed' && isRelevant) && Reason !== 'stopped' && (await isMet(condition))) return
+      if (State === 'failed' || Reason === 'stopped' || blockedMs > BLOCKED_TIMEOUT_MS) {
+        this.progress.report(rowOf(service), 'Error')
+        const cause = Message || 'it was stopped meanwhile'
+        throw new Exit(1, printable(`service ${Spec.Name}: ${cause}; see shoal service explain ${Spec.Name}`))
+      }
+      if (error || activity) notify(printable(`service ${Spec.Name}: ${error || activity}`))
+    }
+  }
+
+  /** A node that is down cannot confirm the stop, which is a warning. It stops its tasks when it returns. */
+  async #untilStopped(service: StackService): Promise<void> {
+    for (;;) {
+      const left = (await this.#tasks(service)).filter((task) => task.NodeID && !hasEnded(task))
+      const down = left.length > 0 ? await this.#poller.downNodes() : []
+      if (left.every(({ NodeID }) => down.some(({ ID }) => ID === NodeID))) {
+        const nodes = down.filter(({ ID }) => left.some(({ NodeID }) => NodeID === ID))
+        if (nodes.length > 0)
+          this.progress.warn(`${downText(nodes)}: a task of ${service.json.Spec.Name} may run there until it returns`)
+        return
+      }
+      const { Halt } = await this.#poller.get<StackService['json']>(`/services/${service.json.ID}`)
+      if (!Halt?.All) throw new Exit(1, `service ${service.json.Spec.Name} was started again meanwhile`)
+      await this.#poller.clock.sleep(POLL_MS)
+    }
+  }
+}
+
+/** Calls `act` for each service, after it has succeeded for those that come `before`. All calls end before an error is thrown. */
+async function inOrder(
+  services: readonly StackService[],
+  before: (service: StackService) => readonly StackService[],
+  act: (service: StackService) => Promise<void>,
+): Promise<void> {
+  const calls = new Map<StackService, Promise<void>>()
+  const call = (service: StackService, chain: readonly StackService[]): Promise<void> => {
+    if (!calls.has(service)) {
+      // The files and the record together can have a cycle.
+      const others = before(service).filter((other) => services.includes(other) && !chain.includes(other))
+      const earlier = Promise.all(others.map((other) => call(other, [...chain, other])))
+      calls.set(
+        service,
+        earlier.then(() => act(service)),
+      )
+    }
+    return calls.get(service)!
+  }
+  for (const result of await Promise.allSettled(services.map((service) => call(service, [service]))))
+    if (result.status === 'rejected') throw result.reason
+}
