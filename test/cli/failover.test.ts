@@ -27,9 +27,10 @@ async function cluster(t: ExecutionContext, states: State[], { Role = 'deployer'
       if (request.method === 'POST' && states[i] === 'loses power') states[i] = 'silent'
       const status = states[i] === 'no quorum' ? 503 : states[i] === 'revokes' ? 401 : 200
       const Labels = request.url!.includes('web.1') ? { 'com.docker.swarm.task.id': 'a' } : {}
+      const project = { IsDeployed: /(shop|both)\/deployed/.test(request.url!), HasContainers: /both/.test(request.url!) }
       if (states[i] === 'down') request.socket.destroy()
       else if (states[i] === 'silent') unanswered[i] = response
-      else response.writeHead(status).end(JSON.stringify({ Role, message: states[i], Config: { Labels } }))
+      else response.writeHead(status).end(JSON.stringify({ Role, message: states[i], Config: { Labels }, ...project }))
     })
     t.teardown(() => server.close().closeAllConnections())
     await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -83,6 +84,16 @@ test('exec goes to another manager for a task, and not for a container of a host
     api.setContainer(name)
     if (expected.length > 0) await change()
     else await t.throwsAsync(change(), { message: /may act on one host; a task, such as/ })
+    t.deepEqual(changes, expected)
+  }
+})
+
+test('compose goes to another manager for a deployed project, unless that has containers of it', async (t) => {
+  for (const [name, expected] of Object.entries({ shop: [1], both: [], local: [] })) {
+    const { api, change, changes } = await cluster(t, ['down', 'up'], { Role: 'admin', command: 'compose exec' })
+    api.setProject(name)
+    if (expected.length > 0) await change()
+    else await t.throwsAsync(change(), { message: /may act on one host/ })
     t.deepEqual(changes, expected)
   }
 })

@@ -33,7 +33,7 @@ export class OneOffReaper {
       const addsService = events.some((event) => event.kind === 'service' && isOneOffService(event.object?.spec))
       if (addsService || this.#hasServices || oneOffTasks(modules.store.view()).length > 0) this.#loop.kick()
     }
-    this.#loop.follow(modules.store, onCommit, () => this.#loop.kick())
+    this.#loop.follow(modules.store, () => this.#loop.kick(), onCommit)
   }
 
   async stop(): Promise<void> {

@@ -8,6 +8,7 @@ import {
 } from '../../../../src/api/index.js'
 import { CLIENT_VERSION } from '../../../../src/cli/version.js'
 import { serviceImages } from '../../../../src/daemon/service-images.js'
+import type { AttachmentClient } from '../../../../src/manager/index.js'
 import { listServiceImages, removeVolumeHome } from '../../../../src/worker/index.js'
 import type { Daemon } from './daemon.js'
 import { createBuilder } from './engine/builder.js'
@@ -23,10 +24,11 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
   const logger = sim.loggerOf(host)
   const absent = <T extends object>(name: string): T => partialModel<T>(sim, name, {})
   // A worker would ask the managers over real connections.
+  const client = partialModel<AttachmentClient>(sim, "a worker's container on a network of the swarm", {
+    isProjectDeployed: async (name) => sim.leader()!.daemon!.node.attachments()!.client.isProjectDeployed(name),
+  })
   const attachments: ClusterBackend['attachments'] = () =>
-    node.state().controlAvailable
-      ? node.attachments()
-      : unmodelled(sim, "a worker's container on a network of the swarm")
+    node.state().controlAvailable ? node.attachments() : { client, nodeId: node.state().nodeId }
   const replaced = { attachments, restore: () => unmodelled(sim, 'swarm restore') }
   const cluster: ClusterBackend = new Proxy(node, {
     get: (_, name) => Reflect.get(replaced, name) ?? Reflect.get(node, name).bind(node),
