@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import { COMPOSE_ONE_OFF_LABEL } from '../../common/api/compose-host.js'
 import type { MountJson } from '../../common/api/service-spec.js'
 import { overlap } from '../../common/rules/mount-paths.js'
+import { isProjectFiles } from '../../common/rules/project-files.js'
 import { SECRET_ENV_LABEL } from '../../common/rules/secret-env.js'
 import { SOURCE_LABEL } from '../../common/rules/source-label.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
@@ -171,7 +172,7 @@ function mountsOfStack({ services }: ProjectStack): Map<string, MountJson> {
   const mounts = specs.flatMap(({ TaskTemplate }) => TaskTemplate.ContainerSpec?.Mounts ?? [])
   return new Map(
     mounts
-      .filter(({ Type, Source }) => Source && (Type === 'volume' || Type === 'image'))
+      .filter(({ Type, Source }) => Source && (Type === 'volume' || (Type === 'image' && isProjectFiles(Source))))
       .map((mount) => [mount.Type === 'image' ? mount.Source!.replace(/(:[^/:@]+)?(@.*)?$/, '') : mount.Source!, mount]),
   )
 }
@@ -206,7 +207,7 @@ function withDeployedMounts(project: Project, deployed: ReadonlyMap<string, Moun
     ...service,
     volumes: service.volumes?.map((mount) => {
       const files = mount.type === 'image' ? deployed.get(mount.source!) : undefined
-      if (!files || !mount.source!.includes(`/${project.name}/`)) return mount
+      if (!files) return mount
       return { ...mount, source: files.Source!, image: { subpath: files.ImageOptions?.Subpath ?? '' } }
     }),
   }))
