@@ -1,7 +1,7 @@
 // Tells whether a Compose project is deployed as a stack, and refuses a second copy of it (docs/reference/project-commands.md).
 import type { FastifyInstance } from 'fastify'
 import {
-  COMPOSE_ONE_OFF_LABEL,
+  COMPOSE_LABELS,
   COMPOSE_PROJECT_LABEL,
   type DeployedJson,
   secondCopyText,
@@ -15,9 +15,8 @@ type Labels = Readonly<Record<string, string>>
 
 /** How long a node waits for the managers' answer, in ms. Compose has to work without them. */
 const ANSWER_TIMEOUT_MS = 3000
-const SERVICE_LABEL = 'com.docker.compose.service'
 /** The label that Compose gives each kind of object. The project's label is not enough: containers inherit it from images. */
-const COMPOSE_LABELS = {
+const KIND_LABELS = {
   container: 'com.docker.compose.config-hash',
   network: 'com.docker.compose.network',
   volume: 'com.docker.compose.volume',
@@ -40,25 +39,25 @@ export function registerDeployedProject(app: FastifyInstance, m: ApiModules): vo
  */
 export async function refuseSecondCopy(
   m: ApiModules,
-  kind: keyof typeof COMPOSE_LABELS,
+  kind: keyof typeof KIND_LABELS,
   labels: Labels | null | undefined,
 ): Promise<void> {
   const project = labels?.[COMPOSE_PROJECT_LABEL]
-  if (!project || !(COMPOSE_LABELS[kind] in labels)) return
+  if (!project || !(KIND_LABELS[kind] in labels)) return
   const existing = containerLabels(m, project).filter((other) => !isOneOff(other))
   const isOfService = kind === 'container' && !isOneOff(labels)
-  if (existing.some((other) => !isOfService || other[SERVICE_LABEL] === labels[SERVICE_LABEL])) return
+  if (existing.some((other) => !isOfService || other[COMPOSE_LABELS.service] === labels[COMPOSE_LABELS.service])) return
   if (await isDeployed(m, project)) throw conflict('projectDeployed', secondCopyText(project))
 }
 
-const isOneOff = (labels: Labels): boolean => labels[COMPOSE_ONE_OFF_LABEL] === 'True'
+const isOneOff = (labels: Labels): boolean => labels[COMPOSE_LABELS.isOneOff] === 'True'
 
 /** The labels of each container that Compose has created for the project on this node. */
 const containerLabels = ({ engine }: ApiModules, project: string): Labels[] =>
   engine.containers
     .list()
     .flatMap((container) => (isTaskContainer(container) ? [] : (container.config.Labels ?? [])))
-    .filter((labels) => labels[COMPOSE_PROJECT_LABEL] === project && COMPOSE_LABELS.container in labels)
+    .filter((labels) => labels[COMPOSE_PROJECT_LABEL] === project && KIND_LABELS.container in labels)
 
 /** Without an answer of the leader, a manager goes by its own replica, and a worker knows of no project. */
 async function isDeployed({ cluster, clock, logger }: ApiModules, project: string): Promise<boolean> {

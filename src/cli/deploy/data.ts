@@ -1,82 +1,51 @@
-// The step of `shoal deploy` that fills the volumes of writable paths (docs/internals/project-data.md).
+// The part of `shoal deploy` that sends writable paths to their volumes (docs/internals/project-data.md).
 import { resolve } from 'node:path'
+import type { PathPlan, PlanJson } from '../../common/api/project-plan.js'
 import { SOURCE_LABEL } from '../../common/rules/source-label.js'
-import { SMALL_SOURCE_BYTES, type VersionInfo } from '../../common/rules/volume-source.js'
+import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
-import type { DataSource, DeployContext, PlannedStep } from './contract.js'
-import { checkLocalWriters, checkOtherData, confirmCopies } from './data-checks.js'
-import { importFromHost, uploadSource } from './data-copy.js'
-import { localInfo, planLine, planSource, type SourcePlan, scanLocal } from './data-source.js'
-import { createVolumes, newVersionId, waitForVolume } from './data-volumes.js'
-import { planTakeover, type Takeover } from './takeover.js'
-import type { HostCopy } from './takeover-mounts.js'
+import { confirm } from './confirm.js'
+import type { DataSource, DeployContext } from './contract.js'
+import { uploadSource } from './data-copy.js'
+import type { ScannedSource } from './data-source.js'
+import { createVolumes, waitForVolume } from './data-volumes.js'
+import { resolveSource } from './local-source.js'
+import { findLocalWriter } from './local-writers.js'
 
-/** Compares the writable sources with their volumes, and looks for containers of `compose up` to take over. */
-export async function planData(
-  deploy: DeployContext,
-  declared: Project,
-  sources: readonly DataSource[],
-): Promise<PlannedStep> {
-  const replaced = (deploy.flags.replace ?? []).map((path) => findSource(declared, sources, path))
-  const takeover = await planTakeover(deploy, declared, sources)
-  const plans = await Promise.all(
-    sources.map((source) => {
-      const from = takeover.copies.find(({ volumeKey }) => volumeKey === source.volumeKey)
-      return planSource(deploy, declared, { source, replaces: replaced.includes(source), from })
-    }),
-  )
-  await checkOtherData(deploy, declared, plans)
-  checkLocalWriters(declared, plans)
-  for (const { source, decision } of plans)
-    if (decision.action === 'keep' && decision.conflict) deploy.progress.warn(keptWarning(source, decision.conflict))
-  const project = plans.reduce(withVersion, declared)
-  const volumeCopies = takeover.copies.filter(({ volume }) => !plans.some((plan) => plan.volume === volume))
-  return {
-    project,
-    lines: [
-      ...takeover.lines,
-      ...plans.map(planLine),
-      ...volumeCopies.map(({ volume, description }) => `Data ${volume}: copy ${description}`),
-    ],
-    async apply() {
-      await fillVolumes(deploy, project, { plans, takeover, volumeCopies })
-      return project
-    },
-    async finish() {
-      if (deploy.flags.detach) return
-      await takeover.finish()
-    },
-    ...(takeover.host && { undo: takeover.undo }),
-  }
-}
+/** Finds the path that a flag names, relative to the working directory or to the project. */
+export const findPath = <T extends Pick<DataSource, 'path' | 'displayPath'>>(
+  project: Project,
+  all: readonly T[],
+  given: string,
+): T | undefined =>
+  all.find(({ path }) => path === resolve(given)) ??
+  all.find(({ path, displayPath }) => path === resolve(project.directory, given) || displayPath === given)
 
-/** Finds the source that --replace names, relative to the working directory or to the project. */
-function findSource(project: Project, sources: readonly DataSource[], given: string): DataSource {
-  const found =
-    sources.find(({ path }) => path === resolve(given)) ??
-    sources.find(({ path, displayPath }) => path === resolve(project.directory, given) || displayPath === given)
+/** Finds the writable path that a flag names. @throws Exit if there is none */
+export function findSource(project: Project, sources: readonly DataSource[], flag: string, given: string): DataSource {
+  const found = findPath(project, sources, given)
   if (found) return found
   const choices = sources.map(({ displayPath }) => displayPath).join(', ')
   throw new Exit(
     1,
-    `--replace ${given}: not a writable path of the project: ${choices ? `name one of ${choices}` : 'it has none'}`,
+    `${flag} ${given}: not a writable path of the project: ${choices ? `name one of ${choices}` : 'it has none'}`,
   )
 }
 
-const keptWarning = ({ displayPath }: DataSource, cause: string): string =>
-  `${displayPath} ${cause}, so the cluster keeps its own. To send the local one: shoal deploy --replace ${displayPath}`
+export const pathPlanOf = ({ Paths }: PlanJson, source: string): PathPlan =>
+  Paths.find(({ Source }) => Source === source)!
 
-/** Adds a source's version to its volume's labels, and has the mounts fit the file or directory that it will have. */
-function withVersion(project: Project, { source, version, fileName }: SourcePlan): Project {
+/** Adds a path's version to its volume's labels, and has the mounts fit the file or directory that it will have. */
+export function withVersion(project: Project, source: DataSource, { Version, FileName }: PathPlan): Project {
   const key = source.volumeKey
-  const volume = { ...project.volumes[key], labels: { ...project.volumes[key]!.labels, [SOURCE_LABEL]: version } }
+  const volume = { ...project.volumes[key], labels: { ...project.volumes[key]!.labels, [SOURCE_LABEL]: Version } }
   const labelled = { ...project, volumes: { ...project.volumes, [key]: volume } }
-  if (fileName === source.fileName) return labelled
+  if (FileName === (source.fileName ?? '')) return labelled
   const services = Object.entries(project.services).map(([name, service]) => {
     const volumes = service.volumes?.map((mount) =>
       mount.source === key && (mount.volume?.subpath ?? '') === (source.fileName ?? '')
-        ? { ...mount, volume: { ...mount.volume, subpath: fileName ?? undefined } }
+        ? { ...mount, volume: { ...mount.volume, subpath: FileName || undefined } }
         : mount,
     )
     return [name, { ...service, volumes }]
@@ -84,47 +53,41 @@ function withVersion(project: Project, { source, version, fileName }: SourcePlan
   return { ...labelled, services: Object.fromEntries(services) }
 }
 
-interface DataPlan {
-  readonly plans: readonly SourcePlan[]
-  readonly takeover: Takeover
-  /** What a takeover copies into volumes that have no source. */
-  readonly volumeCopies: readonly HostCopy[]
-}
-
-/** The containers of a takeover stop only after everything else has succeeded. */
-async function fillVolumes(deploy: DeployContext, project: Project, data: DataPlan): Promise<void> {
-  const { plans, takeover, volumeCopies } = data
-  const uploads = plans.filter(({ decision }) => decision.action !== 'keep' && decision.action !== 'takeOver')
-  await confirmCopies(deploy, plans)
-  if (uploads.length > 0 || takeover.host) await createVolumes(deploy, project, takeover.host?.NodeID ?? '')
-  for (const { volume } of takeover.copies) {
-    const { Hostname } = await waitForVolume(deploy, volume)
-    const host = takeover.host!.Hostname
-    if (Hostname !== host)
+/** Refuses to copy a directory that a container of this machine may be writing to, such as a running database's. */
+export function checkLocalWriters(project: Project, sources: readonly ScannedSource[], plan: PlanJson): void {
+  for (const { source, json } of sources) {
+    const isCopied = ['copy', 'replace'].includes(pathPlanOf(plan, json.Volume).Action)
+    const writer = isCopied && findLocalWriter(resolveSource(source, project.directory))
+    if (writer)
       throw new Exit(
         1,
-        `the containers are on ${host}, but volume ${volume} of an earlier stack is on ${Hostname}: run "shoal volume move ${volume} ${host}" first`,
+        `${source.displayPath} is in use by ${writer} in a container on this machine: stop it, as with "docker compose stop", and run the command again`,
       )
   }
-  for (const plan of uploads) await uploadSource(deploy, plan)
-  await takeover.stop()
-  for (const { decision, source, version } of plans)
-    if (decision.action === 'takeOver')
-      await importFromHost(deploy, decision.from, { version, info: await takeoverInfo(deploy, project, source) })
-  for (const copy of volumeCopies) await importFromHost(deploy, copy, { version: newVersionId(), info: {} })
 }
 
-/** Describes the local path after the containers have stopped. The host's files follow it only if they are the same. */
-async function takeoverInfo(
+/** Asks before a large first copy, unless `--data` has answered. */
+export async function confirmCopies(deploy: DeployContext, { Uploads }: PlanJson): Promise<void> {
+  const large = Uploads.filter(({ NeedsConfirmation }) => NeedsConfirmation)
+  if (large.length === 0 || deploy.flags.data === 'copy') return
+  const list = large.map(({ Path, SizeBytes }) => `${Path} (${humanSize(SizeBytes, 3)})`).join(', ')
+  const remedy = 'use --data copy to copy it to the cluster, or --data empty to start without it'
+  if (!process.stdin.isTTY) throw new Exit(1, `the project has local data in ${list}: ${remedy}`)
+  if (!(await confirm(deploy, `Copy ${list} to the cluster?`))) throw new Exit(1, `nothing was deployed: ${remedy}`)
+}
+
+/** Creates the volumes that the plan fills, and uploads their paths. Returns the paths as they are afterwards. */
+export async function sendSources(
   deploy: DeployContext,
   project: Project,
-  source: DataSource,
-): Promise<Partial<VersionInfo>> {
-  try {
-    const local = await scanLocal(deploy, project, source)
-    return { ...localInfo(local), Digest: local.sizeBytes > SMALL_SOURCE_BYTES ? '' : await local.digest() }
-  } catch {
-    // Without a digest, the copy is data.
-    return {}
-  }
+  sources: readonly ScannedSource[],
+  plan: PlanJson,
+): Promise<ScannedSource[]> {
+  const uploads = sources.filter(({ json }) => plan.Uploads.some(({ Path }) => Path === json.Path))
+  if (uploads.length > 0 || plan.Takeover) await createVolumes(deploy, project, plan.Takeover?.HomeNodeID ?? '')
+  for (const { Volume } of plan.Takeover?.Copies ?? []) await waitForVolume(deploy, Volume)
+  for (const scanned of uploads) await uploadSource(deploy, scanned, pathPlanOf(plan, scanned.json.Volume))
+  return sources.map((scanned) =>
+    uploads.includes(scanned) ? { ...scanned, json: { ...scanned.json, IsSent: true } } : scanned,
+  )
 }

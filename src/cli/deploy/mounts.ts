@@ -1,53 +1,91 @@
-// The step of `shoal deploy` that translates mounts (docs/reference/project-mounts.md).
+// Describes a project's mounts for the leader's plan, and applies that plan to them (docs/reference/project-mounts.md).
 
 import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
+import type { CheckoutJson, PlanJson } from '../../common/api/project-plan.js'
+import { labelledGroup } from '../../common/rules/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import type { ImageResolver } from '../stack/images.js'
 import { type Classification, classifyMounts } from './classify-mounts.js'
-import { findComposeHost } from './compose-host.js'
-import type { DeployContext, PlannedStep } from './contract.js'
-import { planData } from './data.js'
-import { fetchDeployedStack } from './deployed-stack.js'
+import type { DeployContext } from './contract.js'
+import { findSource, pathPlanOf, withVersion } from './data.js'
+import { describeSource, type ScannedSource } from './data-source.js'
+import { type DeployedStack, fetchDeployedStack } from './deployed-stack.js'
 import { withExternalVolumes } from './external-volumes.js'
-import { chooseNodes, withPinnedNodes } from './host-paths.js'
+import { colocatedPaths, pinnedNodes, withPinnedNodes } from './host-paths.js'
 import { deployedAnonymousVolumes, fetchImageVolumes } from './image-volumes.js'
 import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
-import { mountLine } from './mount-lines.js'
-import { planProjectFiles, sendProjectFiles, withFileVersions } from './project-files.js'
-import { withProtection } from './protection.js'
-import { unmountedDataWarnings } from './unmounted-data.js'
+import { describeProjectFiles, type ScannedFiles, withFileVersions } from './project-files.js'
+import { checkedProtectionLabels, withProtection } from './protection.js'
 
-/** Plans what each mount becomes. `images` must have resolved and built the services' images. */
-export async function planMounts(
+/** A project's mounts, with what the local paths contain. */
+export interface ScannedMounts {
+  readonly classified: Classification
+  readonly deployed: DeployedStack
+  readonly files: readonly ScannedFiles[]
+  readonly sources: readonly ScannedSource[]
+}
+
+/** Classifies the mounts, and scans the local paths. `images` must have resolved and built the services' images. */
+export async function scanMounts(
   deploy: DeployContext,
   declared: Project,
   images: ImageResolver,
-): Promise<PlannedStep> {
+): Promise<ScannedMounts> {
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, declared, deployed)
   const classified = classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes })
-  for (const warning of unmountedDataWarnings(classified, deployed)) deploy.context.warn(warning)
-  const pinned = await chooseNodes(deploy, classified, deployed, await findComposeHost(deploy, declared.name))
-  let versions = await planProjectFiles(deploy, classified, deployed)
-  const project = await withProtection(deploy, withPinnedNodes(classified.project, pinned))
-  const data = await planData(deploy, project, classified.sources)
-  const lines = classified.mounts.map((mount) =>
-    mountLine(mount, { project: data.project, deployed, versions, pinned }),
+  const { project } = classified
+  const replaced = (deploy.flags.replace ?? []).map((path) =>
+    findSource(project, classified.sources, '--replace', path),
   )
+  const files = await describeProjectFiles(deploy, classified)
+  const sources = await Promise.all(
+    classified.sources.map((source) =>
+      describeSource(deploy, project, { source, replaces: replaced.includes(source) }),
+    ),
+  )
+  return { classified, deployed, files, sources }
+}
+
+/** What the plan needs to know about the mounts. `nameOf` gives a service's key in the Compose file. */
+export function describeMounts(
+  { classified, files, sources }: ScannedMounts,
+  nameOf: (service: string) => string,
+): Pick<CheckoutJson, 'VolumeLabels' | 'Services' | 'Volumes' | 'Sources' | 'Files' | 'HostPaths'> {
+  const { project } = classified
   return {
-    ...data,
-    project: withFileVersions(data.project, versions),
-    lines: [...lines, ...data.lines],
-    async apply() {
-      // The files go first, since copying the data may stop containers.
-      versions = await sendProjectFiles(deploy, project.name, versions)
-      return withFileVersions(await data.apply(), versions)
-    },
+    VolumeLabels: checkedProtectionLabels(project),
+    Services: Object.entries(project.services).map(([key, { deploy, volumes = [] }]) => ({
+      Name: nameOf(key),
+      Constraints: deploy?.placement?.constraints ?? [],
+      Mounts: volumes.map(({ type, source = '', target = '', volume }) => ({
+        Source: (type === 'volume' && project.volumes[source]?.name) || source,
+        Target: target,
+        Subpath: volume?.subpath ?? '',
+      })),
+    })),
+    Volumes: Object.values(project.volumes).map(({ name = '', labels = {} }) => ({
+      Name: name,
+      Group: labelledGroup(labels, project.name) ?? '',
+    })),
+    Sources: sources.map(({ json }) => json),
+    Files: files.map(({ json }) => json),
+    HostPaths: colocatedPaths(classified, nameOf),
   }
+}
+
+/** The project with the nodes, labels and versions of a plan. */
+export function withPlan({ classified, files, sources }: ScannedMounts, plan: PlanJson): Project {
+  const pinned = withPinnedNodes(classified.project, pinnedNodes(classified, plan.HostPaths))
+  const labelled = sources.reduce(
+    (project, { source, json }) => withVersion(project, source, pathPlanOf(plan, json.Volume)),
+    withProtection(pinned, plan.PendingLabels),
+  )
+  return withFileVersions(labelled, files, plan)
 }
 
 /** Classifies a project's mounts without asking registries. Of the images' volumes, it knows those that are deployed. */

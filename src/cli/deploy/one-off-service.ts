@@ -2,7 +2,7 @@
 // it as they check a deploy, and remove it if this command does not (docs/internals/compose.md, "Deployed projects").
 import { randomBytes } from 'node:crypto'
 import { resolve } from 'node:path'
-import { COMPOSE_ONE_OFF_LABEL } from '../../common/api/compose-host.js'
+import { COMPOSE_LABELS } from '../../common/api/compose-host.js'
 import type { MountJson } from '../../common/api/service-spec.js'
 import { overlap } from '../../common/rules/mount-paths.js'
 import { isProjectFiles } from '../../common/rules/project-files.js'
@@ -248,7 +248,7 @@ function withInheritedMounts(spec: ServiceSpec, stack: ProjectStack, declared: P
 /** The specification without replicas and DNS names, under a name of its own. */
 const oneOffSpec = ({ Labels, TaskTemplate }: ServiceSpec, project: Project, name: string): ServiceSpec => ({
   Name: swarmServiceName(project, `${name}-run-${randomBytes(4).toString('hex')}`),
-  Labels: { ...Labels, [COMPOSE_ONE_OFF_LABEL]: 'True' },
+  Labels: { ...Labels, [COMPOSE_LABELS.isOneOff]: 'True' },
   Mode: { Replicated: { Replicas: 0 } },
   TaskTemplate: { ...TaskTemplate, Networks: TaskTemplate.Networks?.map(({ Target }) => ({ Target })) ?? [] },
 })

@@ -1,10 +1,10 @@
 // Sends the read-only paths of a project to the cluster, where each version of a path is an image.
 
 import { createHash } from 'node:crypto'
-import { basename } from 'node:path'
+import { basename, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { unlessAborted } from '../../common/abort.js'
-import type { MountJson } from '../../common/api/service-spec.js'
+import type { CheckoutFiles, PlanJson } from '../../common/api/project-plan.js'
 import { decodeName, type TreeEntry } from '../../common/directory-tree.js'
 import { CHECKSUM_HEADER, type ProjectFilesJson } from '../../common/rules/project-files.js'
 import { humanSize } from '../../common/size.js'
@@ -12,10 +12,9 @@ import type { Project } from '../../compose/index.js'
 import { mapServices } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { stackPath } from '../stack/history.js'
-import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, FILES_ROOT, type FilesSource } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
-import type { DeployedStack } from './deployed-stack.js'
+import { pathPlanOf } from './data.js'
 import { type LocalSource, scanSource } from './local-source.js'
 
 /** The limits of one path. Each manager stores a whole copy for each revision that has changed it. */
@@ -23,27 +22,22 @@ const BYTES_MAX = 256e6
 const ENTRIES_MAX = 100_000
 const LIMIT_REMEDY = 'mount a smaller directory, build the files into the image, or remove :ro to make it a volume'
 
-/** The version of a path that the deploy mounts. */
-export interface FilesVersion {
+/** A read-only path, and what the leader is told about it. */
+export interface ScannedFiles {
   readonly source: FilesSource
   readonly local: LocalSource
   readonly checksum: string
-  /** The image; null until the version has been sent. */
-  readonly reference: string | null
-  /** The deployed mount, if it stays because the path is missing here. */
-  readonly kept?: MountJson
+  readonly json: CheckoutFiles
 }
 
 /** Reads the project files, and finds the versions that the cluster has already. */
-export async function planProjectFiles(
+export async function describeProjectFiles(
   deploy: DeployContext,
   { project, files }: Classification,
-  deployed: DeployedStack,
-): Promise<FilesVersion[]> {
+): Promise<ScannedFiles[]> {
   if (files.length === 0) return []
   const { Files } = await deploy.api.get<{ Files: ProjectFilesJson[] }>(`${stackPath(project.name)}/files`)
-  const mounted = deployed.services.flatMap(({ Spec }) => mountsOfSpec(Spec, 'image'))
-  const versions: FilesVersion[] = []
+  const scanned: ScannedFiles[] = []
   for (const source of files) {
     const options = { projectDirectory: project.directory, signal: deploy.signal, onEntry: entryCheck(source) }
     const local = await scanSource(source, options)
@@ -51,18 +45,20 @@ export async function planProjectFiles(
       .update(`${await local.digest()} ${local.permissionsDigest}`)
       .digest('hex')
     const stored = Files.filter(({ Reference }) => Reference.startsWith(`${source.repository}:`))
-    const current = mounted.find(({ Source }) => stored.some(({ Reference }) => Reference === Source))
-    const same = stored.filter(({ Checksum }) => Checksum === checksum).map(({ Reference }) => Reference)
-    const reference = same.find((other) => other === current?.Source) ?? same[0] ?? null
-    // A checkout that lacks an ignored path, such as ./certs, must not empty it in the cluster.
-    const kept = !local.exists &&
-      current &&
-      current.Source !== reference && { reference: current.Source!, kept: current }
-    const version = { source, local, checksum, reference, ...kept }
-    if (version.reference === null) for (const warning of local.warnings) deploy.context.warn(warning)
-    versions.push(version)
+    const json = {
+      Path: source.displayPath,
+      Repository: source.repository,
+      Exists: local.exists,
+      FileName: source.fileName ?? '',
+      SizeBytes: local.sizeBytes,
+      FileCount: local.contentFileCount,
+      StoredVersions: stored.map(({ Reference }) => Reference),
+      SameVersions: stored.filter(({ Checksum }) => Checksum === checksum).map(({ Reference }) => Reference),
+    }
+    if (json.SameVersions.length === 0) for (const warning of local.warnings) deploy.context.warn(warning)
+    scanned.push({ source, local, checksum, json })
   }
-  return versions
+  return scanned
 }
 
 /** Returns a check that ends the scan at the first entry that is past a limit, or that an image cannot have. */
@@ -83,22 +79,30 @@ function entryCheck({ displayPath, fileName }: FilesSource): (entry: TreeEntry) 
   }
 }
 
-/** Sends the versions that the cluster lacks, and returns all with their images. */
+/** Sends the versions that the plan needs. Returns the paths as they are afterwards. */
 export async function sendProjectFiles(
   deploy: DeployContext,
   stack: string,
-  versions: readonly FilesVersion[],
-): Promise<FilesVersion[]> {
-  const sent: FilesVersion[] = []
-  for (const version of versions)
-    sent.push({ ...version, reference: version.reference ?? (await send(deploy, stack, version)) })
+  files: readonly ScannedFiles[],
+  plan: PlanJson,
+): Promise<ScannedFiles[]> {
+  const sent: ScannedFiles[] = []
+  for (const scanned of files) {
+    const { json } = scanned
+    const added = pathPlanOf(plan, json.Repository).Action === 'copy' ? [await send(deploy, stack, scanned)] : []
+    const versions = {
+      StoredVersions: [...json.StoredVersions, ...added],
+      SameVersions: [...json.SameVersions, ...added],
+    }
+    sent.push({ ...scanned, json: { ...json, ...versions } })
+  }
   return sent
 }
 
 async function send(
   { api, progress, signal }: DeployContext,
   stack: string,
-  { source, local, checksum }: FilesVersion,
+  { source, local, checksum }: ScannedFiles,
 ): Promise<string> {
   const resource = `Files ${source.displayPath}`
   progress.report(resource, 'Sending')
@@ -122,14 +126,15 @@ async function send(
 }
 
 /** Gives the mounts of project files their images. Those that have not been sent keep the repository's name. */
-export function withFileVersions(project: Project, versions: readonly FilesVersion[]): Project {
-  const byRepository = new Map(versions.map((version) => [version.source.repository, version]))
+export function withFileVersions(project: Project, files: readonly ScannedFiles[], plan: PlanJson): Project {
+  const byRepository = new Map(files.map(({ json }) => [json.Repository, json]))
   return mapServices(project, (service) => {
     const volumes = service.volumes?.map((mount) => {
-      const { reference, kept } = byRepository.get(mount.source ?? '') ?? {}
-      return reference
-        ? { ...mount, source: reference, image: kept ? { subpath: kept.ImageOptions?.Subpath } : mount.image }
-        : mount
+      const local = byRepository.get(mount.source ?? '')
+      if (!local) return mount
+      const { Version, FileName } = pathPlanOf(plan, local.Repository)
+      const source = Version || (local.SameVersions[0] ?? mount.source)
+      return { ...mount, source, image: { subpath: join(FILES_ROOT, FileName) } }
     })
     return volumes ? { ...service, volumes } : service
   })

@@ -7,6 +7,7 @@ import {
   LIMITS_OF_0_3_0,
 } from '../../common/api/deployment.js'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
+import type { PlanJson } from '../../common/api/project-plan.js'
 import { systemClock } from '../../common/clock.js'
 import type { Project } from '../../compose/index.js'
 import { deployedSpec, isJob, replacing, type ServiceStep, STACK } from '../../compose/stack/index.js'
@@ -16,6 +17,9 @@ import { Poller } from '../polling.js'
 import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js'
 import { type DeploymentBody, sizeOf } from './capabilities.js'
 import { stackPath } from './history.js'
+
+/** How long the leader may take for the plan of a project, in ms. Nodes compare their volumes meanwhile. */
+const PLAN_TIMEOUT_MS = 3 * 60_000
 
 export const isInProgress = ({ State }: DeploymentJson): boolean => State === 'running' || State === 'rolling_back'
 
@@ -49,6 +53,18 @@ export async function dryRunDeployment(
   return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, body, warn)).Validated ?? false
 }
 
+/** Returns the leader's plan for a project's stack, and changes nothing. Undefined for any other stack, and from older managers. */
+export async function fetchPlan(
+  api: Api,
+  stack: string,
+  body: DeploymentBody,
+  warn: (text: string) => void,
+): Promise<PlanJson | undefined> {
+  const post = (path: string): Promise<Answer> =>
+    api.post<Answer>(path, { body }).then((answer) => ({ Warnings: [], Plan: answer.Plan }))
+  return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, body, warn)).Plan
+}
+
 /** The warning of a dry run that the managers have not validated. */
 export const UNVALIDATED_WARNING =
   'the dry run has not checked what only the managers can, such as the values of labels, published ports and the nodes for volumes: that needs Shoal 0.4.0 or later on the managers'
@@ -56,6 +72,7 @@ export const UNVALIDATED_WARNING =
 interface Answer {
   readonly Warnings: readonly string[]
   readonly Validated?: boolean
+  readonly Plan?: PlanJson | undefined
 }
 
 async function submit(
@@ -64,7 +81,9 @@ async function submit(
   body: DeploymentBody,
   warn: (text: string) => void,
 ): Promise<Answer> {
-  const timeoutMs = exceededStackLimit('', sizeOf(body), LIMITS_OF_0_3_0) ? LARGE_ACCEPT_TIMEOUT_MS : undefined
+  const timeoutMs = exceededStackLimit('', sizeOf(body), LIMITS_OF_0_3_0)
+    ? LARGE_ACCEPT_TIMEOUT_MS
+    : body.Checkout && PLAN_TIMEOUT_MS
   try {
     const answer = await new Poller({ get: post as Api['get'] }, warn, systemClock, timeoutMs).get<Answer>(path)
     for (const warning of answer.Warnings) warn(warning)

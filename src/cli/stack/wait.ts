@@ -30,6 +30,8 @@ export interface FollowOptions {
   readonly timeoutSeconds?: number | undefined
   /** Adds the last lines of tasks to the progress and to the error. */
   readonly logs?: StepLogs | undefined
+  /** Receives each state of the deployment, after its services are shown. */
+  readonly onRead?: (deployment: DeploymentJson) => void
 }
 
 /** The failure of a deploy whose rollback has run, with or without success. */
@@ -56,7 +58,7 @@ export async function waitForStack(api: Api, options: Omit<FollowOptions, 'id'>,
 /** @throws Exit unless the deployment succeeds */
 export async function followDeployment(
   poller: Poller,
-  { stack, id, detach = false, timeoutSeconds = Number.POSITIVE_INFINITY, logs }: FollowOptions,
+  { stack, id, detach = false, timeoutSeconds = Number.POSITIVE_INFINITY, logs, onRead }: FollowOptions,
   progress: RowProgress,
 ): Promise<void> {
   const { clock } = poller
@@ -70,7 +72,12 @@ export async function followDeployment(
     return deployment
   }
   const statusOf = (deployment: DeploymentJson, nowMs: number): OperationStatus => {
-    const { ID, State, Services = [] } = deployment
+    const { ID, State, Phases = [] } = deployment
+    // The steps of the services wait for the phases before theirs.
+    const isDue = !Phases.some(
+      ({ Name, State: state }) => Name === 'services' && (state === 'pending' || state === 'skipped'),
+    )
+    const Services = (isDue && deployment.Services) || []
     if (State === 'superseded' || State === 'cancelled') return failed(failureText(stack, deployment))
     const { DataRestore } = deployment
     const restoreText = DataRestore?.Complete ? 'Restored' : 'Restoring'
@@ -92,8 +99,10 @@ export async function followDeployment(
       if (!rows.has(step.Name)) rows.set(step.Name, new ServiceRow(progress, style))
       rows.get(step.Name)!.show(step, nowMs)
     }
+    onRead?.(deployment)
     if (State === 'succeeded') for (const line of pathLines(deployment)) progress.warn(line)
-    if (State === 'succeeded' || (detach && !isRollback && Services.every(isWritten))) return { state: 'completed' }
+    if (State === 'succeeded' || (detach && isDue && !isRollback && Services.every(isWritten)))
+      return { state: 'completed' }
     if (!isInProgress(deployment)) {
       const text = failureText(stack, deployment) + (logs?.failureText() ?? '') + dataRemedy(stack, deployment)
       throw isRollback ? new RolledBack(1, text) : new Exit(1, text)
@@ -136,7 +145,20 @@ export const pathLines = ({ Paths = [], Error: error, RollbackError }: Deploymen
   Paths.flatMap(({ Message }) => (`${error}\n${RollbackError}`.includes(Message) ? [] : printable(Message)))
 
 const failureText = (stack: string, deployment: DeploymentJson): string =>
-  [stateText(stack, deployment), ...pathLines(deployment)].join('\n')
+  [stateText(stack, deployment), ...pathLines(deployment), ...phaseLines(deployment)].join('\n')
+
+/** What a deployment that has not succeeded has done to the data in its other phases. */
+const phaseLines = ({ Phases = [] }: DeploymentJson): string[] =>
+  Phases.flatMap(({ Name, State, Message }) => {
+    if (Name === 'undo')
+      return State === 'running' ? 'The leader is undoing the takeover.' : Message ? printableLines(Message) : []
+    if (Name !== 'convert' || Message === '') return []
+    return State === 'succeeded'
+      ? `The conversion stays. ${printable(Message)}`
+      : State === 'skipped'
+        ? printable(Message)
+        : []
+  })
 
 function stateText(
   stack: string,

@@ -1,8 +1,13 @@
 // What a node has of a project that `compose up` has started (docs/internals/project-data.md, "Takeover").
 
 export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project'
-/** The label that is "True" on the containers of `compose run`, and on the one-off services that it creates in a stack. */
-export const COMPOSE_ONE_OFF_LABEL = 'com.docker.compose.oneoff'
+/** The labels of Compose's containers that the daemon reads. `isOneOff` is also on a one-off service. */
+export const COMPOSE_LABELS = {
+  service: 'com.docker.compose.service',
+  directory: 'com.docker.compose.project.working_dir',
+  isOneOff: 'com.docker.compose.oneoff',
+  dependencies: 'com.docker.compose.depends_on',
+} as const
 
 /** The response of `GET /shoal/stacks/NAME/deployed`, which every node serves. */
 export interface DeployedJson {
@@ -25,6 +30,10 @@ export interface ComposeMount {
   readonly Destination: string
   readonly IsWritable: boolean
   readonly Kind: 'file' | 'directory' | 'other'
+  /** Whether a writable directory has no files, as one that the engine has created. Absent before 0.6.0. */
+  readonly IsEmpty?: boolean
+  /** The size of its first files. */
+  readonly SizeBytes?: number
 }
 
 export interface ComposeContainer {

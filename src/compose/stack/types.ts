@@ -7,7 +7,7 @@ import type {
   TaskSpecJson,
   UpdateConfigJson,
 } from '../../common/api/service-spec.js'
-import { COMPOSE_ONE_OFF_LABEL } from '../../common/api/compose-host.js'
+import { COMPOSE_LABELS } from '../../common/api/compose-host.js'
 import type { TaskJson } from '../../common/api/task.js'
 import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
 import { isRunOnceJob } from '../../common/rules/runs-once.js'
@@ -83,4 +83,4 @@ export const isOfProject = ({ TaskTemplate }: ServiceSpec): boolean =>
   Boolean((TaskTemplate.ContainerSpec.HostConfig as ContainerSpecJson['HostConfig'])?.Compose)
 /** Whether `compose run` has created the service for one container. */
 export const isOneOffService = (spec: ServiceSpec): boolean =>
-  spec.Labels?.[COMPOSE_ONE_OFF_LABEL] === 'True' && spec.Mode.Replicated?.Replicas === 0 && isOfProject(spec)
+  spec.Labels?.[COMPOSE_LABELS.isOneOff] === 'True' && spec.Mode.Replicated?.Replicas === 0 && isOfProject(spec)

@@ -1,5 +1,5 @@
 import { type Service, ServiceSpec, type Task } from '#proto'
-import { COMPOSE_ONE_OFF_LABEL } from '../../common/api/compose-host.js'
+import { COMPOSE_LABELS } from '../../common/api/compose-host.js'
 import { STACK_LABEL } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { ONE_OFF_TASKS, type ReadView } from '../store/contract.js'
@@ -21,7 +21,7 @@ export const oneOffQuotaSpec = ({ id, spec, serviceAnnotations }: Task): Service
  * It is no part of its stack's revisions, and is removed after its one-off task.
  */
 export const isOneOffService = (spec: ServiceSpec | null | undefined): boolean =>
-  spec?.annotations?.labels[COMPOSE_ONE_OFF_LABEL] === 'True' &&
+  spec?.annotations?.labels[COMPOSE_LABELS.isOneOff] === 'True' &&
   spec.mode?.replicated?.replicas === 0 &&
   isOfProject(spec.task)
 

@@ -11,27 +11,27 @@ import {
   StepState,
 } from '#proto'
 import { notFound } from '../../common/index.js'
-import { isOneOffService, isDeploying, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
-import { recordOutcome } from '../projects/record.js'
+import { isDeploying, isOneOffService, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
+import { endProjectDeployment } from '../projects/phases.js'
+import { recordHostPaths } from '../projects/record.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { requestPointsForUpdate } from './deploy-points.js'
 import { announceRollback } from './failure-alert.js'
 import { judgePaths } from './path-results.js'
 import { confirmVersions } from './path-versions.js'
-import { record, specsOf } from './revisions.js'
+import { record, revisionsOf, specsOf } from './revisions.js'
 import { currentDeployment, hasFailed, isApplied, nameOf, runningDeployment, serviceNamed, stepsOf } from './steps.js'
 import { isRevised } from './stored-spec.js'
 
 /** Stores a deployment that has a final state, with the results of its paths. Returns the number of the stack's last revision. */
 export function endDeployment(tx: Transaction, ended: Deployment): number {
-  const deployment = { ...ended, paths: judgePaths(tx, ended) }
-  if (ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED || isServicesRestored(tx, ended)) confirmVersions(tx, ended)
+  const isRestored = isServicesRestored(tx, ended)
+  const deployment = endProjectDeployment(tx, { ...ended, paths: judgePaths(tx, ended) }, isRestored)
+  if (ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED || isRestored) confirmVersions(tx, ended)
   // Its success says nothing about the updates of others, which `stack wait` then has to follow.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
-  const project = deployment.project && { ...deployment.project, manifest: null }
-  tx.update('deployment', { ...deployment, project, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
-  recordOutcome(tx, deployment)
+  tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
   announceRollback(tx, deployment)
   return recordDeployment(tx, deployment)
 }
@@ -55,6 +55,10 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
     })
   const restoredNote = state === DeploymentState.DEPLOYMENT_ROLLED_BACK ? ' (rolled back)' : ' (services rolled back)'
   const note = isRestored ? restoredNote : isFailed ? ' (failed)' : isPartial ? ' (unfinished)' : ''
+  // Otherwise the next rollback would undo only what the leader has added.
+  const amended =
+    works && deployment.project?.isAmendment ? revisionsOf(tx, stack).find((r) => r.number === baseRevision) : undefined
+  if (amended) return record(tx, { ...amended, services, countsReplicas: true, after: baseRevision - 1 })
   return record(tx, {
     stack,
     services,
@@ -141,7 +145,8 @@ export function supersedeDeployment(
   { from, to }: Record<'from' | 'to', ServiceSpec | null>,
   caller: Caller | null,
 ): void {
-  if ([from, to].every((spec) => !spec || isOneOffService(spec))) return
+  // The node of a tool's absolute paths is kept for its next run.
+  if ([from, to].every((spec) => !spec || isOneOffService(spec))) return recordHostPaths(tx, to ? [] : [from])
   const by = `${from && to ? 'an update' : to ? 'the creation' : 'the removal'} of service ${nameOf(from ?? to)}`
   for (const stack of new Set([stackOf(from), stackOf(to)])) {
     if (stack === '') continue
@@ -153,6 +158,7 @@ export function supersedeDeployment(
     else interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
   }
   requestPointsForUpdate(tx, { from, to })
+  if (!to) recordHostPaths(tx, [from])
 }
 
 /** The change may clear the service's update status, which is all that shows that it has undone the deployment's step. */
