@@ -27,7 +27,10 @@ async function cluster(t: ExecutionContext, states: State[], { Role = 'deployer'
       if (request.method === 'POST' && states[i] === 'loses power') states[i] = 'silent'
       const status = states[i] === 'no quorum' ? 503 : states[i] === 'revokes' ? 401 : 200
       const Labels = request.url!.includes('web.1') ? { 'com.docker.swarm.task.id': 'a' } : {}
-      const project = { IsDeployed: /(shop|both)\/deployed/.test(request.url!), HasContainers: /both/.test(request.url!) }
+      const project = {
+        IsDeployed: /(shop|both)\/deployed/.test(request.url!),
+        HasContainers: /both/.test(request.url!),
+      }
       if (states[i] === 'down') request.socket.destroy()
       else if (states[i] === 'silent') unanswered[i] = response
       else response.writeHead(status).end(JSON.stringify({ Role, message: states[i], Config: { Labels }, ...project }))

@@ -51,6 +51,7 @@ function host(t: ExecutionContext, dir = mkdtempSync(join(tmpdir(), 'shoal-attac
       nodeId: 'n1',
       client: {
         network: async () => null,
+        isProjectDeployed: async () => false,
         attach: async (request) => {
           if (state.refusal) throw state.refusal
           if (state.onSilentAttach) {

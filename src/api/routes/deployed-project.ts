@@ -56,7 +56,8 @@ const isOneOff = (labels: Labels): boolean => labels[COMPOSE_LABELS.isOneOff] ==
 const containerLabels = ({ engine }: ApiModules, project: string): Labels[] =>
   engine.containers
     .list()
-    .flatMap((container) => (isTaskContainer(container) ? [] : (container.config.Labels ?? [])))
+    .filter((container) => !isTaskContainer(container))
+    .map(({ config }): Labels => config.Labels ?? {})
     .filter((labels) => labels[COMPOSE_PROJECT_LABEL] === project && KIND_LABELS.container in labels)
 
 /** Without an answer of the leader, a manager goes by its own replica, and a worker knows of no project. */

@@ -4,7 +4,7 @@ import type { VerboseNetworkFields } from '../../common/api/filtered-json.js'
 import { conflict, forbidden, invalid, isKind, STACK_LABEL } from '../../common/index.js'
 import { ignoredLabels, labelWarning } from '../../common/rules/known-labels.js'
 import type { EndpointSettings } from '../../engine/index.js'
-import { requireAdmin } from '../../manager/index.js'
+import { isRestricted, requireAdmin } from '../../manager/index.js'
 import {
   checkBridgeOptions,
   findNetwork,
@@ -27,10 +27,9 @@ import { bool, Filters, type Query, text } from '../query.js'
 import { atLeast } from '../streams.js'
 import { withNetworks } from '../swarm-networks.js'
 import { isSet, unknownFieldWarnings } from '../unknown-fields.js'
+import { refuseSecondCopy } from './deployed-project.js'
 import { registerNetworkDoctor } from './network-doctor.js'
 import { registerNetworkSize } from './network-size.js'
-import { isRestricted } from '../../manager/index.js'
-import { refuseSecondCopy } from './deployed-project.js'
 
 interface IpamBody {
   Driver?: string

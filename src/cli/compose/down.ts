@@ -86,7 +86,9 @@ export async function down(context: Context, services: readonly string[], flags:
   const volumes = IsDeployed ? [] : declaredVolumes
   const removedImages = IsDeployed ? [] : images(project, f.rmi, services)
   for (const { Name } of IsDeployed ? declaredVolumes : [])
-    context.warn(`the volume ${Name} is kept, since the stack may use it: "shoal volume rm" removes one that it does not`)
+    context.warn(
+      `the volume ${Name} is kept, since the stack may use it: "shoal volume rm" removes one that it does not`,
+    )
   if (IsDeployed && f.rmi) context.warn('the images are kept, since the stack may use them')
   if (project && services.length === 0) {
     const declared = Object.values(project.volumes).map((v) => v.name)

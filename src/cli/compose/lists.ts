@@ -153,7 +153,10 @@ function registerProjects(parent: Command, cli: Cli): void {
     .action(async (f: { all?: boolean; filter?: string[]; format: string; quiet?: boolean }) => {
       const api = await cli.api()
       const [all, deployed] = await Promise.all([
-        api.get<Container[]>('/containers/json', { all: f.all ?? false, filters: { label: [LABEL.project, LABEL.hash] } }),
+        api.get<Container[]>('/containers/json', {
+          all: f.all ?? false,
+          filters: { label: [LABEL.project, LABEL.hash] },
+        }),
         deployedProjects(api),
       ])
       const projects = new Map<string, Container[]>()

@@ -46,7 +46,12 @@ export async function openStack(context: Context): Promise<ProjectStack> {
   ])
   context.cli.err(`Project ${name} is deployed: using its stack\n`)
   const deployed = services.filter(({ Spec }) => !isOneOffService(Spec))
-  return new ProjectStack(context, api, { name, project, services: deployed, recorded: record?.Manifest.Services ?? [] })
+  return new ProjectStack(context, api, {
+    name,
+    project,
+    services: deployed,
+    recorded: record?.Manifest.Services ?? [],
+  })
 }
 
 interface StackFacts {
@@ -139,7 +144,9 @@ export class ProjectStack {
     for (const name of names) this.requireKnown(name)
     const services = names.length > 0 ? names.flatMap((name) => this.find(name) ?? []) : this.select([], { orphans })
     if (services.length === 0) return []
-    const tasks = await this.api.get<TaskJson[]>('/tasks', { filters: { service: services.map(({ json }) => json.ID) } })
+    const tasks = await this.api.get<TaskJson[]>('/tasks', {
+      filters: { service: services.map(({ json }) => json.ID) },
+    })
     return [...new Set(services)]
       .flatMap((service) => taskContainers(this.name, service, tasks, Date.now()))
       .filter(({ State }) => all || State === 'running' || State === 'paused')

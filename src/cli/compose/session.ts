@@ -97,9 +97,7 @@ export function registerSession(parent: Command, context: Context): void {
       for (const c of containers) await copy(cli, from, `${c.Id}:${target!.path}`, f)
       if (containers.length > 0) return
       const place = async (text: string, reference: typeof source): Promise<string> =>
-        reference
-          ? `${(await context.serviceContainer(reference.container, f.index, all)).Id}:${reference.path}`
-          : text
+        reference ? `${(await context.serviceContainer(reference.container, f.index, all)).Id}:${reference.path}` : text
       await copy(cli, await place(from, source), await place(to, target), f)
     })
   parent

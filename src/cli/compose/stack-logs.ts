@@ -38,7 +38,10 @@ export async function printServiceLogs(
       if (id && !numbers.has(id)) {
         // A task that has been deleted has its name in the line.
         const task = await api.get<TaskJson>(`/tasks/${id}`).catch(() => null)
-        numbers.set(id, task ? numberOf(task) : Number(/\.(\d+)$/.exec(attributes.get(TASK_NAME_ATTRIBUTE) ?? '')?.[1] ?? 1))
+        numbers.set(
+          id,
+          task ? numberOf(task) : Number(/\.(\d+)$/.exec(attributes.get(TASK_NAME_ATTRIBUTE) ?? '')?.[1] ?? 1),
+        )
       }
       // A line without a task is a warning that lines are missing.
       const number = numbers.get(id)

@@ -139,7 +139,8 @@ async function recordAfterTakeover(
 const namesPath = (context: Context, values: readonly string[] | undefined, path: string): boolean =>
   (values ?? []).some((given) => [resolve(given), resolve(context.projectFiles().directory, given)].includes(path))
 
-function checkoutOf(
+/** What the leader's plan needs to know about this machine's files and the flags. */
+export function checkoutOf(
   { api, context, flags }: DeployContext,
   definition: Definition,
   mounts: ScannedMounts,

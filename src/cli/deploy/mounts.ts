@@ -28,11 +28,15 @@ export interface ScannedMounts {
   readonly sources: readonly ScannedSource[]
 }
 
-/** Classifies the mounts, and scans the local paths. `images` must have resolved and built the services' images. */
+/**
+ * Classifies the mounts, and scans the local paths. `images` must have resolved and built the services' images. `isSkipped` gets
+ * the name of a path's volume or repository.
+ */
 export async function scanMounts(
   deploy: DeployContext,
   declared: Project,
   images: ImageResolver,
+  isSkipped: (source: string) => boolean = () => false,
 ): Promise<ScannedMounts> {
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
@@ -42,11 +46,14 @@ export async function scanMounts(
   const replaced = (deploy.flags.replace ?? []).map((path) =>
     findSource(project, classified.sources, '--replace', path),
   )
-  const files = await describeProjectFiles(deploy, classified)
+  const files = await describeProjectFiles(deploy, {
+    ...classified,
+    files: classified.files.filter(({ repository }) => !isSkipped(repository)),
+  })
   const sources = await Promise.all(
-    classified.sources.map((source) =>
-      describeSource(deploy, project, { source, replaces: replaced.includes(source) }),
-    ),
+    classified.sources
+      .filter(({ volumeKey }) => !isSkipped(project.volumes[volumeKey]!.name!))
+      .map((source) => describeSource(deploy, project, { source, replaces: replaced.includes(source) })),
   )
   return { classified, deployed, files, sources }
 }

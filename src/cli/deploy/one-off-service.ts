@@ -71,7 +71,11 @@ export async function prepareOneOffService(
     (name) => fetchProjectRecord(api, name),
     () => false,
   )
-  const run = await createDeploy(context, { resolveImage: 'always', ...(request.flags.build && { build: true }) }, progress)
+  const run = await createDeploy(
+    context,
+    { resolveImage: 'always', ...(request.flags.build && { build: true }) },
+    progress,
+  )
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api, progress, flags: {}, signal: interrupt.signal }
   const translated = await translate(stack, run, definition, request)
@@ -133,10 +137,16 @@ async function translate(
     labels: keptLabels(own.labels),
     // Several containers can run at once, so each has its own anonymous volumes.
     scale: 2,
-    deploy: { placement: own.deploy?.placement, resources: own.deploy?.resources, labels: keptLabels(own.deploy?.labels) },
+    deploy: {
+      placement: own.deploy?.placement,
+      resources: own.deploy?.resources,
+      labels: keptLabels(own.deploy?.labels),
+    },
     volumes_from: own.volumes_from?.filter((entry) => !stack.find(parseVolumesFrom(declared, entry).service ?? '')),
   }
-  const selected = withoutUnused(selectServices({ ...declared, services: { ...declared.services, [name]: service } }, [name]))
+  const selected = withoutUnused(
+    selectServices({ ...declared, services: { ...declared.services, [name]: service } }, [name]),
+  )
   const { project } = await buildAndTranslate(run, withDeployedFiles(selected, stack), record, name)
   const only = withoutUnused(selectServices(project, [serviceKey(declared, name)], false))
   return mapServices(only, (s) => ({
@@ -168,12 +178,17 @@ function withDeployedFiles(project: Project, { services }: ProjectStack): Projec
 /** A mount of each volume of the stack by its name, and of each of its project files by the repository. */
 function mountsOfStack({ services }: ProjectStack): Map<string, MountJson> {
   // A job that has run once may have older files, so the other services come last and win.
-  const specs = services.map(({ json }) => json.Spec).sort((a, b) => Number(!a.Mode.ReplicatedJob) - Number(!b.Mode.ReplicatedJob))
+  const specs = services
+    .map(({ json }) => json.Spec)
+    .sort((a, b) => Number(!a.Mode.ReplicatedJob) - Number(!b.Mode.ReplicatedJob))
   const mounts = specs.flatMap(({ TaskTemplate }) => TaskTemplate.ContainerSpec?.Mounts ?? [])
   return new Map(
     mounts
       .filter(({ Type, Source }) => Source && (Type === 'volume' || (Type === 'image' && isProjectFiles(Source))))
-      .map((mount) => [mount.Type === 'image' ? mount.Source!.replace(/(:[^/:@]+)?(@.*)?$/, '') : mount.Source!, mount]),
+      .map((mount) => [
+        mount.Type === 'image' ? mount.Source!.replace(/(:[^/:@]+)?(@.*)?$/, '') : mount.Source!,
+        mount,
+      ]),
   )
 }
 
@@ -231,7 +246,11 @@ function withInheritedMounts(spec: ServiceSpec, stack: ProjectStack, declared: P
     for (const mount of template?.ContainerSpec?.Mounts ?? []) {
       if (mount.Type === 'tmpfs' || own.has(mount.Target)) continue
       const VolumeOptions = mount.VolumeOptions && { ...mount.VolumeOptions, Labels: labelsOf(mount) }
-      mounts.set(mount.Target, { ...mount, ...(VolumeOptions && { VolumeOptions }), ...(isReadOnly && { ReadOnly: true }) })
+      mounts.set(mount.Target, {
+        ...mount,
+        ...(VolumeOptions && { VolumeOptions }),
+        ...(isReadOnly && { ReadOnly: true }),
+      })
       if (mount.Type === 'bind') Constraints.push(...(template!.Placement?.Constraints ?? []))
     }
   }

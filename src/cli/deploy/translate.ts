@@ -1,10 +1,11 @@
 import type { NodeJson } from '../../common/api/node.js'
 import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { Project } from '../../compose/index.js'
-import { imageOf } from '../../compose/index.js'
+import { imageOf, selectServices } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
 import {
   type SwarmFacts,
+  serviceKey,
   type Translation,
   translateProject,
   volumesFromSources,
@@ -16,19 +17,22 @@ import { fetchVolumesOfImage } from './image-volumes.js'
 import { prepareImages } from './images.js'
 import { withStorableFiles } from './secrets-configs.js'
 
-/** Checks the project's keys, builds its images, and translates all but its mounts. */
+/** Checks the project's keys, builds its images, and translates all but its mounts. With `only`, no other service gets its image. */
 export async function buildAndTranslate(
   run: StackDeploy,
   declared: Project,
   record: ProjectRecordJson | null,
+  only?: string,
 ): Promise<Translation & { readonly builtImages: readonly ProjectImageJson[] }> {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
   const existing = await fetchExisting(api, declared.name)
   const swarm = await swarmFacts(api, declared, existing)
   // Refusals come before the builds, which take long.
-  const { project: checked } = translateProject(input, swarm)
-  const { lines: imageLines, builtImages } = await prepareImages(run, declared, existing, record?.Manifest.Images)
+  const { project: all } = translateProject(input, swarm)
+  const checked = only ? selectServices(all, [serviceKey(declared, only)], false) : all
+  const withImages = only ? selectServices(declared, [only], false) : declared
+  const { lines: imageLines, builtImages } = await prepareImages(run, withImages, existing, record?.Manifest.Images)
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked)
   const { project, lines } = translateProject(input, { ...swarm, imageVolumes: await inheritedVolumes(run, declared) })

@@ -24,9 +24,9 @@ export { hasEnded, hasFailed, type State, slotOf, stateOf } from './state.js'
 export {
   deployedSpec,
   hasSchedule,
+  isJob,
   isOfProject,
   isOneOffService,
-  isJob,
   runsOnce,
   type Service,
   type ServiceSpec,

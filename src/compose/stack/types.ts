@@ -1,3 +1,4 @@
+import { COMPOSE_LABELS } from '../../common/api/compose-host.js'
 import type { ServiceJson } from '../../common/api/service.js'
 import type {
   ContainerSpecJson,
@@ -7,7 +8,6 @@ import type {
   TaskSpecJson,
   UpdateConfigJson,
 } from '../../common/api/service-spec.js'
-import { COMPOSE_LABELS } from '../../common/api/compose-host.js'
 import type { TaskJson } from '../../common/api/task.js'
 import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
 import { isRunOnceJob } from '../../common/rules/runs-once.js'

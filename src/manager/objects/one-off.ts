@@ -27,4 +27,7 @@ export const isOneOffService = (spec: ServiceSpec | null | undefined): boolean =
 
 /** Whether `shoal deploy` has made the service for this project. */
 export const isProjectService = ({ spec, pendingDelete }: Service, project: string): boolean =>
-  spec?.annotations?.labels[STACK_LABEL] === project && !pendingDelete && isOfProject(spec.task) && !isOneOffService(spec)
+  spec?.annotations?.labels[STACK_LABEL] === project &&
+  !pendingDelete &&
+  isOfProject(spec.task) &&
+  !isOneOffService(spec)

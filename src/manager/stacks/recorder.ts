@@ -1,7 +1,7 @@
 import { RevisionOutcome, type Service, StackCheckpoint, type StackCheckpointRequest, UpdateState } from '#proto'
 import { type Clock, isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { isOneOffService, describesFailure, requireManagers, stackOf } from '../objects/index.js'
+import { describesFailure, isOneOffService, requireManagers, stackOf } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/index.js'
 import { recordDeployment } from './end.js'
 import { historyWarnings, updateWithSpecs } from './revision-specs.js'

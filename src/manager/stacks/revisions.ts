@@ -8,10 +8,11 @@ import {
 } from '#proto'
 import { newObjectId, runAtOnce, type Steps } from '../../common/index.js'
 import { SOURCE_REPORTS } from '../../common/rules/source-label.js'
-import { isOneOffService,
+import {
   equal,
   hasSucceeded,
   isDeploying,
+  isOneOffService,
   managersSupport,
   ranUntilReplaced,
   rollbackRevision,

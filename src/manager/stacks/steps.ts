@@ -7,7 +7,7 @@ import {
   StepAction,
   StepState,
 } from '#proto'
-import { isOneOffService, isDeploying, stackOf } from '../objects/index.js'
+import { isDeploying, isOneOffService, stackOf } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
 /** How many services the error of a deployment names. */

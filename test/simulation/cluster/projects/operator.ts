@@ -2,6 +2,7 @@ import type { Simulation } from '../simulation.js'
 import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './checks/commands.js'
+import { checkCompose, checkToolData, watchCompose } from './checks/compose.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage } from './checks/deployers.js'
 import { checkPlan, watchStarts } from './checks/plans.js'
 import {
@@ -26,7 +27,7 @@ import { Violation } from './violation.js'
 
 /** The commands after which no service and no data can have changed. */
 const READ_ONLY =
-  /^(protect|status|user|access|gateway|node update --label|backup (target|ls)|stack (allow|quota|history)|volume (files|cp|points|ls|inspect)|service (ps|explain))|--dry-run|--help/
+  /^(protect|status|user|access|gateway|node update --label|backup (target|ls)|stack (allow|quota|history)|volume (files|cp|points|ls|inspect)|service (ps|explain)|compose (ps|logs|ls))|--dry-run|--help/
 /** The commands after which a write from the same time may be gone. */
 const DISCARDING = /--replace|--with-data|--volumes|^volume (restore|adopt|failover|rm|abandon)/
 /** The commands that end before the tasks have changed. */
@@ -133,6 +134,7 @@ export class Operator {
     ]
     const releases = stack.releases.length
     const deployed = stack.isCertain ? stack.current : null
+    const beforeCompose = watchCompose(this.sim, stack, line)
     const checkStarts = watchStarts(this.sim, stack)
     const command = await this.#run(stack, checkout, { ...step, shoal: line }, step.shoal).catch((error: unknown) => {
       checkStarts(null)
@@ -140,6 +142,7 @@ export class Operator {
     })
     checkStarts(command)
     checkPlan(stack, deployed, command)
+    if (beforeCompose) checkCompose(this.sim, stack, command, beforeCompose)
     checkIsolation(this.model, command)
     checkout.remove(DOWNLOADS)
     checkListing(stack, command)
@@ -198,6 +201,7 @@ export class Operator {
     const late = new Violation('command-end', `shoal ${step.shoal} neither starts its container nor fails`, stack.name)
     await eventually(this.sim, RECOVERY_MS, () => (hasEnded || count() > before ? undefined : late))
     this.#application.noteOneOffs(stack)
+    checkToolData(this.sim, stack, checkout)
     return count() > before
   }
 
@@ -281,7 +285,9 @@ export class Operator {
     const checkout = this.#lastChange.get(stack.name)?.checkout ?? after.checkout
     // The status is that of root.
     const as = problem || /admin/i.test(text) ? undefined : after.user
-    const on = /^compose /.test(remedy.line) ? (/\b[mw]\d\b/.exec(text)?.[0] ?? after.host) : after.host
+    const on = /^compose /.test(remedy.line)
+      ? (/\b[mw]\d\b/.exec(text)?.[0] ?? after.host)
+      : after.host.replace(/^w\d/, 'm1')
     const releases = stack.releases.length
     const command = await this.#command({
       shoal: typedLine(remedy),
@@ -305,6 +311,8 @@ export class Operator {
       after.status !== 0 &&
       !after.isDisturbed &&
       after.line !== command.line &&
+      // This remedy replaces the refused command.
+      !text.includes('is deployed as a stack') &&
       !/^ ?Service /m.test(after.output)
     ) {
       const again = await this.#command({ shoal: after.line, in: after.checkout.name, on: after.host, as: after.user })

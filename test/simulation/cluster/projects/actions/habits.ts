@@ -1,5 +1,6 @@
 // Removing a stack, the commands of Compose, one-off containers, restarts, remedies and faults.
 import { pick } from '../../../../integration/operations/generator.js'
+import { isSecondCopy } from '../checks/compose.js'
 import { changesState } from '../checks/remedies.js'
 import { composeContainers, ONE_OFF_COMMAND, oneOffContainers } from '../containers.js'
 import { chance } from '../draw-project.js'
@@ -7,7 +8,7 @@ import type { Disturbance } from '../steps.js'
 import { deploy, edit, isDeployed } from './releases.js'
 import { type Action, drawFault, type Team } from './team.js'
 
-const hasOneOff = ({ cluster, name }: Team): boolean => oneOffContainers(cluster.operator.sim, name).length > 0
+export const hasOneOff = ({ cluster, name }: Team): boolean => oneOffContainers(cluster.operator.sim, name).length > 0
 const isUp = ({ cluster, name }: Team): boolean => composeContainers(cluster.operator.sim, name).length > 0
 /** Compose mounts secrets and configs from the host, which lacks the laptop's files. */
 const hasLocalFiles = ({ project }: Team): boolean => Object.values(project.services).some((s) => s.secret || s.config)
@@ -22,7 +23,9 @@ function inPhase({ rng, cluster }: Team, phase: string): Disturbance {
 export async function composeUp(team: Team): Promise<boolean> {
   const context = contextOf(team)
   const hasData = team.stack.composeReleases.length > 0
-  const hasStarted = (await team.admin('compose up -d', context))?.status === 0
+  const command = await team.admin('compose up -d', context)
+  if (command && isSecondCopy(command)) return false
+  const hasStarted = command?.status === 0
   // The host lacks the checkout's files, such as a secret.
   if (!hasStarted && !hasData) return team.admin('compose down', context).then(() => false)
   await team.write('compose')
@@ -53,7 +56,7 @@ export const HABIT_ACTIONS: readonly Action[] = [
     weight: (team) => (isDeployed(team) || isUp(team) || hasLocalFiles(team) ? 0.7 : 25),
     run: composeUp,
   },
-  { name: 'compose run', weight: (team) => (isDeployed(team) ? 0.7 : 6), run: composeRun },
+  { name: 'compose run', weight: (team) => (isDeployed(team) ? !hasOneOff(team) && 2 : 6), run: composeRun },
   {
     name: 'take over',
     weight: (team) => isUp(team) && !isDeployed(team) && 30,

@@ -16,7 +16,7 @@ export function* stoppedServices(
   for (const [service, releases] of stack.services) {
     const name = `${stack.name}_${service}`
     const isExcused = releases.some((r) => !r || r.definition.kind || (excusesBroken && mayBeBroken(r, stack.data)))
-    if (!isExcused && taskContainers(sim, name).length === 0)
+    if (!isExcused && !stack.stopped.has(service) && taskContainers(sim, name).length === 0)
       yield new Violation('running', `${name} has no running task`, stack.name)
   }
 }

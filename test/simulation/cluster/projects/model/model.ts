@@ -43,6 +43,9 @@ export class Model {
     else if (line.startsWith('volume move')) stack.hasMovedVolume = true
     else if (/^service (update|rollback)/.test(line)) afterServiceUpdate(stack, command)
     else if (line.startsWith('compose up')) afterComposeUp(stack, command)
+    else if (/^compose (stop|start|restart)/.test(line)) afterStopOrStart(stack, command)
+    else if (line.startsWith('service start') && command.status === 0)
+      for (const name of args.slice(2)) stack.stopped.delete(name.slice(stack.name.length + 1))
     else if (line.startsWith('volume restore')) this.#afterRestore(command)
     else if (line.startsWith('volume adopt')) afterAdoption(stack, command, replaced)
     else if (line.startsWith('volume failover')) afterFailover(stack, command.beganMs)
@@ -83,6 +86,7 @@ function change(stack: StackModel, { status, args }: Command, data: Contents): v
 function afterRemoval(stack: StackModel, command: Command): void {
   stack.services = command.status === 0 ? new Map() : anyOf(stack.services, new Map())
   stack.revisions.clear()
+  if (command.status === 0) stack.stopped.clear()
   if (command.args.includes('--volumes'))
     change(
       stack,
@@ -126,6 +130,18 @@ function allowEarlierFiles(stack: StackModel): void {
 function afterComposeUp(stack: StackModel, { checkout }: Command): void {
   if (stack.releases.length === 0) stack.composeReleases = releasesOf(checkout, [], Contents.EMPTY)
 }
+
+/** Without names, the commands apply to all services. */
+function afterStopOrStart(stack: StackModel, command: Command): void {
+  if (!usesStack(command)) return
+  const { args, status } = command
+  for (const service of args.length > 2 ? args.slice(2) : stack.services.keys())
+    if (args[1] === 'stop') stack.stopped.add(service)
+    else if (status === 0) stack.stopped.delete(service)
+}
+
+/** Whether a command of Compose has said that it acts on the stack. */
+export const usesStack = ({ stderr }: Command): boolean => stderr.includes('is deployed: using its stack')
 
 function afterAdoption(stack: StackModel, command: Command, replaced: Contents | null): void {
   const volume = command.args.find((arg) => arg.startsWith(`${stack.name}_`))!

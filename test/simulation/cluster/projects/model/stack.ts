@@ -49,6 +49,8 @@ export class StackModel {
   composeReleases: readonly Release[] = []
   /** The stacks whose data an admin has copied into it. */
   readonly copiedFrom = new Set<string>()
+  /** The services that `compose stop` has stopped, or may have, by their names in the project. */
+  readonly stopped = new Set<string>()
   hasQuota = false
   /** Whether the last command that changed it was a deploy that has succeeded, and so has converted its data. */
   isConverted = false
