@@ -1,21 +1,23 @@
 // Describes a writable path for the leader's plan.
-import { createHash } from 'node:crypto'
-import { lstatSync, statSync } from 'node:fs'
-import { hostname } from 'node:os'
+
+import { lstatSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { CheckoutSource } from '../../common/api/project-plan.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { SMALL_SOURCE_BYTES, summarizeTree } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { type CheckoutOrigin, checkoutOrigin } from './checkout-origin.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
-import { type LocalSource, resolveSource, scanSource } from './local-source.js'
+import { type LocalSource, resolveSource, scanSource, Unreadable } from './local-source.js'
+import { comparedPermissions, sentForm } from './sent-form.js'
 
 /** A scanned local path. */
-export interface LocalData extends LocalSource {
+export interface LocalData extends LocalSource, CheckoutOrigin {
   readonly fingerprint: string
-  /** Identifies the machine and the project's directory. */
-  readonly origin: string
+  /** The path with its files of the Finder and of Windows, if it has any. */
+  readonly whole?: LocalData
   /** Whether a path below the source exists. */
   has(path: string): boolean
 }
@@ -26,26 +28,42 @@ export interface ScannedSource {
   /** Null if the path cannot be read. */
   readonly local: LocalData | null
   readonly json: CheckoutSource
+  /** Whether its volume has neither data nor a service yet. */
+  readonly isNew: boolean
 }
 
 /** Scans a path. A large one is read only if nothing else tells whether it has changed. */
 export async function describeSource(
   deploy: DeployContext,
   project: Project,
-  { source, replaces }: { readonly source: DataSource; readonly replaces: boolean },
+  {
+    source,
+    replaces,
+    isMounted,
+  }: { readonly source: DataSource; readonly replaces: boolean; readonly isMounted: boolean },
 ): Promise<ScannedSource> {
   const Volume = project.volumes[source.volumeKey]!.name!
   let error = ''
-  const local = await scanLocal(deploy, project, source).catch((caught: unknown) => {
+  const scanned = await scanLocal(deploy, project, source).catch((caught: unknown) => {
     // The plan decides whether the path is needed.
     if (replaces || !(caught instanceof Exit)) throw caught
-    error = caught.message
+    const { data, allowMissing } = deploy.flags
+    if (!(caught instanceof Unreadable)) error = caught.message
+    // With --allow-missing, a path that counts as empty could replace the cluster's files.
+    else if (data !== 'empty' || allowMissing?.length)
+      error = `${caught.message}. A new volume can start without it: use --data empty`
     return null
   })
-  if (replaces && !local?.exists)
+  if (replaces && !scanned?.exists)
     throw new Exit(1, `--replace ${source.displayPath}: the path does not exist: create it, or leave out the flag`)
   // The plan also explains why the home cannot be asked.
-  const contents = local?.exists ? (await sourceStatus(deploy, Volume).catch(() => null))?.Contents : null
+  const status = scanned && (await sourceStatus(deploy, Volume).catch(() => null))
+  const contents = status?.Contents
+  const version = contents?.Version ?? null
+  const local = scanned && (await sentForm(scanned, version))
+  const isNew = status !== null && !isMounted && contents?.State !== 'data'
+  // Docker Desktop lets a service write to a directory that it has created. So that is sent, for the sake of its owner.
+  const isCreated = isNew && version === null && Boolean(local?.ownersKey)
   const sent = contents?.State === 'unchanged' ? contents.Version : null
   const needsDigest =
     local &&
@@ -57,36 +75,45 @@ export async function describeSource(
     Volume,
     NewVersion: newVersionId(),
     Error: error,
-    Exists: local?.exists ?? true,
+    Exists: local ? local.exists || isCreated : error !== '' || exists(source.path),
     FileName: source.fileName ?? '',
     SizeBytes: local?.sizeBytes ?? 0,
     DiskBytes: local?.diskBytes ?? 0,
     FileCount: local?.contentFileCount ?? 0,
     // If a file changes or cannot be read, the upload says so.
     Digest: needsDigest ? await local.digest().catch(() => '') : '',
-    Permissions: local?.permissionsDigest ?? '',
+    Permissions: local ? comparedPermissions(local, version?.Permissions ?? '', isMounted) : '',
     Fingerprint: local?.fingerprint ?? '',
-    Origin: local?.origin ?? '',
-    MissingFile: contents?.Paths.find((path) => !local!.has(path)) ?? '',
+    Origin: (local?.formerOrigin === version?.Origin ? local?.formerOrigin : local?.origin) ?? '',
+    MissingFile: (local?.exists && contents?.Paths.find((path) => !local.has(path) && !isDesktopFile(path))) || '',
     Replaces: replaces,
     IsSent: false,
   }
-  return { source, local, json }
+  return { source, local: scanned, json, isNew }
 }
 
 /** Scans a local path, and reads none of its files. */
-export async function scanLocal({ signal }: DeployContext, project: Project, source: DataSource): Promise<LocalData> {
+export async function scanLocal(
+  deploy: DeployContext,
+  project: Project,
+  source: DataSource,
+  withDesktopFiles = false,
+): Promise<LocalData> {
   const path = resolveSource(source, project.directory)
   // A file that only the cluster has is scanned as a missing directory.
   const fileName = exists(path) ? source.fileName : null
-  const scanned = await scanSource({ ...source, fileName }, { projectDirectory: project.directory, signal })
-  const { ino, birthtimeMs } = statSync(project.directory)
+  const scanned = await scanSource(
+    { ...source, fileName },
+    { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles },
+  )
+  const excludes = withDesktopFiles ? undefined : isDesktopFile
   return {
     ...scanned,
     // Missing mount points are left out, since a new mount is no local change.
     // If the tree changes right now, a copy fails with the path.
-    fingerprint: (await summarizeTree({ path, fileName }).catch(() => null))?.fingerprint ?? 'changing',
-    origin: createHash('sha256').update(`${hostname()} ${ino} ${birthtimeMs}`).digest('hex'),
+    fingerprint: (await summarizeTree({ path, fileName, excludes }).catch(() => null))?.fingerprint ?? 'changing',
+    ...checkoutOrigin(project.directory),
+    ...(scanned.hasDesktopFiles && { whole: await scanLocal(deploy, project, source, true) }),
     has: (name) => (source.fileName === null ? exists(join(path, name)) : name === source.fileName),
   }
 }

@@ -1,10 +1,12 @@
 // The part of `shoal deploy` that sends writable paths to their volumes (docs/internals/project-data.md).
+
 import { resolve } from 'node:path'
 import type { PathPlan, PlanJson } from '../../common/api/project-plan.js'
 import { SOURCE_LABEL } from '../../common/rules/source-label.js'
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { workingDirectory } from '../working-directory.js'
 import { confirm } from './confirm.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { uploadSource } from './data-copy.js'
@@ -19,7 +21,7 @@ export const findPath = <T extends Pick<DataSource, 'path' | 'displayPath'>>(
   all: readonly T[],
   given: string,
 ): T | undefined =>
-  all.find(({ path }) => path === resolve(given)) ??
+  all.find(({ path }) => path === resolve(workingDirectory(), given) || path === resolve(given)) ??
   all.find(({ path, displayPath }) => path === resolve(project.directory, given) || displayPath === given)
 
 /** Finds the writable path that a flag names. @throws Exit if there is none */
@@ -61,8 +63,21 @@ export function checkLocalWriters(project: Project, sources: readonly ScannedSou
     if (writer)
       throw new Exit(
         1,
-        `${source.displayPath} is in use by ${writer} in a container on this machine: stop it, as with "docker compose stop", and run the command again`,
+        `${source.displayPath} is in use by ${writer} in a container on this machine: stop it, as with "docker --context default compose stop", and run the command again`,
       )
+  }
+}
+
+/** Warns of the services that could not use a path that is sent, or that starts empty. */
+export async function warnOfAccess(
+  deploy: DeployContext,
+  sources: readonly ScannedSource[],
+  plan: PlanJson,
+): Promise<void> {
+  for (const { local, json, isNew } of sources) {
+    const { Action } = pathPlanOf(plan, json.Volume)
+    if (Action === 'take_over' || (Action === 'keep' && !isNew)) continue
+    for (const warning of (await local?.accessWarnings()) ?? []) deploy.context.warn(warning)
   }
 }
 

@@ -15,7 +15,7 @@ import { stackPath } from '../stack/history.js'
 import { type Classification, FILES_ROOT, type FilesSource } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import { pathPlanOf } from './data.js'
-import { type LocalSource, scanSource } from './local-source.js'
+import { type LocalSource, type ScanOptions, scanSource } from './local-source.js'
 
 /** The limits of one path. Each manager stores a whole copy for each revision that has changed it. */
 const BYTES_MAX = 256e6
@@ -41,9 +41,8 @@ export async function describeProjectFiles(
   for (const source of files) {
     const options = { projectDirectory: project.directory, signal: deploy.signal, onEntry: entryCheck(source) }
     const local = await scanSource(source, options)
-    const checksum = createHash('sha256')
-      .update(`${await local.digest()} ${local.permissionsDigest}`)
-      .digest('hex')
+    const checksums = await checksumsOf(source, local, options)
+    const checksum = checksums[0]!
     const stored = Files.filter(({ Reference }) => Reference.startsWith(`${source.repository}:`))
     const json = {
       Path: source.displayPath,
@@ -53,12 +52,27 @@ export async function describeProjectFiles(
       SizeBytes: local.sizeBytes,
       FileCount: local.contentFileCount,
       StoredVersions: stored.map(({ Reference }) => Reference),
-      SameVersions: stored.filter(({ Checksum }) => Checksum === checksum).map(({ Reference }) => Reference),
+      SameVersions: stored.filter(({ Checksum }) => checksums.includes(Checksum)).map(({ Reference }) => Reference),
     }
-    if (json.SameVersions.length === 0) for (const warning of local.warnings) deploy.context.warn(warning)
+    if (json.SameVersions.length === 0)
+      for (const warning of [...local.warnings, ...(await local.accessWarnings())]) deploy.context.warn(warning)
     scanned.push({ source, local, checksum, json })
   }
   return scanned
+}
+
+/** The checksum of a path, followed by that of a copy by 0.5.0 if that had files of the Finder or of Windows. */
+async function checksumsOf(source: FilesSource, local: LocalSource, options: ScanOptions): Promise<string[]> {
+  const whole = local.hasDesktopFiles
+    ? [await scanSource(source, { ...options, onEntry: undefined, withDesktopFiles: true })]
+    : []
+  return Promise.all(
+    [local, ...whole].map(async (scan) =>
+      createHash('sha256')
+        .update([await scan.digest(), scan.permissionsDigest, scan.ownersKey].filter(Boolean).join(' '))
+        .digest('hex'),
+    ),
+  )
 }
 
 /** Returns a check that ends the scan at the first entry that is past a limit, or that an image cannot have. */
