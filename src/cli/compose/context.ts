@@ -138,6 +138,13 @@ export class Context {
     this.#discovered = null
   }
 
+  /** A context for the same directory, with other output streams and profiles. */
+  withProfiles(cli: Cli, profile: string[]): Context {
+    const other = new Context(cli, () => ({ ...this.flags(), profile }))
+    other.#workingDirectory = this.workingDirectory
+    return other
+  }
+
   /** The project's name and directory for a working directory; null if there is no valid project. */
   #identityIn(directory: string): Pick<Project, 'name' | 'directory'> | null {
     const warn = (): void => {}

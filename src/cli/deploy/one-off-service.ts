@@ -15,7 +15,7 @@ import { planStack, type ServiceSpec, STACK } from '../../compose/stack/index.js
 import { mapServices, serviceKey, swarmServiceName, withLiteralText } from '../../compose/translate/index.js'
 import { parseVolumesFrom } from '../../compose/translate/volumes-from.js'
 import { Exit } from '../command.js'
-import { Context } from '../compose/context.js'
+import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import type { ProjectStack } from '../compose/project-stack.js'
 import type { RunRequest } from '../compose/stack-run.js'
@@ -113,7 +113,7 @@ function withProfilesOf({ context }: ProjectStack, name: string): Context {
   const { profiles, services, disabled } = context.fullProject()
   const profile = [...profiles, ...((services[name] ?? disabled[name])!.profiles ?? [])]
   const cli = { api: () => context.api(), out: context.cli.err, err: context.cli.err }
-  const own = new Context(cli, () => ({ ...context.flags(), profile }))
+  const own = context.withProfiles(cli, profile)
   own.warn = once(context.warn)
   return own
 }
@@ -267,7 +267,7 @@ function withInheritedMounts(spec: ServiceSpec, stack: ProjectStack, declared: P
 /** The specification without replicas and DNS names, under a name of its own. */
 const oneOffSpec = ({ Labels, TaskTemplate }: ServiceSpec, project: Project, name: string): ServiceSpec => ({
   Name: swarmServiceName(project, `${name}-run-${randomBytes(4).toString('hex')}`),
-  Labels: { ...Labels, [COMPOSE_LABELS.isOneOff]: 'True' },
+  Labels: { ...keptLabels(Labels), [COMPOSE_LABELS.isOneOff]: 'True' },
   Mode: { Replicated: { Replicas: 0 } },
   TaskTemplate: { ...TaskTemplate, Networks: TaskTemplate.Networks?.map(({ Target }) => ({ Target })) ?? [] },
 })
