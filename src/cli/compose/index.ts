@@ -72,7 +72,6 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
     for (const register of parts) register(parent, context)
     for (const command of parent.commands)
       if (!WITHOUT_DAEMON.includes(command.name())) command.hook('preAction', () => context.keepResolvedDirectory())
-    for (const command of parent.commands) command.hook('preAction', () => refuseForStack(context, command.name()))
     for (const command of parent.commands)
       if (NO_DRY_RUN.includes(command.name()))
         command.hook('preAction', () => {
@@ -82,6 +81,7 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
               `${command.name()} does not support --dry-run: it is available for up, create, scale and down`,
             )
         })
+    for (const command of parent.commands) command.hook('preAction', () => refuseForStack(context, command.name()))
   }
 }
 

@@ -24,7 +24,7 @@ export function replicaNumbers({ json }: StackService, tasks: readonly TaskJson[
   }
 }
 
-/** One container for each replica: that of its running task, or else of its newest. A service that has never run has one without an ID. */
+/** One container for each replica: that of its running task, or else of its newest. A service without tasks has one without an ID. */
 export function taskContainers(
   project: string,
   service: StackService,
@@ -52,7 +52,7 @@ export function taskContainers(
       ImageID: '',
       Command: [...(Command ?? []), ...(Args ?? [])].join(' ').trim(),
       Created: Date.parse(task?.CreatedAt ?? CreatedAt) / 1000,
-      ...(isRunning ? runningState(task, nowMs) : stoppedState(task, nowMs)),
+      ...(isRunning ? runningState(task, nowMs) : stoppedState(service, task, nowMs)),
       Labels: { ...Labels, [LABEL.project]: project, [LABEL.service]: service.name, [LABEL.number]: String(number) },
       Ports: ports.map(({ HostIP, TargetPort = 0, PublishedPort, Protocol }) => ({
         IP: HostIP || '0.0.0.0',
@@ -84,8 +84,8 @@ function runningState({ Status, Spec }: TaskJson, nowMs: number): State {
   return { State: 'running', Status: `${up}${health}` }
 }
 
-function stoppedState(task: TaskJson | null, nowMs: number): State {
-  if (!task) return { State: 'created', Status: 'Created' }
+function stoppedState({ json }: StackService, task: TaskJson | null, nowMs: number): State {
+  if (!task) return json.Halt ? { State: 'exited', Status: 'Stopped' } : { State: 'created', Status: 'Created' }
   const { ContainerStatus, Timestamp, Err } = task.Status
   if (isUp(task)) return { State: 'removing', Status: 'Stopping' }
   if (!hasEnded(task) || !ContainerStatus?.ContainerID)

@@ -50,7 +50,7 @@ testOn('m1 w1', 'stop, start, restart and ps act on the stack in the order of de
   t.regex(await project.succeed('compose stop'), /shop_web {2}Stopped.*shop_my-db {2}Stopping/s)
   t.deepEqual(sim.containers(), [])
   t.is((await project.run('compose ps -q')).stdout, '')
-  t.regex(await project.succeed('compose ps -a'), /shop_web\.1 .*Exited/)
+  t.regex(await project.succeed('compose ps -a'), /shop_web\.1 .*Stopped/)
   t.regex(await project.succeed('compose start web'), /shop_my-db {2}Started.*shop_web {2}Starting/s)
   const [db, web] = [task(sim, 'my-db')!, task(sim, 'web')!]
   await project.succeed('compose restart web')
