@@ -4,7 +4,7 @@ import type { VerboseNetworkFields } from '../../common/api/filtered-json.js'
 import { conflict, forbidden, invalid, isKind, STACK_LABEL } from '../../common/index.js'
 import { ignoredLabels, labelWarning } from '../../common/rules/known-labels.js'
 import type { EndpointSettings } from '../../engine/index.js'
-import { requireAdmin } from '../../manager/index.js'
+import { isRestricted, requireAdmin } from '../../manager/index.js'
 import {
   checkBridgeOptions,
   findNetwork,
@@ -27,6 +27,7 @@ import { bool, Filters, type Query, text } from '../query.js'
 import { atLeast } from '../streams.js'
 import { withNetworks } from '../swarm-networks.js'
 import { isSet, unknownFieldWarnings } from '../unknown-fields.js'
+import { refuseSecondCopy } from './deployed-project.js'
 import { registerNetworkDoctor } from './network-doctor.js'
 import { registerNetworkSize } from './network-size.js'
 
@@ -170,6 +171,7 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       throw forbidden('predefinedNetwork', `operation is not permitted on predefined ${b.Name} network`)
     const driver = b.Driver || 'bridge'
     checkConfig(b, driver)
+    if (!isRestricted(request.caller)) await refuseSecondCopy(m, 'network', b.Labels)
     const warnings = [
       ...unknownFieldWarnings(b, CREATE),
       ...ignoredLabels(b.Labels, 'network').map(labelWarning),

@@ -32,11 +32,15 @@ export interface ScannedMounts {
   readonly sources: readonly ScannedSource[]
 }
 
-/** Classifies the mounts, and scans the local paths. `images` must have resolved and built the services' images. */
+/**
+ * Classifies the mounts, and scans the local paths. `images` must have resolved and built the services' images. `isSkipped` gets
+ * the name of a path's volume or repository.
+ */
 export async function scanMounts(
   deploy: DeployContext,
   declared: Project,
   images: ImageResolver,
+  isSkipped: (source: string) => boolean = () => false,
 ): Promise<ScannedMounts> {
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
@@ -50,9 +54,13 @@ export async function scanMounts(
   const replaced = (deploy.flags.replace ?? []).map((path) =>
     findSource(project, classified.sources, '--replace', path),
   )
-  const files = await describeProjectFiles(deploy, classified)
+  const files = await describeProjectFiles(deploy, {
+    ...classified,
+    files: classified.files.filter(({ repository }) => !isSkipped(repository)),
+  })
+  const scanned = classified.sources.filter(({ volumeKey }) => !isSkipped(project.volumes[volumeKey]!.name!))
   const sources = await Promise.all(
-    classified.sources.map((source) =>
+    scanned.map((source) =>
       describeSource(deploy, project, {
         source,
         replaces: replaced.includes(source),

@@ -1,13 +1,26 @@
 // What a node has of a project that `compose up` has started (docs/internals/project-data.md, "Takeover").
 
 export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project'
-/** The labels of Compose's containers that a takeover reads. */
+/** The labels of Compose's containers that the daemon reads. `isOneOff` is also on a one-off service. */
 export const COMPOSE_LABELS = {
   service: 'com.docker.compose.service',
   directory: 'com.docker.compose.project.working_dir',
   isOneOff: 'com.docker.compose.oneoff',
   dependencies: 'com.docker.compose.depends_on',
 } as const
+
+/** The response of `GET /shoal/stacks/NAME/deployed`, which every node serves. */
+export interface DeployedJson {
+  /** Whether the stack has services of `shoal deploy`. False on a worker that gets no answer from the managers. */
+  readonly IsDeployed: boolean
+  readonly IsManager: boolean
+  /** Whether this node has containers of `compose up` or `compose run` for the project. */
+  readonly HasContainers: boolean
+}
+
+/** The refusal of containers for a project that is deployed. */
+export const secondCopyText = (project: string): string =>
+  `project ${project} is deployed as a stack, and this would create a second copy of it. To update it, run "shoal deploy"; to start it, "shoal compose start"; for a one-off command, "shoal compose run". For a separate copy, choose another name with -p`
 
 /** A bind mount or volume of a container. */
 export interface ComposeMount {

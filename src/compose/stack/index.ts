@@ -25,6 +25,8 @@ export {
   deployedSpec,
   hasSchedule,
   isJob,
+  isOfProject,
+  isOneOffService,
   runsOnce,
   type Service,
   type ServiceSpec,

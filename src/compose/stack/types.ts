@@ -1,3 +1,4 @@
+import { COMPOSE_LABELS } from '../../common/api/compose-host.js'
 import type { ServiceJson } from '../../common/api/service.js'
 import type {
   ContainerSpecJson,
@@ -77,3 +78,9 @@ export const runsOnce = ({ Mode, Schedule, Labels }: ServiceSpec): boolean =>
 /** Whether the labels of a service or of its containers give it a schedule. */
 export const hasSchedule = ({ Labels, TaskTemplate }: ServiceSpec): boolean =>
   'shoal.schedule' in { ...(TaskTemplate.ContainerSpec.Labels as object), ...Labels }
+/** Whether `shoal deploy` has made the service. It gives each one Compose options. */
+export const isOfProject = ({ TaskTemplate }: ServiceSpec): boolean =>
+  Boolean((TaskTemplate.ContainerSpec.HostConfig as ContainerSpecJson['HostConfig'])?.Compose)
+/** Whether `compose run` has created the service for one container. */
+export const isOneOffService = (spec: ServiceSpec): boolean =>
+  spec.Labels?.[COMPOSE_LABELS.isOneOff] === 'True' && spec.Mode.Replicated?.Replicas === 0 && isOfProject(spec)

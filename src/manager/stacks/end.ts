@@ -11,7 +11,7 @@ import {
   StepState,
 } from '#proto'
 import { notFound } from '../../common/index.js'
-import { isDeploying, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
+import { isDeploying, isOneOffService, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
 import { endProjectDeployment } from '../projects/phases.js'
 import { recordHostPaths } from '../projects/record.js'
 import type { Transaction } from '../store/index.js'
@@ -145,6 +145,8 @@ export function supersedeDeployment(
   { from, to }: Record<'from' | 'to', ServiceSpec | null>,
   caller: Caller | null,
 ): void {
+  // The node of a tool's absolute paths is kept for its next run.
+  if ([from, to].every((spec) => !spec || isOneOffService(spec))) return recordHostPaths(tx, to ? [] : [from])
   const by = `${from && to ? 'an update' : to ? 'the creation' : 'the removal'} of service ${nameOf(from ?? to)}`
   for (const stack of new Set([stackOf(from), stackOf(to)])) {
     if (stack === '') continue

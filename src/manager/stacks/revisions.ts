@@ -12,6 +12,7 @@ import {
   equal,
   hasSucceeded,
   isDeploying,
+  isOneOffService,
   managersSupport,
   ranUntilReplaced,
   rollbackRevision,
@@ -48,7 +49,7 @@ export function withAuthor(next: Service, old: Service, caller: Caller | null): 
 export function unrecordedAuthors(view: ReadView, stack: string): string[] {
   const recorded = revisionsOf(view, stack).at(-1)
   return view.list('service').flatMap((service) => {
-    if (service.author === '' || stackOf(service.spec) !== stack) return []
+    if (service.author === '' || stackOf(service.spec) !== stack || isOneOffService(service.spec)) return []
     const last = specNamed(recorded, nameOf(service.spec))
     const isChanged = service.pendingDelete ? last !== undefined : !last || isRevised(last, service.spec!)
     return isChanged ? [service.author] : []
