@@ -17,6 +17,8 @@ export interface Project {
   readonly services: Readonly<Record<string, Service>>
   /** Services that are left out because none of their profiles is active. */
   readonly disabled: Readonly<Record<string, Service>>
+  /** Those of `disabled` that are active, and that a deploy of some services leaves out. */
+  readonly unselected?: Readonly<Record<string, Service>>
   /** Merges in the `env_file` and `label_file` of a disabled service. They need not exist until it is selected. */
   readonly withServiceFiles?: (name: string, service: Service) => Service
   readonly networks: Readonly<Record<string, Network>>

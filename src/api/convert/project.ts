@@ -24,6 +24,7 @@ export const MANIFEST = {
   Variables: [{ Name: 'string', IsFromFile: 'boolean' }],
   Profiles: 'string[]',
   GitCommit: 'string',
+  GitDirty: 'boolean',
   Settings: 'string',
   ShoalFile: 'string',
   ShoalFileText: 'string',
@@ -59,6 +60,8 @@ export const CHECKOUT = {
   AllowMissing: 'string[]',
   Data: 'string',
   TakeOver: 'string[]',
+  IsPartial: 'boolean',
+  NoStart: 'boolean',
   VolumeLabels: 'map',
   Services: [
     { Name: 'string', Constraints: 'string[]', Mounts: [{ Source: 'string', Target: 'string', Subpath: 'string' }] },
@@ -133,7 +136,12 @@ export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partia
       'limitExceeded',
       `the manifest has more than ${binarySize(MANIFEST_BYTES_MAX)}: divide the project into several`,
     )
-  return { manifest: fitting, checkout: JSON.stringify(fromJson(checkout, CHECKOUT, (field) => field)) }
+  return {
+    manifest: fitting,
+    checkout: JSON.stringify(fromJson(checkout, CHECKOUT, (field) => field)),
+    isPartial: checkout.IsPartial ?? false,
+    noStart: checkout.NoStart ?? false,
+  }
 }
 
 function isObjectText(text: string): boolean {

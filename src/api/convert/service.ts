@@ -193,7 +193,14 @@ export function serviceJson(s: Service, status?: ServiceStatus): ServiceJson {
         }
       : {}),
     ...(s.halt
-      ? { Halt: { All: s.halt.all, Places: s.halt.places, ...(s.halt.untilUpdate && { UntilUpdate: true }) } }
+      ? {
+          Halt: {
+            All: s.halt.all,
+            Places: s.halt.places,
+            ...(s.halt.untilUpdate && { UntilUpdate: true }),
+            ...(s.halt.untilDeploy && { UntilDeploy: true }),
+          },
+        }
       : {}),
     ...(s.jobStatus
       ? {

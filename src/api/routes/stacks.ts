@@ -38,6 +38,8 @@ export function registerStacks(app: FastifyInstance, m: ApiModules): void {
       RanUntilReplaced: ranUntilReplaced(r),
       RollbackTarget: r === rollbackRevision(revisions),
       SourceVersions: revisionVersions(r),
+      GitCommit: r.manifest?.gitCommit ?? '',
+      GitDirty: r.manifest?.gitDirty ?? false,
       Services: r.services.map(serviceSpecJson),
     }))
   })

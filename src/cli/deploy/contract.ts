@@ -5,6 +5,10 @@ import type { Progress } from '../compose/progress.js'
 
 /** The flags of `shoal deploy` that `stack deploy` lacks. */
 export interface DataFlags {
+  /** The services that the command names. Without any, it deploys all. */
+  readonly services?: readonly string[]
+  /** False with `--no-start`. */
+  readonly start?: boolean
   /** Whether a new volume starts as a copy of its local path. If absent, a large copy needs a confirmation. */
   readonly data?: 'copy' | 'empty'
   /** Local paths that replace the cluster's data, which is kept as a former copy. */

@@ -9,6 +9,7 @@ import { type Project, withoutUnused } from '../../compose/index.js'
 import type { Context } from '../compose/context.js'
 import { once } from '../stack/deploy.js'
 import { shoalFilePath } from './load.js'
+import { withEnabled } from './selection.js'
 
 /** A project, and what the leader compares with its last deploy. */
 export interface Definition {
@@ -25,32 +26,37 @@ export interface Definition {
 const SECRET_KEYS = ['environment', 'content', 'args', 'command', 'entrypoint', 'test', 'driver_opts', 'options']
 const TEXT_BYTES_MAX = 64 * 1024
 
-/** Reads a project. If the checkout lacks the compose.shoal.yaml of the last deploy, that of the record is read. */
+/**
+ * Reads a project, with `services` enabled. If the checkout lacks the compose.shoal.yaml of the last deploy, that of the record
+ * is read.
+ */
 export async function loadDefinition(
   context: Context,
   fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
   isAllowedMissing: (path: string) => boolean,
+  services: readonly string[] = [],
 ): Promise<Definition> {
   const warn = once(context.warn)
   const path = shoalFilePath(context)
-  const found = read(context, warn, existsSync(path) ? { path, text: null } : null)
+  const found = read(context, warn, existsSync(path) ? { path, text: null } : null, services)
   const record = await fetchRecord(found.project.name)
   const { ShoalFile = '', ShoalFileText: text = null } = record?.Manifest ?? {}
   const kept = resolve(found.project.directory, ShoalFile)
   if (found.manifest.ShoalFile || text === null || isAllowedMissing(kept)) return { ...found, record }
-  return { ...read(context, warn, { path: kept, text }), record }
+  return { ...read(context, warn, { path: kept, text }, services), record }
 }
 
 function read(
   context: Context,
   warn: (text: string) => void,
   shoalFile: { readonly path: string; readonly text: string | null } | null,
+  services: readonly string[],
 ): Omit<Definition, 'record'> {
   const { files: given, envFiles, directory, lookup } = context.projectFiles()
   const files = shoalFile && given.length > 0 ? [...given.filter((f) => f !== shoalFile.path), shoalFile.path] : given
   const contents = new Map<string, Uint8Array | null>()
   const variables = new Map<string, boolean>()
-  const full = context.fullProject(
+  const loaded = context.fullProject(
     {
       files,
       warn,
@@ -68,6 +74,7 @@ function read(
       },
     },
   )
+  const full = withEnabled(loaded, services)
   const shown = (path: string): string => (path === '-' ? path : relative(directory, path))
   const others = [...contents.keys()].filter((path) => !files.includes(path))
   const names = (isSet: boolean): string[] => [...variables.keys()].filter((n) => variables.get(n) === isSet).sort()

@@ -38,6 +38,7 @@ import { describeMounts, type ScannedMounts, scanMounts, withPlan } from './moun
 import { planLines, removalLines } from './plan-lines.js'
 import { sendProjectFiles } from './project-files.js'
 import { renamedProjectWarnings } from './renamed-project.js'
+import { selected } from './selection.js'
 import { withStartFirst } from './start-first.js'
 import { buildAndTranslate } from './translate.js'
 
@@ -60,14 +61,16 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     run = await createDeploy(context, flags, progress)
     return recordAfterTakeover(run, name, print)
   }
-  const definition = await loadDefinition(context, fetchRecord, (path) => namesPath(context, flags.allowMissing, path))
+  const { services = [] } = flags
+  const isAllowedMissing = (path: string): boolean => namesPath(context, flags.allowMissing, path)
+  const definition = await loadDefinition(context, fetchRecord, isAllowedMissing, services)
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   const { name } = definition.project
   print(filesLine(context, definition.project))
 
-  const translation = await buildAndTranslate(run, definition.project, definition.record)
-  const Manifest = manifestOf(definition, translation.project, translation.builtImages)
+  const translation = await buildAndTranslate(run, definition.project, definition.record, services)
+  const Manifest = manifestOf(definition, selected(translation.project, services), translation.builtImages)
   const mounts = await scanMounts(deploy, translation.project, run.images)
   const Checkout = checkoutOf(deploy, definition, mounts)
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {
@@ -99,7 +102,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   )
   if (progress.style === 'quiet' && !flags.dryRun) for (const line of removalLines(plan)) run.warn(line)
   else print(...removalLines(plan))
-  const orphans = flags.prune ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
+  const orphans = flags.prune || services.length > 0 ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
   if (orphans.length > 0)
     run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
   if (flags.json) return context.cli.out(`${JSON.stringify(planJson(plan, planned, warnings), null, 2)}\n`)
@@ -117,7 +120,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const accepted = { ...Checkout, ...Sources, AcceptedRemovals: plan.Removals.map(({ ID }) => ID) }
   await submitAndFollow(run, { planned, plan, print, request: { ...planned.request!, Manifest, Checkout: accepted } })
   // The deploy has succeeded, with or without a forecast.
-  if (!flags.detach && Manifest.ShoalFile)
+  if (!flags.detach && flags.start !== false && Manifest.ShoalFile)
     await printForecast(deploy, planned.project, print).catch((error: Error) =>
       run.warn(`the deploy has succeeded, but there is no forecast: ${error.message.split('\n')[0]}`),
     )
@@ -167,6 +170,8 @@ function checkoutOf(
     AllowMissing: (flags.allowMissing ?? []).map(missingName),
     Data: flags.data ?? '',
     TakeOver: (flags.takeOver ?? []).map(volumeName),
+    IsPartial: Boolean(flags.services?.length),
+    NoStart: flags.start === false,
     AcceptedRemovals: [],
   }
 }

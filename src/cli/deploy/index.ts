@@ -20,12 +20,14 @@ export const projectFlags = (command: Command): Command =>
 export function registerDeploy(parent: Command, cli: Cli): void {
   const deploy = parent.command('deploy').description('Deploy a Compose project to the swarm, with its files and data')
   deployFlags(projectFlags(deploy))
+    .argument('[service...]', 'deploy only these services and what they depend on')
     .option('--allow-missing <path>', 'deploy without a file or path that the last deploy had', collect)
     .option('--build', 'also build the images that a registry has')
     .option('--data <mode>', 'start new volumes as a "copy" of their local paths, or "empty"')
     .option('--json', 'with --dry-run: print the plan as JSON')
     .option('--no-build', 'do not build any image')
     .option('--no-rollback', 'keep the services of a failed deploy, for their logs')
+    .option('--no-start', 'create new services stopped, until the next deploy, and run no job')
     .option('--replace <path>', "replace the cluster's data with this local path, and keep a former copy", collect)
     .option(
       '--take-over <path>',
@@ -33,16 +35,21 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       collect,
     )
     .option('-y, --yes', 'do not ask before a deploy that removes protection, a domain or a mount of data')
-    .action(async (given: Flags, command: Command) => {
+    .action(async (services: string[], given: Flags, command: Command) => {
       const flags = checkDeployFlags(given, command)
       if (flags.data !== undefined && !['copy', 'empty'].includes(flags.data))
         throw new Exit(1, `invalid --data ${JSON.stringify(flags.data)}: use copy or empty`)
       if (flags.json && !flags.dryRun) throw new Exit(1, '--json prints the plan of a dry run: add --dry-run')
+      if (flags.prune && services.length > 0)
+        throw new Exit(
+          1,
+          `a deploy of only ${services.join(', ')} removes no other service: leave out --prune or the names`,
+        )
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       const progress = new Progress(cli, style(context, flags.quiet))
       try {
         await context.keepResolvedDirectory()
-        await deployProject(context, { ...flags, rollbackOnFailure: flags.rollback }, progress)
+        await deployProject(context, { ...flags, services, rollbackOnFailure: flags.rollback }, progress)
       } finally {
         progress.close()
       }

@@ -46,7 +46,7 @@ export function manifestOf(
   return {
     ...manifest,
     Profiles: profiles,
-    GitCommit: gitCommit(directory),
+    ...gitState(directory),
     Settings: extensions['x-shoal'] ? JSON.stringify(extensions['x-shoal']) : '',
     Services: Object.entries(translated.services).map(([key, { depends_on: dependencies = {} }]) => ({
       Name: nameOf(key),
@@ -61,11 +61,12 @@ export function manifestOf(
   }
 }
 
-/** The commit that is checked out; "" outside a repository, and without git. */
-function gitCommit(directory: string): string {
+/** The commit that is checked out, and whether tracked files differ from it. Empty outside a repository, and without git. */
+function gitState(directory: string): Partial<Pick<ManifestJson, 'GitCommit' | 'GitDirty'>> {
   const isInRepository = (path: string): boolean =>
     existsSync(join(path, '.git')) || (path !== dirname(path) && isInRepository(dirname(path)))
-  if (!isInRepository(directory)) return ''
-  const { status, stdout } = spawnSync('git', ['rev-parse', '--verify', 'HEAD'], { cwd: directory, encoding: 'utf8' })
-  return status === 0 ? stdout.trim() : ''
+  if (!isInRepository(directory)) return {}
+  const git = (...args: string[]) => spawnSync('git', args, { cwd: directory, encoding: 'utf8' })
+  const { status, stdout } = git('rev-parse', '--verify', 'HEAD')
+  return status === 0 ? { GitCommit: stdout.trim(), GitDirty: git('diff', '--quiet', 'HEAD', '--').status === 1 } : {}
 }

@@ -21,6 +21,7 @@ import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
 import { describeProjectFiles, type ScannedFiles, withFileVersions } from './project-files.js'
 import { checkedProtectionLabels, withProtection } from './protection.js'
+import { selected, selectedMounts } from './selection.js'
 import { serviceUsers } from './service-users.js'
 import { withTakeoverHostnames } from './takeover-hostnames.js'
 
@@ -39,12 +40,15 @@ export async function scanMounts(
   images: ImageResolver,
 ): Promise<ScannedMounts> {
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
-  const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
-  const volumes = await withExternalVolumes(deploy.api, declared, deployed)
-  const classified = withPathUsers(
+  const { services = [] } = deploy.flags
+  const own = selected(declared, services)
+  const imageVolumes = await fetchImageVolumes(deploy, own, { images, deployed })
+  const volumes = await withExternalVolumes(deploy.api, own, deployed)
+  const all = withPathUsers(
     classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes }),
     serviceUsers(deploy, declared, images),
   )
+  const classified = selectedMounts(all, services)
   const mounted = deployed.services.flatMap(({ Spec }) => mountsOfSpec(Spec, 'volume')).map(({ Source }) => Source)
   const { project } = classified
   const replaced = (deploy.flags.replace ?? []).map((path) =>

@@ -9,7 +9,8 @@ const DOWNTIME_MS = 2000
 const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
 /** The lines about data, and about what is kept. */
-export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJson): string[] {
+export function planLines(plan: PlanJson): string[] {
+  const { Takeover, Paths, Restart, Conversions, Kept, CreatedStopped, Started } = plan
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
   const anonymous = (Takeover?.Copies ?? []).filter(({ Volume }) => !volumes.some(({ Source }) => Source === Volume))
   return [
@@ -21,6 +22,10 @@ export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJ
     ...volumes.map(({ Path, Message }) => `Data ${Path}: ${Message}`),
     ...anonymous.map(({ Volume, From }) => `Data ${Volume}: copy ${From}`),
     ...Kept.map(({ Message }) => `Keep ${Message}`),
+    ...(CreatedStopped.length > 0
+      ? [`Leave ${nameList(CreatedStopped)} stopped, until a deploy without --no-start`]
+      : []),
+    ...(Started.length > 0 ? [`Start ${nameList(Started)}, which --no-start has left stopped`] : []),
     ...(Restart
       ? [
           `Restart ${nameList(Restart.Services)} to apply ${nameList(Restart.Labels)}`,

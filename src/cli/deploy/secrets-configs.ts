@@ -16,6 +16,17 @@ const EMPTY = { content: '{{""}}', template_driver: 'golang' }
  */
 export const withStorableFiles = (p: Project): Project => translateKind(translateKind(p, 'secret'), 'config')
 
+/** Returns the project without the secrets and configs that none of its services uses. */
+export function withUsedFiles(p: Project): Project {
+  const used = (kind: Kind): Project['secrets'] =>
+    Object.fromEntries(
+      Object.entries(p[`${kind}s`]).filter(([key, { name }]) =>
+        Object.values(p.services).some((s) => uses(s, kind, [key, name])),
+      ),
+    )
+  return { ...p, secrets: used('secret'), configs: used('config') }
+}
+
 function translateKind(p: Project, kind: Kind): Project {
   const section = `${kind}s` as const
   const stored: Record<string, Project['secrets'][string]> = {}

@@ -1,10 +1,11 @@
 import type { NodeJson } from '../../common/api/node.js'
 import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { Project } from '../../compose/index.js'
-import { imageOf } from '../../compose/index.js'
+import { imageOf, selectServices } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
 import {
   type SwarmFacts,
+  serviceKey,
   type Translation,
   translateProject,
   volumesFromSources,
@@ -15,23 +16,28 @@ import { withSeccompProfiles } from '../stack/project.js'
 import { fetchVolumesOfImage } from './image-volumes.js'
 import { prepareImages } from './images.js'
 import { withStorableFiles } from './secrets-configs.js'
+import { selected } from './selection.js'
 
-/** Checks the project's keys, builds its images, and translates all but its mounts. */
+/** Checks the project's keys, builds its images, and translates all but its mounts. `only` limits the images to these services and their dependencies. */
 export async function buildAndTranslate(
   run: StackDeploy,
   declared: Project,
   record: ProjectRecordJson | null,
+  only: readonly string[] = [],
 ): Promise<Translation & { readonly builtImages: readonly ProjectImageJson[] }> {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
   const existing = await fetchExisting(api, declared.name)
   const swarm = await swarmFacts(api, declared, existing)
   // Refusals come before the builds, which take long.
-  const { project: checked } = translateProject(input, swarm)
-  const { lines: imageLines, builtImages } = await prepareImages(run, declared, existing, record?.Manifest.Images)
+  const checked = selected(translateProject(input, swarm).project, only)
+  const names = Object.keys(declared.services).filter((name) => serviceKey(declared, name) in checked.services)
+  const own = selectServices(declared, names, false)
+  const { lines: imageLines, builtImages } = await prepareImages(run, own, existing, record?.Manifest.Images)
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked)
-  const { project, lines } = translateProject(input, { ...swarm, imageVolumes: await inheritedVolumes(run, declared) })
+  const imageVolumes = await inheritedVolumes(run, own, volumesFromSources(declared))
+  const { project, lines } = translateProject(input, { ...swarm, imageVolumes })
   return { project, lines: [...imageLines, ...lines], builtImages }
 }
 
@@ -55,9 +61,13 @@ async function nodeAddresses(api: Api): Promise<string[]> {
 }
 
 /** The volumes that images declare, for the services that `volumes_from` names. */
-async function inheritedVolumes({ api, images, flags }: StackDeploy, p: Project): Promise<Map<string, string[]>> {
+async function inheritedVolumes(
+  { api, images, flags }: StackDeploy,
+  p: Project,
+  sources: readonly string[],
+): Promise<Map<string, string[]>> {
   const volumes = new Map<string, string[]>()
-  for (const name of new Set(volumesFromSources(p))) {
+  for (const name of new Set(sources)) {
     if (!p.services[name] || (flags.dryRun && !images.lookupOf(imageOf(p, name)))) continue
     volumes.set(name, await fetchVolumesOfImage(api, { stack: p.name, image: imageOf(p, name), images }))
   }

@@ -14,10 +14,12 @@ const COLUMNS = {
   Author: 'AUTHOR',
   Description: 'DESCRIPTION',
   Outcome: 'OUTCOME',
+  Commit: 'COMMIT',
   Changes: 'CHANGES',
 }
 /** The length of the column CHANGES without `--no-trunc`, in characters. */
 const CHANGES_LENGTH_MAX = 100
+const SHORT_COMMIT_LENGTH = 12
 
 /** The services of a stack at one time. */
 export interface Revision {
@@ -31,6 +33,9 @@ export interface Revision {
   readonly RollbackTarget?: boolean
   /** The versions of writable paths, by volume. Absent before 0.6.0. */
   readonly SourceVersions?: Readonly<Record<string, string>>
+  /** Of the checkout of the last `shoal deploy`. Absent before 0.6.0. */
+  readonly GitCommit?: string
+  readonly GitDirty?: boolean
   readonly Services: readonly ServiceSpec[]
 }
 
@@ -63,8 +68,12 @@ export async function fetchRevisions(api: Api, stack: string): Promise<Revision[
 export const hasServices = async (api: Api, stack: string): Promise<boolean> =>
   (await api.get<ServiceJson[]>('/services', { filters: stackFilter(stack) })).length > 0
 
+export interface HistoryFlags extends ListFlags {
+  readonly commit?: boolean
+}
+
 /** Prints the revisions of a stack, each with what it has changed. */
-export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promise<void> {
+export async function printHistory(cli: Cli, stack: string, f: HistoryFlags): Promise<void> {
   const revisions = await fetchRevisions(await cli.api(), stack)
   const isShortened = f.trunc !== false && !f.format
   const rows = revisions.map((r, i) => {
@@ -76,13 +85,19 @@ export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promi
       Author: printable(r.Authors?.join(',') ?? '') || (f.format ? '' : '-'),
       Description: f.format ? r.Description || 'update' : descriptionText(r),
       Outcome: r.Outcome ?? 'unknown',
+      Commit: commitText(r, isShortened) || (f.format ? '' : '-'),
       Changes: isShortened ? printable(shortDigests(changes), CHANGES_LENGTH_MAX) : printable(changes),
     }
   })
   const hasAuthors = revisions.some((r) => r.Authors?.length)
-  const shown = Object.keys(COLUMNS).filter((column) => column !== 'Outcome' && (hasAuthors || column !== 'Author'))
+  const hidden = ['Outcome', !hasAuthors && 'Author', !f.commit && 'Commit']
+  const shown = Object.keys(COLUMNS).filter((column) => !hidden.includes(column))
   printList(cli, rows, { columns: COLUMNS, shown, id: 'Revision' }, f)
 }
+
+/** In the form of `git describe --dirty`. */
+const commitText = ({ GitCommit = '', GitDirty }: Revision, isShortened: boolean): string =>
+  printable(isShortened ? GitCommit.slice(0, SHORT_COMMIT_LENGTH) : GitCommit) + (GitDirty ? '-dirty' : '')
 
 /** The table has no column for the outcome. */
 function descriptionText({ Description, Outcome }: Revision): string {

@@ -148,6 +148,7 @@ function details({ Since, Remedy, Log, SilencedUntil, severity }: Member, nowMs:
 /** The column STATE; "" if all tasks run. */
 function serviceState(service: ServiceState, problems: readonly ReportedProblem[]): string {
   const { Halt, UpdateStatus, ServiceStatus } = service
+  if (Halt?.UntilDeploy) return 'stopped until its next deploy'
   if (Halt?.All) return Halt.UntilUpdate ? 'stopped until its next update' : 'stopped'
   if (Halt?.Places.length) return `stopped: ${Halt.Places.join(', ')}`
   if (isJob(service)) return jobState(service)

@@ -23,6 +23,9 @@ export interface CheckoutJson {
   readonly AllowMissing: readonly string[]
   readonly Data: '' | 'copy' | 'empty'
   readonly TakeOver: readonly string[]
+  /** Whether the command names services, and whether it has `--no-start`. */
+  readonly IsPartial?: boolean
+  readonly NoStart?: boolean
   /** Those of x-shoal.volume_labels. */
   readonly VolumeLabels: Labels
   readonly Services: readonly CheckoutService[]
@@ -203,6 +206,9 @@ export interface PlanJson {
   readonly PendingLabels: readonly string[]
   readonly Takeover: TakeoverPlan | null
   readonly Services: readonly { readonly Name: string; readonly Action: string }[]
+  /** The services that `--no-start` creates, and those of an earlier such deploy that this one starts. */
+  readonly CreatedStopped: readonly string[]
+  readonly Started: readonly string[]
   /** The services whose tasks are replaced since these labels of their volumes change. */
   readonly Restart: { readonly Services: readonly string[]; readonly Labels: readonly string[] } | null
   readonly Conversions: readonly ConversionPlan[]

@@ -10,6 +10,7 @@ export interface ManifestJson {
   readonly Variables: readonly { readonly Name: string; readonly IsFromFile: boolean }[]
   readonly Profiles: readonly string[]
   readonly GitCommit: string
+  readonly GitDirty: boolean
   readonly Settings: string
   readonly ShoalFile: string
   readonly ShoalFileText: string | null

@@ -21,7 +21,12 @@ export interface ServiceJson extends MetaJson, ServiceHealthJson {
     readonly Message?: string
   }
   /** What `service stop` has stopped: everything, or these slots or node ids. Only Shoal's engines have it. */
-  readonly Halt?: { readonly All: boolean; readonly Places: readonly string[]; readonly UntilUpdate?: boolean }
+  readonly Halt?: {
+    readonly All: boolean
+    readonly Places: readonly string[]
+    readonly UntilUpdate?: boolean
+    readonly UntilDeploy?: boolean
+  }
   readonly JobStatus?: JobStatusJson
   /** Only with `?status=1`, and in `GET /shoal/status`. */
   readonly ServiceStatus?: {

@@ -102,7 +102,9 @@ export function serviceSpec(p: Project, name: string, find: FindFile): ServiceSp
  */
 export const isOneShot = (p: Project, name: string): boolean =>
   !p.services[name]!.deploy?.mode &&
-  Object.values(p.services).some((s) => s.depends_on?.[name]?.condition === 'service_completed_successfully')
+  [p.services, p.unselected ?? {}].some((services) =>
+    Object.values(services).some((s) => s.depends_on?.[name]?.condition === 'service_completed_successfully'),
+  )
 
 function modeOf(p: Project, name: string): ServiceModeJson {
   const s = p.services[name]!

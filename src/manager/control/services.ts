@@ -174,7 +174,9 @@ export class ServiceControl {
         `the previous spec of service ${name} had failed or never became stable; to return to the last one that worked: shoal service rollback --stable ${name}`,
         ...admitted.warnings,
       ]
-    return [...warningsFor(given, admitted.service), ...specWarnings, ...admitted.warnings]
+    // A deployment decides by itself whether such a service starts.
+    const warned = planned && service.halt?.untilDeploy ? null : admitted.service
+    return [...warningsFor(given, warned), ...specWarnings, ...admitted.warnings]
   }
 
   /** Tasks that are created from now on get the credentials, also after a rollback to an image of the same registry. */

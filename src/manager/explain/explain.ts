@@ -347,7 +347,10 @@ function remarksOf(service: Service): string[] {
   const { spec } = service
   return [
     ...(service.halt?.untilUpdate ? ['its tasks had ended before its import, and its next update runs them'] : []),
-    ...(service.halt?.all && !service.halt.untilUpdate ? ['stopped by hand, until it is started again'] : []),
+    ...(service.halt?.untilDeploy ? ['created with --no-start, and the next `shoal deploy` starts it'] : []),
+    ...(service.halt?.all && !service.halt.untilUpdate && !service.halt.untilDeploy
+      ? ['stopped by hand, until it is started again']
+      : []),
     ...(spec?.mode?.replicated && desiredReplicas(service) === 0 ? ['0 replicas are asked for'] : []),
     ...(spec?.schedule && service.jobStatus?.next
       ? [

@@ -29,7 +29,7 @@ export function serviceInSetup(view: View, service: Service, last: Task): string
   })?.spec?.annotations?.name
 }
 
-/** The other services with a writable mount that the deploy in progress creates, unless they depend on this one. */
+/** The other services with a writable mount that the deploy in progress creates or first starts, unless they depend on this one. */
 function newDatabases(view: View, { spec }: Service): Service[] {
   const own = spec?.annotations?.name
   const deployment = view
@@ -38,8 +38,9 @@ function newDatabases(view: View, { spec }: Service): Service[] {
   if (!deployment) return []
   const names = new Set<string | undefined>()
   for (let i = 0; i < deployment.stepCount; i++) {
-    const { name, action, dependencies } = view.get('deploymentStep', `${deployment.id}/${i}`)!
-    if (action === StepAction.STEP_CREATE && name !== own && !dependencies.some((d) => d.name === own)) names.add(name)
+    const { name, action, starts, dependencies } = view.get('deploymentStep', `${deployment.id}/${i}`)!
+    const isNew = action === StepAction.STEP_CREATE || starts
+    if (isNew && name !== own && !dependencies.some((d) => d.name === own)) names.add(name)
   }
   return view
     .list('service')

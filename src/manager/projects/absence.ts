@@ -54,8 +54,9 @@ export function checkDefinition(
       Name,
       Message: `the settings of ${Name}, which is missing here. To deploy without them: --allow-missing ${Name}`,
     })
+  const why = request.project?.isPartial ? 'which the command does not name' : 'whose profile is not active'
   for (const Name of request.retained.filter((name) => serviceNamed(view, stack, name)))
-    kept.push({ Kind: 'service', Name, Message: `service ${Name}, whose profile is not active` })
+    kept.push({ Kind: 'service', Name, Message: `service ${Name}, ${why}` })
   if (!record || steps.every(({ action }) => action === StepAction.STEP_KEEP)) return
 
   const missing = missingFiles(context, removals).filter(({ path }) => !checkout.AllowMissing.includes(path))

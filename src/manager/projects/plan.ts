@@ -20,6 +20,7 @@ import { describeConversion, neededConversions, protectionRestart } from './conv
 import { checkOtherData } from './first-deploy.js'
 import { planHostPaths, storedHostPaths } from './host-paths.js'
 import { planFiles, planSource } from './local-paths.js'
+import { checkPartialTakeover, checkUnaffected, withOtherServices } from './partial.js'
 import { dataGroupName, shortageOf } from './pending-protection.js'
 import { mountsOf } from './record.js'
 import { removalsOf, specsWith } from './removals.js'
@@ -45,6 +46,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
     kept: [],
   }
   const takeover = planTakeover(context, newVersion)
+  checkPartialTakeover(context, takeover)
   const hostPaths = checkout.HostPaths.map((paths) => planHostPaths(context, paths, takeover.host))
   const paths = [
     ...checkout.Files.map((local) => planFiles(context, local)),
@@ -58,6 +60,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
   checkDefinition(context, { steps, removals })
   const specs = request.services.map(({ spec }) => spec!)
   const conversions = neededConversions(view, { specs, nodeId: takeover.host?.NodeID })
+  checkUnaffected(context, { steps, paths: paths.map(({ plan }) => plan), conversions })
   const phases = phasesOf(request, { takeover: takeover.stored, converts: conversions.length > 0 })
   // The services of an inactive profile keep their paths.
   const inactive = new Set(
@@ -83,11 +86,11 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       Warnings: context.warnings,
     },
     deployment: ProjectDeployment.create({
-      manifest: {
+      manifest: withOtherServices(context, {
         ...input.manifest,
         paths: [...paths.map(({ stored }) => stored), ...retained, ...hostPaths.flatMap(storedHostPaths)],
         pendingLabels: [...pendingLabels],
-      },
+      }),
       phases: storedPhases(phases),
       conversions: conversions.map(({ name, regrouped, labels, nodeId }) =>
         PlannedConversion.create({ name, regrouped, labels, nodeId }),
@@ -124,6 +127,8 @@ const planOfServices = (steps: readonly DeploymentStep[], Removals: readonly Rem
   PendingLabels: [],
   Takeover: null,
   Services: steps.map(({ name, action }) => ({ Name: name, Action: STEP_ACTIONS[action] })),
+  CreatedStopped: steps.filter(({ stops }) => stops).map(({ name }) => name),
+  Started: steps.filter(({ starts }) => starts).map(({ name }) => name),
   Restart: protectionRestart(steps),
   Conversions: [],
   Phases: [],
@@ -133,11 +138,11 @@ const planOfServices = (steps: readonly DeploymentStep[], Removals: readonly Rem
 })
 
 function plannedRemovals(
-  { view, request: { stack }, record }: Pick<PlanInput, 'view' | 'request' | 'record'>,
+  { view, request: { stack, project }, record }: Pick<PlanInput, 'view' | 'request' | 'record'>,
   steps: readonly DeploymentStep[],
 ): Removal[] {
   const before = servicesOf(view, stack).map(({ spec }) => spec!)
-  const recorded = before.length === 0 ? record?.manifest?.paths : []
+  const recorded = before.length === 0 && !project?.isPartial ? record?.manifest?.paths : []
   return removalsOf({ before, after: specsWith(view, stack, steps, 'spec') }, recorded)
 }
 

@@ -1,5 +1,5 @@
 // Makes the request for a deployment from what the cluster has stored, without a client. Pure.
-import { DeployRequest, type ProjectManifest, type ServiceSpec } from '#proto'
+import { DeployRequest, type ProjectManifest, ProjectRequest, type ServiceSpec } from '#proto'
 import { callerNamed } from '../access/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
@@ -28,6 +28,6 @@ export function storedRequest(view: ReadView, { id, stack, manifest, change, now
     stack,
     caller: author === '' ? null : callerNamed(view, author, nowMs),
     services: specs.map((spec) => ({ spec, dependencies: dependenciesOf(spec), isForced: false, unchangedAt: null })),
-    project: { manifest, checkout: '' },
+    project: ProjectRequest.create({ manifest }),
   })
 }

@@ -38,6 +38,7 @@ import { interrupt } from './end.js'
 import { changedPaths } from './path-versions.js'
 import { historyWarnings, updateWithSpecs } from './revision-specs.js'
 import { record, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
+import { changedOutside } from './rollback.js'
 import { nameOf, serviceNamed, servicesOf, stepTo, storeSteps } from './steps.js'
 import { haveSameDefinitions, storedSpec } from './stored-spec.js'
 
@@ -106,7 +107,9 @@ export async function acceptDeployment(
     const baseRevision =
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
-    tx.create('deployment', { ...deployment, baseRevision, dataRestore, paths: changedPaths(tx, deployment) })
+    const updatedByOthers = request.project?.isPartial ? changedOutside(tx, { ...deployment, baseRevision }) : []
+    const paths = changedPaths(tx, deployment)
+    tx.create('deployment', { ...deployment, baseRevision, dataRestore, updatedByOthers, paths })
   })
   return { warnings, plan }
 }
@@ -129,7 +132,8 @@ export function checkId(id: string): void {
     refuse(`invalid deployment ID "${id}": use up to 64 random letters, digits, _ and -`)
 }
 
-function checkRequest({ stack, services, networks, secrets, configs, caller }: DeployRequest): void {
+function checkRequest({ stack, services, networks, secrets, configs, caller, prune, project }: DeployRequest): void {
+  if (prune && project?.isPartial) refuse('a deploy of some services removes no others: leave out Prune')
   const changed = services.filter((service) => !service.unchangedAt)
   if (isRestricted(caller)) checkDeployerObjects(changed.length + networks.length + secrets.length + configs.length)
   checkStackSize(stack, { services: services.length, resources: networks.length + secrets.length + configs.length })
@@ -232,9 +236,16 @@ const resourcesOf = (view: ReadView, { stack, networks, secrets, configs }: Depl
   ...configs.map((spec) => ({ kind: 'config' as const, spec })),
 ]
 
+/** Creates the step's service stopped. Nothing waits for a dependency, since no task starts. */
+const withoutStart = (step: DeploymentStep): DeploymentStep => ({
+  ...step,
+  dependencies: [],
+  stops: step.action === StepAction.STEP_CREATE || step.action === StepAction.STEP_REPLACE,
+})
+
 function stepsFor(
   view: ReadView,
-  { stack, services, prune, retained, options, restorePoint }: DeployRequest,
+  { stack, services, prune, retained, options, restorePoint, project }: DeployRequest,
 ): DeploymentStep[] {
   const names = new Set([...services.map((s) => nameOf(s.spec)), ...retained])
   const pruned = prune ? servicesOf(view, stack).filter((s) => !names.has(nameOf(s.spec))) : []
@@ -247,7 +258,8 @@ function stepsFor(
       service &&
       unchangedAt &&
       (unchangedAt.index === service.meta?.version?.index || equal(storedSpec(service.spec!), storedSpec(spec)))
-    if (!isKept) return { ...stepTo(service, spec), dependencies, isForced }
+    const starts = Boolean(service?.halt?.untilDeploy && project?.checkout && !project.noStart)
+    if (!isKept || starts) return { ...stepTo(service, spec), dependencies, isForced, starts }
     const step = {
       ...keepStep(view, service),
       dependencies,
@@ -256,5 +268,5 @@ function stepsFor(
     // A rollback answers only for what has changed, unless it restarts the others on restored data.
     return options?.rollbackTo && !restorePoint && step.wasStable && !needed.has(step.name) ? [] : step
   })
-  return [...pruned.map((service) => stepTo(service, null)), ...steps]
+  return [...pruned.map((service) => stepTo(service, null)), ...(project?.noStart ? steps.map(withoutStart) : steps)]
 }

@@ -2,6 +2,7 @@
 import {
   type Caller,
   type DeploymentStep,
+  Halt,
   PublishMode,
   type Service,
   type ServiceSpec,
@@ -60,11 +61,21 @@ export class ServiceBatch {
   write(step: DeploymentStep): readonly string[] {
     this.#unwritten.delete(step.name)
     try {
-      return this.#write(step)
+      const warnings = this.#write(step)
+      if (step.stops || step.starts) this.#stopOrStart(step)
+      return warnings
     } catch (cause) {
       const { kind, code, message } = ShoalError.from(cause)
       throw new ShoalError(kind, code, message, { step: step.name }, { cause })
     }
+  }
+
+  /** A service that somebody has stopped meanwhile stays stopped. */
+  #stopOrStart({ name, stops }: DeploymentStep): void {
+    const service = serviceNamed(this.#tx, this.context.stack, name)
+    if (!service || (service.halt?.all && !service.halt.untilDeploy)) return
+    if (stops) this.#tx.update('service', { ...service, halt: Halt.create({ all: true, untilDeploy: true }) })
+    else if (service.halt?.untilDeploy) this.#tx.update('service', { ...service, halt: null })
   }
 
   #write({ name, action, spec, isForced }: DeploymentStep): readonly string[] {

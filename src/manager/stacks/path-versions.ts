@@ -18,7 +18,14 @@ export function targetVersions(view: ReadView, deployment: Deployment): Versions
   if (hasRollback(deployment)) {
     const revision = fallbackRevision(view, deployment)
     const previous = paths.map(({ volume, previousVersion }) => [volume, previousVersion || NO_VERSION])
-    return { ...Object.fromEntries(previous), ...(revision && revisionVersions(revision)) }
+    // A service that is not rolled back keeps its files, unless the deployment has changed them.
+    const kept = namedVersions(
+      deployment.updatedByOthers.flatMap((name) => serviceNamed(view, stack, name)?.spec ?? []),
+    )
+    const earlier = Object.entries(revision ? revisionVersions(revision) : {}).filter(
+      ([name]) => !(name in kept) || paths.some(({ volume }) => volume === name),
+    )
+    return Object.fromEntries([...previous, ...earlier])
   }
   const revision = options?.rollbackTo && revisionsOf(view, stack).find(({ number }) => number === options.rollbackTo)
   return revision ? revisionVersions(revision) : stepVersions(view, stack, stepsOf(view, deployment))

@@ -12,12 +12,26 @@ import { equal, hasSucceeded, runsOnce } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { keepStep } from './convergence.js'
 import { revisionsOf } from './revisions.js'
-import { isApplied, nameOf, serviceNamed, servicesOf, stepsOf, stepTo } from './steps.js'
+import { isApplied, nameOf, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'
 import { isRevised, storedSpec } from './stored-spec.js'
 
 /** The revision to which a failed deployment returns, if the stack has one that has succeeded. */
 export const fallbackRevision = (view: ReadView, { stack, baseRevision }: Deployment): StackRevision | undefined =>
   revisionsOf(view, stack).findLast((r) => r.number <= baseRevision && hasSucceeded(r))
+
+/**
+ * The services outside a deployment that differ from its fallback revision. A deploy of only some services neither rolls them
+ * back nor shows that they work.
+ */
+export function changedOutside(view: ReadView, deployment: Deployment): string[] {
+  const fallback = fallbackRevision(view, deployment)
+  const own = new Set(stepsOf(view, deployment).map(({ name }) => name))
+  const present = new Map(servicesOf(view, deployment.stack).map(({ spec }) => [nameOf(spec), spec!]))
+  return [...new Set([...present.keys(), ...(fallback?.services ?? []).map(nameOf)])].filter((name) => {
+    const [then, now] = [specNamed(fallback, name), present.get(name)]
+    return !own.has(name) && (!then || !now || isRevised(then, now))
+  })
+}
 
 /** The steps from a failed deployment to the last revision that worked, or else to what the stack was before. Pure. */
 export function rollbackSteps(view: ReadView, deployment: Deployment): DeploymentStep[] {
@@ -39,8 +53,10 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
     const service = serviceNamed(view, stack, nameOf(spec))
     const change = changes.get(nameOf(spec))
     if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change))) return []
-    if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return keepStep(view, service)
-    return stepTo(service, restorable(spec, service, change))
+    // What the deploy has started after `--no-start` stops again.
+    const stops = change?.starts ?? false
+    if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return { ...keepStep(view, service), stops }
+    return { ...stepTo(service, restorable(spec, service, change)), stops }
   })
   const removed = services.filter((s) => !names.has(nameOf(s.spec))).map((s) => stepTo(s, null))
   return [...removed, ...restored].filter((step) => !deployment.updatedByOthers.includes(step.name))

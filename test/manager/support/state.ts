@@ -197,7 +197,7 @@ export const service = (name: string, mounts: Mount[] = [], options: ServiceOpti
 export const serviceFields = (name: string, fields: Partial<Service>): Change =>
   put('service', Service.create({ id: name }), () => fields)
 export const stopped = (name: string, ...places: string[]): Change =>
-  serviceFields(name, { halt: { all: places.length === 0, places, untilUpdate: false } })
+  serviceFields(name, { halt: { all: places.length === 0, places, untilUpdate: false, untilDeploy: false } })
 
 /** A running task of the service's present specification. Its id is SERVICE.SLOT, with any further suffix. */
 export const task =

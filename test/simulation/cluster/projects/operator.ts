@@ -4,6 +4,7 @@ import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './checks/commands.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage } from './checks/deployers.js'
 import { changedHostnames, separatedServices } from './checks/one-host.js'
+import { checkUntouched, startedServices } from './checks/parts.js'
 import { checkPlan, watchStarts } from './checks/plans.js'
 import {
   changesState,
@@ -151,6 +152,7 @@ export class Operator {
 
     this.#lastChange.set(stack.name, command)
     await this.#checkAfterCommand(stack, command, step)
+    if (!hadBadRelease) checkUntouched(stack, command, before, snapshot(this.sim, stack))
     const isPlain = (other: Command | undefined): boolean =>
       other?.line === 'deploy' && other.status === 0 && !other.isDisturbed
     if (isPlain(previous) && isPlain(command) && !/^Data .*(copy|changed)/m.test(command.stdout))
@@ -244,7 +246,7 @@ export class Operator {
       sim,
       limitMs,
       () =>
-        [wrongTasks, stoppedServices, changedHostnames, separatedServices].flatMap((check) => [
+        [wrongTasks, stoppedServices, startedServices, changedHostnames, separatedServices].flatMap((check) => [
           ...check(sim, stack),
         ])[0],
     )

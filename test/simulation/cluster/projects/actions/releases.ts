@@ -35,7 +35,7 @@ export async function edit(team: Team): Promise<void> {
 }
 
 /** Makes the release fail: by its image, its environment, or a file. */
-async function spoil(team: Team): Promise<void> {
+export async function spoil(team: Team): Promise<void> {
   const { rng, project, checkout } = team
   const mounts = Object.entries(project.services).flatMap(([name, service]) => mountsOf(name, service))
   const isRead = (path: string): boolean =>
@@ -61,7 +61,7 @@ export async function deploy(team: Team, flags = '', options?: Partial<CommandSt
   const { rng, stack, project } = team
   const hasOrphans = [...stack.services.keys()].some((name) => !project.services[name])
   const more = [
-    hasOrphans && chance(rng, 0.7) && '--prune',
+    hasOrphans && !/^\w/.test(flags) && chance(rng, 0.7) && '--prune',
     chance(rng, 0.2) &&
       pick(rng, ['--detach', '--build', '--cancel-on-interrupt', '--data copy', '--data empty', '--wait-timeout 120']),
   ]

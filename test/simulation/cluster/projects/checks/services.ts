@@ -15,6 +15,7 @@ export function* stoppedServices(
 ): Iterable<Violation> {
   for (const [service, releases] of stack.services) {
     const name = `${stack.name}_${service}`
+    if (stack.unstarted.has(service)) continue
     const isExcused = releases.some((r) => !r || r.definition.kind || (excusesBroken && mayBeBroken(r, stack.data)))
     if (!isExcused && taskContainers(sim, name).length === 0)
       yield new Violation('running', `${name} has no running task`, stack.name)

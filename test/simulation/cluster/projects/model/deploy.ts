@@ -3,6 +3,7 @@ import type { Checkout } from '../checkout.js'
 import { isRelative, isWithin, mountsOf } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
+import { namedServices, selectedServices } from './parts.js'
 import { isData, mayBeBroken, type Release, type Settings, volumePathOf } from './release.js'
 import { anyOf, isWritten, markedAsData, type Revision, type Services, type StackModel } from './stack.js'
 
@@ -64,13 +65,17 @@ function isAbsent(
 export function afterDeploy(stack: StackModel, command: Command): void {
   const { args, checkout, status, stdout, stderr } = command
   // Nothing is sent before the plan is printed. A project without mounts has none.
-  const hasMounts = Object.values(checkout.project.services).some(({ mounts }) => mounts?.length)
+  const selected = selectedServices(command)
+  const isPartial = namedServices(command).length > 0
+  const hasMounts = selected.some((name) => checkout.project.services[name]!.mounts?.length)
   if (args.includes('--dry-run') || (hasMounts && !/^Mount /m.test(stdout))) return
   noteVolumes(stack, command)
   const volumePaths = matches(stdout, /^Data (\.\/\S+): /gm)
   const local = Contents.of(checkout.files())
   const files = withMissingPaths(stack, command, local)
-  const releases = settingsOf(stack, command).flatMap((settings) => releasesOf(checkout, volumePaths, files, settings))
+  const releases = settingsOf(stack, command)
+    .flatMap((settings) => releasesOf(checkout, volumePaths, files, settings))
+    .filter(({ service }) => selected.includes(service))
   const orphans = args.includes('--prune') ? [] : [...stack.services]
   const services: Services = new Map([
     ...orphans,
@@ -92,7 +97,11 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   const mayFail =
     stack.mayBeBroken || stack.hasMovedVolume || releases.some((r) => mayBeBroken(r, data.or(before).or(local)))
   if (isAccepted(command) && (!mayFail || (status === 0 && !args.includes('--detach')))) {
-    Object.assign(stack, { services, data, composeReleases: [], hasLeftGroup: false, isConverted: true })
+    Object.assign(
+      stack,
+      { services, data, composeReleases: [] },
+      !isPartial && { hasLeftGroup: false, isConverted: true },
+    )
     if (args.includes('--replace')) stack.replaced = before
   } else if (/the deploy failed and was rolled back|its services were rolled back/.test(stderr) && stable) {
     const jobs = anyOf(stack.services, services)
@@ -110,6 +119,7 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     stack.data = Contents.anyOf([stack.data, before, data])
     stack.promisedSpecs = new Map()
   }
+  if (isPartial) stack.data = stack.data.with(before, (file) => volumePathOf(file, volumePaths) === undefined)
   // A write may have come before the new files, and has then kept them out.
   if (command.rows > 0)
     stack.data = stack.data.or(before, (path) => !valuesOf(command, '--replace').some((p) => isWithin(path, p)))

@@ -4,6 +4,7 @@ import { isAbsolute, REPOSITORY } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
 import { afterDeploy, afterRollback, releasesOf } from './deploy.js'
+import { keepOtherServices, noteStarts } from './parts.js'
 import { mayBeBroken, type Release } from './release.js'
 import { anyOf, StackModel } from './stack.js'
 
@@ -33,7 +34,7 @@ export class Model {
     const { args, checkout, line } = command
     const named = args.slice(2).flatMap((arg) => this.ownerOf(arg) ?? [])
     const stack = named[0] ?? this.stack(flagValue(command, '-p') ?? checkout.project.name)
-    const { replaced, data } = stack
+    const { replaced, data, services } = stack
     stack.replaced = null
     stack.isConverted = false
     if (args[0] === 'deploy') afterDeploy(stack, command)
@@ -50,6 +51,8 @@ export class Model {
       change(stack, command, stack.data.with(Contents.EMPTY, stack.filesOf(args.at(-1)!)))
     if (/--with-data|^volume restore.*--point/.test(line) && !args.includes('--dry-run'))
       afterPointRestore(stack, command, data)
+    keepOtherServices(stack, command, services)
+    noteStarts(stack, command, services)
   }
 
   /** Whether a bad release may be among those after the first `count`, with the cluster's files or the checkout's. */

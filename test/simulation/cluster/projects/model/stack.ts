@@ -53,6 +53,8 @@ export class StackModel {
   /** Whether the last command that changed it was a deploy that has succeeded, and so has converted its data. */
   isConverted = false
   hasMovedVolume = false
+  /** The services that `--no-start` has created, and whether they are certain to be stopped still. */
+  readonly unstarted = new Map<string, boolean>()
   /** Whether an adoption has taken a volume out of the group, to which only the next deploy returns it. */
   hasLeftGroup = false
   /** The values that `data` has had, with the time from which each has held, in ms since 1970. */
