@@ -147,9 +147,9 @@ async function translate(
   const selected = withoutUnused(
     selectServices({ ...declared, services: { ...declared.services, [name]: service } }, [name]),
   )
-  const { project } = await buildAndTranslate(run, withDeployedFiles(selected, stack), record, name)
-  const only = withoutUnused(selectServices(project, [serviceKey(declared, name)], false))
-  return mapServices(only, (s) => ({
+  const only = (all: Project): Project => selectServices(all, [serviceKey(declared, name)], false)
+  const { project } = await buildAndTranslate(run, withDeployedFiles(selected, stack), record, only)
+  return mapServices(withoutUnused(only(project)), (s) => ({
     ...s,
     depends_on: undefined,
     networks: s.networks && Object.fromEntries(Object.keys(s.networks).map((key) => [key, null])),

@@ -17,25 +17,26 @@ import { fetchVolumesOfImage } from './image-volumes.js'
 import { prepareImages } from './images.js'
 import { withStorableFiles } from './secrets-configs.js'
 
-/** Checks the project's keys, builds its images, and translates all but its mounts. With `only`, no other service gets its image. */
+/** Checks the project's keys, builds its images, and translates all but its mounts. Only the services that `select` keeps get their images. */
 export async function buildAndTranslate(
   run: StackDeploy,
   declared: Project,
   record: ProjectRecordJson | null,
-  only?: string,
+  select: (translated: Project) => Project,
 ): Promise<Translation & { readonly builtImages: readonly ProjectImageJson[] }> {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
   const existing = await fetchExisting(api, declared.name)
   const swarm = await swarmFacts(api, declared, existing)
   // Refusals come before the builds, which take long.
-  const { project: all } = translateProject(input, swarm)
-  const checked = only ? selectServices(all, [serviceKey(declared, only)], false) : all
-  const withImages = only ? selectServices(declared, [only], false) : declared
-  const { lines: imageLines, builtImages } = await prepareImages(run, withImages, existing, record?.Manifest.Images)
+  const checked = select(translateProject(input, swarm).project)
+  const names = Object.keys(declared.services).filter((name) => serviceKey(declared, name) in checked.services)
+  const own = selectServices(declared, names, false)
+  const { lines: imageLines, builtImages } = await prepareImages(run, own, existing, record?.Manifest.Images)
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked)
-  const { project, lines } = translateProject(input, { ...swarm, imageVolumes: await inheritedVolumes(run, declared) })
+  const imageVolumes = await inheritedVolumes(run, selectServices(declared, names), volumesFromSources(declared))
+  const { project, lines } = translateProject(input, { ...swarm, imageVolumes })
   return { project, lines: [...imageLines, ...lines], builtImages }
 }
 
@@ -59,9 +60,13 @@ async function nodeAddresses(api: Api): Promise<string[]> {
 }
 
 /** The volumes that images declare, for the services that `volumes_from` names. */
-async function inheritedVolumes({ api, images, flags }: StackDeploy, p: Project): Promise<Map<string, string[]>> {
+async function inheritedVolumes(
+  { api, images, flags }: StackDeploy,
+  p: Project,
+  sources: readonly string[],
+): Promise<Map<string, string[]>> {
   const volumes = new Map<string, string[]>()
-  for (const name of new Set(volumesFromSources(p))) {
+  for (const name of new Set(sources)) {
     if (!p.services[name] || (flags.dryRun && !images.lookupOf(imageOf(p, name)))) continue
     volumes.set(name, await fetchVolumesOfImage(api, { stack: p.name, image: imageOf(p, name), images }))
   }

@@ -4,6 +4,7 @@ import { type Rng, seededRng } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { COMPOSE_ACTIONS } from './actions/compose.js'
 import { composeRun, composeUp, HABIT_ACTIONS, restart } from './actions/habits.js'
+import { PART_ACTIONS } from './actions/parts.js'
 import { deploy, RELEASE_ACTIONS } from './actions/releases.js'
 import { type Action, type Rates, Team } from './actions/team.js'
 import { DEPLOYER_ACTIONS, SIZE_FLAGS, VOLUME_ACTIONS } from './actions/volumes.js'
@@ -14,6 +15,7 @@ import { type Result, type RunOptions, runScript } from './run.js'
 
 export const ACTIONS: readonly Action[] = [
   ...RELEASE_ACTIONS,
+  ...PART_ACTIONS,
   ...VOLUME_ACTIONS,
   ...DEPLOYER_ACTIONS,
   ...HABIT_ACTIONS,

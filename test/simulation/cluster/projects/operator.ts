@@ -5,6 +5,7 @@ import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './chec
 import { checkCompose, checkToolData, watchCompose } from './checks/compose.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage } from './checks/deployers.js'
 import { changedHostnames, separatedServices } from './checks/one-host.js'
+import { checkUntouched, startedServices } from './checks/parts.js'
 import { checkPlan, watchStarts } from './checks/plans.js'
 import {
   changesState,
@@ -154,6 +155,7 @@ export class Operator {
 
     this.#lastChange.set(stack.name, command)
     await this.#checkAfterCommand(stack, command, step)
+    if (!hadBadRelease) checkUntouched(stack, command, before, snapshot(this.sim, stack))
     const isPlain = (other: Command | undefined): boolean =>
       other?.line === 'deploy' && other.status === 0 && !other.isDisturbed
     if (isPlain(previous) && isPlain(command) && !/^Data .*(copy|changed)/m.test(command.stdout))
@@ -248,7 +250,7 @@ export class Operator {
       sim,
       limitMs,
       () =>
-        [wrongTasks, stoppedServices, changedHostnames, separatedServices].flatMap((check) => [
+        [wrongTasks, stoppedServices, startedServices, changedHostnames, separatedServices].flatMap((check) => [
           ...check(sim, stack),
         ])[0],
     )
