@@ -44,6 +44,7 @@ import { registerLogSearch } from './routes/log-search.js'
 import { registerMaintenance } from './routes/maintenance.js'
 import { registerMigrate } from './routes/migrate.js'
 import { registerNetworks } from './routes/networks.js'
+import { registerNodeHostPaths } from './routes/node-host-paths.js'
 import { registerNodeOperations } from './routes/node-operations.js'
 import { registerNodeVolumeSources } from './routes/node-volume-sources.js'
 import { registerNodes } from './routes/nodes.js'
@@ -274,6 +275,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerVolumeFiles(app, modules)
   registerRestorePoints(app, modules)
   registerComposeTakeover(app, modules)
+  registerNodeHostPaths(app, modules)
   registerNodeVolumeSources(app, modules)
   registerVolumeSources(app, modules)
   registerImagePreload(app, modules)

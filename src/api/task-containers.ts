@@ -11,6 +11,11 @@ export const isTaskContainer = ({ config }: Pick<ContainerView, 'config'>): bool
 export const isWaitingTask = (container: Pick<ContainerView, 'config' | 'state'>): boolean =>
   isTaskContainer(container) && container.state.status === 'created' && !container.state.error
 
+/** Whether the container's task has exited or has failed to start. It never runs again. */
+export const isEndedTask = (container: Pick<ContainerView, 'config' | 'state'>): boolean =>
+  isTaskContainer(container) &&
+  (container.state.status === 'exited' || (container.state.status === 'created' && !isWaitingTask(container)))
+
 /**
  * Refuses to start a task's container. A task runs only once: when its container stops, the managers replace the task,
  * and this container must not run beside the new one. @throws conflict

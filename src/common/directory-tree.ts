@@ -27,6 +27,8 @@ export interface Tree {
   readonly placeholderFiles?: readonly string[]
   /** Relative paths that count as empty, whatever is on disk. */
   readonly mountPoints?: readonly MountPoint[]
+  /** Relative paths to which the tree is limited, with the directories above them. */
+  readonly only?: readonly string[] | undefined
   /** Says which regular files are left out, by their relative paths. */
   readonly excludes?: ((name: string) => boolean) | undefined
 }
@@ -83,9 +85,11 @@ export async function* walkTree(
   const required = [...(tree.subdirectories ?? []).map(encodeName), ...placeholders, ...mountPoints.keys()].map(
     (name) => `${name}/`,
   )
-  const pending = [{ parent: '', names: [''].values() }]
+  const only = new Set(tree.only?.map(encodeName) ?? [''])
+  const above = new Set([...only].flatMap((name) => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))))
+  const pending = [{ parent: '', names: [''].values(), isWhole: false }]
   for (let count = 0; pending.length > 0; ) {
-    const { parent, names } = pending.at(-1)!
+    const { parent, names, isWhole } = pending.at(-1)!
     const next = names.next()
     if (next.done) {
       pending.pop()
@@ -94,6 +98,7 @@ export async function* walkTree(
     if (count++ % ENTRIES_PER_BATCH === 0) await setImmediate()
     signal?.throwIfAborted()
     const name = parent + next.value
+    if (name && !isWhole && !only.has(name) && !above.has(name)) continue
     const prefix = name && `${name}/`
     const path = name ? Buffer.concat([root, Buffer.from(`/${name}`, 'latin1')]) : root
     const mountPoint = mountPoints.get(name)
@@ -113,7 +118,7 @@ export async function* walkTree(
     const children = stats
       ? await listDirectory(path, { limit: namesMax, required: added })
       : [...new Set(added)].sort()
-    pending.push({ parent: prefix, names: children.values() })
+    pending.push({ parent: prefix, names: children.values(), isWhole: isWhole || only.has(name) })
   }
 }
 

@@ -1,6 +1,7 @@
 // The versions of a volume's source, on real directories.
 import {
   chmodSync,
+  chownSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -14,7 +15,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { scanSource } from '../../src/cli/deploy/local-source.js'
 import { isOutOfSpace, nullLogger, systemClock, systemRng } from '../../src/common/index.js'
-import { createVolumeService, type VersionReference } from '../../src/runtime/index.js'
+import { createVolumeService, LayerTool, type VersionReference } from '../../src/runtime/index.js'
 import { smallDisk } from '../support/small-disk.js'
 import { LAYER_TOOL, temporaryDirectory } from './image-kit.js'
 
@@ -34,6 +35,9 @@ const version = (n: number): VersionReference => ({
   id: String(n).padStart(16, '0'),
   owner: { volumeId: 'member', generation: 0 },
 })
+
+/** The stored versions and uploads, without the lists of files. */
+const versionsIn = (path: string): string[] => readdirSync(path).filter((name) => !name.startsWith('sent-'))
 
 /** The empty member db. Each version has its text in the file f. */
 async function setUp(t: ExecutionContext, dataRoot = temporaryDirectory(t)) {
@@ -144,7 +148,7 @@ test('a replacement without space for the former copy is refused, and leaves not
   writeFileSync(file, rows)
   await t.throwsAsync(send(1, 'one', true), { code: 'noSpace', message: /a retired copy of volume db needs/ })
   t.like(await sources.install(version(1)), { state: 'missing' })
-  t.deepEqual([read() === rows, readdirSync(stored), [...volumes.copies.inactive()]], [true, [], []])
+  t.deepEqual([read() === rows, versionsIn(stored), [...volumes.copies.inactive()]], [true, [], []])
 })
 
 test('a disk that fills during the former copy loses nothing, and the tasks can start', async (t) => {
@@ -160,7 +164,7 @@ test('a disk that fills during the former copy loses nothing, and the tasks can 
   t.like(outcome, { state: 'missing', isData: true })
   t.regex(outcome.error, /No space left on device/)
   const staged = readdirSync(join(disk.dir, 'volumes/.staged'))
-  t.deepEqual([read() === rows, readdirSync(stored), staged, [...copies.inactive()]], [true, [], [], []])
+  t.deepEqual([read() === rows, versionsIn(stored), staged, [...copies.inactive()]], [true, [], [], []])
   await t.notThrowsAsync(volumes.mount('db', 'container'))
 })
 
@@ -170,7 +174,7 @@ test('a disk that fills during an upload keeps the files, and nothing of the upl
   await send(1, 'one')
   const local = await scan('n'.repeat(9 * 2 ** 20))
   t.true(isOutOfSpace(await t.throwsAsync(sources.receive(version(2), local.archive()))))
-  t.deepEqual([read(), readdirSync(stored)], ['one', []])
+  t.deepEqual([read(), versionsIn(stored)], ['one', []])
 })
 
 test('a broken upload leaves nothing, and cannot be committed', async (t) => {
@@ -181,7 +185,7 @@ test('a broken upload leaves nothing, and cannot be committed', async (t) => {
   }
   await t.throwsAsync(sources.receive(version(1), broken()), { message: 'connection lost' })
   await t.throwsAsync(sources.commit(version(1), INFO), { code: 'uploadLost' })
-  t.deepEqual([...readdirSync(root), ...readdirSync(stored)], [])
+  t.deepEqual([...readdirSync(root), ...versionsIn(stored)], [])
   await send(2, 'two')
   t.is(read(), 'two')
 })
@@ -204,7 +208,7 @@ test("a host's files follow the project only if they are the client's, and older
 test('stored versions are limited, and are removed with their volume', async (t) => {
   const { volumes, stored, send } = await setUp(t)
   for (let n = 0; n < 23; n++) await send(n, `text ${n}`)
-  t.is(readdirSync(stored).length, 20)
+  t.is(versionsIn(stored).length, 20)
   await volumes.remove('db', { force: false })
   t.false(existsSync(stored))
 })
@@ -227,5 +231,83 @@ test('a move does not wait for a stalled upload', async (t) => {
   }
   await t.throwsAsync(sources.receive(version(1), stalled()), { code: 'copyGone' })
   t.true(await sealed)
-  t.deepEqual(readdirSync(stored), [])
+  t.deepEqual(versionsIn(stored), [])
+})
+
+/** A volume with data, and a function that sends these files of the local path as parts. */
+async function withParts(t: ExecutionContext) {
+  const context = await setUp(t)
+  const { sources, root, path, send } = context
+  await send(1, 'one')
+  writeFileSync(join(root, 'rows'), 'rows')
+  const sendParts = async (n: number, files: Record<string, string>, Parts = Object.keys(files)): Promise<void> => {
+    for (const [name, text] of Object.entries(files)) {
+      mkdirSync(join(path, name, '..'), { recursive: true })
+      writeFileSync(join(path, name), text)
+    }
+    const local = await scanSource({ path, displayPath: './local', only: Parts }, { projectDirectory: path })
+    await sources.receive(version(n), local.archive())
+    await sources.commitParts(version(n), INFO, { Parts, RemovedParts: [] })
+  }
+  const back = (n: number, from: number) => sources.install({ ...version(n), revertedVersion: version(from).id })
+  return { ...context, sendParts, back }
+}
+
+test('parts get the owners and modes of the volume, and a rollback undoes several', async (t) => {
+  const { sources, root, file, read, sendParts, back } = await withParts(t)
+  chownSync(root, 70, 70)
+  chownSync(file, 71, 71)
+  chmodSync(file, 0o600)
+  await sendParts(2, { f: 'two', 'new/g': 'g' })
+  t.like(await sources.install(version(2)), { state: 'installed', hasFormerFiles: false })
+  t.like(statSync(file), { uid: 71, mode: 0o100600 })
+  t.like(statSync(join(root, 'new/g')), { uid: 70 })
+  writeFileSync(file, 'secret')
+  await sendParts(3, { f: 'three' })
+  t.like(await sources.install(version(3)), { state: 'installed', hasFormerFiles: true })
+  t.like(await back(1, 3), { state: 'installed' })
+  t.deepEqual([read(), statSync(file).uid, existsSync(join(root, 'new/g'))], ['one', 71, false])
+  t.is(readFileSync(join(root, 'rows'), 'utf8'), 'rows')
+})
+
+test('a rollback leaves a replaced directory that a container has written to', async (t) => {
+  const { sources, root, sendParts, back } = await withParts(t)
+  await sendParts(2, { 'db/seed': 'seed' }, ['db'])
+  await sources.install(version(2))
+  writeFileSync(join(root, 'db/row'), 'row')
+  t.like(await back(1, 2), { state: 'kept' })
+  t.deepEqual(readdirSync(join(root, 'db')), ['row', 'seed'])
+})
+
+test('a link in the volume never leads a write outside it', async (t) => {
+  const { sources, root, sendParts } = await withParts(t)
+  const outside = temporaryDirectory(t)
+  writeFileSync(join(outside, 'g'), 'outside')
+  symlinkSync(outside, join(root, 'conf'))
+  symlinkSync(join(outside, 'g'), join(root, 'g'))
+  await sendParts(2, { 'conf/g': 'new' })
+  t.like(await sources.install(version(2)), {
+    state: 'missing',
+    error: 'conf is a symbolic link or a file in the volume',
+  })
+  await sendParts(3, { g: 'new' }, ['g', 'conf'])
+  t.like(await sources.install(version(3)), { state: 'installed' })
+  t.deepEqual([readFileSync(join(root, 'g'), 'utf8'), readFileSync(join(root, 'conf/g'), 'utf8')], ['new', 'new'])
+  t.deepEqual([readdirSync(outside), readFileSync(join(outside, 'g'), 'utf8')], [['g'], 'outside'])
+})
+
+test.serial('an installation that ends between two parts is completed, and can be rolled back', async (t) => {
+  const { sources, root, read, sendParts, back } = await withParts(t)
+  mkdirSync(join(root, 'conf'))
+  await sendParts(2, { f: 'two', 'conf/g': 'g' }, ['f', 'conf'])
+  const { run } = LayerTool.prototype
+  t.teardown(() => Object.assign(LayerTool.prototype, { run }))
+  LayerTool.prototype.run = function (command, args) {
+    return command === 'exchange' ? Promise.reject(new Error('crash')) : run.call(this, command, args)
+  }
+  await t.throwsAsync(sources.install(version(2)), { message: 'crash' })
+  t.deepEqual([read(), readdirSync(join(root, 'conf'))], ['two', []])
+  LayerTool.prototype.run = run
+  t.like(await back(1, 2), { state: 'installed' })
+  t.deepEqual([read(), readdirSync(join(root, 'conf'))], ['one', []])
 })

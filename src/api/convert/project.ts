@@ -79,10 +79,23 @@ export const CHECKOUT = {
       MissingFile: 'string',
       Replaces: 'boolean',
       IsSent: 'boolean',
+      Parts: [
+        {
+          Name: 'string',
+          Reason: 'string',
+          Digest: 'string',
+          SentDigest: 'string',
+          IsRemoved: 'boolean',
+          SizeBytes: 'uint64',
+        },
+      ],
+      Followed: [{ ...LOCAL_PATH, Name: 'string', SentBytes: 'uint64', SentCount: 'uint32' }],
+      HasFileList: 'boolean',
     },
   ],
   Files: [{ ...LOCAL_PATH, Repository: 'string', StoredVersions: 'string[]', SameVersions: 'string[]' }],
   HostPaths: [{ Paths: 'string[]', Services: 'string[]', Volumes: 'string[]' }],
+  Imports: [{ Path: 'string', Volume: 'string' }],
   AcceptedRemovals: 'string[]',
 } as const satisfies Record<keyof CheckoutJson, Shape[string]>
 

@@ -1,19 +1,25 @@
 // A node's side of volume-sources.ts, which managers reach through a tunnel.
+
 import { finished } from 'node:stream/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { conflict, invalid, isOutOfSpace, notFound, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
+import { isPartName } from '../../common/rules/source-files.js'
 import { isVersionId } from '../../common/rules/source-label.js'
-import type { VersionInfo } from '../../common/rules/volume-source.js'
+import type { VersionInfo, VersionParts } from '../../common/rules/volume-source.js'
 import type { VersionReference, VolumeRecord } from '../../runtime/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { progress } from '../progress.js'
-import { type Query, text } from '../query.js'
+import { bool, type Query, text } from '../query.js'
 import { bodyOf } from '../streams.js'
+import { unusedHostPath } from './node-host-paths.js'
 
 type P = { Params: { name: string; id: string } }
-type Body = Partial<VersionInfo> & { readonly Container?: string; readonly Destination?: string }
+/** An import copies a container's mount or a path of this host, or installs the upload of another host's path. */
+type Body = Partial<
+  VersionInfo & VersionParts & Record<'Container' | 'Destination' | 'HostPath', string> & { IsReceived: boolean }
+>
 
 const BODY = {
   Digest: 'string',
@@ -25,6 +31,10 @@ const BODY = {
   Replaces: 'boolean',
   Container: 'string',
   Destination: 'string',
+  HostPath: 'string',
+  IsReceived: 'boolean',
+  Parts: 'string[]',
+  RemovedParts: 'string[]',
 } as const
 /** A version's record has to fit into an extended attribute. */
 const INFO_BYTES_MAX = 2048
@@ -33,29 +43,47 @@ const INFO_BYTES_MAX = 2048
 export function registerNodeVolumeSources(app: FastifyInstance, m: ApiModules): void {
   const { volumes, containers } = m.engine
 
-  app.get<P>('/shoal/node/volume-sources/:name', async ({ params }) =>
-    volumes.sources.inspect((await swarmVolume(m, params.name)).name),
+  app.get<P>('/shoal/node/volume-sources/:name', async ({ params, query }) =>
+    volumes.sources.inspect((await swarmVolume(m, params.name)).name, { listsFiles: bool(query as Query, 'files') }),
   )
+
+  app.post<P>('/shoal/node/volume-sources/:name/parts', async ({ params, body }) => {
+    const names = object<Body>(body, BODY, 'version').Parts ?? []
+    checkPartNames(names.filter((name) => name !== ''))
+    return { Parts: await volumes.sources.describe((await swarmVolume(m, params.name)).name, names) }
+  })
 
   app.put<P>('/shoal/node/volume-sources/:name/:id', (request) => receiveUpload(m, request))
 
   app.post<P>('/shoal/node/volume-sources/:name/:id/commit', async (request) => {
-    const info = versionInfo(object<Body>(request.body, BODY, 'version'))
-    await withVersion(m, request, (version) => volumes.sources.commit(version, info))
+    const body = object<Body>(request.body, BODY, 'version')
+    const [info, parts] = [versionInfo(body), { Parts: body.Parts ?? [], RemovedParts: body.RemovedParts ?? [] }]
+    const names = [...parts.Parts, ...parts.RemovedParts]
+    checkPartNames(names)
+    await withVersion(m, request, (version) =>
+      names.length > 0 ? volumes.sources.commitParts(version, info, parts) : volumes.sources.commit(version, info),
+    )
     return {}
   })
 
   app.post<P>('/shoal/node/volume-sources/:name/:id/import', (request, reply) => {
     const body = object<Body>(request.body, BODY, 'version')
     return progress(request, reply, (onProgress, signal) =>
-      withVersion(m, request, (version, volume) => {
+      withVersion(m, request, async (version, volume) => {
+        const onBytes = (current: number): void => onProgress({ status: 'Copying', progressDetail: { current } })
+        if (body.HostPath || body.IsReceived) {
+          const source = body.HostPath && { path: unusedHostPath(m, body.HostPath), startedMs: 0, signal, onBytes }
+          onBytes(0)
+          if (source) await volumes.sources.import(version, source, versionInfo(body))
+          else await volumes.sources.importReceived(version, versionInfo(body))
+          return volumes.sources.releaseReplacedData(version.name)
+        }
         const { name, config, mounts, state } = containers.get(body.Container ?? '')
         const mount = mounts.find(({ destination }) => destination === body.Destination)
         const project = config.Labels?.[COMPOSE_PROJECT_LABEL]
         if (!mount || !project || project !== volume.labels?.[STACK_LABEL])
           throw notFound('noSuchMount', `container ${name} has no such mount, or belongs to another project`)
         if (state.pid !== 0) throw conflict('containerRunning', `container ${name} is running again: stop it`)
-        const onBytes = (current: number): void => onProgress({ status: 'Copying', progressDetail: { current } })
         // Sends the response's headers, so that the client can cancel the copy.
         onBytes(0)
         const path = (mount.type === 'bind' && m.hostPath?.(mount.source)) || mount.source
@@ -103,6 +131,11 @@ async function withVersion(
       : 'free some space on that host'
     throw conflict('noSpace', `no space is left for volume ${name}: ${remedy}`)
   })
+}
+
+function checkPartNames(names: readonly string[]): void {
+  const wrong = names.find((name) => !isPartName(name))
+  if (wrong !== undefined) throw invalid('badBody', `version.Parts: "${wrong}" is not a relative path in the volume`)
 }
 
 function versionInfo(body: Body): VersionInfo {

@@ -3,7 +3,9 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { DEPLOYMENT_LIMITS } from '../../common/api/deployment.js'
 import { conflict, invalid } from '../../common/index.js'
-import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { SOURCE_PARTS } from '../../common/rules/source-files.js'
+import type { SourceContents, SourceStatus, VersionParts } from '../../common/rules/volume-source.js'
 import {
   checkCopyQuota,
   isRestricted,
@@ -25,6 +27,10 @@ import { receiveUpload } from './node-volume-sources.js'
 
 type P = { Params: { name: string; id: string } }
 type PrepareBody = { readonly Services?: ServiceSpecBody[] | null; readonly NodeID?: string | null }
+
+type CommitBody = Partial<VersionParts> & { readonly Replaces?: boolean }
+
+const COMMIT_BODY = { Replaces: 'boolean', Parts: 'string[]', RemovedParts: 'string[]' } as const
 
 const nodePath = (volume: string): string => `/shoal/node/volume-sources/${encodeURIComponent(volume)}`
 
@@ -52,8 +58,9 @@ export function registerVolumeSources(app: FastifyInstance, m: ApiModules): void
     const { name } = request.params
     const state = await view()
     const { node, volume } = locateSource(state, name)
+    const path = `${nodePath(name)}?files=${bool(request.query as Query, 'files')}`
     return {
-      Contents: node && (await getFromNode<SourceContents>(m, node.id, nodePath(name), clientGone(request))),
+      Contents: node && (await getFromNode<SourceContents>(m, node.id, path, clientGone(request))),
       Hostname: node?.description?.hostname ?? '',
       WantedVersion: volume?.source && !lacksWantedVersion(state, volume) ? volume.source.version : '',
     }
@@ -65,11 +72,13 @@ export function registerVolumeSources(app: FastifyInstance, m: ApiModules): void
     const { node, volume } = locateSource(state, name)
     if (!node || !volume) throw conflict('volumeWithoutHome', `volume ${name} has no home yet`)
     // The commit decides. The upload's parameter only brings the refusal forward.
-    const replaces =
-      request.method === 'PUT'
-        ? bool(request.query as Query, 'replaces')
-        : object<{ Replaces?: boolean }>(request.body, { Replaces: 'boolean' }, 'version').Replaces
-    if (replaces) checkCopyQuota(state, request.caller, name, 'replacement')
+    const body = request.method === 'PUT' ? {} : object<CommitBody>(request.body, COMMIT_BODY, 'version')
+    const hasParts = Boolean(body.Parts?.length || body.RemovedParts?.length)
+    // An older node would take the parts for the whole volume.
+    if (hasParts && !node.description?.features.includes(SOURCE_PARTS))
+      throw conflict('nodeTooOld', `the home of volume ${name} needs ${versionNeededFor(SOURCE_PARTS)}: upgrade it`)
+    if (hasParts || body.Replaces || bool(request.query as Query, 'replaces'))
+      checkCopyQuota(state, request.caller, name, 'replacement')
     // A tunnel to this node itself would only slow the upload down.
     if (request.method === 'PUT' && node.id === m.cluster.state().nodeId) return receiveUpload(m, request)
     const owner = new URLSearchParams({ volumeId: volume.id, generation: String(volume.generation) })

@@ -4,6 +4,7 @@ import {
   binarySize,
   checkStandbyLabels,
   conflict,
+  isKind,
   notFound,
   SIZE_LABEL,
   unimplemented,
@@ -18,6 +19,7 @@ import { sizeJson, takesSpace, volumeJson } from '../convert/volume.js'
 import { volumeEvent } from '../object-events.js'
 import { pruneEvent, Removals, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, type Query } from '../query.js'
+import { isEndedTask } from '../task-containers.js'
 import { isSet } from '../unknown-fields.js'
 
 /** The calls about volumes. */
@@ -130,8 +132,17 @@ async function growExisting({ engine }: ApiModules, name: string, sizeBytes: num
 
 /** Removes a volume of this node. For one that has a home, the managers have to agree first. */
 export async function removeVolume({ engine, volumeHomes }: ApiModules, name: string, force: boolean): Promise<void> {
-  // A volume that containers have is refused below, and keeps its home.
-  if (volumeHomes?.hasHome(name) && engine.volumes.users(name).length === 0) await volumeHomes.removeHome(name)
+  const users = engine.volumes.users(name)
+  const ended = engine.containers.list().filter((container) => users.includes(container.id) && isEndedTask(container))
+  // A volume that other containers have is refused below, and keeps its home.
+  if (volumeHomes?.hasHome(name) && users.length === ended.length) {
+    await volumeHomes.removeHome(name)
+    // No service mounts it, so these are only the task history.
+    for (const { id } of ended)
+      await engine.containers.remove(id, { force: false, volumes: true, link: false }).catch((caught: unknown) => {
+        if (!isKind(caught, 'notFound')) throw caught
+      })
+  }
   const removed = await engine.volumes.remove(name, { force })
   if (removed) engine.events.publish(volumeEvent('destroy', removed))
 }

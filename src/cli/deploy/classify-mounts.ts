@@ -5,13 +5,14 @@ import type { MountPoint } from '../../common/directory-tree.js'
 import { AUTOSCALE_LABEL } from '../../common/rules/autoscale.js'
 import { isSocketPath, isSystemMount, isWithin, overlap } from '../../common/rules/mount-paths.js'
 import { projectFilesRepository } from '../../common/rules/project-files.js'
-import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'
+import { DATA_GROUP, HOST_PATH_LABEL, PATH_LABEL } from '../../common/rules/project-labels.js'
 import { GROUP_LABEL, isSharedLabel } from '../../common/rules/volume-group.js'
 import { type Mount, type Project, type Service, scaleOf, type Volume } from '../../compose/index.js'
 import { mapServices } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { DataSource } from './contract.js'
 import { isLocalSource, LocalPaths, type PathFacts, type PathVolume, stableName } from './local-paths.js'
+import { importedPaths } from './path-settings.js'
 
 export const HOME_LABEL = 'shoal.home'
 /** The directory of an image of project files that has the source. An image's root does not keep its owner and mode. */
@@ -48,6 +49,8 @@ export interface Classification {
   readonly mounts: readonly ClassifiedMount[]
   readonly sources: readonly DataSource[]
   readonly files: readonly FilesSource[]
+  /** The absolute paths of x-shoal.import_paths that services mount. */
+  readonly imports: readonly string[]
 }
 
 type Translated = Omit<ClassifiedMount, 'service'>
@@ -78,11 +81,13 @@ function deviceOf(volume: Volume | undefined): string | null {
   return volume && hasLocalDriver(volume) && /^\/[^/]/.test(device) ? resolve(device) : null
 }
 
-/** Replaces the mounts of volumes whose `device` is a local path with bind mounts of that path. */
+/** Replaces the mounts of volumes whose `device` is a local or an imported path with bind mounts of that path. */
 function withoutLocalDevices(project: Project): Project {
+  const imported = importedPaths(project)
+  const isCopied = (path: string): boolean => isLocalSource(project, path) || imported.some((p) => isWithin(path, p))
   const translate = (mount: Mount): Mount => {
     const device = mount.type === 'volume' ? deviceOf(project.volumes[mount.source ?? '']) : null
-    if (!device || !isLocalSource(project, device) || mount.volume?.subpath) return mount
+    if (!device || !isCopied(device) || mount.volume?.subpath) return mount
     return { ...mount, type: 'bind', source: device, bind: {}, volume: { nocopy: mount.volume?.nocopy ?? false } }
   }
   return mapServices(project, (service) =>
@@ -95,6 +100,7 @@ class MountClassifier {
   readonly #volumes = new Map<string, Volume>()
   readonly #sources = new Map<string, DataSource>()
   readonly #files = new Map<string, FilesSource>()
+  readonly #imports = new Set<string>()
 
   constructor(
     private readonly project: Project,
@@ -116,6 +122,7 @@ class MountClassifier {
       mounts,
       sources: [...this.#sources.values()],
       files: [...this.#files.values()],
+      imports: [...this.#imports],
     }
   }
 
@@ -126,7 +133,8 @@ class MountClassifier {
       if (mount.type === 'volume')
         return mount.source ? this.#named(service, mount) : this.#anonymous(name, mount, 'anonymous')
       if (mount.type !== 'bind') return { kind: 'other', shownSource: mount.source || mount.type!, mount }
-      if (!isLocalSource(this.project, mount.source!)) return this.#absolute(service, mount)
+      if (!isLocalSource(this.project, mount.source!))
+        return this.#imported(service, mount, ['services', name, 'volumes', index]) ?? this.#absolute(service, mount)
       const local = this.#local(mount, targets)
       const refusal = this.#refusal(service, mount, local)
       if (refusal) throw new Exit(1, this.project.withLocation(['services', name, 'volumes', index], refusal))
@@ -269,6 +277,28 @@ class MountClassifier {
     const given = Object.assign({}, volume.labels, ...uses.map((use) => use.mount.volume?.labels))
     this.#volumes.set(key, { ...volume, labels: { ...placementLabels(given), ...volume.labels } })
     return translated
+  }
+
+  /** Translates the mount of an absolute path in x-shoal.import_paths; null for any other. */
+  #imported(service: Service, mount: Mount, location: readonly (string | number)[]): Translated | null {
+    const path = resolve('/', mount.source!)
+    const root = importedPaths(this.project).find((other) => overlap(path, other))
+    if (!root || isSystemMount(path)) return null
+    const refuse = (why: string): Exit => new Exit(1, this.project.withLocation(location, why))
+    if (!isWithin(path, root)) throw refuse(`${path} contains ${root}, which becomes a volume: import ${path} instead`)
+    if (isGlobal(service))
+      throw refuse(`${root} becomes a volume on one node, which a global service cannot mount: do not import it`)
+    if (!/^(r?private)?$/.test(mount.bind?.propagation ?? ''))
+      throw refuse(`a copy of ${root} cannot have the propagation ${mount.bind!.propagation}: do not import it`)
+    const key = stableName(root)
+    this.#imports.add(root)
+    this.#addVolume(key, { [HOST_PATH_LABEL]: `${root}/` })
+    const volume = { nocopy: true, subpath: relative(root, path) }
+    return {
+      kind: 'volume',
+      shownSource: path,
+      mount: { type: 'volume', source: key, target: mount.target, read_only: mount.read_only, volume },
+    }
   }
 
   #absolute(service: Service, mount: Mount): Translated {

@@ -3,13 +3,15 @@
 import { statSync } from 'node:fs'
 import { addAbortSignal, Readable } from 'node:stream'
 import { pack } from 'tar-stream'
-import type { PathPlan } from '../../common/api/project-plan.js'
-import type { VersionInfo } from '../../common/rules/volume-source.js'
+import type { PartPlan, PathPlan } from '../../common/api/project-plan.js'
+import type { Tree } from '../../common/directory-tree.js'
+import type { VersionInfo, VersionParts } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
 import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
 import type { ScannedSource } from './data-source.js'
 import { sourcePath, waitForVolume } from './data-volumes.js'
+import { type LocalSource, scanSource } from './local-source.js'
 import { versionPermissions } from './sent-form.js'
 import { ownerOf, type PathOwner } from './tree-archive.js'
 
@@ -21,8 +23,10 @@ export async function uploadSource(deploy: DeployContext, scanned: ScannedSource
   const { Source: volume, Version: version, Action: action } = plan
   const { source } = scanned
   const isEmpty = action === 'empty'
-  // An empty volume needs nothing of its path, which may be unreadable.
-  const local = isEmpty ? null : scanned.local
+  const local = await sentPart(deploy, scanned, plan)
+  const named = (...actions: PartPlan['Action'][]): string[] =>
+    (plan.Parts ?? []).flatMap(({ Name, Action }) => (actions.includes(Action) ? Name : []))
+  const replaces = scanned.json.Replaces
   const { Contents, Hostname } = await waitForVolume(deploy, volume)
   if (local && local.diskBytes > Contents.FreeBytes)
     throw new Exit(
@@ -36,23 +40,47 @@ export async function uploadSource(deploy: DeployContext, scanned: ScannedSource
     const stream = addAbortSignal(deploy.signal, Readable.from(archive, { objectMode: false }))
     const path = `${sourcePath(volume)}/${version}`
     try {
-      await deploy.api.put(path, { stream, query: { replaces: action === 'replace' } })
+      await deploy.api.put(path, { stream, query: { replaces: replaces || action === 'parts' } })
     } catch (error) {
       throw stream.errored ?? error
     } finally {
       stream.destroy()
     }
-    const body: VersionInfo = {
+    const body: VersionInfo & VersionParts = {
       Origin: scanned.local?.origin ?? '',
       LocalFingerprint: scanned.local?.fingerprint ?? '',
       Permissions: scanned.local ? versionPermissions(scanned.local) : '',
-      Digest: (await local?.digest()) ?? '',
+      Digest: (!isEmpty && (await local?.digest())) || '',
       FileName: source.fileName ?? '',
       IsData: isEmpty,
-      Replaces: action === 'replace',
+      Replaces: replaces,
+      Parts: named('send', 'empty_file', 'empty_directory'),
+      RemovedParts: named('remove'),
     }
     await deploy.api.post(`${path}/commit`, { body })
   })
+}
+
+/** What is sent of a path: all of it, the planned parts, or for an empty start the followed paths. */
+async function sentPart(
+  { context, signal }: DeployContext,
+  { source, local, json }: ScannedSource,
+  { Action, Parts = [] }: PathPlan,
+): Promise<LocalSource | null> {
+  const scan = (limits: Pick<Tree, 'only' | 'mountPoints'>): Promise<LocalSource> =>
+    scanSource({ ...source, ...limits }, { projectDirectory: context.projectFiles().directory, signal })
+  if (Action === 'parts') {
+    const sent = Parts.filter((part) => part.Action !== 'remove')
+    const emptied = sent.filter((part) => part.Action !== 'send')
+    return scan({
+      only: sent.map(({ Name }) => Name),
+      mountPoints: emptied.map((part) => ({ name: part.Name, isFile: part.Action === 'empty_file' })),
+    })
+  }
+  if (Action !== 'empty') return local
+  // Otherwise an empty volume needs nothing of its path, which may be unreadable.
+  const only = json.Followed.flatMap(({ Name, Exists }) => (Exists && (Name || !json.Replaces) ? Name : []))
+  return only.length > 0 ? scan({ only }) : null
 }
 
 /** An archive with an empty file or directory that has the source's owner and mode. */

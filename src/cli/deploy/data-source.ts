@@ -12,6 +12,7 @@ import type { DataSource, DeployContext } from './contract.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
 import { type LocalSource, resolveSource, scanSource, Unreadable } from './local-source.js'
 import { comparedPermissions, sentForm } from './sent-form.js'
+import { describeParts, type PartRequests } from './source-parts.js'
 
 /** A scanned local path. */
 export interface LocalData extends LocalSource, CheckoutOrigin {
@@ -40,12 +41,16 @@ export async function describeSource(
     source,
     replaces,
     isMounted,
-  }: { readonly source: DataSource; readonly replaces: boolean; readonly isMounted: boolean },
+    ...requests
+  }: { readonly source: DataSource; readonly replaces: boolean; readonly isMounted: boolean } & PartRequests,
 ): Promise<ScannedSource> {
   const Volume = project.volumes[source.volumeKey]!.name!
   let error = ''
-  const scanned = await scanLocal(deploy, project, source).catch((caught: unknown) => {
+  const isEmptied = replaces && deploy.flags.data === 'empty'
+  const scan = async (): Promise<LocalData | null> => (source.path === '' ? null : scanLocal(deploy, project, source))
+  const scanned = await scan().catch((caught: unknown) => {
     // The plan decides whether the path is needed.
+    if (isEmptied && caught instanceof Exit) return null
     if (replaces || !(caught instanceof Exit)) throw caught
     const { data, allowMissing } = deploy.flags
     if (!(caught instanceof Unreadable)) error = caught.message
@@ -54,10 +59,14 @@ export async function describeSource(
       error = `${caught.message}. A new volume can start without it: use --data empty`
     return null
   })
-  if (replaces && !scanned?.exists)
-    throw new Exit(1, `--replace ${source.displayPath}: the path does not exist: create it, or leave out the flag`)
+  if (replaces && !isEmptied && !scanned?.exists)
+    throw new Exit(
+      1,
+      `--replace ${source.displayPath}: the path does not exist: create it, or leave out the flag. To start it empty, add --data empty`,
+    )
   // The plan also explains why the home cannot be asked.
-  const status = scanned && (await sourceStatus(deploy, Volume).catch(() => null))
+  const hasRequests = requests.replaced.length + requests.followed.length > 0
+  const status = scanned || hasRequests ? await sourceStatus(deploy, Volume, true).catch(() => null) : null
   const contents = status?.Contents
   const version = contents?.Version ?? null
   const local = scanned && (await sentForm(scanned, version))
@@ -88,6 +97,13 @@ export async function describeSource(
     MissingFile: (local?.exists && contents?.Paths.find((path) => !local.has(path) && !isDesktopFile(path))) || '',
     Replaces: replaces,
     IsSent: false,
+    ...(source.path === '' || !(scanned || hasRequests)
+      ? { Parts: [], Followed: [], HasFileList: false }
+      : await describeParts(deploy, project, {
+          ...{ source, ...requests, sent: contents?.Sent },
+          mayHaveOtherChanges:
+            !replaces && contents?.State !== 'empty' && local?.fingerprint !== version?.LocalFingerprint,
+        })),
   }
   return { source, local: scanned, json, isNew }
 }

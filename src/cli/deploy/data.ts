@@ -12,6 +12,7 @@ import type { DataSource, DeployContext } from './contract.js'
 import { uploadSource } from './data-copy.js'
 import type { ScannedSource } from './data-source.js'
 import { createVolumes, waitForVolume } from './data-volumes.js'
+import { onImportNode } from './imports.js'
 import { resolveSource } from './local-source.js'
 import { findLocalWriter } from './local-writers.js'
 
@@ -59,7 +60,10 @@ export function withVersion(project: Project, source: DataSource, { Version, Fil
 export function checkLocalWriters(project: Project, sources: readonly ScannedSource[], plan: PlanJson): void {
   for (const { source, json } of sources) {
     const isCopied = ['copy', 'replace'].includes(pathPlanOf(plan, json.Volume).Action)
-    const writer = isCopied && findLocalWriter(resolveSource(source, project.directory))
+    const isDirectorySent = json.Parts.some(
+      ({ Reason, Digest, SizeBytes }) => Reason === 'replace' && !Digest && SizeBytes > 0,
+    )
+    const writer = (isCopied || isDirectorySent) && findLocalWriter(resolveSource(source, project.directory))
     if (writer)
       throw new Exit(
         1,
@@ -99,7 +103,12 @@ export async function sendSources(
   plan: PlanJson,
 ): Promise<ScannedSource[]> {
   const uploads = sources.filter(({ json }) => plan.Uploads.some(({ Path }) => Path === json.Path))
-  if (uploads.length > 0 || plan.Takeover) await createVolumes(deploy, project, plan.Takeover?.HomeNodeID ?? '')
+  const imports = plan.Imports.filter(({ NodeID }) => NodeID !== '')
+  const create = (placed: Project): Promise<void> => createVolumes(deploy, placed, plan.Takeover?.HomeNodeID ?? '')
+  // The data stays on its host, unless that cannot be the home.
+  if (imports[0]) await create(onImportNode(project, imports[0])).catch(() => create(project))
+  else if (uploads.length > 0 || plan.Takeover) await create(project)
+  for (const { Volume } of imports) await waitForVolume(deploy, Volume)
   for (const { Volume } of plan.Takeover?.Copies ?? []) await waitForVolume(deploy, Volume)
   for (const scanned of uploads) await uploadSource(deploy, scanned, pathPlanOf(plan, scanned.json.Volume))
   return sources.map((scanned) =>

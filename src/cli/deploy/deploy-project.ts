@@ -150,8 +150,10 @@ function checkoutOf(
   const { project, sources, files } = mounts.classified
   const last = definition.record?.Manifest
   const lastFiles = last ? [...last.Files, ...last.EnvFiles, ...last.OtherFiles, SHOAL_FILE] : []
+  const followed = mounts.sources.flatMap(({ json }) => json.Followed.map(({ Path }) => Path))
   const missingName = (given: string): string =>
     findPath(project, [...sources, ...files], given)?.displayPath ??
+    followed.find((path) => namesPath(context, [given], resolve(project.directory, path))) ??
     lastFiles.find((file) => namesPath(context, [given], resolve(project.directory, file))) ??
     given
   const volumeName = (given: string): string =>

@@ -22,11 +22,18 @@ export function registerDeploy(parent: Command, cli: Cli): void {
   deployFlags(projectFlags(deploy))
     .option('--allow-missing <path>', 'deploy without a file or path that the last deploy had', collect)
     .option('--build', 'also build the images that a registry has')
-    .option('--data <mode>', 'start new volumes as a "copy" of their local paths, or "empty"')
+    .option(
+      '--data <mode>',
+      'start new volumes, and the paths of --replace, as a "copy" of their local paths, or "empty"',
+    )
     .option('--json', 'with --dry-run: print the plan as JSON')
     .option('--no-build', 'do not build any image')
     .option('--no-rollback', 'keep the services of a failed deploy, for their logs')
-    .option('--replace <path>', "replace the cluster's data with this local path, and keep a former copy", collect)
+    .option(
+      '--replace <path>',
+      "replace the cluster's file or directory with this local one, and keep a former copy",
+      collect,
+    )
     .option(
       '--take-over <path>',
       'replace the cluster\'s data of this path or volume with that of "compose up"',

@@ -190,7 +190,7 @@ const shownPath = (path: string, source: SourcePath): string =>
   isWithin(path, source.path) ? source.displayPath + path.slice(source.path.length) : source.displayPath
 
 /** Converts an error of the file system to a message with the path and the remedy. Other errors stay as they are. */
-function readError(error: unknown, source: SourcePath): unknown {
+export function readError(error: unknown, source: SourcePath): unknown {
   const { code, syscall, path = source.path } = error as NodeJS.ErrnoException
   const shown = shownPath(path, source)
   if (error instanceof TreeChangedError || code === 'ENOENT')

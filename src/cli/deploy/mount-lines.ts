@@ -1,8 +1,11 @@
 // The plan's line for each mount: what it becomes, where, and whether it is protected. Pure.
+
 import { basename } from 'node:path'
 import type { PlanJson } from '../../common/api/project-plan.js'
+import { isSystemMount } from '../../common/rules/mount-paths.js'
 import { labelledGroup } from '../../common/rules/volume-group.js'
 import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
+import { shellWord } from '../../common/shell-word.js'
 import type { Mount, Project } from '../../compose/index.js'
 import { type ClassifiedMount, HOME_LABEL, isPlainVolume } from './classify-mounts.js'
 import type { DeployedStack } from './deployed-stack.js'
@@ -28,7 +31,7 @@ function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: 
     case 'anonymous':
       return 'a new volume for each task, since the service has several'
     case 'host':
-      return `path on ${plan.pinned.get(service)!.hostname}, where the service stays; nothing backs it up: use a relative path to make it a volume${mount.bind?.selinux ? '; with SELinux, label it yourself with chcon' : ''}`
+      return `path on ${plan.pinned.get(service)!.hostname}, where the service stays; nothing backs it up${importRemedy(shownSource)}${mount.bind?.selinux ? '; with SELinux, label it yourself with chcon' : ''}`
     case 'system':
       return /^(docker|shoal)\.sock$/.test(basename(shownSource))
         ? "each node's own socket, which shows only that node's containers"
@@ -37,6 +40,10 @@ function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: 
       return `${mount.type}, on any node`
   }
 }
+
+/** The end of a message about a path of one host. A directory in /tmp has no data to protect. */
+export const importRemedy = (path: string): string =>
+  isSystemMount(path) ? '' : `: to make it a volume, run "shoal protect --import ${shellWord(path)}"`
 
 function describeVolume(mount: Mount, { project, deployed }: MountPlan): string {
   const volume = project.volumes[mount.source!] ?? {}

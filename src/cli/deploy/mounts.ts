@@ -9,19 +9,22 @@ import type { Api } from '../api.js'
 import type { ImageResolver } from '../stack/images.js'
 import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, classifyMounts } from './classify-mounts.js'
-import type { DeployContext } from './contract.js'
-import { findSource, pathPlanOf, withVersion } from './data.js'
+import type { DataSource, DeployContext } from './contract.js'
+import { pathPlanOf, withVersion } from './data.js'
 import { describeSource, type ScannedSource } from './data-source.js'
 import { type DeployedStack, fetchDeployedStack } from './deployed-stack.js'
 import { withExternalVolumes } from './external-volumes.js'
 import { colocatedPaths, pinnedNodes, withPinnedNodes } from './host-paths.js'
 import { deployedAnonymousVolumes, fetchImageVolumes } from './image-volumes.js'
+import { describeImports, withImportedFiles } from './imports.js'
 import { withPathUsers } from './local-owners.js'
 import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
 import { describeProjectFiles, type ScannedFiles, withFileVersions } from './project-files.js'
 import { checkedProtectionLabels, withProtection } from './protection.js'
+import { emptiedVolume, followedParts, replacedPaths, withDeployedVersions } from './replaced-paths.js'
 import { serviceUsers } from './service-users.js'
+import type { SourcePart } from './source-parts.js'
 import { withTakeoverHostnames } from './takeover-hostnames.js'
 
 /** A project's mounts, with what the local paths contain. */
@@ -47,15 +50,18 @@ export async function scanMounts(
   )
   const mounted = deployed.services.flatMap(({ Spec }) => mountsOfSpec(Spec, 'volume')).map(({ Source }) => Source)
   const { project } = classified
-  const replaced = (deploy.flags.replace ?? []).map((path) =>
-    findSource(project, classified.sources, '--replace', path),
-  )
+  const replaced = replacedPaths(deploy, classified, deployed)
+  const followed = followedParts(classified, deploy.context.warn)
+  const namesIn = (source: DataSource, parts: readonly SourcePart[]): string[] =>
+    parts.flatMap((part) => (part.source === source ? part.name : []))
   const files = await describeProjectFiles(deploy, classified)
   const sources = await Promise.all(
-    classified.sources.map((source) =>
+    [...classified.sources, ...replaced.volumes.map((key) => emptiedVolume(project, key))].map((source) =>
       describeSource(deploy, project, {
         source,
-        replaces: replaced.includes(source),
+        replaces: source.path === '' || namesIn(source, replaced.parts).includes(''),
+        replaced: namesIn(source, replaced.parts).filter(Boolean),
+        followed: namesIn(source, followed),
         isMounted: mounted.includes(project.volumes[source.volumeKey]!.name),
       }),
     ),
@@ -67,7 +73,7 @@ export async function scanMounts(
 export function describeMounts(
   { classified, files, sources }: ScannedMounts,
   nameOf: (service: string) => string,
-): Pick<CheckoutJson, 'VolumeLabels' | 'Services' | 'Volumes' | 'Sources' | 'Files' | 'HostPaths'> {
+): Pick<CheckoutJson, 'VolumeLabels' | 'Services' | 'Volumes' | 'Sources' | 'Files' | 'HostPaths' | 'Imports'> {
   const { project } = classified
   return {
     VolumeLabels: checkedProtectionLabels(project),
@@ -87,12 +93,16 @@ export function describeMounts(
     Sources: sources.map(({ json }) => json),
     Files: files.map(({ json }) => json),
     HostPaths: colocatedPaths(classified, nameOf),
+    Imports: describeImports(classified),
   }
 }
 
 /** The project with the nodes, labels and versions of a plan. */
-export function withPlan({ classified, files, sources }: ScannedMounts, plan: PlanJson): Project {
-  const pinned = withPinnedNodes(classified.project, pinnedNodes(classified, plan.HostPaths))
+export function withPlan({ classified, deployed, files, sources }: ScannedMounts, plan: PlanJson): Project {
+  const pinned = withPinnedNodes(
+    withDeployedVersions(withImportedFiles(classified.project, plan.Imports), deployed),
+    pinnedNodes(classified, plan.HostPaths),
+  )
   const labelled = sources.reduce(
     (project, { source, json }) => withVersion(project, source, pathPlanOf(plan, json.Volume)),
     withProtection(pinned, plan.PendingLabels),

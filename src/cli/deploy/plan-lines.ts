@@ -9,16 +9,19 @@ const DOWNTIME_MS = 2000
 const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
 /** The lines about data, and about what is kept. */
-export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJson): string[] {
+export function planLines({ Takeover, Paths, Imports, Restart, Conversions, Kept }: PlanJson): string[] {
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
-  const anonymous = (Takeover?.Copies ?? []).filter(({ Volume }) => !volumes.some(({ Source }) => Source === Volume))
+  const anonymous = (Takeover?.Copies ?? []).filter(
+    ({ Volume }) =>
+      !volumes.some(({ Source }) => Source === Volume) && !Imports.some((other) => other.Volume === Volume),
+  )
   return [
     ...(Takeover
       ? [
           `Takeover from "compose up" on ${Takeover.Hostname}: replace ${Takeover.Containers.join(', ')}, and keep their data`,
         ]
       : []),
-    ...volumes.map(({ Path, Message }) => `Data ${Path}: ${Message}`),
+    ...[...volumes, ...Imports].map(({ Path, Message }) => `Data ${Path}: ${Message}`),
     ...anonymous.map(({ Volume, From }) => `Data ${Volume}: copy ${From}`),
     ...Kept.map(({ Message }) => `Keep ${Message}`),
     ...(Restart

@@ -1,4 +1,5 @@
 // The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
+
 import { LABELS } from '../../common/rules/label-table.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
 import { volumeSizeBytes } from '../../common/rules/volume-size.js'
@@ -7,6 +8,7 @@ import { didYouMean } from '../../common/suggest.js'
 import { isMapping, type Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { isProjectData } from './data-group.js'
+import { FOLLOW_PATHS, IMPORT_PATHS } from './path-settings.js'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -22,8 +24,9 @@ export function protectionLabels(project: Project): Labels {
   const mistake = (path: readonly string[], text: string): Exit => new Exit(1, project.withLocation(path, text))
   const settings = project.extensions[extension] ?? {}
   if (!isMapping(settings)) throw mistake([extension], `must be a mapping with the key ${key}`)
-  const unknown = Object.keys(settings).find((other) => other !== key)
-  if (unknown !== undefined) throw mistake([extension, unknown], `unknown key: use ${key}`)
+  const unknown = Object.keys(settings).find((other) => ![key, FOLLOW_PATHS, IMPORT_PATHS].includes(other))
+  if (unknown !== undefined)
+    throw mistake([extension, unknown], `unknown key: use ${key}, ${FOLLOW_PATHS} or ${IMPORT_PATHS}`)
   const given = settings[key] ?? {}
   if (!isMapping(given)) throw mistake(VOLUME_LABELS_PATH, 'must be a mapping, such as { shoal.size: 10G }')
   const entries = Object.entries(given).map(([name, value]) => {

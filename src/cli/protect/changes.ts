@@ -22,6 +22,8 @@ export interface ProtectFlags {
   readonly hold?: string
   readonly backup?: string
   readonly dump?: readonly string[]
+  readonly follow?: readonly string[]
+  readonly import?: readonly string[]
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
   readonly size?: string

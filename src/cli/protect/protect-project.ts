@@ -1,4 +1,5 @@
 // The steps of `shoal protect`, in their order. It changes only compose.shoal.yaml.
+
 import { existsSync } from 'node:fs'
 import { relative } from 'node:path'
 import { readFileText } from '../../common/file-text.js'
@@ -14,6 +15,7 @@ import type { Classification } from '../deploy/classify-mounts.js'
 import { dataGroupName } from '../deploy/data-group.js'
 import { loadDeployedProject, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
 import { classifyProject } from '../deploy/mounts.js'
+import { EXTENSION } from '../deploy/path-settings.js'
 import { BACKUP_LABEL, type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
 import { withStorableFiles } from '../deploy/secrets-configs.js'
 import { writeOutputFile } from '../output-file.js'
@@ -23,6 +25,7 @@ import { measureData } from './data-size.js'
 import { dumpChanges } from './dumps.js'
 import { healthChanges } from './health.js'
 import { changedHolds, holdEdits } from './holds.js'
+import { pathChanges } from './paths.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
@@ -38,16 +41,23 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     throw new Exit(1, 'nothing to add: give --domain, --backup or --standby, or run the command on a terminal')
   const health = healthChanges(declared, flags)
   const api = await context.api()
-  const classified = await classifyProject(
-    api,
-    translateProject(withStorableFiles(withSeccompProfiles(declared))).project,
-  )
+  const translated = translateProject(withStorableFiles(withSeccompProfiles(declared))).project
+  const present = await classifyProject(api, translated)
+  const paths = pathChanges(present, flags)
+  const classified = flags.import
+    ? await classifyProject(api, { ...translated, extensions: paths.extensions })
+    : present
   const dumps = dumpChanges(declared, classified.project, flags.dump)
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
   const holds = changedHolds(declared, protection.routes, flags.hold)
-  const summary = [...summaryLines(classified, { ...protection, holds }), ...dumps.lines, ...health.lines]
+  const summary = [
+    ...summaryLines(classified, { ...protection, holds }),
+    ...paths.lines,
+    ...dumps.lines,
+    ...health.lines,
+  ]
   const missing = await missingPrerequisites(api, classified.project, protection)
 
   const before = existsSync(path) ? readFileText(path) : ''
@@ -56,7 +66,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...holdEdits(declared, holds),
     ...health.edits,
     ...dumps.edits,
-    ...volumeEdits(declared, protection, before),
+    ...inOwnExtension(declared, before, [...volumeEdits(declared, protection), ...paths.edits]),
   ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
@@ -83,7 +93,7 @@ const hasSettings = ({
   ...flags
 }: ProtectFlags): boolean =>
   [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined) ||
-  Boolean(flags.dump ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
+  Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
@@ -134,7 +144,7 @@ async function withSize(
   if (dataBytes !== null) return apply(proposal)
   throw new Exit(
     1,
-    'cannot measure the data, since its host does not answer or a local path is unreadable: give --size, at least three times the data',
+    'cannot measure the data, since its host does not answer or a local path is unreadable, or a path is not imported yet: give --size, at least three times the data',
   )
 }
 
@@ -147,12 +157,16 @@ function routeEdits(project: Project, { routes }: Protection): LabelEdit[] {
 }
 
 /** The edits of the labels that differ. The others keep their text, which may have variables. */
-function volumeEdits(project: Project, { labels }: Protection, text: string): LabelEdit[] {
+function volumeEdits(project: Project, { labels }: Protection): LabelEdit[] {
   const current = protectionLabels(project)
   const changed = Object.keys({ ...current, ...labels }).filter((label) => labels[label] !== current[label])
-  const [extension] = VOLUME_LABELS_PATH
-  // Compose replaces an extension as a whole, so a second one would drop the labels of the first.
-  if (changed.length > 0 && Object.keys(current).length > 0 && !text.includes(extension))
-    throw new Exit(1, project.withLocation([extension], `move it to ${SHOAL_FILE}, or edit it here`))
   return changed.map((label) => ({ path: VOLUME_LABELS_PATH, label, value: labels[label] ?? null }))
+}
+
+/** Returns edits of x-shoal. @throws Exit if another file has it: Compose replaces an extension as a whole */
+function inOwnExtension(project: Project, text: string, edits: readonly LabelEdit[]): readonly LabelEdit[] {
+  const hasSettings = Object.values(project.extensions[EXTENSION] ?? {}).some((v) => Object.keys(v ?? {}).length > 0)
+  if (edits.length > 0 && hasSettings && !text.includes(EXTENSION))
+    throw new Exit(1, project.withLocation([EXTENSION], `move it to ${SHOAL_FILE}, or edit it here`))
+  return edits
 }

@@ -18,8 +18,8 @@ export interface LabelEdit {
   /** The keys that lead to the labels. */
   readonly path: readonly string[]
   readonly label: string
-  /** Null removes the label. */
-  readonly value: string | null
+  /** Null removes the label. An array is added to the list that the key has. */
+  readonly value: string | readonly string[] | null
 }
 
 const HEADER = ' `shoal deploy` reads this file last. Edit it, or run `shoal protect`; keep it in version control.'
@@ -49,6 +49,12 @@ function applyEdit(document: Document, edit: LabelEdit): void {
     if (existing === undefined) throw cannotEdit(edit, 'it comes from another file or a YAML anchor')
     labels.delete(isSeq(labels) ? labels.items.indexOf(existing) : label)
     removeEmpty(document, path)
+    return
+  }
+  if (typeof value !== 'string') {
+    if (isAlias(existing) || (isSeq(existing) && existing.anchor)) throw cannotEdit(edit, 'it uses a YAML anchor')
+    if (!isSeq(existing)) labels.set(label, document.createNode([]))
+    for (const item of value) (labels.get(label) as YAMLSeq).add(document.createNode(item.replaceAll('$', () => '$$')))
     return
   }
   const text = (isSeq(labels) ? `${label}=${value}` : value).replaceAll('$', () => '$$')
@@ -87,6 +93,7 @@ function removeEmpty(document: Document, path: readonly string[]): void {
 }
 
 function cannotEdit({ path, label, value }: LabelEdit, cause: string): Exit {
-  const change = value === null ? `remove ${label} from` : `set ${label} to "${value}" in`
+  const added = typeof value === 'string' ? `set ${label} to "${value}" in` : `add ${value?.join(', ')} to ${label} in`
+  const change = value === null ? `remove ${label} from` : added
   return new Exit(1, `cannot update ${SHOAL_FILE}, since ${cause}: ${change} ${path.join('.')} by hand`)
 }

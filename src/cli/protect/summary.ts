@@ -1,4 +1,5 @@
 // What `shoal protect` says about a project's protection. Pure.
+
 import { parseRoute } from '../../common/rules/domain-route.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
 import { fenceObstacle } from '../../common/rules/volume-failover.js'
@@ -16,6 +17,7 @@ import type { Port, Project } from '../../compose/index.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { SHOAL_FILE } from '../deploy/load.js'
+import { importRemedy } from '../deploy/mount-lines.js'
 import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
 import { containerPorts, KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
 
@@ -119,8 +121,7 @@ function portText(port: Port): string {
 function unprotectedData({ project, mounts }: Classification): string[] {
   const warnings = mounts.flatMap(({ kind, shownSource, mount }) => {
     if (mount.read_only) return []
-    if (kind === 'host')
-      return `${shownSource} is a path of one host, and is not protected: use a relative path to make it a volume`
+    if (kind === 'host') return `${shownSource} is a path of one host, and is not protected${importRemedy(shownSource)}`
     if (kind !== 'volume' || isProjectData(project.volumes[mount.source!] ?? {})) return []
     return `these settings do not apply to volume ${shownSource}, which is outside the project's group: only its own labels count`
   })

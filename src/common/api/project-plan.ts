@@ -30,6 +30,7 @@ export interface CheckoutJson {
   readonly Sources: readonly CheckoutSource[]
   readonly Files: readonly CheckoutFiles[]
   readonly HostPaths: readonly CheckoutHostPaths[]
+  readonly Imports: readonly CheckoutImport[]
   /** The IDs of the removals that the user has seen. A deployment with any other is refused. */
   readonly AcceptedRemovals: readonly string[]
 }
@@ -80,6 +81,43 @@ export interface CheckoutSource extends LocalPathJson {
   readonly Replaces: boolean
   /** Whether the new version has been uploaded. */
   readonly IsSent: boolean
+  readonly Parts: readonly CheckoutPart[]
+  readonly Followed: readonly CheckoutFollowed[]
+  /** Whether the home knows all files that were sent, so that `Parts` has the changed ones. */
+  readonly HasFileList: boolean
+}
+
+/** A path below a writable one that `--replace` names, or a file that differs from the one that was sent. */
+export interface CheckoutPart {
+  /** Relative to the writable path. */
+  readonly Name: string
+  /** `follow`: it is in a followed path. `changed`: it is in none; only the first of those are listed. */
+  readonly Reason: 'replace' | 'follow' | 'changed'
+  /** The `fileDigest` here, and when it was sent; "" if it is or was no file. */
+  readonly Digest: string
+  readonly SentDigest: string
+  readonly IsRemoved: boolean
+  readonly SizeBytes: number
+}
+
+/** A path of x-shoal.follow_paths, and what was sent of it. */
+export interface CheckoutFollowed extends LocalPathJson {
+  /** Relative to the writable path; "" for all of it. */
+  readonly Name: string
+  readonly SentBytes: number
+  readonly SentCount: number
+}
+
+/** A path of x-shoal.import_paths that a service mounts. */
+export interface CheckoutImport {
+  readonly Path: string
+  readonly Volume: string
+}
+
+/** What a node has at an absolute path. */
+export interface HostPathJson {
+  readonly Kind: 'directory' | 'file' | 'other' | 'missing'
+  readonly SizeBytes: number
 }
 
 /** A read-only path. */
@@ -98,7 +136,7 @@ export interface CheckoutHostPaths {
 }
 
 /** The parts of a project's deployment. Each can occur once. */
-export const PHASES = ['takeover', 'convert', 'services', 'cleanup', 'standby', 'images', 'undo'] as const
+export const PHASES = ['takeover', 'convert', 'import', 'services', 'cleanup', 'standby', 'images', 'undo'] as const
 export type PhaseName = (typeof PHASES)[number]
 /** In the order of `PhaseState` in proto/projects.proto. */
 export const PHASE_STATES = ['pending', 'running', 'succeeded', 'failed', 'skipped'] as const
@@ -152,10 +190,26 @@ export interface PathPlan {
   /** The volume, or the repository of the project files. */
   readonly Source: string
   /** All but `keep` and `take_over` need an upload. */
-  readonly Action: 'keep' | 'copy' | 'update' | 'replace' | 'empty' | 'take_over'
+  readonly Action: 'keep' | 'copy' | 'update' | 'replace' | 'empty' | 'parts' | 'take_over'
   /** The value of the label shoal.source, or the image. "" for project files that have not been sent. */
   readonly Version: string
   readonly FileName: string
+  readonly Message: string
+  /** Of the action `parts`: the relative paths that change. Nothing else in the volume does. */
+  readonly Parts?: readonly PartPlan[]
+}
+
+export interface PartPlan {
+  readonly Name: string
+  readonly Action: 'send' | 'remove' | 'empty_file' | 'empty_directory'
+}
+
+/** What a deploy does with an imported path. */
+export interface ImportPlan extends CheckoutImport {
+  /** "" for a directory. */
+  readonly FileName: string
+  /** The node from which the phase "import" copies it; "" if it does not. */
+  readonly NodeID: string
   readonly Message: string
 }
 
@@ -199,6 +253,7 @@ export interface PlanJson {
   readonly Paths: readonly PathPlan[]
   readonly Uploads: readonly Upload[]
   readonly HostPaths: readonly HostPathsPlan[]
+  readonly Imports: readonly ImportPlan[]
   /** The keys of x-shoal.volume_labels that wait for more hosts. */
   readonly PendingLabels: readonly string[]
   readonly Takeover: TakeoverPlan | null

@@ -445,6 +445,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     usage: { default: '`none`', example: 'host' },
     values: ['host', 'none'],
   },
+  'shoal.host-path': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning:
+      'The [imported path](project-mounts.md#importing-a-path) that the volume stands for. `shoal deploy` sets it',
+  },
   'shoal.path': {
     places: ['volume'],
     role: 'deployer',

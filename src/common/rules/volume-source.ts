@@ -27,6 +27,19 @@ export interface VersionInfo {
   readonly Replaces: boolean
 }
 
+/** The relative paths that a version replaces, and those that it removes. With neither, it replaces the whole volume. */
+export interface VersionParts {
+  readonly Parts: readonly string[]
+  readonly RemovedParts: readonly string[]
+}
+
+/** The files that checkouts have sent to a volume: relative paths, each with its `fileDigest`. */
+export interface SentFiles {
+  readonly Files: readonly (readonly [name: string, digest: string])[]
+  /** Whether a file that is not listed was never sent. */
+  readonly IsComplete: boolean
+}
+
 /** The record of a version, which is stored on its root directory. */
 export interface SourceVersion extends VersionInfo {
   readonly ID: string
@@ -38,6 +51,12 @@ export interface SourceVersion extends VersionInfo {
   readonly HasFormerCopy?: boolean
   /** Of a stored version that is data: the version that has replaced it. */
   readonly ReplacedBy?: string
+  /** It has replaced parts that a container had written, which are now a retired copy. */
+  readonly HasFormerFiles?: boolean
+  /** It has emptied the volume. It does not follow the project, but a rollback can replace it until a container writes. */
+  readonly IsEmptied?: boolean
+  /** The stored parts that are being installed, and what has to be known to complete that after a crash. */
+  readonly Installing?: { readonly Name: string; readonly WasUnchanged: boolean; readonly HasFormerFiles: boolean }
 }
 
 /** What a node knows about the contents of a volume. */
@@ -52,6 +71,8 @@ export interface SourceContents {
   readonly OnlyFile: string
   /** The space that an upload may take. */
   readonly FreeBytes: number
+  /** Only with `?files=true`, and from 0.6.0 on. */
+  readonly Sent?: SentFiles
 }
 
 /** The response of `GET /shoal/volumes/NAME/source`. */

@@ -27,6 +27,7 @@ import { hasLocalData, volumeUseOf } from '../volume-model/uses.js'
 import { reason } from './baseline.js'
 import type { DryRun } from './dry-run.js'
 import { type Failure, failoverWaitMs } from './failure.js'
+import { importRemedy } from './placement-reasons.js'
 
 const FAILOVER_LABELS = `the labels ${SIZE_LABEL}, ${STANDBY_LABEL} and ${MAX_LOSS_LABEL}`
 
@@ -105,7 +106,7 @@ export function dataLeftBehind({ view, index, lost }: Failure, task: Task): Reas
       return reason(
         'bind_mount',
         `it writes to the bind mount ${mount.source}, whose data stays on ${host}`,
-        `use a volume with ${FAILOVER_LABELS}, or one of type nfs for shared storage`,
+        importRemedy(task) ?? `use a volume with ${FAILOVER_LABELS}, or one of type nfs for shared storage`,
       )
     const name = volumeUseOf(mount, task)?.name ?? mount.source
     if (index.externalNodes(name).includes(node)) return []
@@ -141,7 +142,8 @@ export function missingSources(failure: Failure, { planner }: DryRun, task: Task
       ? reason(
           'bind_mount',
           `the source ${source} of a bind mount is not known to exist on ${lacking}`,
-          'use a config, or run a replica on each node that has the path and constrain the service to those',
+          importRemedy(task) ??
+            'use a config, or run a replica on each node that has the path and constrain the service to those',
         )
       : reason(
           'local_data',

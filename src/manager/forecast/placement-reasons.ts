@@ -1,6 +1,9 @@
 // Why a replacement gets no node or no address.
-import type { Task } from '#proto'
+import { MountType, type Task } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
+import { isOfProject } from '../../common/rules/listening.js'
+import { isSystemMount, isWithin } from '../../common/rules/mount-paths.js'
+import { shellWord } from '../../common/shell-word.js'
 import { nameOf } from '../ipam/networks.js'
 import { remedyFor } from '../ipam/problems.js'
 import { capacityOf, usedAbove } from '../ipam/usage.js'
@@ -25,6 +28,17 @@ const REMEDIES: Readonly<Record<string, string>> = {
 }
 const AFFINITY_REMEDY = 'change its labels shoal.placement.with and shoal.placement.avoid'
 
+/** The remedy for a project's task that absolute paths tie to one host; null for any other task. */
+export function importRemedy({ spec, slot }: Task): string | null {
+  const binds = (spec?.container?.mounts ?? []).filter(({ type }) => type === MountType.BIND)
+  const paths = [...new Set(binds.map(({ source }) => source))].filter((path) => !isSystemMount(path))
+  // The task of a global service has no slot.
+  if (!isOfProject(spec) || !slot || paths.length === 0) return null
+  const outermost = paths.filter((path) => !paths.some((other) => other !== path && isWithin(path, other)))
+  const flags = outermost.map((path) => `--import ${shellWord(path)}`).join(' ')
+  return `in the project, run \`shoal protect ${flags}\` and deploy, which copies the host's files into a volume`
+}
+
 /** The scheduler's message, with what the node that lacks the least would need. */
 export function placementReason({ planner, view }: DryRun, task: Task, message: string): Reason {
   const nodes = [...planner.nodes.values()]
@@ -41,7 +55,11 @@ export function placementReason({ planner, view }: DryRun, task: Task, message: 
   return reason(
     (['constraints', 'resources'] as const).find((kind) => filters.includes(kind)) ?? 'placement',
     `a new task would stay pending: ${isOwn ? message : message.split(': ')[0]}`,
-    [...new Set(filters.map((name) => REMEDIES[name] ?? AFFINITY_REMEDY))].join('; and '),
+    [
+      ...new Set(
+        filters.map((name) => (name === 'constraints' && importRemedy(task)) || (REMEDIES[name] ?? AFFINITY_REMEDY)),
+      ),
+    ].join('; and '),
   )
 }
 

@@ -1,8 +1,10 @@
 // What the parts of a project's plan share (docs/internals/projects.md, "The plan").
-import type { DeployRequest, ProjectManifest, ProjectRecord } from '#proto'
+
+import type { DeployRequest, Node, ProjectManifest, ProjectRecord } from '#proto'
 import type { ComposeHost } from '../../common/api/compose-host.js'
-import type { CheckoutJson, Kept, PlanWarning } from '../../common/api/project-plan.js'
+import type { CheckoutJson, HostPathJson, Kept, PlanWarning, Removal } from '../../common/api/project-plan.js'
 import { conflict, type ShoalError } from '../../common/index.js'
+import type { PartState } from '../../common/rules/source-files.js'
 import type { SourceStatus } from '../../common/rules/volume-source.js'
 import type { ReadView } from '../store/index.js'
 
@@ -14,6 +16,10 @@ export interface NodeFacts {
   readonly unreachable: readonly string[]
   /** By volume: its contents, or why its home cannot tell. */
   readonly sources: ReadonlyMap<string, SourceStatus | ShoalError>
+  /** By volume and relative path: what it has at the checkout's parts. A home before 0.6.0 is left out. */
+  readonly parts: ReadonlyMap<string, ReadonlyMap<string, PartState>>
+  /** By path: what the node has that an import would copy, or why it cannot tell. */
+  readonly hostPaths: ReadonlyMap<string, (HostPathJson & { readonly node: Node }) | ShoalError>
   /** By volume or group: the size of the data that a conversion copies. */
   readonly dataBytes: ReadonlyMap<string, number>
 }
@@ -36,6 +42,8 @@ export interface PlanContext extends PlanInput {
   readonly isDeployed: boolean
   readonly warnings: PlanWarning[]
   readonly kept: Kept[]
+  /** The data that the deploy replaces. The other removals follow from the services. */
+  readonly removals: Removal[]
 }
 
 /** The error of a plan that must not be carried out. */

@@ -1,10 +1,13 @@
 // Asks the nodes for what a plan needs to know.
-import { type DeployRequest, NodeState } from '#proto'
+
+import { type DeployRequest, type Node, NodeState } from '#proto'
 import type { ComposeHost, ComposeResources } from '../../common/api/compose-host.js'
-import type { CheckoutJson } from '../../common/api/project-plan.js'
+import type { CheckoutJson, CheckoutSource, HostPathJson } from '../../common/api/project-plan.js'
 import { conflict, ShoalError } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { type PartState, SOURCE_PARTS } from '../../common/rules/source-files.js'
 import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
-import { hostnameOf } from '../objects/index.js'
+import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
 import { isRestricted } from '../stack-policy/index.js'
 import { ownVolumeFilter, requireOwnVolume } from '../stack-policy/volumes.js'
 import { servicesOf } from '../stacks/steps.js'
@@ -13,7 +16,9 @@ import { lacksWantedVersion } from '../volume-model/sources.js'
 import { locateSource } from '../volumes/locate-source.js'
 import type { NodeFacts } from './contract.js'
 import { neededConversions } from './conversions.js'
-import { askNode, composePath, type NodeModules, sourcePath } from './nodes.js'
+import { authorizeImport, importNode, mountedForm } from './imports.js'
+import { askNode, composePath, hostPathRoute, type NodeModules, sourcePath } from './nodes.js'
+import { projectRecord } from './record.js'
 
 /** How long a node may take to list a project's containers, to measure a volume, and to compare one, in ms. */
 const LIST_TIMEOUT_MS = 10_000
@@ -45,7 +50,55 @@ export async function gatherFacts(modules: NodeModules, asked: FactsRequest): Pr
   if (hosts.composeHosts.some((host) => host.Containers.length > 0))
     for (const { Name, Group } of checkout.Volumes)
       if (Group && isOwn(Name) && !all.has(Name)) all.set(Name, await inspect(modules, view, Name))
-  return { ...hosts, sources: all, dataBytes }
+  const hostPaths = new Map<string, (HostPathJson & { node: Node }) | ShoalError>()
+  for (const wanted of checkout.Imports.filter((other) => mountedForm(view, stack, other) !== 'volume')) {
+    authorizeImport(view, caller, { stack, path: wanted.Path, volume: wanted.Volume })
+    all.set(wanted.Volume, await inspect(modules, view, wanted.Volume))
+    const find = (): Node =>
+      importNode({ view, stack, checkout, record: projectRecord(view, stack) }, wanted, hosts.composeHosts)
+    hostPaths.set(wanted.Path, await inspectHostPath(modules, wanted.Path, find).catch(ShoalError.from))
+  }
+  const parts = new Map<string, Map<string, PartState>>()
+  for (const local of checkout.Sources.filter(({ Volume }) => !(all.get(Volume) instanceof ShoalError))) {
+    const states = await describeParts(modules, view, local)
+    if (states) parts.set(local.Volume, states)
+  }
+  return { ...hosts, sources: all, parts, hostPaths, dataBytes }
+}
+
+async function inspectHostPath(
+  modules: NodeModules,
+  path: string,
+  find: () => Node,
+): Promise<HostPathJson & { node: Node }> {
+  const node = find()
+  const refuse = (why: string): Error =>
+    conflict('hostPathUnavailable', `cannot import ${path} from ${hostnameOf(node)}: ${why}`)
+  if (isLostNode(node)) throw refuse('it is down. Start that host')
+  if (!hasFeature(node, SOURCE_PARTS)) throw refuse(`upgrade it to ${versionNeededFor(SOURCE_PARTS)}`)
+  const request = { nodeId: node.id, path: hostPathRoute(path), timeoutMs: COMPARE_TIMEOUT_MS }
+  const found = await askNode<HostPathJson>(modules, request).catch(({ message }: Error) => {
+    throw refuse(message)
+  })
+  return { ...found, node }
+}
+
+/** Asks the home about the parts, and with `--replace` about the whole volume. Null if it is not asked. */
+async function describeParts(
+  modules: NodeModules,
+  view: ReadView,
+  { Volume, Parts, Replaces, IsSent }: CheckoutSource,
+): Promise<Map<string, PartState> | null> {
+  const names = Replaces ? [''] : Parts.map(({ Name }) => Name)
+  const node = names.length > 0 && !IsSent ? locateSource(view, Volume).node : null
+  if (!node || !hasFeature(node, SOURCE_PARTS)) return null
+  const request = { nodeId: node.id, path: `${sourcePath(Volume)}/parts`, timeoutMs: COMPARE_TIMEOUT_MS }
+  const answer = await askNode<{ Parts: PartState[] }>(modules, { ...request, body: { Parts: names } }).catch(
+    ({ message }: Error) => {
+      throw conflict('volumeUnavailable', `failed to read volume ${Volume} on ${hostnameOf(node)}: ${message}`)
+    },
+  )
+  return new Map(names.map((name, i) => [name, answer.Parts[i]!]))
 }
 
 async function findComposeHosts(

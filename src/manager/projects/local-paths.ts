@@ -11,6 +11,7 @@ import { absenceOf, keepPath } from './absence.js'
 import { type PlanContext, refusal } from './contract.js'
 import { mountsOf } from './record.js'
 import { type Decision, decide } from './source-decision.js'
+import { conflictWarning, partPlans, planParts, selectParts } from './source-parts.js'
 import type { HostCopy } from './takeover-mounts.js'
 
 /** A path in the plan, in the record, and as an upload. */
@@ -86,15 +87,18 @@ export function planSource(context: PlanContext, request: SourceRequest): Planne
   const sentBytes = status instanceof ShoalError ? 0 : (status.Contents?.Version?.SizeBytes ?? 0)
   const NeedsConfirmation =
     (Action === 'copy' || Action === 'update') && DiskBytes > SMALL_SOURCE_BYTES && sentBytes <= SMALL_SOURCE_BYTES
+  const sent = new Set(planned.Parts?.map(({ Name }) => Name))
+  const partBytes = request.local.Parts.reduce((sum, p) => sum + (sent.has(p.Name) ? p.SizeBytes : 0), 0)
+  const uploadBytes = Action === 'parts' ? partBytes : DiskBytes
   const contents = { sizeBytes: SizeBytes, fileCount: FileCount, digest: localDigest(request.local) }
   return {
     plan: { Path, Kind: 'volume', Source: Volume, ...planned },
     stored: ProjectPath.create({ path: Path, kind: 'volume', source: Volume, version, fileName, ...contents }),
-    upload: Action === 'keep' || Action === 'take_over' ? null : { Path, SizeBytes: DiskBytes, NeedsConfirmation },
+    upload: Action === 'keep' || Action === 'take_over' ? null : { Path, SizeBytes: uploadBytes, NeedsConfirmation },
   }
 }
 
-type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message'>
+type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message' | 'Parts'>
 
 const localDigest = ({ Digest, Fingerprint, Permissions, SizeBytes }: CheckoutSource): string =>
   `${(SizeBytes <= SMALL_SOURCE_BYTES && Digest) || Fingerprint} ${Permissions}`
@@ -103,7 +107,10 @@ const localDigest = ({ Digest, Fingerprint, Permissions, SizeBytes }: CheckoutSo
 function withoutHome(context: PlanContext, { local, steps }: SourceRequest, error: ShoalError): SourcePlan {
   const last = lastPath(context, local.Volume)
   const changed = steps.filter(({ action }) => action !== StepAction.STEP_KEEP).map(({ spec }) => spec)
-  const isNeeded = local.Replaces || mountsIn(changed).some(({ source }) => source === local.Volume)
+  const isNeeded =
+    local.Replaces ||
+    local.Parts.some(({ Reason }) => Reason === 'replace') ||
+    mountsIn(changed).some(({ source }) => source === local.Volume)
   const isUnchanged = !local.Exists || local.Error !== '' || last?.digest === localDigest(local)
   if (!context.isDeployed || !last || isNeeded || !isUnchanged) throw error
   context.warnings.push({ Code: 'volume_unavailable', Message: error.message })
@@ -115,6 +122,8 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
   const { Path, NewVersion, FileName } = local
   const hasFiles = (contents?.State ?? 'empty') !== 'empty'
   const former = hasFiles ? ", and keep the cluster's files as a former copy" : ''
+  if (from && local.Parts.some(({ Reason }) => Reason === 'replace'))
+    throw refusal(`the takeover copies all of ${from.description}: deploy first, and then replace a part of ${Path}`)
   if (from)
     return {
       Action: 'take_over',
@@ -128,26 +137,55 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
   const decision: Decision = local.Error
     ? { action: 'keep', reason: 'data' }
     : decide(local, contents, context.checkout)
+  // The local path cannot tell whether it is a file, if it is missing.
+  const storedName = contents?.Version?.FileName ?? (contents?.OnlyFile === basename(Path) ? contents.OnlyFile : '')
+  const isData = contents?.State === 'data'
+  const parts = hasFiles && storedName === FileName ? selectParts(context, local, decision) : []
+  if (decision.action === 'keep') noteKeptPath(context, local, { ...decision, isData, hasParts: parts.length > 0 })
+  if (parts.length > 0) {
+    const Message = planParts(context, { local, parts, status })
+    return { Action: 'parts', Version: NewVersion, FileName, Message, Parts: partPlans(context, local, parts) }
+  }
   if (decision.action !== 'keep') {
     const size = humanSize(local.DiskBytes, 3)
-    const messages = { empty: 'starts empty', update: `changed: copy ${size}, and restart the tasks that mount it` }
-    const Message = messages[decision.action as 'empty' | 'update'] ?? `copy ${size}${former}`
+    const replacedBytes = context.facts.parts.get(local.Volume)?.get('')?.SizeBytes
+    const replaced = former && replacedBytes !== undefined ? ` (${humanSize(replacedBytes, 3)})` : ''
+    if (isData && local.Replaces)
+      context.removals.push({
+        ID: `data/${local.Volume}/all`,
+        Kind: 'data',
+        Message: `all data of ${Path} on ${Hostname}${replaced}, of which a former copy is kept`,
+      })
+    const start = decision.action === 'empty' ? 'starts empty' : `copy ${size}`
+    const Message =
+      decision.action === 'update'
+        ? `changed: ${start}, and restart the tasks that mount it`
+        : start + former + replaced
     return { Action: decision.action, Version: NewVersion, FileName, Message }
   }
-  if (decision.absence) keepPath(context, local, decision.absence)
-  if (decision.conflict)
-    context.warnings.push({
-      Code: 'path_conflict',
-      Message: `${Path} ${decision.conflict}, so the cluster keeps its own. To send the local one: shoal deploy --replace ${Path}`,
-    })
   const isUnchanged = decision.reason === 'unchanged'
   const kept = hasFiles ? `keep the data on ${Hostname}` : 'starts empty, since the path does not exist'
   return {
     Action: 'keep',
     // Another label would restart the tasks.
     Version: (isUnchanged ? '' : status.WantedVersion) || contents?.Version?.ID || NO_VERSION,
-    // The local path cannot tell whether it is a file, if it is missing.
-    FileName: contents?.Version?.FileName ?? (contents?.OnlyFile === basename(Path) ? contents.OnlyFile : ''),
+    FileName: storedName,
     Message: isUnchanged ? 'unchanged' : kept,
   }
+}
+
+/** Says why local changes of a path are not sent. */
+function noteKeptPath(
+  context: PlanContext,
+  local: CheckoutSource,
+  { absence, conflict, isData, hasParts }: { absence?: string; conflict?: string; isData: boolean; hasParts: boolean },
+): void {
+  const { Path } = local
+  if (absence && !hasParts && !context.kept.some(({ Name }) => Name === Path)) keepPath(context, local, absence)
+  if (!conflict || (hasParts && !(isData && local.HasFileList))) return
+  // Without data, the volume has only what other checkouts have sent.
+  const Message = isData
+    ? conflictWarning(context, local)
+    : `${Path} ${conflict}, so the cluster keeps its own. To send the local one: shoal deploy --replace ${Path}`
+  if (Message) context.warnings.push({ Code: 'path_conflict', Message })
 }

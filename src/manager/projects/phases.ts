@@ -5,6 +5,7 @@ import {
   DeploymentState,
   type DeploymentStep,
   PhaseState,
+  type PlannedImport,
   StepAction,
   TakeoverState,
 } from '#proto'
@@ -104,7 +105,8 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
       return { ...phase, state: PHASE_SKIPPED, message: '' }
     return { ...phase, state: isSuccess ? PHASE_SUCCEEDED : PHASE_FAILED }
   })
-  const deployment = { ...ended, project: { ...ended.project, manifest: null, phases } }
+  const error = ended.error + (isRestored ? ended.project.imports.map(revertedImportLine).join('') : '')
+  const deployment = { ...ended, error, project: { ...ended.project, manifest: null, phases } }
   if (!needsUndo(tx, deployment)) return deployment
   const takeover = tx.get('projectRecord', ended.stack)!.takeover!
   // Whoever has changed the new services wants them.
@@ -114,6 +116,9 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
   updateRecord(tx, ended.stack, { takeover: { ...takeover, state: TakeoverState.TAKEOVER_REMOVING } })
   return deployment
 }
+
+const revertedImportLine = ({ path, hostname, volume }: PlannedImport): string =>
+  `\n${path} on ${hostname} is as it was before the deploy. What the new tasks have written is in volume ${volume}`
 
 /** A deploy without a manifest, as by an earlier release or by `stack deploy`, leaves none: the last one would be wrong. */
 function recordManifest(
@@ -141,7 +146,11 @@ function recordManifest(
 function announceRemovals(tx: Transaction, deployment: Deployment, changes: readonly DeploymentStep[]): void {
   if (!changes.some(({ previousSpec }) => isOfProject(previousSpec?.task))) return
   const after = servicesOf(tx, deployment.stack).map(({ spec }) => spec!)
-  const removals = removalsOf({ before: specsWith(tx, deployment.stack, changes, 'previousSpec'), after })
+  const removals = removalsOf({
+    before: specsWith(tx, deployment.stack, changes, 'previousSpec'),
+    after,
+    imports: deployment.project?.imports,
+  })
   if (removals.length > 0 && after.length > 0) announcePastProblem(tx, removalProblem(deployment, removals))
 }
 

@@ -1,9 +1,11 @@
 // The plan of a project's deploy (docs/internals/projects.md, "The plan"). Pure.
+
 import {
   DeploymentPhase,
   type DeploymentStep,
   type DeployRequest,
   PlannedConversion,
+  type PlannedImport,
   ProjectDeployment,
   type ProjectRecord,
   type Takeover,
@@ -19,6 +21,7 @@ import type { PlanContext, PlanInput } from './contract.js'
 import { describeConversion, neededConversions, protectionRestart } from './conversions.js'
 import { checkOtherData } from './first-deploy.js'
 import { planHostPaths, storedHostPaths } from './host-paths.js'
+import { planImport } from './imports.js'
 import { planFiles, planSource } from './local-paths.js'
 import { dataGroupName, shortageOf } from './pending-protection.js'
 import { mountsOf } from './record.js'
@@ -43,6 +46,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
     isDeployed: servicesOf(view, stack).length > 0,
     warnings: [],
     kept: [],
+    removals: [],
   }
   const takeover = planTakeover(context, newVersion)
   const hostPaths = checkout.HostPaths.map((paths) => planHostPaths(context, paths, takeover.host))
@@ -52,13 +56,19 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       planSource(context, { local, steps, from: takeover.copies.find(({ volume }) => volume === local.Volume) }),
     ),
   ]
+  const imports = checkout.Imports.map((wanted) => planImport(context, wanted, { steps, takeover, newVersion }))
+  const copies = imports.flatMap(({ copy }) => copy ?? [])
   checkOtherData(context, takeover.host !== null)
   const pendingLabels = pendingLabelsOf(context)
-  const removals = steps.length > 0 ? plannedRemovals(input, steps) : []
+  const removals = steps.length > 0 ? [...plannedRemovals(input, steps, copies), ...context.removals] : []
   checkDefinition(context, { steps, removals })
   const specs = request.services.map(({ spec }) => spec!)
   const conversions = neededConversions(view, { specs, nodeId: takeover.host?.NodeID })
-  const phases = phasesOf(request, { takeover: takeover.stored, converts: conversions.length > 0 })
+  const phases = phasesOf(request, {
+    takeover: takeover.stored,
+    converts: conversions.length > 0,
+    imports: copies.length > 0,
+  })
   // The services of an inactive profile keep their paths.
   const inactive = new Set(
     request.retained.flatMap((name) => mountsOf(view.byName('service', name)?.spec ?? null).map((m) => m.source)),
@@ -73,6 +83,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       Paths: paths.map(({ plan }) => plan),
       Uploads: paths.flatMap(({ upload }) => upload ?? []),
       HostPaths: hostPaths,
+      Imports: imports.map(({ plan }) => plan),
       PendingLabels: pendingLabels,
       Takeover: takeover.plan,
       Conversions: conversions.map((conversion) =>
@@ -85,10 +96,15 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
     deployment: ProjectDeployment.create({
       manifest: {
         ...input.manifest,
-        paths: [...paths.map(({ stored }) => stored), ...retained, ...hostPaths.flatMap(storedHostPaths)],
+        paths: [
+          ...[...paths, ...imports].map(({ stored }) => stored),
+          ...retained,
+          ...hostPaths.flatMap(storedHostPaths),
+        ],
         pendingLabels: [...pendingLabels],
       },
       phases: storedPhases(phases),
+      imports: copies,
       conversions: conversions.map(({ name, regrouped, labels, nodeId }) =>
         PlannedConversion.create({ name, regrouped, labels, nodeId }),
       ),
@@ -121,6 +137,7 @@ const planOfServices = (steps: readonly DeploymentStep[], Removals: readonly Rem
   Paths: [],
   Uploads: [],
   HostPaths: [],
+  Imports: [],
   PendingLabels: [],
   Takeover: null,
   Services: steps.map(({ name, action }) => ({ Name: name, Action: STEP_ACTIONS[action] })),
@@ -135,10 +152,11 @@ const planOfServices = (steps: readonly DeploymentStep[], Removals: readonly Rem
 function plannedRemovals(
   { view, request: { stack }, record }: Pick<PlanInput, 'view' | 'request' | 'record'>,
   steps: readonly DeploymentStep[],
+  imports: readonly PlannedImport[] = [],
 ): Removal[] {
   const before = servicesOf(view, stack).map(({ spec }) => spec!)
   const recorded = before.length === 0 ? record?.manifest?.paths : []
-  return removalsOf({ before, after: specsWith(view, stack, steps, 'spec') }, recorded)
+  return removalsOf({ before, after: specsWith(view, stack, steps, 'spec'), imports }, recorded)
 }
 
 function pendingLabelsOf({ view, stack, checkout, warnings }: PlanContext): readonly string[] {
@@ -157,16 +175,21 @@ function pendingLabelsOf({ view, stack, checkout, warnings }: PlanContext): read
  */
 function phasesOf(
   { services }: DeployRequest,
-  { takeover, converts }: { readonly takeover: Takeover | null; readonly converts: boolean },
+  {
+    takeover,
+    converts,
+    imports,
+  }: { readonly takeover: Takeover | null; readonly converts: boolean; readonly imports?: boolean },
 ): PhaseName[] {
   const hasStandby = services.some(({ spec }) =>
     mountsOf(spec).some((mount) => standbyIntervalMs(mount.volumeLabels) > 0),
   )
   const convert: PhaseName[] = converts ? ['convert'] : []
+  const rest: PhaseName[] = imports ? ['import', 'services'] : ['services']
   const update: PhaseName[] =
     takeover?.state === TakeoverState.TAKEOVER_STOPPING
-      ? ['takeover', 'services', 'cleanup', ...convert]
-      : [...(takeover ? (['cleanup'] as const) : []), ...convert, 'services']
+      ? ['takeover', ...rest, 'cleanup', ...convert]
+      : [...(takeover ? (['cleanup'] as const) : []), ...convert, ...rest]
   return hasStandby ? [...update, 'standby', 'images'] : update
 }
 

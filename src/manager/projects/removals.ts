@@ -5,11 +5,11 @@ import { failoverMaxLossMs, standbyIntervalMs } from '../../common/index.js'
 import { type DomainClaim, isSameClaim, labelClaims } from '../../common/rules/domain-claims.js'
 import { ALLOW_LABEL, AUTH_LABEL } from '../../common/rules/domain-labels.js'
 import { dumpCommandOf } from '../../common/rules/dumps.js'
-import { overlap } from '../../common/rules/mount-paths.js'
-import { PATH_LABEL } from '../../common/rules/project-labels.js'
+import { isWithin, overlap } from '../../common/rules/mount-paths.js'
+import { HOST_PATH_LABEL, PATH_LABEL } from '../../common/rules/project-labels.js'
 import { RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
 import { labelledGroup } from '../../common/rules/volume-group.js'
-import { stackOf } from '../objects/index.js'
+import { runsOnce, stackOf } from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { bindDataPaths } from '../volume-model/bind-data.js'
@@ -23,6 +23,8 @@ type Specs = readonly ServiceSpec[]
 export interface StackChange {
   readonly before: Specs
   readonly after: Specs
+  /** The absolute paths whose data the change copies into volumes. */
+  readonly imports?: readonly { readonly path: string }[] | undefined
 }
 
 const isSet = (value: string | undefined): boolean => !['', 'none'].includes(value?.trim() ?? '')
@@ -132,6 +134,18 @@ function volumeRemovals({ before, after }: StackChange, recorded: readonly Proje
       mounts.flatMap(({ labels, target, spec }) => {
         const service = nameOf(spec)
         const what = `the mount ${labels[PATH_LABEL] ? `of ${labels[PATH_LABEL]} ` : ''}at ${target} of ${service}`
+        const imported = labels[HOST_PATH_LABEL]?.replace(/\/$/, '')
+        if (
+          imported &&
+          !runsOnce(spec) &&
+          (next.get(name) ?? []).every((use) => runsOnce(use.spec)) &&
+          after.flatMap(hostPathsOf).some((path) => overlap(path, imported))
+        )
+          return removal(
+            'data',
+            name,
+            `the import of ${imported}: the services get the host's path again, without what they have written since. That stays in volume ${name}`,
+          )
         if (!next.has(name)) return unmounted(name, what)
         const other = mountsOf(byName.get(service) ?? null).find((mount) => mount.target === target)
         if (!other || other.source === name) return []
@@ -148,7 +162,7 @@ function volumeRemovals({ before, after }: StackChange, recorded: readonly Proje
   ]
 }
 
-function hostPathRemovals({ before, after }: StackChange, recorded: readonly ProjectPath[]): Removal[] {
+function hostPathRemovals({ before, after, imports = [] }: StackChange, recorded: readonly ProjectPath[]): Removal[] {
   const hostOf = (spec: ServiceSpec): string | undefined => pinnedName(spec.task?.placement?.constraints ?? [])
   const next = after.flatMap((spec) => hostPathsOf(spec).map((path) => ({ path, host: hostOf(spec) })))
   const had = [
@@ -163,6 +177,7 @@ function hostPathRemovals({ before, after }: StackChange, recorded: readonly Pro
     ),
   ]
   return had.flatMap(({ path, hosts }) => {
+    if (imports.some((imported) => isWithin(path, imported.path))) return []
     const users = next.filter((other) => overlap(path, other.path))
     const [host] = hosts
     if (users.some((other) => !host || !other.host || hosts.includes(other.host))) return []

@@ -1,4 +1,5 @@
 // The leader's loop for projects (docs/internals/projects.md, "The deployment"). ../stacks/runner.ts updates their services.
+
 import {
   type Caller,
   type Deployment,
@@ -21,6 +22,8 @@ import { runningDeployment } from '../stacks/steps.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { advanceConversions } from './convert-phase.js'
+import { importHostPaths } from './import-phase.js'
+import { authorizeImport } from './imports.js'
 import { dueLabels, liveLabels, withDataLabels } from './pending-protection.js'
 import { currentPhase, isFollowUp, isOpen, phaseNamed, withPhase } from './phases.js'
 import { advanceStandby, type ImageModules, prepareFailoverImages } from './protection-phases.js'
@@ -127,6 +130,7 @@ export class ProjectRunner {
     if (deployment.state !== state) return
     if (phase.state === PhaseState.PHASE_PENDING) return this.#start(deployment, name)
     if (name === 'images') return this.#run(id, (signal) => this.#copyImages(deployment, signal))
+    if (name === 'import') return this.#run(`${id}/import`, (signal) => this.#import(deployment, signal))
     const step = PHASE_STEPS[name]
     if (!step) return
     await this.#update(id, name, step).catch((caught: unknown) => {
@@ -163,6 +167,24 @@ export class ProjectRunner {
     const caller = author === '' ? null : callerNamed(view, author, this.modules.clock.now())
     requireStack(caller, stack)
     return caller
+  }
+
+  async #import(deployment: Deployment, signal: AbortSignal): Promise<void> {
+    const { id, stack, project } = deployment
+    const store = (state: PhaseState, message: string): Promise<void> =>
+      this.#update(id, 'import', () => ({ state, message }))
+    try {
+      const view = this.modules.store.view()
+      for (const planned of project!.imports)
+        authorizeImport(view, this.#caller(view, deployment), { ...planned, stack })
+      const report = (message: string): Promise<void> => store(PhaseState.PHASE_RUNNING, message)
+      await importHostPaths(this.modules, { deployment, signal, report })
+    } catch (caught) {
+      if (signal.aborted || isKind(caught, 'unavailable') || isKind(caught, 'internal')) throw caught
+      return store(PhaseState.PHASE_FAILED, ShoalError.from(caught).message)
+    }
+    const copied = project!.imports.map(({ hostname, path, volume }) => `${hostname}:${path} to volume ${volume}`)
+    await store(PhaseState.PHASE_SUCCEEDED, `Copied ${copied.join(', ')}`)
   }
 
   async #copyImages(deployment: Deployment, signal: AbortSignal): Promise<void> {

@@ -20,7 +20,7 @@ export function decide(
   contents: SourceContents | null,
   { Data: data, AllowMissing }: Pick<CheckoutJson, 'Data' | 'AllowMissing'>,
 ): Decision {
-  if (local.Replaces) return { action: 'replace' }
+  if (local.Replaces) return { action: data === 'empty' ? 'empty' : 'replace' }
   if (contents === null || contents.State === 'empty') {
     if (!local.Exists) return { action: 'keep', reason: 'missing' }
     const isConfiguration = local.FileName !== '' && local.SizeBytes <= SMALL_SOURCE_BYTES

@@ -142,7 +142,10 @@ export class Planner {
         this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
     } else if (event.kind === 'node') this.#noteNode(event.action, event.object)
     else if (event.kind === 'volume' || event.kind === 'cluster') this.#retryUnschedulable()
-    else if (event.kind === 'deployment' && (event.object.dataRestore || event.object.project?.conversions.length))
+    else if (
+      event.kind === 'deployment' &&
+      (event.object.dataRestore || event.object.project?.conversions.length || event.object.project?.imports.length)
+    )
       this.#retryUnschedulable()
     else if (event.kind === 'service' && mountsNamedVolume(event.object.spec)) this.#retryUnschedulable()
   }

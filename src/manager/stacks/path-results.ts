@@ -3,7 +3,7 @@ import { type Deployment, DeploymentPath, DeploymentState, PathResult, SourceSta
 import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { PATH_LABEL } from '../../common/rules/project-labels.js'
-import { NO_VERSION, SOURCE_REPORTS } from '../../common/rules/source-label.js'
+import { formerFilesName, NO_VERSION, SOURCE_REPORTS } from '../../common/rules/source-label.js'
 import { hasFeature, isLostNode, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { homedObject, volumeName, volumeObject } from '../volume-model/lookup.js'
@@ -85,11 +85,16 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
     return [PATH_PENDING, `has not got ${files} yet: ${why}. Files that --replace replaces are kept there: ${read}`]
   }
 
-  const { state, installedVersion, isData, hasFormerCopy } = report
-  const former = hasFormerCopy ? `. The former files are kept on ${host}: ${read}` : ''
+  const { state, installedVersion, isData, hasFormerCopy, hasFormerFiles } = report
+  const readParts = `shoal volume cp --retired ${formerFilesName(volumeName(volume))}:/ DIRECTORY`
+  const former = hasFormerFiles
+    ? `. What a container had written to the replaced files is kept on ${host}: ${readParts}`
+    : hasFormerCopy
+      ? `. The former files are kept on ${host}: ${read}`
+      : ''
   if (isUndoing && isChanged && installedVersion === path.version && installedVersion !== target) {
     // A first copy has replaced nothing.
-    if (target === NO_VERSION && !hasFormerCopy)
+    if (target === NO_VERSION && !hasFormerCopy && state !== SourceState.SOURCE_KEPT)
       return [PATH_INSTALLED, path.previousVersion ? 'keeps the new files, since it had none before' : '']
     const why = isData ? 'a container has written to them' : `${host} no longer has the earlier ones`
     return [PATH_NOT_ROLLED_BACK, `keeps the files of the failed deploy, since ${why}${former}`]
@@ -98,7 +103,7 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
     const { state: end } = deployment
     const hasSucceeded = end === DeploymentState.DEPLOYMENT_SUCCEEDED
     const isReported = isChanged && !isUndoing && (hasFormerCopy || (!hasSucceeded && path.previousVersion !== ''))
-    return [PATH_INSTALLED, isReported ? `has ${files}${former}` : '']
+    return [PATH_INSTALLED, isReported || (isChanged && hasFormerFiles) ? `has ${files}${former}` : '']
   }
   if (state === SourceState.SOURCE_MISSING && !(isData && (isReturning || !isChanged))) {
     const why = cause || `${host} does not have that version, as after a restore or a failover`
@@ -106,7 +111,7 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
   }
   if (isUndoing || !isChanged) return [PATH_UNCHANGED, '']
   if (isReturning) return [PATH_UNCHANGED, `keeps its data, since a container has written to it${former}`]
-  const remedy = `To send the local one: shoal deploy --replace ${titleOf(view, volumeName(volume))}`
+  const remedy = 'To see which files can be sent by themselves: shoal deploy --dry-run'
   return [PATH_UNCHANGED, `was changed by a container during the deploy, so the cluster keeps its own. ${remedy}`]
 }
 

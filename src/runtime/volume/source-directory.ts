@@ -14,14 +14,14 @@ import {
 import type { LayerTool } from '../snapshot/layer-tool.js'
 
 /** Limits for the stored versions of one volume. The latest is kept whatever its size. */
-const VERSIONS_MAX = 20
-const VERSIONS_BYTES_MAX = 2 * SMALL_SOURCE_BYTES
+export const VERSIONS_MAX = 20
+export const VERSIONS_BYTES_MAX = 2 * SMALL_SOURCE_BYTES
 /** A larger tree is flushed with its whole file system, which also waits for the writes of other programs. */
 const FSYNC_ENTRIES_MAX = 32
 /** Directories with this prefix are being written or deleted. */
 const PARTIAL = 'partial-'
 /** The record that data without one gets when it is replaced. */
-const UNRECORDED: SourceVersion = {
+export const UNRECORDED: SourceVersion = {
   ...{ ID: NO_VERSION, Digest: '', FileName: '', Origin: '', LocalFingerprint: '', Permissions: '' },
   ...{ IsData: true, Replaces: false, Entries: 0, SizeBytes: 0, Fingerprint: '' },
 }
@@ -37,14 +37,15 @@ export const versionsPath = (parent: string, volume: string): string => join(par
 
 /** The caller keeps the volume mounted, and makes one change at a time. */
 export class SourceDirectory {
-  readonly #versions: string
+  /** The directory with the stored versions. */
+  readonly versions: string
 
   constructor(
     readonly root: string,
     name: string,
     private readonly tool: LayerTool,
   ) {
-    this.#versions = versionsPath(dirname(root), name)
+    this.versions = versionsPath(dirname(root), name)
   }
 
   /**
@@ -66,7 +67,7 @@ export class SourceDirectory {
           (await treeDigest({ path: this.root })) === version.Digest)
       // The record only saves the next comparison, so a full disk is no error.
       if (!isUnchanged || found.fingerprint !== version.Fingerprint)
-        await this.#writeRecord(this.root, { ...version, IsData: !isUnchanged, Fingerprint: found.fingerprint }).catch(
+        await this.writeRecord(this.root, { ...version, IsData: !isUnchanged, Fingerprint: found.fingerprint }).catch(
           () => {},
         )
       return isUnchanged ? { State: 'unchanged', Version: version, Paths: found.samplePaths } : data
@@ -81,20 +82,20 @@ export class SourceDirectory {
     return (await this.#readRecords([this.root]))[0] ?? null
   }
 
-  partialPath = (id: string): string => join(this.#versions, PARTIAL + id)
+  partialPath = (id: string): string => join(this.versions, PARTIAL + id)
 
   /** Creates the directory for an upload. */
   async createPartial(id: string): Promise<string> {
-    await mkdir(this.#versions, { recursive: true, mode: 0o700 })
+    await mkdir(this.versions, { recursive: true, mode: 0o700 })
     await mkdir(this.partialPath(id), { mode: 0o755 })
     return this.partialPath(id)
   }
 
   /** Deletes what interrupted uploads have left. */
   async removePartials(isActive: (id: string) => boolean): Promise<void> {
-    for (const entry of await this.#entries())
+    for (const entry of await this.entries())
       if (entry.startsWith(PARTIAL) && !isActive(entry.slice(PARTIAL.length)))
-        await this.tool.remove(join(this.#versions, entry))
+        await this.tool.remove(join(this.versions, entry))
   }
 
   /** Flushes an upload, and makes it a stored version. */
@@ -102,13 +103,19 @@ export class SourceDirectory {
     const partial = this.partialPath(id)
     const { entries, sizeBytes, fingerprint } = await summarizeTree({ path: partial })
     const version = { ...info, ID: id, Entries: entries, SizeBytes: sizeBytes, Fingerprint: fingerprint }
-    if (entries > FSYNC_ENTRIES_MAX) await this.tool.run('sync', ['--root', partial])
-    else await flushEntries(partial)
-    await this.#writeRecord(partial, version)
-    const path = join(this.#versions, id)
+    await this.flush(partial)
+    await this.writeRecord(partial, version)
+    const path = join(this.versions, id)
     await rename(partial, path)
-    await syncDirectory(this.#versions)
+    await syncDirectory(this.versions)
     return { path, version }
+  }
+
+  /** Writes a directory beside the volume to disk. */
+  async flush(path: string): Promise<void> {
+    const { entries } = await summarizeTree({ path }, FSYNC_ENTRIES_MAX)
+    if (entries > FSYNC_ENTRIES_MAX) await this.tool.run('sync', ['--root', path])
+    else await flushEntries(path)
   }
 
   /** The stored versions. Only its record identifies one, since an exchange leaves it under another version's name. */
@@ -118,22 +125,22 @@ export class SourceDirectory {
 
   /** Records that the volume's files have a former copy, and are about to be replaced by the stored version. */
   async prepareReplacement({ path, version }: StoredVersion, isData: boolean): Promise<void> {
-    await this.#writeRecord(path, { ...version, HasFormerCopy: true })
+    await this.writeRecord(path, { ...version, HasFormerCopy: true })
     if (!isData) return
     // No rollback may return to data from before an earlier replacement, which has its own former copy.
     for (const other of await this.stored())
       if (other.version.IsData && other.path !== path) await this.remove(other.path)
     const outgoing = (await this.installed()) ?? UNRECORDED
-    await this.#writeRecord(this.root, { ...outgoing, IsData: true, ReplacedBy: version.ID })
+    await this.writeRecord(this.root, { ...outgoing, IsData: true, ReplacedBy: version.ID })
   }
 
   /** Exchanges the volume's contents with a stored version, atomically. */
   async install({ path }: StoredVersion): Promise<void> {
     const outgoing = await this.installed()
     // --replace counts once: a rollback to that version must not replace later data.
-    if (outgoing?.Replaces) await this.#writeRecord(this.root, { ...outgoing, Replaces: false, HasFormerCopy: false })
+    if (outgoing?.Replaces) await this.writeRecord(this.root, { ...outgoing, Replaces: false, HasFormerCopy: false })
     await this.tool.run('exchange', ['--source', path, '--root', this.root])
-    await Promise.all([syncDirectory(dirname(this.root)), syncDirectory(this.#versions)])
+    await Promise.all([syncDirectory(dirname(this.root)), syncDirectory(this.versions)])
   }
 
   /** Deletes the stored versions above the limits. Replaced data is left to `releaseReplacedData`. */
@@ -157,13 +164,13 @@ export class SourceDirectory {
     const removed = this.partialPath('removed')
     await this.tool.remove(removed)
     await rename(path, removed)
-    await syncDirectory(this.#versions)
+    await syncDirectory(this.versions)
     await this.tool.remove(removed)
   }
 
   /** The stored versions, the most recently sent or used first. */
   async #list(): Promise<{ readonly path: string; readonly version: SourceVersion | null }[]> {
-    const paths = (await this.#entries()).filter(isVersionId).map((entry) => join(this.#versions, entry))
+    const paths = (await this.entries()).filter(isVersionId).map((entry) => join(this.versions, entry))
     const records = await this.#readRecords(paths)
     const stats = await Promise.all(paths.map((path) => lstat(path)))
     return paths
@@ -171,8 +178,8 @@ export class SourceDirectory {
       .sort((a, b) => b.changedMs - a.changedMs)
   }
 
-  #entries(): Promise<string[]> {
-    return readdir(this.#versions).catch((caught: NodeJS.ErrnoException) => {
+  entries(): Promise<string[]> {
+    return readdir(this.versions).catch((caught: NodeJS.ErrnoException) => {
       if (caught.code === 'ENOENT') return []
       throw caught
     })
@@ -184,7 +191,7 @@ export class SourceDirectory {
     return output.toString().split('\n', paths.length).map(parseRecord)
   }
 
-  async #writeRecord(path: string, version: SourceVersion): Promise<void> {
+  async writeRecord(path: string, version: SourceVersion): Promise<void> {
     await this.tool.run('set-version', ['--root', path, '--options', JSON.stringify(version)])
   }
 }

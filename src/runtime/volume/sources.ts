@@ -15,20 +15,24 @@ import {
   unlessAborted,
 } from '../../common/index.js'
 import { isDesktopFile } from '../../common/rules/desktop-files.js'
-import { NO_VERSION } from '../../common/rules/source-label.js'
+import type { PartState } from '../../common/rules/source-files.js'
+import { formerFilesName, NO_VERSION } from '../../common/rules/source-label.js'
 import { memberLabels } from '../../common/rules/volume-group.js'
 import {
   SMALL_SOURCE_BYTES,
   type SourceContents,
   summarizeTree,
   type VersionInfo,
+  type VersionParts,
 } from '../../common/rules/volume-source.js'
 import type { VolumeService } from '../contract.js'
 import { copyFileInto, copyTree } from '../copy-tree.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import type { CopyIdentity } from './copies.js'
 import { uncommittedBytes } from './host-space.js'
+import { inheritOwners, partState } from './part-files.js'
 import { SourceDirectory, type StoredVersion } from './source-directory.js'
+import { SourceParts, type StoredParts, withContents } from './source-parts.js'
 
 /** A version of a volume's source. */
 export interface VersionReference {
@@ -53,6 +57,7 @@ export interface SourceOutcome {
   /** Not determined if the wanted version is installed. */
   readonly isData: boolean
   readonly hasFormerCopy: boolean
+  readonly hasFormerFiles: boolean
   /** Why a replacement has failed. Its version is missing from then on. */
   readonly error: string
 }
@@ -77,6 +82,8 @@ export interface SourceModules {
 
 /** The prefix of this component's own mounts. */
 const USER = 'source '
+/** The state of a file that is being written. */
+const CHANGING: PartState = { Type: 'other', Digest: '', SizeBytes: 0 }
 /** An upload checks the free space after this many bytes. */
 const SPACE_CHECK_BYTES = 16 * 1024 * 1024
 
@@ -91,14 +98,30 @@ export class VolumeSources {
   constructor(private readonly modules: SourceModules) {}
 
   /** Describes the contents. Containers may be writing, so `install` checks again. */
-  inspect(name: string): Promise<SourceContents> {
+  inspect(name: string, { listsFiles = false } = {}): Promise<SourceContents> {
     return this.#locked(name, async (directory) => {
       await this.#removePartials(name, directory)
+      const compared = await directory.compare('quick')
       return {
-        ...(await directory.compare('quick')),
+        ...compared,
+        ...(compared.Version?.IsEmptied && { State: 'data' }),
+        ...(listsFiles && { Sent: await this.#parts(directory).sentFiles() }),
         OnlyFile: await onlyFile(directory.root),
         FreeBytes: this.#freeBytes(name, directory),
       }
+    })
+  }
+
+  /** Describes paths below the volume's root; "" is the root. Containers may be writing, so this is only advice. */
+  describe(name: string, parts: readonly string[]): Promise<PartState[]> {
+    return this.#locked(name, async ({ root }) => {
+      const states: PartState[] = []
+      for (const part of parts) {
+        const state = await partState(root, part).catch(() => CHANGING)
+        const isDirectory = state.Type === 'directory'
+        states.push(isDirectory ? { ...state, SizeBytes: await this.modules.tool.usage(join(root, part)) } : state)
+      }
+      return states
     })
   }
 
@@ -114,14 +137,29 @@ export class VolumeSources {
   /** Stores a received version. A volume that is empty and unused gets it at once. */
   commit(reference: VersionReference, info: VersionInfo): Promise<void> {
     return this.#locked(reference.name, async (directory) => {
-      const stored = await this.#commit(reference, directory, info)
+      this.#takeUpload(reference)
+      const upload = directory.partialPath(reference.id)
+      const isEmptied = info.IsData && info.Replaces
+      if (isEmptied) await inheritOwners({ root: directory.root, staged: upload })
+      await this.#parts(directory).listUpload(reference.id, !info.IsData)
+      const record = isEmptied ? await withContents({ ...info, IsEmptied: true }, upload) : info
+      const stored = await directory.commit(reference.id, record)
       // The installation checks this again, but by then the tasks are stopped.
       if (info.Replaces && (await directory.compare('quick')).State !== 'empty')
         await this.modules.volumes.copies
           .requireSpaceToRetire(directory.root, reference.name)
           .catch((caught: unknown) => discard(directory, stored, caught))
       if ((await directory.compare('quick')).State === 'empty') await this.#install(reference, directory, stored)
-      await directory.prune()
+      await this.#prune(directory)
+    })
+  }
+
+  /** Stores a received version that replaces only these parts of the installed one. */
+  commitParts(reference: VersionReference, info: VersionInfo, parts: VersionParts): Promise<void> {
+    return this.#locked(reference.name, async (directory) => {
+      this.#takeUpload(reference)
+      await this.#parts(directory).commit(reference.id, info, parts)
+      await this.#prune(directory)
     })
   }
 
@@ -150,26 +188,37 @@ export class VolumeSources {
         (await treeDigest({ path, excludes: isDesktopFile })) !== info.Digest
       // The command leaves out the files of the Finder and of Windows, and the host's copy has them.
       const Digest = IsData ? info.Digest : await treeDigest({ path })
-      const stored = await this.#commit(reference, directory, { ...info, Digest, IsData, Replaces: true })
-      if (!(await this.#install(reference, directory, stored)))
-        await discard(directory, stored, conflict('volumeInUse', `a container uses volume ${name}: stop it`))
+      await this.#replace(reference, directory, { ...info, Digest, IsData })
     })
+  }
+
+  /** Replaces an unused volume's contents with a received version, which is data. */
+  importReceived(reference: VersionReference, info: VersionInfo): Promise<void> {
+    return this.#locked(reference.name, (directory) => this.#replace(reference, directory, { ...info, IsData: true }))
   }
 
   /** Installs the wanted version if the volume is unused, has no data, and does not have it yet. */
   async install(wanted: WantedVersion): Promise<SourceOutcome> {
     const outcome = await this.#locked(wanted.name, async (directory) => {
-      const { next, outcome } = await choose(directory, wanted)
-      if (next === null) return outcome
-      try {
-        if (!(await this.#install(wanted, directory, next))) return outcome
-      } catch (caught) {
-        // A failed replacement has discarded its version, so the tasks can start on the present files.
-        const after = await choose(directory, wanted)
-        if (after.outcome.state !== 'missing') throw caught
-        return { ...after.outcome, error: ShoalError.from(caught).message }
+      const chooseNext = (): Promise<Choice> => choose(directory, this.#parts(directory), wanted)
+      // Parts apply to one version, so the way to the wanted one may have several steps.
+      for (let { next, outcome } = await chooseNext(); ; ) {
+        if (next === null) return outcome
+        try {
+          const done =
+            'Base' in next ? this.#installParts(wanted, directory, next) : this.#install(wanted, directory, next)
+          if (!(await done)) return outcome
+        } catch (caught) {
+          // A failed replacement has discarded its version, so the tasks can start on the present files.
+          const after = await chooseNext()
+          if (after.outcome.state !== 'missing') throw caught
+          return { ...after.outcome, error: ShoalError.from(caught).message }
+        }
+        const after = await chooseNext()
+        if (after.outcome.installedVersion === outcome.installedVersion) return after.outcome
+        next = after.next
+        outcome = after.outcome
       }
-      return (await choose(directory, wanted)).outcome
     })
     // The tasks are being stopped, so they must not wait for a slow `volume cp`.
     if (outcome.state === 'pending') await this.modules.volumes.copies.operations.cancel(wanted.name)
@@ -178,12 +227,18 @@ export class VolumeSources {
 
   /** Compares the volume with its wanted version, and installs nothing. */
   check(wanted: WantedVersion): Promise<SourceOutcome> {
-    return this.#locked(wanted.name, async (directory) => (await choose(directory, wanted)).outcome)
+    return this.#locked(
+      wanted.name,
+      async (directory) => (await choose(directory, this.#parts(directory), wanted)).outcome,
+    )
   }
 
   /** Deletes large replaced data that was kept for a rollback. */
   releaseReplacedData(name: string): Promise<void> {
-    return this.#locked(name, (directory) => directory.releaseReplacedData())
+    return this.#locked(name, async (directory) => {
+      await directory.releaseReplacedData()
+      await this.#parts(directory).releaseReplacedData()
+    })
   }
 
   /** Creates a missing directory in the volume, as the engine does for the source of a bind mount. */
@@ -205,29 +260,66 @@ export class VolumeSources {
       const { State } = await directory.compare('exact')
       if (State === 'data' && !stored.version.Replaces) return true
       if (stored.version.Replaces && State !== 'empty')
-        await this.#keepFormerCopy(reference, directory)
+        await this.#keepFormerCopy(reference, directory.root)
           .then(() => directory.prepareReplacement(stored, State === 'data'))
           .catch((caught: unknown) => discard(directory, stored, caught))
       await directory.install(stored)
       return true
     })
-    if (isUnused) await directory.prune()
+    if (isUnused) await this.#prune(directory)
     return isUnused
   }
 
-  /** Copies the volume's files to a retired copy under its own name. */
-  async #keepFormerCopy({ name, owner }: VersionReference, directory: SourceDirectory): Promise<void> {
-    const { volumes } = this.modules
-    const { labels, createdMs } = await volumes.get(name)
-    const cluster = { ...owner, copyId: newHexId() }
-    await volumes.copies.copyToRetired(directory.root, { name, labels: memberLabels(labels ?? {}), createdMs, cluster })
+  /** Returns false, and does nothing, if the volume is in use. */
+  async #installParts(wanted: WantedVersion, directory: SourceDirectory, stored: StoredParts): Promise<boolean> {
+    const parts = this.#parts(directory)
+    const isUnused = await this.modules.withMountLock(wanted.name, async () => {
+      if (this.users(wanted.name).length > 0) return false
+      if (await isKeptOut(parts, stored, wanted)) return true
+      // The copy has its own name, so that nobody adopts it as the whole volume.
+      const copy = { ...wanted, owner: { volumeId: '', generation: 0 } }
+      await parts
+        .install(stored, (path) => this.#keepFormerCopy(copy, path, formerFilesName(wanted.name)))
+        .catch(async (caught: unknown) => {
+          // Once a part may have been exchanged, only the next attempt leads to a known state.
+          if (stored.IsFormer || (await parts.interrupted())) throw caught
+          await discard(directory, stored, caught)
+        })
+      return true
+    })
+    if (isUnused) await this.#prune(directory)
+    return isUnused
   }
 
-  #commit({ name, id }: VersionReference, directory: SourceDirectory, info: VersionInfo): Promise<StoredVersion> {
+  async #replace(reference: VersionReference, directory: SourceDirectory, info: VersionInfo): Promise<void> {
+    this.#takeUpload(reference)
+    if (!info.IsData) await this.#parts(directory).listUpload(reference.id, true)
+    const stored = await directory.commit(reference.id, { ...info, Replaces: true })
+    if (!(await this.#install(reference, directory, stored)))
+      await discard(directory, stored, conflict('volumeInUse', `a container uses volume ${reference.name}: stop it`))
+  }
+
+  #parts(directory: SourceDirectory): SourceParts {
+    return new SourceParts(directory, this.modules)
+  }
+
+  async #prune(directory: SourceDirectory): Promise<void> {
+    await directory.prune()
+    await this.#parts(directory).prune()
+  }
+
+  /** Copies files of the volume to a retired copy, by default under the volume's own name. */
+  async #keepFormerCopy({ name: volume, owner }: VersionReference, path: string, name = volume): Promise<void> {
+    const { volumes } = this.modules
+    const { labels, createdMs } = await volumes.get(volume)
+    const cluster = { ...owner, copyId: newHexId() }
+    await volumes.copies.copyToRetired(path, { name, labels: memberLabels(labels ?? {}), createdMs, cluster })
+  }
+
+  #takeUpload({ name, id }: VersionReference): void {
     if (this.#received.get(name) !== id)
       throw conflict('uploadLost', `the upload to volume ${name} is incomplete, or another deploy has replaced it`)
     this.#received.delete(name)
-    return directory.commit(id, info)
   }
 
   #writePartial(
@@ -283,21 +375,35 @@ export class VolumeSources {
   }
 }
 
-/** Compares a volume with its wanted version. `next` is the stored version to install, if the outcome is pending. */
-async function choose(
-  directory: SourceDirectory,
-  { id, revertedVersion = '' }: WantedVersion,
-): Promise<{ readonly outcome: SourceOutcome; readonly next: StoredVersion | null }> {
+/** `next` is what to install, if the outcome is pending. */
+interface Choice {
+  readonly outcome: SourceOutcome
+  readonly next: StoredVersion | StoredParts | null
+}
+
+/** Whether parts must not be installed. Only a deploy replaces data, and never a rollback. */
+const isKeptOut = async (parts: SourceParts, step: StoredParts, wanted: WantedVersion): Promise<boolean> =>
+  (step.IsFormer || Boolean(wanted.revertedVersion)) && !(await parts.interrupted()) && parts.replacesData(step)
+
+/** Compares a volume with its wanted version. */
+async function choose(directory: SourceDirectory, parts: SourceParts, wanted: WantedVersion): Promise<Choice> {
+  const { id, revertedVersion = '' } = wanted
   const installed = await directory.installed()
-  const known = { installedVersion: installed?.ID ?? '', hasFormerCopy: installed?.HasFormerCopy ?? false, error: '' }
+  const { ID = '', HasFormerCopy = false, HasFormerFiles = false } = installed ?? {}
+  const known = { installedVersion: ID, hasFormerCopy: HasFormerCopy, hasFormerFiles: HasFormerFiles, error: '' }
+  const step = (installed?.Installing && (await parts.interrupted())) || (await parts.firstStep(ID || NO_VERSION, id))
+  if (step && (await isKeptOut(parts, step, wanted)))
+    return { outcome: { ...known, state: 'kept', isData: true }, next: null }
+  if (step) return { outcome: { ...known, state: 'pending', isData: false }, next: step }
   // A restore can leave a version both installed and stored.
   if (installed?.ID === id) return { outcome: { ...known, state: 'installed', isData: false }, next: null }
   const isData = (await directory.compare('quick')).State === 'data'
   const stored = await directory.stored()
   const isReverted = known.hasFormerCopy && known.installedVersion === revertedVersion
-  const found =
+  let found =
     stored.find(({ version }) => isReverted && version.ReplacedBy === revertedVersion) ??
     stored.find(({ version }) => version.ID === id)
+  for (const other of stored) found ??= (await parts.firstStep(other.version.ID, id)) ? other : undefined
   if (!found) return { outcome: { ...known, state: id === NO_VERSION ? 'installed' : 'missing', isData }, next: null }
   // A rollback replaces no data, even with a version whose own deploy has ended before it could.
   const next = revertedVersion ? { ...found, version: { ...found.version, Replaces: false } } : found
@@ -306,7 +412,11 @@ async function choose(
 }
 
 /** Deletes a version whose replacement has failed, so that no later start of a task replaces data. */
-async function discard(directory: SourceDirectory, { path }: StoredVersion, cause: unknown): Promise<never> {
+async function discard(
+  directory: SourceDirectory,
+  { path }: { readonly path: string },
+  cause: unknown,
+): Promise<never> {
   await directory.remove(path)
   throw cause
 }

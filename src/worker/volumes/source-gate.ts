@@ -1,6 +1,8 @@
 // Installs the wanted versions of a task's volumes before it starts (docs/internals/project-data.md).
+
 import type { Task } from '#proto'
 import { type Clock, conflict } from '../../common/index.js'
+import { HOST_PATH_LABEL } from '../../common/rules/project-labels.js'
 import { labelledVersion } from '../../common/rules/source-label.js'
 import type { VolumeSources } from '../../runtime/index.js'
 import { SOURCE_WAIT_MS } from './options.js'
@@ -54,7 +56,8 @@ export async function installSources(
         isLate || state.byName(name) !== volume || !sources.users(name).some((user) => earlierUsers.includes(user))
       await state.until(hasChanged, signal).finally(() => timer.cancel())
     }
-    if (labelledVersion(volumeLabels) && volumeSubpath !== '') await sources.ensureSubpath(name, volumeSubpath)
+    if ((labelledVersion(volumeLabels) || HOST_PATH_LABEL in volumeLabels) && volumeSubpath !== '')
+      await sources.ensureSubpath(name, volumeSubpath)
   }
 }
 

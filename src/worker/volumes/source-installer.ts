@@ -128,7 +128,7 @@ export class SourceInstaller {
     const known = this.#currentReport(subject)
     // Only the attempt that has discarded a version knows why.
     const error = outcome.error || (outcome.state === 'missing' && known?.state === STATES.missing ? known.error : '')
-    if (outcome.hasFormerCopy) this.#unreleased.add(subject.volumeId)
+    if (outcome.hasFormerCopy || outcome.hasFormerFiles) this.#unreleased.add(subject.volumeId)
     this.#store({ ...subject, ...outcome, state: STATES[outcome.state], error })
   }
 

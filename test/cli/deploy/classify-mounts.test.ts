@@ -232,7 +232,7 @@ test('the plan says what each mount becomes, where, and whether it is protected'
     [
       'Mount a db:/db  volume p_db on m1, backup daily',
       'Mount a up:/up  volume p_up in p_data.group, not protected',
-      'Mount a /srv/x:/x  path on m1, where the service stays; nothing backs it up: use a relative path to make it a volume',
+      'Mount a /srv/x:/x  path on m1, where the service stays; nothing backs it up: to make it a volume, run "shoal protect --import /srv/x"',
       "Mount a /run/docker.sock:/s  each node's own socket, which shows only that node's containers",
     ],
   )

@@ -17,6 +17,7 @@ const SENT: CheckoutSource = {
     Error: '',
     Replaces: false,
     IsSent: false,
+    ...{ Parts: [], Followed: [], HasFileList: false },
   },
   ...{ Exists: true, FileName: '', SizeBytes: 5, DiskBytes: 5, FileCount: 1, MissingFile: '' },
   ...{ Permissions: 'modes', Fingerprint: 'times', Origin: 'laptop', Digest: 'sent' },

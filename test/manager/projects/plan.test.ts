@@ -40,7 +40,7 @@ const CHECKOUT: CheckoutJson = {
     Data: '',
   },
   ...{ MissingFiles: [], KeptFiles: [], UnsetVariables: [], AllowMissing: [], TakeOver: [], AcceptedRemovals: [] },
-  ...{ VolumeLabels: {}, Services: [], Volumes: [], Sources: [], Files: [], HostPaths: [] },
+  ...{ VolumeLabels: {}, Services: [], Volumes: [], Sources: [], Files: [], HostPaths: [], Imports: [] },
 }
 
 function state(hosts: string, ...changes: s.Change[]): Transaction {
@@ -76,7 +76,14 @@ function plan(
     manifest: ProjectManifest.create({ files: ['compose.yaml'], ...manifest }),
     checkout: { ...CHECKOUT, ...checkout },
     record: record ? ProjectRecord.create({ manifest: ProjectManifest.create(), ...record }) : null,
-    facts: { composeHosts: [], unreachable, sources: new Map(), dataBytes: new Map([['p_data.group', dataBytes]]) },
+    facts: {
+      composeHosts: [],
+      unreachable,
+      sources: new Map(),
+      parts: new Map(),
+      hostPaths: new Map(),
+      dataBytes: new Map([['p_data.group', dataBytes]]),
+    },
   }
   return planProject(input, steps, () => 'new').json
 }

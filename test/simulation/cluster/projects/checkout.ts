@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, wri
 import { dirname, join } from 'node:path'
 import { parse } from 'yaml'
 import type { Laptop } from '../operator/contract.js'
+import type { Settings } from './model/release.js'
 import { composeFile, isWithin, type Labels, mountsOf, type Project, REPOSITORY } from './project.js'
 
 /** What a checkout has before anybody edits it, as far as its project uses the path. */
@@ -98,12 +99,14 @@ export class Checkout {
     return /^VERSION=(.*)$/m.exec(this.read('./.env'))?.[1] ?? ''
   }
 
-  /** What compose.shoal.yaml says: the labels of the data, and the domains by service. */
-  protection(): { readonly labels: Labels; readonly domains: Labels } {
+  /** What compose.shoal.yaml says: the labels of the data, the domains by service, and the lists of paths. */
+  protection(): Settings {
     const file = parse(this.read('./compose.shoal.yaml')) ?? {}
     const services = Object.entries<{ deploy?: { labels?: Labels } }>(file.services ?? {})
     return {
       labels: file['x-shoal']?.volume_labels ?? {},
+      followed: file['x-shoal']?.follow_paths ?? [],
+      imported: file['x-shoal']?.import_paths ?? [],
       domains: Object.fromEntries(services.map(([name, keys]) => [name, keys?.deploy?.labels?.['shoal.domain'] ?? ''])),
     }
   }

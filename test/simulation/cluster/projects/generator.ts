@@ -3,6 +3,7 @@
 import { type Rng, seededRng } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { composeRun, composeUp, HABIT_ACTIONS, restart } from './actions/habits.js'
+import { PATH_ACTIONS } from './actions/paths.js'
 import { deploy, RELEASE_ACTIONS } from './actions/releases.js'
 import { type Action, type Rates, Team } from './actions/team.js'
 import { DEPLOYER_ACTIONS, SIZE_FLAGS, VOLUME_ACTIONS } from './actions/volumes.js'
@@ -11,7 +12,13 @@ import { chance, drawProject } from './draw-project.js'
 import { PROJECT_NAMES } from './project.js'
 import { type Result, type RunOptions, runScript } from './run.js'
 
-export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
+export const ACTIONS: readonly Action[] = [
+  ...RELEASE_ACTIONS,
+  ...PATH_ACTIONS,
+  ...VOLUME_ACTIONS,
+  ...DEPLOYER_ACTIONS,
+  ...HABIT_ACTIONS,
+]
 
 /** How many actions and new projects a seed has by default. */
 const LENGTH = 16

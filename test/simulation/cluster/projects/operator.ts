@@ -18,6 +18,7 @@ import { observeData, stoppedServices, wrongTasks } from './checks/services.js'
 import { eventually, RECOVERY_MS, settle } from './checks/settle.js'
 import { checkSpecs, inspectServices, protectionDifference, specText } from './checks/specifications.js'
 import { oneOffContainers, publishImages } from './containers.js'
+import { keepsRow } from './model/imports.js'
 import { afterFailover, Model } from './model/model.js'
 import type { HistoryLine, StackModel } from './model/stack.js'
 import type { CommandStep, RemedyStep, Step } from './steps.js'
@@ -182,7 +183,10 @@ export class Operator {
     for (const row of rows) stack.data = withRow(stack.data, row, { isCertain: false })
     const during = stack.data
     this.model.apply(command)
-    for (const row of rows) stack.data = withRow(stack.data, row, { isCertain: !DISCARDING.test(step.shoal) })
+    for (const row of rows)
+      stack.data = withRow(stack.data, row, {
+        isCertain: !DISCARDING.test(step.shoal) && keepsRow(stack, command, row.path),
+      })
     if (rows.length > 0) stack.replaced = null
     for (const [other, data] of before) other.record(command.beganMs, other.data.or(other === stack ? during : data))
     return command

@@ -35,7 +35,7 @@ export async function edit(team: Team): Promise<void> {
 }
 
 /** Makes the release fail: by its image, its environment, or a file. */
-async function spoil(team: Team): Promise<void> {
+export async function spoil(team: Team): Promise<void> {
   const { rng, project, checkout } = team
   const mounts = Object.entries(project.services).flatMap(([name, service]) => mountsOf(name, service))
   const isRead = (path: string): boolean =>

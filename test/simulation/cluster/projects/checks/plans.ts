@@ -16,7 +16,9 @@ function removable(releases: readonly Release[], both: readonly string[]): strin
   return releases.flatMap((release) => {
     const { service, domain, protection } = release
     const isCompared = both.includes(service) && hasGroupData(release)
+    const bound = both.includes(`${service} absolute`) ? mountsOf(service, release.definition) : []
     return [
+      ...bound.map(({ source }) => release.settings.imported.includes(source) && `the import of ${source}`),
       domain && `the domain ${domain.split(':')[0]}`,
       isCompared && protection['shoal.backup'] && 'the backups',
       isCompared && hasStandby(protection) && 'the standby',
@@ -39,7 +41,12 @@ export function checkPlan(stack: StackModel, before: readonly Release[] | null, 
   )
     throw fail('absence', 'has succeeded without the .env of the last deploy')
   if (!stack.isCertain) return
-  const both = stack.current.filter(hasGroupData).map(({ service }) => service)
+  const hasAbsolute = ({ service, definition }: Release): boolean =>
+    !definition.kind && mountsOf(service, definition).some(({ source }) => isAbsolute(source))
+  const both = [
+    ...stack.current.filter(hasGroupData).map(({ service }) => service),
+    ...stack.current.filter(hasAbsolute).map(({ service }) => `${service} absolute`),
+  ]
   const now = removable(stack.current, both)
   const lost = removable(before, both).find((what) => !now.includes(what) && !output.includes(`Remove ${what}`))
   if (lost) throw fail('removal', `has removed ${lost} without a line for that`)

@@ -1,8 +1,10 @@
 // What `shoal deploy` and `stack rollback` promise (docs/reference/project-data.md, project-mounts.md and stacks.md).
+
 import type { Checkout } from '../checkout.js'
 import { isRelative, isWithin, mountsOf } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
+import { deployParts, returnParts, returnReplacedParts } from './parts.js'
 import { isData, mayBeBroken, type Release, type Settings, volumePathOf } from './release.js'
 import { anyOf, isWritten, markedAsData, type Revision, type Services, type StackModel } from './stack.js'
 
@@ -76,10 +78,11 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     ...orphans,
     ...releases.map(({ service }) => [service, releases.filter((r) => r.service === service)] as const),
   ])
-  const data = volumePaths.reduce(
+  const whole = volumePaths.reduce(
     (all, path) => deployPath(all, { stack, command, local, volumePaths, path }),
     stack.data,
   )
+  const data = deployParts(whole, { stack, command, local, volumePaths, releases })
   const mounted = stack.current.flatMap((release) => release.volumePaths)
   const isNew = (path: string): boolean => volumePathOf(path, mounted) === undefined
   const before = stack.data
@@ -93,7 +96,7 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     stack.mayBeBroken || stack.hasMovedVolume || releases.some((r) => mayBeBroken(r, data.or(before).or(local)))
   if (isAccepted(command) && (!mayFail || (status === 0 && !args.includes('--detach')))) {
     Object.assign(stack, { services, data, composeReleases: [], hasLeftGroup: false, isConverted: true })
-    if (args.includes('--replace')) stack.replaced = before
+    if (valuesOf(command, '--replace').some((path) => volumePaths.includes(path))) stack.replaced = before
   } else if (/the deploy failed and was rolled back|its services were rolled back/.test(stderr) && stable) {
     const jobs = anyOf(stack.services, services)
     stack.data = before.or(data, isNew)
@@ -157,7 +160,10 @@ interface PathDeploy {
 /** The data after a successful deploy of one writable path. */
 function deployPath(data: Contents, { stack, command, local, volumePaths, path }: PathDeploy): Contents {
   const where = (file: string): boolean => volumePathOf(file, volumePaths) === path
-  if (valuesOf(command, '--replace').includes(path)) return data.with(local, where)
+  if (valuesOf(command, '--replace').includes(path))
+    return valuesOf(command, '--data').includes('empty')
+      ? data.with(Contents.EMPTY, where).or(markedAsData(path), where)
+      : data.with(local, where)
   const written = isWritten(data, where)
   const isEmpty = data.paths(where).every((file) => data.texts(file).includes(null))
   // The path has what the containers of `compose up` had, and may count as data.
@@ -195,12 +201,14 @@ function returnTo(stack: StackModel, revision: Revision, jobs: Services): void {
   stack.promisedSpecs = new Map([...revision.specs].filter(([name]) => !kept.some(([job]) => job === name)))
   const releases = [...revision.services.values()].flat().filter((r) => r !== null)
   const volumePaths = [...new Set(stack.current.flatMap((release) => release.volumePaths))]
+  returnReplacedParts(stack)
   for (const path of volumePaths) {
     const where = (file: string): boolean => volumePathOf(file, volumePaths) === path
     const isMounted = releases.some((r) =>
       mountsOf(r!.service, r!.definition).some(({ source }) => isWithin(source, path) || isWithin(path, source)),
     )
     const written = isWritten(stack.data, where)
+    returnParts(stack, revision, { where, isMounted })
     if (written === 'yes') continue
     // The revision's own version is unknown if the path was data then.
     if (isWritten(revision.data, where) !== 'no') stack.data = stack.data.or(stack.dataBetween(0, Infinity), where)

@@ -1,9 +1,11 @@
 // What a user knows about all stacks. It follows from commands and their output, and uses no code of the product.
+
 import type { Checkout } from '../checkout.js'
 import { isAbsolute, REPOSITORY } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
 import { afterDeploy, afterRollback, releasesOf } from './deploy.js'
+import { afterImport, mountedForm } from './imports.js'
 import { mayBeBroken, type Release } from './release.js'
 import { anyOf, StackModel } from './stack.js'
 
@@ -34,6 +36,7 @@ export class Model {
     const named = args.slice(2).flatMap((arg) => this.ownerOf(arg) ?? [])
     const stack = named[0] ?? this.stack(flagValue(command, '-p') ?? checkout.project.name)
     const { replaced, data } = stack
+    const form = mountedForm(stack)
     stack.replaced = null
     stack.isConverted = false
     if (args[0] === 'deploy') afterDeploy(stack, command)
@@ -50,6 +53,7 @@ export class Model {
       change(stack, command, stack.data.with(Contents.EMPTY, stack.filesOf(args.at(-1)!)))
     if (/--with-data|^volume restore.*--point/.test(line) && !args.includes('--dry-run'))
       afterPointRestore(stack, command, data)
+    afterImport(stack, command, { form, data })
   }
 
   /** Whether a bad release may be among those after the first `count`, with the cluster's files or the checkout's. */
@@ -142,7 +146,10 @@ function afterAdoption(stack: StackModel, command: Command, replaced: Contents |
 /** A standby has taken over, which loses the last writes. */
 export function afterFailover(stack: StackModel, failedMs: number): void {
   stack.mayLackVersions = true
-  stack.data = stack.data.or(stack.dataBetween(failedMs - FAILOVER_LOSS_MS, Infinity), (path) => !isAbsolute(path))
+  stack.data = stack.data.or(
+    stack.dataBetween(failedMs - FAILOVER_LOSS_MS, Infinity),
+    (path) => !isAbsolute(path) || stack.imported !== null,
+  )
 }
 
 /** The volumes return to the times that the command has printed, except for those that it warns of. */

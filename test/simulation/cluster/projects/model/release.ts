@@ -16,8 +16,10 @@ import {
 } from '../project.js'
 import { type Contents, summarize, type Text } from './contents.js'
 
-/** The labels of the data, and the domains by service. */
-export type Settings = Readonly<Record<'labels' | 'domains', Labels>>
+/** The labels of the data, and the domains by service, and the followed and the imported paths. */
+export type Settings = Readonly<
+  Record<'labels' | 'domains', Labels> & Record<'followed' | 'imported', readonly string[]>
+>
 
 export interface Release {
   readonly service: string

@@ -49,6 +49,10 @@ export class StackModel {
   composeReleases: readonly Release[] = []
   /** The stacks whose data an admin has copied into it. */
   readonly copiedFrom = new Set<string>()
+  /** The files, subdirectories and named volumes that `--replace` has named. */
+  readonly replacedParts = new Set<string>()
+  /** Once an absolute path may have been imported: the files of the host's path and of the volume when each was last left. */
+  imported: Partial<Record<'host' | 'volume', Contents>> | null = null
   hasQuota = false
   /** Whether the last command that changed it was a deploy that has succeeded, and so has converted its data. */
   isConverted = false

@@ -1,0 +1,148 @@
+// Finds the files and subdirectories of a writable path that a deploy sends by themselves (docs/reference/project-data.md).
+
+import { lstatSync } from 'node:fs'
+import { join, relative, resolve } from 'node:path'
+import {
+  type CheckoutFollowed,
+  type CheckoutPart,
+  type CheckoutSource,
+  isPlaceholder,
+} from '../../common/api/project-plan.js'
+import type { Tree } from '../../common/directory-tree.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
+import { isWithin } from '../../common/rules/mount-paths.js'
+import { LISTED_FILES_MAX, listFiles, parentsOf, sizeOfDigest } from '../../common/rules/source-files.js'
+import { type SentFiles, summarizeTree } from '../../common/rules/volume-source.js'
+import type { Project } from '../../compose/index.js'
+import { Exit } from '../command.js'
+import type { DataSource, DeployContext } from './contract.js'
+import { readError, resolveSource } from './local-source.js'
+
+/** How many changed files the leader is told about for its warning. */
+const CHANGES_MAX = 100
+
+/** A path inside a writable one. `name` is relative to the source, and "" for all of it. */
+export interface SourcePart<T = DataSource> {
+  readonly source: T
+  readonly name: string
+}
+
+/** Finds the innermost path that contains the given one, which is relative to one of `directories` or as messages show it. */
+export function findPart<T extends Pick<DataSource, 'path' | 'displayPath'>>(
+  sources: readonly T[],
+  given: string,
+  directories: readonly string[],
+): SourcePart<T> | undefined {
+  const innermostFirst = sources.toSorted((a, b) => b.path.length - a.path.length)
+  const belowHome = innermostFirst.flatMap(({ path, displayPath }) =>
+    given.startsWith('~') && isWithin(given, displayPath) ? resolve(path, `.${given.slice(displayPath.length)}`) : [],
+  )
+  for (const path of [...belowHome, ...directories.map((directory) => resolve(directory, given))]) {
+    const source = innermostFirst.find((other) => isWithin(path, other.path))
+    if (source) return { source, name: relative(source.path, path) }
+  }
+  return undefined
+}
+
+export const shownPart = ({ source, name }: SourcePart<Pick<DataSource, 'displayPath'>>): string =>
+  name === '' ? source.displayPath : `${source.displayPath}/${name}`
+
+/** What a deploy asks for below one source, as relative paths. */
+export interface PartRequests {
+  readonly replaced: readonly string[]
+  readonly followed: readonly string[]
+}
+
+interface PartsInput extends PartRequests {
+  readonly source: DataSource
+  readonly sent: SentFiles | undefined
+  /** Whether files outside the requested parts may differ from those that were sent. */
+  readonly mayHaveOtherChanges: boolean
+}
+
+/** Compares the local files with those that were sent. @throws Exit if a requested part cannot be sent */
+export async function describeParts(
+  { flags, signal }: DeployContext,
+  project: Project,
+  { source, sent, replaced, followed, mayHaveOtherChanges }: PartsInput,
+): Promise<Pick<CheckoutSource, 'Parts' | 'Followed' | 'HasFileList'>> {
+  const sentDigests = new Map(sent?.Files.filter(([name]) => !isDesktopFile(name)))
+  const path = resolveSource(source, project.directory)
+  const tree: Tree = { ...source, path, excludes: isDesktopFile }
+  const list = (name: string): Promise<Map<string, string> | null> =>
+    listFiles(name === '' ? tree : { ...tree, only: [name] }, signal)
+  const fail = (error: unknown): never => {
+    throw readError(error, { ...source, path })
+  }
+  const listRequested = (name: string): Promise<Map<string, string> | null> => list(name).catch(fail)
+  const isBelow = (name: string, part: string): boolean => part === '' || isWithin(name, part)
+  const parts = new Map<string, CheckoutPart>()
+  const add = (
+    Name: string,
+    Reason: CheckoutPart['Reason'],
+    Digest: string,
+    SizeBytes = sizeOfDigest(Digest),
+  ): void => {
+    const SentDigest = sentDigests.get(Name) ?? ''
+    const IsRemoved = Reason !== 'replace' && Digest === '' && !typeAt(path, Name)
+    if (!parts.has(Name) && (Reason === 'replace' || Digest !== SentDigest))
+      parts.set(Name, { Name, Reason, Digest, SentDigest, IsRemoved, SizeBytes })
+  }
+  const compare = (files: Map<string, string>, part: string, reason: CheckoutPart['Reason']): void => {
+    for (const name of [...files.keys(), ...sentDigests.keys()])
+      if (isBelow(name, part)) add(name, reason, files.get(name) ?? '')
+  }
+
+  for (const name of replaced) {
+    const type = flags.data === 'empty' ? 'directory' : typeAt(path, name)
+    if (!type)
+      throw new Exit(
+        1,
+        `--replace ${shownPart({ source, name })}: the path does not exist, or is behind a symbolic link: create it, or add --data empty to start it empty`,
+      )
+    if (type === 'file') add(name, 'replace', (await listRequested(name))?.get(name) ?? '')
+    else if (flags.data === 'empty') add(name, 'replace', '')
+    else add(name, 'replace', '', (await summarizeTree({ ...tree, only: [name] }).catch(fail)).diskBytes)
+  }
+  const Followed: CheckoutFollowed[] = []
+  for (const Name of followed) {
+    const [Path, type] = [shownPart({ source, name: Name }), typeAt(path, Name)]
+    const files = type ? await listRequested(Name) : new Map<string, string>()
+    if (!files)
+      throw new Exit(
+        1,
+        `${Path} is too large to follow the checkout, with more than ${LISTED_FILES_MAX} files or 100MB: follow less of it, or mount it with :ro`,
+      )
+    compare(files, Name, 'follow')
+    const [own, before] = [totalsOf([...files]), totalsOf([...sentDigests].filter(([name]) => isBelow(name, Name)))]
+    Followed.push({
+      ...{ Name, Path, Exists: type !== null, FileName: type === 'file' ? Name || source.fileName! : '' },
+      ...{ SizeBytes: own.bytes, FileCount: own.count, SentBytes: before.bytes, SentCount: before.count },
+    })
+  }
+  const requested = parts.size
+  // A file that cannot be read only makes the warning less exact.
+  const all = sent?.IsComplete && mayHaveOtherChanges ? await list('').catch(() => null) : null
+  if (all) compare(all, '', 'changed')
+  const isListed = ({ Name }: CheckoutPart, i: number): boolean =>
+    i < requested || !replaced.some((part) => isWithin(Name, part))
+  return {
+    Parts: [...parts.values()].filter(isListed).slice(0, requested + CHANGES_MAX),
+    Followed,
+    HasFileList: Boolean(sent?.IsComplete) && (all !== null || !mayHaveOtherChanges),
+  }
+}
+
+/** The size of listed files, and their number without empty ones and placeholders. */
+const totalsOf = (files: readonly (readonly [string, string])[]): Record<'bytes' | 'count', number> => ({
+  bytes: files.reduce((sum, [, digest]) => sum + sizeOfDigest(digest), 0),
+  count: files.filter(([name, digest]) => sizeOfDigest(digest) > 0 && !isPlaceholder(name)).length,
+})
+
+/** The type of a path below a directory; null if it is missing, or a parent is no directory. A link counts as a file. */
+export function typeAt(root: string, name: string): 'directory' | 'file' | null {
+  const statsOf = (part: string) => lstatSync(join(root, part), { throwIfNoEntry: false })
+  if (name !== '' && !['', ...parentsOf(name)].every((parent) => statsOf(parent)?.isDirectory())) return null
+  const stats = statsOf(name)
+  return stats ? (stats.isDirectory() ? 'directory' : 'file') : null
+}

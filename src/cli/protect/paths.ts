@@ -1,0 +1,80 @@
+// Translates `shoal protect --follow` and `--import` into the lists of x-shoal.
+import { resolve } from 'node:path'
+import { isWithin } from '../../common/rules/mount-paths.js'
+import type { Project } from '../../compose/index.js'
+import type { Classification } from '../deploy/classify-mounts.js'
+import {
+  EXTENSION,
+  FOLLOW_PATHS,
+  IMPORT_PATHS,
+  importedPaths,
+  importObstacle,
+  listedPaths,
+} from '../deploy/path-settings.js'
+import { findPart, shownPart } from '../deploy/source-parts.js'
+import { checkFlag, type ProtectFlags } from './changes.js'
+import type { LabelEdit } from './shoal-file.js'
+
+type Key = typeof FOLLOW_PATHS | typeof IMPORT_PATHS
+
+/** The edits of the file, the lines of the summary, and the extension with the new lists. */
+export interface PathChanges {
+  readonly edits: readonly LabelEdit[]
+  readonly lines: readonly string[]
+  readonly extensions: Project['extensions']
+}
+
+/** Each flag adds a path, and `none` removes all earlier ones. @throws Exit for a path that the project does not mount */
+export function pathChanges(classified: Classification, flags: Pick<ProtectFlags, 'follow' | 'import'>): PathChanges {
+  const { project } = classified
+  const edits: LabelEdit[] = []
+  const change = (
+    key: Key,
+    flag: string,
+    values: readonly string[],
+    parse: (given: string, all: string[]) => string,
+  ) => {
+    const listed = key === IMPORT_PATHS ? importedPaths(project) : listedPaths(project, key)
+    const kept = values.includes('none') ? [] : listed
+    const all = [...kept]
+    for (const given of values.filter((value) => value !== 'none')) {
+      const path = checkFlag(flag, given, () => parse(given, all))
+      if (!all.includes(path)) all.push(path)
+    }
+    if (kept.length < listed.length) edits.push({ path: [EXTENSION], label: key, value: null })
+    if (all.length > kept.length) edits.push({ path: [EXTENSION], label: key, value: all.slice(kept.length) })
+    return all
+  }
+  const followed = change(FOLLOW_PATHS, '--follow', flags.follow ?? [], (given) => followedPath(classified, given))
+  const imported = change(IMPORT_PATHS, '--import', flags.import ?? [], (given, all) =>
+    importedPath(classified, given, all),
+  )
+  const settings = { ...(project.extensions[EXTENSION] as object), [FOLLOW_PATHS]: followed, [IMPORT_PATHS]: imported }
+  return {
+    edits,
+    lines: [
+      ...followed.map(
+        (path) => `Follow:   ${path} is sent when it has changed here, even if a container has changed it`,
+      ),
+      ...imported.map((path) => `Import:   ${path} is a volume, which starts as a copy of the host's path`),
+    ],
+    extensions: { ...project.extensions, [EXTENSION]: settings },
+  }
+}
+
+function followedPath({ project, sources }: Classification, given: string): string {
+  const part = findPart(sources, given, [resolve(), project.directory])
+  if (part?.name && part.source.fileName) throw new Error(`${part.source.displayPath} is a file`)
+  if (part) return shownPart(part)
+  const choices = sources.map(({ displayPath }) => displayPath).join(', ')
+  throw new Error(choices ? `name one of ${choices}, or a file in one` : 'the project has no writable local path')
+}
+
+function importedPath({ mounts, imports }: Classification, given: string, others: readonly string[]): string {
+  const obstacle = importObstacle(given, others)
+  if (obstacle) throw new Error(obstacle)
+  const path = resolve(given)
+  const mounted = [...new Set([...imports, ...mounts.flatMap((m) => (m.kind === 'host' ? m.shownSource : []))])]
+  if (mounted.some((other) => isWithin(other, path))) return path
+  throw new Error(mounted.length > 0 ? `name one of ${mounted.join(', ')}` : 'the project mounts no path of one host')
+}

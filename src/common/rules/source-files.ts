@@ -1,0 +1,56 @@
+// Single files and subdirectories of a volume's source (docs/internals/project-data.md, "Parts").
+import { createHash } from 'node:crypto'
+import { decodeName, readChunks, type Tree, type TreeEntry, walkTree } from '../directory-tree.js'
+import { SMALL_SOURCE_BYTES } from './volume-source.js'
+
+/** The name in `features.ts` of versions that replace parts of a volume, and of imports of host paths. */
+export const SOURCE_PARTS = 'source-parts'
+/** How many files a list may have, and how many bytes may be read for it. */
+export const LISTED_FILES_MAX = 10_000
+const LISTED_BYTES_MAX = 10 * SMALL_SOURCE_BYTES
+
+/** What a volume has at a relative path. */
+export interface PartState {
+  /** `text` is a small file without a zero byte. `blocked`: a parent is a symbolic link or a file. */
+  readonly Type: 'missing' | 'blocked' | 'directory' | 'text' | 'other'
+  /** The `fileDigest` of a file or link; otherwise "". */
+  readonly Digest: string
+  readonly SizeBytes: number
+}
+
+/** Whether a relative path is normalized, and stays below its directory. */
+export const isPartName = (name: string): boolean =>
+  !name.includes('\0') && name.split('/').every((component) => !['', '.', '..'].includes(component))
+
+/** The directories above a relative path, the outermost first. */
+export const parentsOf = (name: string): string[] => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))
+
+/** Identifies a file or link: its size, its contents, and "x" if it is executable. Of a large file, the time counts. */
+export async function fileDigest(entry: TreeEntry): Promise<string> {
+  const hash = createHash('sha256').update(entry.target, 'latin1')
+  const { size = 0, mode = 0, mtimeMs = 0 } = (entry.type === 'file' && entry.stats) || {}
+  if (size > SMALL_SOURCE_BYTES) hash.update(String(Math.floor(mtimeMs / 1000)))
+  else if (size > 0) for await (const chunk of readChunks(entry)) hash.update(chunk)
+  return `${size}-${hash.digest('hex').slice(0, 24)}${size > 0 && mode & 0o100 ? 'x' : ''}`
+}
+
+export const sizeOfDigest = (digest: string): number => Number.parseInt(digest, 10) || 0
+
+/** Compares two digests without the permission to execute, which entrypoints change. */
+export const hasSameBytes = (a: string, b: string): boolean => a.replace(/x$/, '') === b.replace(/x$/, '')
+
+/** Returns the digests of a tree's files and links by their relative paths; null if it is above the limits. */
+export async function listFiles(tree: Tree, signal?: AbortSignal): Promise<Map<string, string> | null> {
+  const entries: TreeEntry[] = []
+  let bytes = 0
+  for await (const entry of walkTree(tree, signal, LISTED_FILES_MAX + 1)) {
+    if (entry.name === '' || entry.type === 'directory') continue
+    const size = entry.stats?.size ?? 0
+    if (size <= SMALL_SOURCE_BYTES) bytes += size
+    if (entries.push(entry) > LISTED_FILES_MAX || bytes > LISTED_BYTES_MAX) return null
+  }
+  const files = new Map<string, string>()
+  for (const entry of entries)
+    if (entry.type === 'file' || entry.type === 'symlink') files.set(decodeName(entry.name), await fileDigest(entry))
+  return files
+}
