@@ -10,16 +10,19 @@ const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
 /** The lines about data, and about what is kept. */
 export function planLines(plan: PlanJson): string[] {
-  const { Takeover, Paths, Restart, Conversions, Kept, CreatedStopped, Started } = plan
+  const { Takeover, Paths, Imports, Restart, Conversions, Kept, CreatedStopped, Started } = plan
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
-  const anonymous = (Takeover?.Copies ?? []).filter(({ Volume }) => !volumes.some(({ Source }) => Source === Volume))
+  const anonymous = (Takeover?.Copies ?? []).filter(
+    ({ Volume }) =>
+      !volumes.some(({ Source }) => Source === Volume) && !Imports.some((other) => other.Volume === Volume),
+  )
   return [
     ...(Takeover
       ? [
           `Takeover from "compose up" on ${Takeover.Hostname}: replace ${Takeover.Containers.join(', ')}, and keep their data`,
         ]
       : []),
-    ...volumes.map(({ Path, Message }) => `Data ${Path}: ${Message}`),
+    ...[...volumes, ...Imports].map(({ Path, Message }) => `Data ${Path}: ${Message}`),
     ...anonymous.map(({ Volume, From }) => `Data ${Volume}: copy ${From}`),
     ...Kept.map(({ Message }) => `Keep ${Message}`),
     ...(CreatedStopped.length > 0
