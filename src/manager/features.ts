@@ -1,3 +1,4 @@
+import { copies } from './copies/feature.js'
 import { access } from './access/index.js'
 import { audit } from './audit/index.js'
 import { availability } from './availability/index.js'
@@ -32,6 +33,8 @@ const BY_NAME = {
   access,
   labels,
   secretEnv,
+  // Its refusal explains that of the gateway.
+  copies,
   nodeReports,
   gateway,
   volumes,

@@ -134,6 +134,7 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/volumes/:name/source/:id/commit': { target: writtenVolumeInPath },
   'GET /shoal/stacks/:name/compose': { target: stackInPath },
   'POST /shoal/stacks/:name/volumes': { target: stackInPath },
+  'DELETE /shoal/stacks/:name/copy': { target: stackInPath },
   'DELETE /shoal/stacks/:name/volumes': { target: stackInPath },
   'GET /shoal/stacks/:name/image': { target: stackInPath },
   'GET /shoal/stacks/:name/image/user': { target: stackInPath },

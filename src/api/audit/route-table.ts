@@ -224,6 +224,7 @@ export const AUDITED: Readonly<Record<string, AuditRule>> = {
     variant: ({ body }) => isRevocation(body) && 'stack revoke',
     flags: allowFlags,
   },
+  'DELETE /shoal/stacks/:name/copy': { action: 'stack copy remove' },
   'DELETE /shoal/stacks/:name/quota': { action: 'stack quota remove' },
   'POST /shoal/stacks/:name/quota': { action: 'stack quota set', flags: quotaFlags },
   'DELETE /shoal/stacks/:name/volumes': { action: 'stack volumes remove' },

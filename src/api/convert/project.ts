@@ -1,8 +1,8 @@
 // Converts the manifest of a project between the API and the store. A field has the same name in both, but for its case.
-import { ProjectManifest, type ProjectRecord, type ProjectRequest } from '#proto'
-import type { ManifestJson, ProjectPathJson, ProjectRecordJson } from '../../common/api/project.js'
+import { CopyRequest, ProjectManifest, type ProjectRecord, type ProjectRequest } from '#proto'
+import { COPY_STATES, type CopyRequestJson, type ManifestJson, type ProjectPathJson, type ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
-import { binarySize, invalid } from '../../common/index.js'
+import { binarySize, invalid, rfc3339 } from '../../common/index.js'
 import type { Shape } from '../body.js'
 
 const PATH = {
@@ -86,6 +86,14 @@ export const CHECKOUT = {
   AcceptedRemovals: 'string[]',
 } as const satisfies Record<keyof CheckoutJson, Shape[string]>
 
+export const COPY = {
+  Source: 'string',
+  Point: 'string',
+  Opens: 'boolean',
+  Domains: 'map',
+  IsDataOnly: 'boolean',
+} as const satisfies Record<keyof CopyRequestJson, Shape[string]>
+
 /** A record and a revision have to fit into one Raft entry together. */
 const MANIFEST_BYTES_MAX = 256 * 1024
 
@@ -133,8 +141,11 @@ export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partia
       'limitExceeded',
       `the manifest has more than ${binarySize(MANIFEST_BYTES_MAX)}: divide the project into several`,
     )
-  return { manifest: fitting, checkout: JSON.stringify(fromJson(checkout, CHECKOUT, (field) => field)) }
+  return { manifest: fitting, checkout: JSON.stringify(fromJson(checkout, CHECKOUT, (field) => field)), copy: null }
 }
+
+export const copyRequestFrom = (json: Partial<CopyRequestJson>): CopyRequest =>
+  CopyRequest.create(fromJson(json, COPY, storedName))
 
 function isObjectText(text: string): boolean {
   try {
@@ -144,9 +155,17 @@ function isObjectText(text: string): boolean {
   }
 }
 
-export const projectRecordJson = ({ id, manifest, hostPaths, takeover }: ProjectRecord): ProjectRecordJson => ({
+export const projectRecordJson = ({ id, manifest, hostPaths, takeover, copy }: ProjectRecord): ProjectRecordJson => ({
   Name: id,
   Manifest: toJson(manifest ?? ProjectManifest.create(), MANIFEST) as unknown as ManifestJson,
   HostPaths: hostPaths.map((path) => toJson(path, PATH) as unknown as ProjectPathJson),
   TakeoverID: takeover?.deploymentId ?? '',
+  Copy: copy && {
+    Source: copy.source,
+    State: COPY_STATES[copy.state],
+    IsOpen: copy.isOpen,
+    Domains: copy.domains,
+    DataAt: copy.dataMs > 0 ? rfc3339(copy.dataMs) : '',
+    Error: copy.error,
+  },
 })

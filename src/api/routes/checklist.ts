@@ -43,11 +43,14 @@ export function registerChecklist(app: FastifyInstance, m: ApiModules): void {
     // The other checks ask the leader, which may not answer then.
     if (!status.store || shared.some(({ kind }) => kind === 'commits_failing')) return unavailableChecklist(problems)
 
-    const services = status.services
+    const listed = status.services
       .map(({ service }) => service)
       .filter((service) => isServiceVisible(request, service) && (!stack || stackOf(service.spec) === stack))
-    if (stack && services.length === 0)
+    if (stack && listed.length === 0)
       throw notFound('stackNotFound', `stack ${printable(stack, 80)} not found: see shoal stack ls`)
+    // Nothing depends on a sealed copy.
+    const { view } = status.store
+    const services = listed.filter(({ spec }) => !view.get('projectRecord', stackOf(spec))?.copy)
     const forecasts = m.cluster.features().forecast
     const [directories, imageHealthChecks, receivers] = await Promise.all([
       forecasts.findDirectories(),

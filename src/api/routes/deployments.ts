@@ -18,7 +18,7 @@ import {
   STEP_ACTIONS,
   STEP_STATES,
 } from '../../common/api/deployment.js'
-import type { ManifestJson } from '../../common/api/project.js'
+import type { CopyRequestJson, ManifestJson } from '../../common/api/project.js'
 import { type CheckoutJson, PHASE_STATES, type PhaseName, type PlanJson } from '../../common/api/project-plan.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
 import { conditionJson } from '../../common/rules/service-condition.js'
@@ -26,7 +26,7 @@ import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
 import { API_VERSION, type ApiModules } from '../contract.js'
 import { withNewerServiceFields } from '../convert/newer-fields.js'
-import { CHECKOUT, MANIFEST, projectRecordJson, projectRequestFrom } from '../convert/project.js'
+import { CHECKOUT, COPY, copyRequestFrom, MANIFEST, projectRecordJson, projectRequestFrom } from '../convert/project.js'
 import { timeJson } from '../convert/proto.js'
 import { serviceSpecFrom } from '../convert/service.js'
 import type { ServiceSpecBody } from '../convert/service-json.js'
@@ -63,6 +63,7 @@ type Body = Optional<{
   TimeoutSeconds: number
   Manifest: Partial<ManifestJson>
   Checkout: Partial<CheckoutJson>
+  Copy: Partial<CopyRequestJson>
 }>
 
 const DEPENDENCY = { Name: 'string', Condition: 'string', Optional: 'boolean' } as const
@@ -82,6 +83,7 @@ const BODY = {
   TimeoutSeconds: 'number',
   Manifest: MANIFEST,
   Checkout: CHECKOUT,
+  Copy: COPY,
 } as const
 
 /** The deployments of a stack (docs/api.md, "Deployments"). */
@@ -94,6 +96,11 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   app.get<P>('/shoal/stacks/:name/project', async ({ params }) =>
     projectRecordJson(await stacks().project(params.name)),
   )
+
+  app.delete<P>('/shoal/stacks/:name/copy', async ({ params, caller }, reply) => {
+    await stacks().removeCopy(params.name, caller)
+    return reply.code(202).send()
+  })
 
   app.get<P>('/shoal/stacks/:name/deployments', async ({ params }) =>
     (await stacks().deployments(params.name)).map(deploymentJson),
@@ -208,8 +215,10 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
     if ((body[field] ?? 0) < 0) throw invalid('badBody', `deployment.${field}: ${body[field]} is negative`)
   const filters = [{ key: 'label', values: [`${STACK_LABEL}=${stack}`] }]
   const { objects } = await m.cluster.control().list({ kind: ObjectKind.KIND_SERVICE, filters })
-  const stored = new Map(objects.map((o) => [o.service!.spec!.annotations?.name, o.service!.spec]))
+  // A new copy keeps nothing of its former services.
+  const stored = new Map((body.Copy?.Source ? [] : objects).map((o) => [o.service!.spec!.annotations?.name, o.service!.spec]))
   if (body.Checkout && !body.Manifest) throw invalid('badBody', 'deployment.Checkout needs a Manifest')
+  if (body.Copy && !body.Checkout) throw invalid('badBody', 'deployment.Copy needs a Checkout')
   // The takeover removes the networks of `compose up`, whose names the stack gets.
   const replaced = m.engine.networks
     .networks()
@@ -245,7 +254,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
     prune: body.Prune ?? false,
     retained: body.Retain ?? [],
     project: body.Manifest
-      ? projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId })
+      ? { ...projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId }), copy: body.Copy ? copyRequestFrom(body.Copy) : null }
       : null,
   })
 }

@@ -3,8 +3,18 @@ import type { Api } from '../api.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 
+/** The flags for a sealed copy. */
+export interface CopyFlags {
+  /** The stack whose data replaces this one's. */
+  readonly copyOf?: string | undefined
+  readonly point?: string | undefined
+  readonly open?: boolean | undefined
+  /** Each as SERVICE=ROUTES. */
+  readonly domain?: readonly string[] | undefined
+}
+
 /** The flags of `shoal deploy` that `stack deploy` lacks. */
-export interface DataFlags {
+export interface DataFlags extends CopyFlags {
   /** Whether a new volume starts as a copy of its local path. If absent, a large copy needs a confirmation. */
   readonly data?: 'copy' | 'empty'
   /** Local paths that replace the cluster's data, which is kept as a former copy. */

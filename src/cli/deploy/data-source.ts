@@ -1,5 +1,6 @@
 // Describes a writable path for the leader's plan.
 
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { lstatSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { CheckoutSource } from '../../common/api/project-plan.js'
@@ -57,7 +58,9 @@ export async function describeSource(
   if (replaces && !scanned?.exists)
     throw new Exit(1, `--replace ${source.displayPath}: the path does not exist: create it, or leave out the flag`)
   // The plan also explains why the home cannot be asked.
-  const status = scanned && (await sourceStatus(deploy, Volume).catch(() => null))
+  const { copyOf } = deploy.flags
+  const compared = copyOf ? nameInCopy(Volume, { source: project.name, stack: copyOf }) : Volume
+  const status = scanned && (await sourceStatus(deploy, compared).catch(() => null))
   const contents = status?.Contents
   const version = contents?.Version ?? null
   const local = scanned && (await sentForm(scanned, version))

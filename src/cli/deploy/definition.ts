@@ -1,4 +1,7 @@
 // Reads a project for a deploy, and notes which files and variables have defined it.
+import type { CopyFlags } from './contract.js'
+import { copySettings } from './copy.js'
+import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
 import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import { isScalar, parseDocument, visit } from 'yaml'
@@ -12,6 +15,8 @@ import { shoalFilePath } from './load.js'
 
 /** A project, and what the leader compares with its last deploy. */
 export interface Definition {
+  /** Set for a sealed copy, whose `project` lacks what the lines say. */
+  readonly copy?: { readonly settings: CopySettings; readonly lines: readonly string[] }
   readonly project: Project
   readonly record: ProjectRecordJson | null
   readonly manifest: Pick<
@@ -27,6 +32,20 @@ const TEXT_BYTES_MAX = 64 * 1024
 
 /** Reads a project. If the checkout lacks the compose.shoal.yaml of the last deploy, that of the record is read. */
 export async function loadDefinition(
+  context: Context,
+  fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
+  isAllowedMissing: (path: string) => boolean,
+  flags: CopyFlags = {},
+): Promise<Definition> {
+  const loaded = await loadFiles(context, fetchRecord, isAllowedMissing)
+  const settings = copySettings(loaded.project, loaded.record?.Copy ?? null, flags)
+  if (!settings) return loaded
+  const { secrets, configs, ...sealed } = sealedProject(loaded.project, settings)
+  const project = { ...withoutUnused({ ...sealed, secrets, configs }), secrets, configs }
+  return { ...loaded, project, copy: { settings, lines: sealLines(loaded.project, settings) } }
+}
+
+async function loadFiles(
   context: Context,
   fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
   isAllowedMissing: (path: string) => boolean,

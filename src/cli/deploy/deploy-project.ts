@@ -1,5 +1,6 @@
 // The steps of `shoal deploy`, in their order. The leader makes the plan, and carries it out (docs/internals/projects.md).
 
+import { copiesDataFirst, copyRequest } from './copy.js'
 import { relative, resolve } from 'node:path'
 import type { ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson, PlanJson, PlanWarning } from '../../common/api/project-plan.js'
@@ -28,7 +29,7 @@ import { confirm, isInteractive } from './confirm.js'
 import type { DataFlags, DeployContext } from './contract.js'
 import { checkLocalWriters, confirmCopies, findPath, findSource, sendSources, warnOfAccess } from './data.js'
 import { type Definition, loadDefinition } from './definition.js'
-import { followPhases, phasePrinter, submitAndFollow } from './follow.js'
+import { copyData, followPhases, phasePrinter, submitAndFollow } from './follow.js'
 import { printForecast } from './forecast.js'
 import { pinnedNodes } from './host-paths.js'
 import { abortOnInterrupt } from './interrupt.js'
@@ -60,18 +61,19 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     run = await createDeploy(context, flags, progress)
     return recordAfterTakeover(run, name, print)
   }
-  const definition = await loadDefinition(context, fetchRecord, (path) => namesPath(context, flags.allowMissing, path))
+  const definition = await loadDefinition(context, fetchRecord, (path) => namesPath(context, flags.allowMissing, path), flags)
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   const { name } = definition.project
-  print(filesLine(context, definition.project))
+  print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
+  const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 
   const translation = await buildAndTranslate(run, definition.project, definition.record)
   const Manifest = manifestOf(definition, translation.project, translation.builtImages)
   const mounts = await scanMounts(deploy, translation.project, run.images)
   const Checkout = checkoutOf(deploy, definition, mounts)
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {
-    const plan = (await fetchPlan(run.api, name, { ...request, Manifest, Checkout }, run.warn))!
+    const plan = (await fetchPlan(run.api, name, { ...request, Manifest, Checkout, Copy }, run.warn))!
     warnings.push(...plan.Warnings.filter(({ Message }) => !warnings.some((known) => known.Message === Message)))
     for (const { Message } of plan.Warnings) run.warn(Message)
     return plan
@@ -82,7 +84,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   await warnOfAccess(deploy, mounts.sources, layout)
   let planned = await planServices(run, withPlan(mounts, layout))
   // This comes first, since it explains why the managers find the project's ports and domains in use.
-  if (planned.existing.services.length === 0)
+  if (planned.existing.services.length === 0 && !definition.copy)
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   const plan = await askLeader(planned.request!)
 
@@ -105,6 +107,15 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   if (flags.json) return context.cli.out(`${JSON.stringify(planJson(plan, planned, warnings), null, 2)}\n`)
   if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project: translation.project }, flags))
 
+  const AcceptedRemovals = plan.Removals.map(({ ID }) => ID)
+  if (copiesDataFirst(flags, layout)) {
+    await abortOnInterrupt(interrupt, async () => {
+      await confirmRemovals(deploy, plan)
+      await confirmCopies(deploy, plan)
+    })
+    await copyData(run, name, { ...planned.request!, Manifest, Checkout: { ...Checkout, AcceptedRemovals }, Copy }, print)
+    return deployProject(context, { ...flags, copyOf: undefined, point: undefined, data: 'copy' }, progress)
+  }
   const Sources = await abortOnInterrupt(interrupt, async () => {
     await confirmRemovals(deploy, plan)
     await confirmCopies(deploy, plan)
@@ -114,10 +125,10 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     if (layout.Uploads.length > 0) planned = await planServices(run, withPlan({ ...mounts, files }, layout))
     return { Sources: sources.map(({ json }) => json), Files: files.map(({ json }) => json) }
   })
-  const accepted = { ...Checkout, ...Sources, AcceptedRemovals: plan.Removals.map(({ ID }) => ID) }
-  await submitAndFollow(run, { planned, plan, print, request: { ...planned.request!, Manifest, Checkout: accepted } })
+  const accepted = { ...Checkout, ...Sources, AcceptedRemovals }
+  await submitAndFollow(run, { planned, plan, print, request: { ...planned.request!, Manifest, Checkout: accepted, Copy } })
   // The deploy has succeeded, with or without a forecast.
-  if (!flags.detach && Manifest.ShoalFile)
+  if (!flags.detach && Manifest.ShoalFile && !definition.copy)
     await printForecast(deploy, planned.project, print).catch((error: Error) =>
       run.warn(`the deploy has succeeded, but there is no forecast: ${error.message.split('\n')[0]}`),
     )
@@ -173,7 +184,10 @@ function checkoutOf(
 
 /** Makes the specifications, and compares them with the stack's. */
 async function planServices(run: StackDeploy, project: Project): Promise<PlannedStack> {
-  const planned = await planChanges(run, await checkStack(run, withLiteralText(withStartFirst(project))))
+  const checked = await checkStack(run, withLiteralText(withStartFirst(project)))
+  // A copy's services are all created anew with its data.
+  const existing = (run.flags as ProjectDeployFlags).copyOf ? { ...checked.existing, services: [] } : checked.existing
+  const planned = await planChanges(run, { ...checked, existing })
   if (planned.request) return planned
   throw new Exit(
     1,

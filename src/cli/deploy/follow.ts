@@ -43,7 +43,7 @@ export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (de
       const isInError =
         Name === 'undo'
           ? State !== 'running'
-          : ['takeover', 'convert'].includes(Name) && ['failed', 'skipped'].includes(State)
+          : ['copy', 'takeover', 'convert'].includes(Name) && ['failed', 'skipped'].includes(State)
       if (Message === '' || isInError || shown.get(Name) === Message) continue
       shown.set(Name, Message)
       progress.close()
@@ -51,6 +51,18 @@ export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (de
       else print(Message)
     }
   }
+}
+
+/** Submits a deployment that only copies data, and waits for it. @throws Exit unless it succeeds */
+export async function copyData(run: StackDeploy, stack: string, request: DeploymentBody, print: Print): Promise<void> {
+  const { api, context, progress, flags, warn } = run
+  const target = { stack, id: randomUUID() }
+  const copy = async (): Promise<void> => {
+    await startDeployment(api, stack, { ...request, Copy: { ...request.Copy, IsDataOnly: true }, ID: target.id }, warn)
+    const { State, Error: cause } = await followPhases(run, target, phasePrinter(run, print))
+    if (State !== 'succeeded') throw new Exit(1, State === 'failed' ? cause : `the deploy was ${State} by ${cause}`)
+  }
+  await (flags.cancelOnInterrupt ? cancelOnInterrupt({ cli: context.cli, api, progress }, target, copy) : copy())
 }
 
 interface Submission {

@@ -1,3 +1,4 @@
+import { checkCopyFlags } from './copy.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { style } from '../compose/bring-up.js'
 import { Context, type ProjectFlags } from '../compose/context.js'
@@ -22,10 +23,14 @@ export function registerDeploy(parent: Command, cli: Cli): void {
   deployFlags(projectFlags(deploy))
     .option('--allow-missing <path>', 'deploy without a file or path that the last deploy had', collect)
     .option('--build', 'also build the images that a registry has')
+    .option('--copy-of <stack>', "make the stack a sealed copy, with that stack's present data")
     .option('--data <mode>', 'start new volumes as a "copy" of their local paths, or "empty"')
+    .option('--domain <service=name>', 'give a service of a copy a domain, or "none"', collect)
     .option('--json', 'with --dry-run: print the plan as JSON')
     .option('--no-build', 'do not build any image')
     .option('--no-rollback', 'keep the services of a failed deploy, for their logs')
+    .option('--open', 'let a copy reach the outside, until its next --copy-of')
+    .option('--point <id>', 'with --copy-of: take the data of this restore point')
     .option('--replace <path>', "replace the cluster's data with this local path, and keep a former copy", collect)
     .option(
       '--take-over <path>',
@@ -38,11 +43,12 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       if (flags.data !== undefined && !['copy', 'empty'].includes(flags.data))
         throw new Exit(1, `invalid --data ${JSON.stringify(flags.data)}: use copy or empty`)
       if (flags.json && !flags.dryRun) throw new Exit(1, '--json prints the plan of a dry run: add --dry-run')
+      checkCopyFlags(flags)
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       const progress = new Progress(cli, style(context, flags.quiet))
       try {
         await context.keepResolvedDirectory()
-        await deployProject(context, { ...flags, rollbackOnFailure: flags.rollback }, progress)
+        await deployProject(context, { ...flags, rollbackOnFailure: flags.rollback && !flags.copyOf }, progress)
       } finally {
         progress.close()
       }

@@ -1,5 +1,6 @@
 // Describes a project's mounts for the leader's plan, and applies that plan to them (docs/reference/project-mounts.md).
 
+import { fetchCopiedStack } from './copy.js'
 import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import type { CheckoutJson, PlanJson } from '../../common/api/project-plan.js'
@@ -38,7 +39,8 @@ export async function scanMounts(
   declared: Project,
   images: ImageResolver,
 ): Promise<ScannedMounts> {
-  const deployed = await fetchDeployedStack(deploy.api, declared.name)
+  const { copyOf } = deploy.flags
+  const deployed = await (copyOf ? fetchCopiedStack(deploy.api, { source: copyOf, stack: declared.name }) : fetchDeployedStack(deploy.api, declared.name))
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, declared, deployed)
   const classified = withPathUsers(

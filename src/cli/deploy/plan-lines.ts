@@ -1,5 +1,5 @@
 // The lines of the leader's plan. Pure.
-import type { ConversionPlan, PlanJson } from '../../common/api/project-plan.js'
+import type { ConversionPlan, CopyPlan, PlanJson } from '../../common/api/project-plan.js'
 import { secondsText } from '../../common/rules/volume-standby.js'
 import { humanSize } from '../../common/size.js'
 import { nameList } from '../polling.js'
@@ -9,7 +9,7 @@ const DOWNTIME_MS = 2000
 const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
 /** The lines about data, and about what is kept. */
-export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJson): string[] {
+export function planLines({ Takeover, Paths, Restart, Conversions, Kept, Copy }: PlanJson): string[] {
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
   const anonymous = (Takeover?.Copies ?? []).filter(({ Volume }) => !volumes.some(({ Source }) => Source === Volume))
   return [
@@ -18,7 +18,8 @@ export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJ
           `Takeover from "compose up" on ${Takeover.Hostname}: replace ${Takeover.Containers.join(', ')}, and keep their data`,
         ]
       : []),
-    ...volumes.map(({ Path, Message }) => `Data ${Path}: ${Message}`),
+    ...(Copy ? copyLines(Copy, volumes.map(({ Source }) => Source)) : []),
+    ...volumes.flatMap(({ Path, Action, Message }) => (Copy && Action === 'keep' ? [] : `Data ${Path}: ${Message}`)),
     ...anonymous.map(({ Volume, From }) => `Data ${Volume}: copy ${From}`),
     ...Kept.map(({ Message }) => `Keep ${Message}`),
     ...(Restart
@@ -28,6 +29,15 @@ export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJ
         ]
       : []),
     ...Conversions.flatMap(conversionLines),
+  ]
+}
+
+/** `paths` are the volumes of writable paths, which have lines of their own. */
+function copyLines({ Source, Volume, Hostname, PointCreatedAt, EmptyVolumes }: CopyPlan, paths: readonly string[]): string[] {
+  const point = PointCreatedAt ? `its restore point of ${PointCreatedAt}` : 'a new restore point'
+  return [
+    ...(Volume ? [`Copy ${Volume} to ${Hostname}, from ${point}`] : []),
+    ...EmptyVolumes.flatMap((name) => paths.includes(name) ? [] : `Data ${name}: starts empty, since no restore point of ${Source} has it`),
   ]
 }
 

@@ -23,7 +23,7 @@ type Reader = Pick<Api, 'get'>
 /** The parts of a deployment's request that have limits. */
 export type DeploymentBody = { readonly Services: readonly object[] } & Readonly<
   Partial<Record<'Networks' | 'Secrets' | 'Configs', readonly object[]>> &
-    Partial<Record<'Manifest' | 'Checkout', object>>
+    Partial<Record<'Manifest' | 'Checkout' | 'Copy', object | undefined>>
 >
 
 /** The stack's deployments. Null if the leader cannot run one: with dockerd, an older manager, or an upgrade that is not finalized. */

@@ -1,3 +1,4 @@
+import { removeCopy } from './remove-copy.js'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { isStackPattern } from '../../common/rules/stack-pattern.js'
@@ -45,6 +46,8 @@ export async function removeStacks(
   const api = await cli.api()
   const failures: string[] = []
   for (const stack of stacks) {
+    const isCopy = volumes && (await removeCopy(cli, api, stack).catch((e: Error) => failures.push(e.message)))
+    if (isCopy) continue
     await cancelDeployment(api, stack).catch((e: Error & { status?: number }) => {
       // The removals report a lack of rights, and also end a deployment.
       if (e.status !== 403 && e.status !== 404) throw e

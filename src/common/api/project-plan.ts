@@ -98,7 +98,7 @@ export interface CheckoutHostPaths {
 }
 
 /** The parts of a project's deployment. Each can occur once. */
-export const PHASES = ['takeover', 'convert', 'services', 'cleanup', 'standby', 'images', 'undo'] as const
+export const PHASES = ['copy', 'takeover', 'convert', 'services', 'cleanup', 'standby', 'images', 'undo'] as const
 export type PhaseName = (typeof PHASES)[number]
 /** In the order of `PhaseState` in proto/projects.proto. */
 export const PHASE_STATES = ['pending', 'running', 'succeeded', 'failed', 'skipped'] as const
@@ -185,6 +185,18 @@ export interface TakeoverPlan {
   readonly Copies: readonly { readonly Volume: string; readonly From: string }[]
 }
 
+/** The data that a sealed copy gets. */
+export interface CopyPlan {
+  readonly Source: string
+  /** The volume or group that is copied, and the node that gets it. Both are "" if there is no data. */
+  readonly Volume: string
+  readonly Hostname: string
+  /** The time of an earlier restore point; "" for a new one. */
+  readonly PointCreatedAt: string
+  /** The volumes that the services mount, and that get no data of the source. */
+  readonly EmptyVolumes: readonly string[]
+}
+
 export interface ConversionPlan {
   /** The group or volume that results. */
   readonly Name: string
@@ -206,6 +218,8 @@ export interface PlanJson {
   /** The services whose tasks are replaced since these labels of their volumes change. */
   readonly Restart: { readonly Services: readonly string[]; readonly Labels: readonly string[] } | null
   readonly Conversions: readonly ConversionPlan[]
+  /** Only with `--copy-of`. */
+  readonly Copy?: CopyPlan
   readonly Phases: readonly PhaseName[]
   readonly Kept: readonly Kept[]
   readonly Removals: readonly Removal[]

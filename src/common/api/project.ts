@@ -53,4 +53,30 @@ export interface ProjectRecordJson {
   readonly HostPaths: readonly ProjectPathJson[]
   /** The deployment whose takeover is in progress, or "". */
   readonly TakeoverID: string
+  /** Null unless the stack is a sealed copy. */
+  readonly Copy: ProjectCopyJson | null
+}
+
+/** In the order of `ProjectCopyState` in proto/projects.proto. */
+export const COPY_STATES = ['empty', 'ready', 'clearing', 'removing'] as const
+
+export interface ProjectCopyJson {
+  readonly Source: string
+  readonly State: (typeof COPY_STATES)[number]
+  readonly IsOpen: boolean
+  /** The value of the label shoal.domain, by the service's key in the Compose file. */
+  readonly Domains: Readonly<Record<string, string>>
+  /** The instant of its data; "" without data. */
+  readonly DataAt: string
+  /** Why its removal cannot go on. */
+  readonly Error: string
+}
+
+/** The field `Copy` of a deployment. */
+export interface CopyRequestJson {
+  readonly Source: string
+  readonly Point: string
+  readonly Opens: boolean
+  readonly Domains: ProjectCopyJson['Domains']
+  readonly IsDataOnly?: boolean
 }

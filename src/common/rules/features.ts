@@ -101,7 +101,7 @@ const SINCE_0_5_0 = [
 const SINCE_0_6_0 = [
   'listening-ports',
   'request-holds',
-  'project-records',
+  'project-records', 'project-copies',
   'source-reports',
   'group-dumps',
   'constant-hostnames',

@@ -152,6 +152,11 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'admin',
     meaning: 'The inline build cache of an image',
   },
+  'shoal.copy-of': {
+    places: ['service'],
+    role: 'admin',
+    meaning: 'Marks a service of a [sealed copy](copies.md) that mounts the project files of this stack',
+  },
   'shoal.domain': {
     places: ['service', 'container'],
     role: 'deployer',

@@ -617,6 +617,12 @@ const DEFINITIONS = {
     meaning: 'It is not in the group that its `shoal.group` names, or the members of a group disagree on a label',
     remedy: 'Convert it with `shoal volume move VOLUME NODE`, or give all members the same labels',
   },
+  copy_incomplete: {
+    subjects: ['stack'],
+    severity: 'warning',
+    meaning: 'A [sealed copy](copies.md) has no services, or its removal cannot go on',
+    remedy: 'Deploy it again with `--copy-of`, or remove it with `shoal stack rm --volumes STACK`',
+  },
   protection_pending: {
     subjects: ['stack'],
     severity: 'warning',

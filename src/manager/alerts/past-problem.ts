@@ -1,3 +1,4 @@
+import { copyWithProblem } from '../problems/copy-problems.js'
 import { severityOf } from '../../common/rules/problem-kinds.js'
 import { clusterMs } from '../objects/index.js'
 import { type ActiveProblem, type Problem, problemKey } from '../problems/index.js'
@@ -10,6 +11,7 @@ import { alertOf, changeState, withPastAlert } from './state.js'
  * outcome: it is then announced once, whichever manager leads, and however short it was.
  */
 export function announcePastProblem(tx: Transaction, problem: Problem & { readonly sinceMs: number }): void {
+  if (copyWithProblem(tx, problem) !== '') return
   const key = problemKey(problem)
   const severity = severityOf(problem)
   const active: ActiveProblem = { ...problem, key, incidentKey: key, severity, observedMs: clusterMs(tx.now) }

@@ -160,6 +160,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
       view.list('projectRecord').length > 0 || view.list('deployment').some((d) => d.project && isDeploying(d)),
   },
   {
+    feature: 'project-copies',
+    what: 'the seal of copies of projects',
+    isInUse: (view) => view.list('projectRecord').some(({ copy }) => copy),
+  },
+  {
     feature: 'large-stacks',
     what: 'the history of large stacks',
     isInUse: (view) => view.list('revisionSpec').length > 0,

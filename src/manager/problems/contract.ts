@@ -122,6 +122,8 @@ export interface ClusterStatus {
   readonly incidents?: readonly Incident[]
   /** Those that only alerts report. */
   readonly alertOnlyProblems?: readonly ActiveProblem[]
+  /** Those of the services and volumes of sealed copies. They are no problems of the cluster, and are not alerted. */
+  readonly copyProblems?: readonly Problem[]
   /** What was evaluated, if it is current. */
   readonly store?: { readonly view: ReadView; readonly now: Timestamp }
 }

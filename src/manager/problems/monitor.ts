@@ -1,3 +1,4 @@
+import { copyWithProblem } from './copy-problems.js'
 import type { Incident, Timestamp } from '#proto'
 import { type Clock, Emitter, isKind, runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -146,8 +147,9 @@ export class StatusMonitor implements StatusSource {
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ]
+    const ofCopies = new Set(found.filter((problem) => copyWithProblem(view, problem) !== ''))
     const acknowledged = new Set(view.list('alertState').flatMap((state) => state.acknowledged))
-    const unacknowledged = found.filter((problem) => !acknowledged.has(problemKey(problem)))
+    const unacknowledged = found.filter((problem) => !acknowledged.has(problemKey(problem)) && !ofCopies.has(problem))
     const problems = withSilences(this.#activate(withVolumeTitles(unacknowledged, view), view, now), view, now)
     return {
       hasLeader: !lost,
@@ -156,6 +158,7 @@ export class StatusMonitor implements StatusSource {
       services,
       problems: problems.filter(({ key }) => key !== POWER_FAILURE_KEY),
       alertOnlyProblems: problems.filter(({ key }) => key === POWER_FAILURE_KEY),
+      copyProblems: [...ofCopies].map((problem) => ({ sinceMs: millis(now), ...problem })),
       incidents: this.#incidents,
       store: { view, now },
     }

@@ -1,4 +1,5 @@
 // Asks the nodes for what a plan needs to know.
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { type DeployRequest, NodeState } from '#proto'
 import type { ComposeHost, ComposeResources } from '../../common/api/compose-host.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
@@ -11,7 +12,7 @@ import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { lacksWantedVersion } from '../volume-model/sources.js'
 import { locateSource } from '../volumes/locate-source.js'
-import type { NodeFacts } from './contract.js'
+import { type NodeFacts, refusal } from './contract.js'
 import { neededConversions } from './conversions.js'
 import { askNode, composePath, type NodeModules, sourcePath } from './nodes.js'
 
@@ -46,6 +47,23 @@ export async function gatherFacts(modules: NodeModules, asked: FactsRequest): Pr
     for (const { Name, Group } of checkout.Volumes)
       if (Group && isOwn(Name) && !all.has(Name)) all.set(Name, await inspect(modules, view, Name))
   return { ...hosts, sources: all, dataBytes }
+}
+
+/** The facts for a new copy: its writable paths have the contents of the source's. @throws conflict; forbidden */
+export async function gatherCopyFacts(modules: NodeModules, { view, request, checkout }: FactsRequest): Promise<NodeFacts> {
+  const { stack, caller, project } = request
+  const { source } = project!.copy!
+  const [host] = (await findComposeHosts(modules, view, stack)).composeHosts.filter((h) => h.Containers.length > 0)
+  if (host)
+    throw refusal(`project ${stack} has containers of "compose up" on ${host.Hostname}: choose another name with -p`)
+  const sources = checkout.Sources.map(async ({ Volume }) => {
+    const name = nameInCopy(Volume, { source: stack, stack: source })
+    if (isRestricted(caller)) requireOwnVolume(view, caller, name)
+    const status = await inspect(modules, view, name)
+    // The copy begins with the version that is installed.
+    return [Volume, status instanceof ShoalError ? status : { ...status, WantedVersion: '' }] as const
+  })
+  return { composeHosts: [], unreachable: [], sources: new Map(await Promise.all(sources)), dataBytes: new Map() }
 }
 
 async function findComposeHosts(

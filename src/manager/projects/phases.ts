@@ -1,4 +1,5 @@
 // The order of a deployment's phases, and what its end means for them and for the record (docs/internals/projects.md).
+import { discardPartialCopy } from '../copies/record.js'
 import {
   type Deployment,
   DeploymentPhase,
@@ -90,6 +91,7 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
   const changes = steps.filter((s) => s.action !== StepAction.STEP_KEEP && isApplied(s))
   recordManifest(tx, ended, { hasChanged: changes.length > 0, isRestored })
   announceRemovals(tx, ended, changes)
+  discardPartialCopy(tx, ended)
   if (!ended.project) return ended
   const isSuccess = ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED
   const phases = ended.project.phases.map((phase): DeploymentPhase => {

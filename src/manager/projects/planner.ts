@@ -1,14 +1,23 @@
 // Collects the input of a plan on the leader.
+import { checkCopyTarget, withCopy } from '../copies/plan.js'
+import { copiesData } from '../copies/record.js'
+import { SampleStore, type SegmentStore } from '../history/index.js'
+import { readMeasuredMemory } from '../usage/index.js'
 import { randomBytes } from 'node:crypto'
 import type { DeploymentStep, DeployRequest } from '#proto'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
 import { conflict } from '../../common/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { refusal } from './contract.js'
-import { gatherFacts } from './facts.js'
+import { gatherCopyFacts, gatherFacts } from './facts.js'
 import type { NodeModules } from './nodes.js'
 import { type ProjectPlan, planProject, planWithoutCheckout } from './plan.js'
 import { projectRecord } from './record.js'
+
+export interface PlannerModules extends NodeModules {
+  readonly store: Store
+  readonly history: SegmentStore
+}
 
 /** Makes the plan of a request from the present state, and the steps that its services would have. */
 export type Planner = (view: ReadView, steps: readonly DeploymentStep[]) => ProjectPlan | null
@@ -23,12 +32,9 @@ export function requireNoTakeover(view: ReadView, stack: string): void {
 }
 
 /** Asks the nodes, and returns the function that plans the request. Its result is null for a stack that is no project. */
-export async function preparePlan(
-  modules: NodeModules & { readonly store: Store },
-  request: DeployRequest,
-  isDryRun: boolean,
-): Promise<Planner> {
+export async function preparePlan(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
   const { stack, project } = request
+  if (copiesData(request)) return prepareCopyPlan(modules, request, isDryRun)
   if (!project?.checkout)
     return (view, steps) => {
       const record = projectRecord(view, stack)
@@ -39,10 +45,31 @@ export async function preparePlan(
   return (view, steps) => {
     const input = { view, request, manifest: project.manifest!, checkout, record: projectRecord(view, stack), facts }
     const plan = planProject(input, steps, () => randomBytes(8).toString('hex'))
+    return isDryRun ? plan : withAcceptedRemovals(plan, checkout)
+  }
+}
+
+/** Plans a deployment that replaces its stack with a copy, as a first deploy onto the source's data. */
+async function prepareCopyPlan(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
+  const { store, history, clock } = modules
+  const { manifest, checkout: text } = request.project!
+  checkCopyTarget(store.view(), request)
+  const checkout = text === '' ? null : (JSON.parse(text) as CheckoutJson)
+  const facts = checkout && (await gatherCopyFacts(modules, { view: store.view(), request, checkout, isDryRun }))
+  const memory = await readMeasuredMemory(new SampleStore(history, clock), clock.now())
+  return (view, steps) => {
+    const input = { view, request, record: null }
+    if (!checkout || !facts) return withCopy(view, request, planWithoutCheckout(input, steps), memory)
+    const first = planProject({ ...input, manifest: manifest!, checkout, facts }, steps, () => '')
+    const plan = withCopy(view, request, first, memory)
+    return isDryRun ? plan : withAcceptedRemovals(plan, checkout)
+  }
+}
+
+function withAcceptedRemovals(plan: ProjectPlan, checkout: CheckoutJson): ProjectPlan {
     const added = plan.json.Removals.filter(({ ID }) => !checkout.AcceptedRemovals.includes(ID))
-    if (isDryRun || added.length === 0) return plan
+    if (added.length === 0) return plan
     throw refusal(
       `the stack has changed meanwhile, and the deploy would now also remove ${added.map(({ Message }) => Message).join('; ')}. Run it again for a new plan`,
     )
-  }
 }

@@ -5,6 +5,8 @@ import {
   MountType,
   type Node,
   NodeState,
+  type ProjectCopy,
+  ProjectCopyState,
   ProjectManifest,
   ProjectPath,
   ProjectRecord,
@@ -40,12 +42,18 @@ export function projectRecord(view: ReadView, stack: string): ProjectRecord | nu
 }
 
 /** Whether the project has neither services nor data any more. */
-export const isObsolete = (view: ReadView, { id, takeover, hostPaths }: ProjectRecord): boolean =>
+export const isObsolete = (view: ReadView, { id, takeover, hostPaths, copy }: ProjectRecord): boolean =>
   !takeover &&
+  !(copy && hasRemains(view, id, copy)) &&
   hostPaths.length === 0 &&
   servicesOf(view, id).length === 0 &&
   !runningDeployment(view, id) &&
   !view.list('volume').some(({ spec }) => stackOf(spec) === id)
+
+/** A copy stays sealed while it has any object, or the leader is removing some. */
+const hasRemains = (view: ReadView, stack: string, { state }: ProjectCopy): boolean =>
+  state > ProjectCopyState.PROJECT_COPY_READY ||
+  (['network', 'secret', 'config'] as const).some((kind) => view.list(kind).some(({ spec }) => stackOf(spec) === stack))
 
 /** What the services tell about a project that an earlier release has deployed. It has no files. */
 function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectManifest {

@@ -1,4 +1,7 @@
 // The leader's loop for projects (docs/internals/projects.md, "The deployment"). ../stacks/runner.ts updates their services.
+import { advanceCopy } from '../copies/copy-phase.js'
+import { isBeingCleared } from '../copies/record.js'
+import { advanceRemoval } from '../copies/removal.js'
 import {
   type Caller,
   type Deployment,
@@ -49,6 +52,7 @@ export interface PhaseStep extends Pick<DeploymentPhase, 'state' | 'message'> {
 
 /** The phases that only read and write the store. An error that one throws fails it, and discards its writes. */
 const PHASE_STEPS: Partial<Record<PhaseName, (context: PhaseContext) => PhaseStep>> = {
+  copy: advanceCopy,
   convert: advanceConversions,
   standby: advanceStandby,
 }
@@ -104,6 +108,8 @@ export class ProjectRunner {
     }
     for (const record of store.view().list('projectRecord')) {
       if (record.takeover) await this.#advanceTakeover(record)
+      else if (record.copy && isBeingCleared(record.copy))
+        this.#run(`copy/${record.id}`, (signal) => advanceRemoval(this.modules, record.id, signal))
       else if (!isObsolete(store.view(), record)) this.#beginStandby(record)
       else
         await store.update((tx) => {

@@ -28,6 +28,6 @@ export function storedRequest(view: ReadView, { id, stack, manifest, change, now
     stack,
     caller: author === '' ? null : callerNamed(view, author, nowMs),
     services: specs.map((spec) => ({ spec, dependencies: dependenciesOf(spec), isForced: false, unchangedAt: null })),
-    project: { manifest, checkout: '' },
+    project: { manifest, checkout: '', copy: null },
   })
 }

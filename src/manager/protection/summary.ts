@@ -1,3 +1,4 @@
+import { stackOf } from '../objects/index.js'
 import type { Timestamp, VolumeProtection } from '#proto'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import type { ReadView } from '../store/contract.js'
@@ -15,10 +16,10 @@ export interface ProtectionSummary {
   readonly protection: VolumeProtection
 }
 
-/** For `shoal stack status` and metrics. */
+/** For `shoal stack status` and metrics. Sealed copies need no protection. */
 export function listProtection({ view, now }: { view: ReadView; now: Timestamp }): ProtectionSummary[] {
   const context = protectionContext({ view, now })
-  return listHomed(view).map((volume) => ({
+  return listHomed(view).filter(({ spec }) => !view.get('projectRecord', stackOf(spec))?.copy).map((volume) => ({
     name: volumeName(volume),
     members: isGroup(volume) ? memberNames(view, volume) : [],
     services: serviceNames(context.index, memberNames(view, volume)),

@@ -45,3 +45,18 @@ export function checkCopyQuota(
     )
   }
 }
+
+/** Checks the volumes that a stack has now, as after those of a sealed copy were created. @throws forbidden `quotaExceeded` */
+export function checkVolumeQuota(view: ReadView, stack: string): void {
+  for (const { id, isShared, limits } of view.list('stackQuota')) {
+    const limit = limits?.volumeBytes ?? null
+    if (limit === null || !matchesStack(id, stack)) continue
+    const { amount } = usageOf(view, isShared ? id : stack, storedSpecs(view), VOLUME_SIZE)
+    const { format } = VOLUME_SIZE
+    if (amount > limit)
+      throw forbidden(
+        'quotaExceeded',
+        `stack ${stack} would exceed its quota of volumes (${format(amount)} of ${format(limit)}): ask an admin to change it with \`shoal stack quota set\``,
+      )
+  }
+}

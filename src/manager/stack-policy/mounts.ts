@@ -85,7 +85,7 @@ export function checkHostPath(
 }
 
 /** A volume is the stack's own if the stack is its owner. One without an owner needs a name that no other stack has or uses. */
-function checkOwnVolume(source: string, context: ServiceContext): Denial[] {
+export function checkOwnVolume(source: string, context: ServiceContext): Denial[] {
   const { scope } = context
   const { text, isPartial } = fixedPrefix(source, context.name)
   if (!text.startsWith(scope.prefix))

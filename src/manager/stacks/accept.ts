@@ -1,5 +1,8 @@
 // Validates a request for a deployment, and stores it.
 
+import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
+import { checkCopy, recordCopy } from '../copies/plan.js'
+import { copiesData } from '../copies/record.js'
 import {
   type DeployedService,
   Deployment,
@@ -83,7 +86,7 @@ export async function acceptDeployment(
       return resourceId === old?.id ? [] : [{ action: `${resource.kind} ${old ? 'update' : 'create'}`, object }]
     })
   const view = store.view()
-  const steps = stepsFor(view, request)
+  const steps = request.project?.copy?.isDataOnly ? [] : stepsFor(view, request)
   const deployment = Deployment.create({
     id,
     stack,
@@ -105,6 +108,7 @@ export async function acceptDeployment(
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
     const baseRevision =
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)
+    recordCopy(tx, request)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
     tx.create('deployment', { ...deployment, baseRevision, dataRestore, paths: changedPaths(tx, deployment) })
   })
@@ -158,6 +162,7 @@ export function requireFeatures(view: ReadView, writer: StackWriter, request: De
   const { services, restorePoint, project } = request
   requireManagers(view, 'deployments', 'a deployment')
   if (project) requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
+  if (project?.copy) requireManagers(view, PROJECT_COPIES, 'a sealed copy')
   if (restorePoint) requireManagers(view, 'restore-points', '--with-data')
   for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }
@@ -174,6 +179,7 @@ export async function validateDeployment(
   const tx = store.dryRun()
   requireFeatures(tx, writer, request)
   requireNoTakeover(tx, stack)
+  checkCopy(tx, request)
   // The command needs the plan of its paths to make the specifications.
   if (request.project && request.services.length === 0) return { warnings: [], plan: planner(tx, []) }
   if (request.restorePoint) beginDataRestore(store.dryRun(), request, newObjectId())
@@ -181,10 +187,13 @@ export async function validateDeployment(
   const warnings: string[] = []
   const checkService = async ({ name }: DeploymentStep, run: () => readonly string[]): Promise<unknown> =>
     warnings.push(...(await check(`service ${name}`, run)).map((warning) => `${name}: ${warning}`))
+  // The obstacles to a copy explain why its objects would be refused.
+  const copyPlan = copiesData(request) ? planner(tx, stepsFor(tx, request)) : null
   for (const resource of resourcesOf(tx, request))
     await check(`${resource.kind} ${nameOf(resource.spec)}`, () => writer.put(tx, resource, caller))
   const steps = stepsFor(tx, request)
-  const plan = planner(tx, steps)
+  const plan = copyPlan ?? planner(tx, steps)
+  recordCopy(tx, request, { isDryRun: true })
   const conversions = plan?.deployment?.conversions ?? []
   // The checks of the services must not ask for what the deployment does itself.
   if (conversions.length > 0)
@@ -232,10 +241,11 @@ const resourcesOf = (view: ReadView, { stack, networks, secrets, configs }: Depl
   ...configs.map((spec) => ({ kind: 'config' as const, spec })),
 ]
 
-function stepsFor(
-  view: ReadView,
-  { stack, services, prune, retained, options, restorePoint }: DeployRequest,
-): DeploymentStep[] {
+function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
+  const { stack, services, prune, retained, options, restorePoint } = request
+  // The phase that copies the data removes all services first.
+  if (copiesData(request))
+    return services.map(({ spec, dependencies }) => ({ ...stepTo(null, withPayloadIds(view, spec!)), dependencies }))
   const names = new Set([...services.map((s) => nameOf(s.spec)), ...retained])
   const pruned = prune ? servicesOf(view, stack).filter((s) => !names.has(nameOf(s.spec))) : []
   const needed = new Set(services.flatMap((s) => s.dependencies.map((d) => d.name)))

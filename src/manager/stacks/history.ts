@@ -1,3 +1,5 @@
+import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
+import { beginCopyRemoval } from '../copies/record.js'
 import type * as grpc from '@grpc/grpc-js'
 import {
   type Caller,
@@ -24,7 +26,7 @@ import type { DataRollbackJson } from '../../common/rules/restore-points.js'
 import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
-import { preparePlan } from '../projects/planner.js'
+import { type PlannerModules, preparePlan } from '../projects/planner.js'
 import type { ImageModules } from '../projects/protection-phases.js'
 import { projectRecord } from '../projects/record.js'
 import { ProjectRunner } from '../projects/runner.js'
@@ -43,7 +45,7 @@ import { type DeploymentStatus, deploymentStatus } from './status.js'
 
 const DESCRIPTION_LENGTH_MAX = 100
 
-export interface HistoryModules extends LeaderCallModules, DeploymentModules, ImageModules {
+export interface HistoryModules extends LeaderCallModules, DeploymentModules, ImageModules, PlannerModules {
   /** Resolves when this replica has everything that was committed before. */
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>
 }
@@ -70,6 +72,10 @@ export class StackHistory {
       },
       Deploy: (request) => this.#accept(request, false),
       DryRunDeploy: (request) => this.#accept(request, true),
+      RemoveCopy: async ({ stack, caller }) => {
+        await modules.store.update((tx) => beginCopyRemoval(tx, stack, caller))
+        return Empty.create()
+      },
       CancelDeployment: async (request) => {
         const { store } = modules
         requireStack(request.caller, request.stack)
@@ -164,6 +170,12 @@ export class StackHistory {
       requireManagers(view, 'deployment-cancel', 'cancelling a deployment by its ID')
     }
     await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '' })
+  }
+
+  /** Has the leader remove a sealed copy. Its record is the last object to go. */
+  async removeCopy(stack: string, caller: Caller | null): Promise<void> {
+    requireManagers(await this.#view(), PROJECT_COPIES, 'a sealed copy')
+    await this.#calls.call('RemoveCopy', { stack, caller })
   }
 
   /** Returns what a rollback with data would restore. `number`: 0 for the default revision. */

@@ -1,5 +1,5 @@
 // The leader's requests for a restore point before a deploy (docs/internals/restore-points.md, "Before a deploy"). Pure.
-import { RestorePointRequest, type Service, type ServiceSpec, type Timestamp, type Volume } from '#proto'
+import { type Deployment, PhaseState, RestorePointRequest, type Service, type ServiceSpec, type Timestamp, type Volume } from '#proto'
 import { pointRetentionMs, RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { clusterMs, equal, hasFeature, isDeploying, managersSupport } from '../objects/index.js'
@@ -57,7 +57,7 @@ export function requestPoints(tx: Transaction, { specs, ...change }: StackChange
 export function requirePointsBefore(tx: Transaction, stack: string, specs: readonly ServiceSpec[]): void {
   const volumes = tx
     .list('volume')
-    .filter(({ pointRequests }) => pointRequests.some((request) => request.stack === stack))
+    .filter(({ pointRequests }) => pointRequests.some((request) => request.stack === stack && !request.isForCopy))
   for (const volume of volumes) {
     const startsOnVolume = (spec: ServiceSpec): boolean =>
       !spec.mode?.global &&
@@ -81,11 +81,15 @@ export function* planPointRequests(index: VolumeIndex, now: Timestamp): Iterable
     if (volume.pointRequests.length === 0) continue
     const handled = pointReport(view, volume)?.handledRequestIds ?? []
     const pointRequests = volume.pointRequests
-      .filter(({ id, dueAt }) => !handled.includes(id) && elapsedMs(dueAt) < REQUEST_TIMEOUT_MS)
+      .filter(({ id, dueAt, isForCopy, deploymentId }) =>
+ isForCopy ? isCopying(view.get('deployment', deploymentId)) : !handled.includes(id) && elapsedMs(dueAt) < REQUEST_TIMEOUT_MS)
       .map((request) => (!request.dueAt && hasEnded(request) ? { ...request, dueAt: now } : request))
     if (!equal(pointRequests, volume.pointRequests)) yield (tx) => tx.update('volume', { ...volume, pointRequests })
   }
 }
+
+const isCopying = (deployment: Deployment | null): boolean =>
+  deployment?.project?.phases.some(({ name, state }) => name === 'copy' && state === PhaseState.PHASE_RUNNING) ?? false
 
 const usesOf = (view: ReadView, spec: Service['spec']): readonly VolumeUse[] =>
   homeUses(view, sampleTask({ id: '', spec }))

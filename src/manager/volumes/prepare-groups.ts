@@ -15,7 +15,7 @@ import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { hasFeature, hostnameOf, isWanted, requireManagers, stackOf } from '../objects/index.js'
 import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
-import type { Transaction } from '../store/contract.js'
+import type { ReadView, Transaction } from '../store/contract.js'
 import type { VolumeUse } from '../volume-model/contract.js'
 import { lackOfSpace } from '../volume-model/free-space.js'
 import { asGroup, asMember, groupNameConflict } from '../volume-model/groups.js'
@@ -163,7 +163,7 @@ function nodeWithData(tx: Transaction, users: readonly Task[]): Node | null {
 }
 
 /** Why the node cannot have the group and all its tasks, with the remedy; null if it can. */
-function homeObstacle(tx: Transaction, group: Volume, users: readonly Task[], node: Node): string | null {
+export function homeObstacle(tx: ReadView, group: Volume, users: readonly Task[], node: Node): string | null {
   const host = hostnameOf(node)
   if (!hasFeature(node, VOLUME_SOURCES)) return `upgrade ${host} to ${versionNeededFor(VOLUME_SOURCES)}`
   const sizeBytes = wantedSizeBytes(group)

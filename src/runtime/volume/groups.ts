@@ -23,6 +23,8 @@ export interface VolumeGroups {
   addMembers(group: string, members: MemberLabels, foreign?: readonly string[]): Promise<void>
   /** Returns a directory for the files of a joining volume. `data` is the directory of a group's partial copy. */
   openIncoming(data: string, member: string): Promise<string>
+  /** Gives the members of a partial copy, and their stored versions, new names that none of them has. All other members are deleted. */
+  renameMembers(data: string, names: Readonly<Record<string, string>>): Promise<void>
   /** Makes those directories members, deletes the leaving ones, and flushes. Returns the members that the copy then has. */
   assemble(
     data: string,
@@ -128,6 +130,16 @@ export class LocalVolumeGroups implements VolumeGroups {
     const path = memberPath(await beside(data, INCOMING), member)
     await mkdir(path, { recursive: true, mode: 0o755 })
     return path
+  }
+
+  async renameMembers(data: string, names: Readonly<Record<string, string>>): Promise<void> {
+    for (const name of Object.keys(await this.membersIn(data)))
+      if (!Object.hasOwn(names, name)) await this.#discard(data, name)
+    for (const [from, to] of Object.entries(names)) {
+      await rename(memberPath(data, from), memberPath(data, to))
+      const versions = versionsPath(data, from)
+      if (await lstat(versions).catch(() => null)) await rename(versions, versionsPath(data, to))
+    }
   }
 
   async assemble(

@@ -1,3 +1,4 @@
+import { COPY_OF_LABEL } from '../../common/rules/sealed-copy.js'
 import {
   type ComposeOptions,
   type ContainerStatus,
@@ -196,8 +197,8 @@ export class ContainerController implements TaskController {
   }
 
   async #create(): Promise<void> {
-    const stack = this.#task.serviceAnnotations?.labels[STACK_LABEL] ?? ''
-    for (const image of imagesOfTask(this.#task.spec)) await checkProjectFilesOwner(this.engine.images, image, stack)
+    const stacks = [STACK_LABEL, COPY_OF_LABEL].map((key) => this.#task.serviceAnnotations?.labels[key] ?? '')
+    for (const image of imagesOfTask(this.#task.spec)) await checkProjectFilesOwner(this.engine.images, image, ...stacks)
     try {
       const { body, options } = await this.#containerRequest()
       await this.engine.containers.create(body, options)

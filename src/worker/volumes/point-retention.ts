@@ -22,7 +22,7 @@ const isPeriodic = (point: PointRecord): boolean => point.reason === 'periodic'
 
 /** Returns the latest points from before deploys and restores. The one from before a series of failed deploys is always included. */
 function latestEventPoints(points: readonly PointRecord[], count: number): PointRecord[] {
-  const events = points.filter((point) => !isPeriodic(point))
+  const events = points.filter(({ reason }) => reason === 'deploy' || reason === 'restore')
   const beforeFailures = events.findLast(({ reason, followsFailure }) => reason === 'deploy' && !followsFailure)
   return events.filter((point, i) => point === beforeFailures || i >= events.length - count)
 }

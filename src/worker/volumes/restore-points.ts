@@ -131,7 +131,13 @@ export class RestorePoints {
     // A restore needs its point, and a longer retention is not known before the managers answer.
     if (!volume?.move?.point && (state.isSynced || state.nodeId() === '')) {
       if (retentionMs) await this.#takePeriodic(name, retentionMs)
-      const expired = expiredPoints(points.state(name)?.points ?? [], retentionMs, clock.now())
+      const all = points.state(name)?.points ?? []
+      const forCopies = all.filter(({ reason }) => reason === 'copy')
+      const others = all.filter((point) => !forCopies.includes(point))
+      const expired = [
+        ...expiredPoints(others, retentionMs, clock.now()),
+        ...forCopies.filter(({ id }) => !this.#volume(name)?.pointRequests.some((request) => request.id === id)),
+      ]
       const ids = expired.map(({ id }) => id).filter((id) => !points.isBeingRead(name, id))
       if (ids.length > 0) await points.remove(name, ids)
     }
@@ -159,7 +165,7 @@ export class RestorePoints {
   /** Handles a request once, since a later snapshot could have the deploy's changes. Never rejects: the deploy goes on. */
   async #handleRequest(
     name: string,
-    { id, revisionId, retentionMs, members, followsFailure }: RestorePointRequest,
+    { id, revisionId, retentionMs, members, followsFailure, isForCopy }: RestorePointRequest,
   ): Promise<void> {
     const {
       copies: { points },
@@ -172,11 +178,12 @@ export class RestorePoints {
     try {
       if (!points.state(name)) await points.load(name)
       if (points.state(name)?.handledRequestIds.includes(id)) return
-      await this.#take(name, { id, reason: 'deploy', revisionId, followsFailure, members, retentionMs })
+      await this.#take(name, { id, reason: isForCopy ? 'copy' : 'deploy', revisionId, followsFailure, members, retentionMs })
       // The managers have stopped waiting, so the deploy's tasks may have run.
       if (!isOpen(id)) await points.remove(name, [id])
     } catch (caught) {
-      this.#warn(name, `got no restore point before the deploy: ${ShoalError.from(caught).message}`)
+      const purpose = isForCopy ? 'for a copy' : 'before the deploy'
+      this.#warn(name, `got no restore point ${purpose}: ${ShoalError.from(caught).message}`)
     }
     // If this fails, the entry below serves until the daemon restarts.
     await points.markHandled(name, id).catch(() => {})

@@ -284,6 +284,9 @@ export class Transfers {
               if (!resumes && !isGroup(volume)) await copies.removePartial(key)
               return transfer.directory ?? open()
             })
+      const renamed = volume.move!.point?.renamed ?? {}
+      if (transfer.directory && Object.keys(renamed).length > 0)
+        await copies.groups.renameMembers(await transfer.directory, renamed)
       const members = transfer.directory && {
         members: await this.#assemble(volume, await transfer.directory, abort.signal),
       }

@@ -392,6 +392,10 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
       removalProblem(proto.Deployment.create({ stack: 'shop' }), [{ ID: '', Kind: 'backup', Message: 'the backups' }]),
     ],
   },
+  copy_incomplete: s.put(
+    'projectRecord',
+    proto.ProjectRecord.create({ id: 'staging', copy: proto.ProjectCopy.create({ source: 'shop' }) }),
+  ),
   protection_pending: all(
     service('shop_db', [mount('db', { 'shoal.group': 'data' })]),
     s.put(

@@ -1,3 +1,4 @@
+import { checkCopy, isAboutCopy } from './checks/copies.js'
 import type { Simulation } from '../simulation.js'
 import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
@@ -121,6 +122,7 @@ export class Operator {
     const line = checkout && this.sim.host(step.on ?? 'm1') && (await this.#withPointId(step.shoal, checkout))
     if (!checkout || !line) return false
     const stack = this.model.stack(checkout.project.name)
+    if (isAboutCopy(line)) return this.#copyCommand(stack, checkout, step)
     if (step.background) return this.#startOneOff(stack, checkout, step)
     const isChange = !READ_ONLY.test(line)
     const usage =
@@ -161,8 +163,7 @@ export class Operator {
   }
 
   /** Runs a command, with the application's writes during it, and applies both to the model. */
-  async #run(stack: StackModel, checkout: Checkout, step: CommandStep, typed: string): Promise<Command> {
-    const rows: Row[] = []
+  async #run(stack: StackModel, checkout: Checkout, step: CommandStep, typed: string, rows: Row[] = []): Promise<Command> {
     const next = Object.entries(checkout.project.services).map(([service, definition]) => ({ service, definition }))
     const load = step.writes
       ? this.sim.clock.every(1000, () => rows.length < 40 && rows.push(...this.#application.writeAll(stack, next)))
@@ -181,10 +182,28 @@ export class Operator {
     // A row may have come before the command has compared the files.
     for (const row of rows) stack.data = withRow(stack.data, row, { isCertain: false })
     const during = stack.data
-    this.model.apply(command)
-    for (const row of rows) stack.data = withRow(stack.data, row, { isCertain: !DISCARDING.test(step.shoal) })
+    if (!isAboutCopy(command.line)) this.model.apply(command)
+    for (const row of rows) stack.data = withRow(stack.data, row, { isCertain: isAboutCopy(step.shoal) || !DISCARDING.test(step.shoal) })
     if (rows.length > 0) stack.replaced = null
     for (const [other, data] of before) other.record(command.beganMs, other.data.or(other === stack ? during : data))
+    return command
+  }
+
+  /** Runs a command for the project's sealed copy, which must leave the project as it is. */
+  async #copyCommand(stack: StackModel, checkout: Checkout, step: CommandStep): Promise<Command> {
+    const specs = async (): Promise<string> =>
+      [...(await inspectServices(this.#terminal, stack, checkout)).values()].map(specText).join()
+    const [before, specsBefore] = [stack.data, await specs()]
+    const rows: Row[] = []
+    const command = await this.#run(stack, checkout, step, step.shoal, rows)
+    await this.#checkAfterFault(command.beganMs)
+    if (!step.meanwhile?.shoal && stack.isCertain && (await specs()) !== specsBefore)
+      throw new Violation('copy', `shoal ${command.line} has changed a service of ${stack.name}`, stack.name)
+    await checkCopy(this.sim, stack, { command, before, rows }, async () => {
+      await this.#readStatus(checkout)
+      return this.#problems.map(({ Subject }) => Subject.Name).join(' ')
+    })
+    this.remedies = []
     return command
   }
 

@@ -1,0 +1,33 @@
+// Making, refreshing, updating and removing a sealed copy of a project. checks/copies.ts has their checks.
+import { pick } from '../../../../integration/operations/generator.js'
+import { copyName } from '../checks/copies.js'
+import { chance } from '../draw-project.js'
+import { type Action, drawFault, type Team } from './team.js'
+
+/** The teams whose copy may exist. */
+const withCopy = new WeakSet<Team>()
+
+async function copy(team: Team): Promise<boolean> {
+  const line = `deploy -p ${copyName(team.name)} --copy-of ${team.name} --data copy`
+  const meanwhile = chance(team.rng, 0.25) && { meanwhile: { phase: 'copy', fault: drawFault(team.rng) } }
+  const command = await team.shoal(line, { as: undefined, writes: true, ...meanwhile })
+  if (command?.status === 0 || command?.isDisturbed) withCopy.add(team)
+  return command?.status === 0
+}
+
+export const COPY_ACTIONS: readonly Action[] = [
+  { name: 'make a copy', weight: (team) => team.hasPoints && !withCopy.has(team) && 1.5, run: copy },
+  { name: 'refresh a copy', weight: (team) => team.hasPoints && withCopy.has(team) && 2, run: copy },
+  {
+    name: 'change a copy',
+    weight: (team) => withCopy.has(team) && 1,
+    run: (team) =>
+      team.succeeds(pick(team.rng, ['deploy --data copy -p', 'stack rollback']) + ` ${copyName(team.name)}`, { as: undefined }),
+  },
+  {
+    name: 'remove a copy',
+    weight: (team) => withCopy.has(team) && 2,
+    run: async (team) =>
+      (await team.succeeds(`stack rm --volumes ${copyName(team.name)}`, { as: undefined })) && withCopy.delete(team),
+  },
+]
