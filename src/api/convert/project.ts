@@ -1,8 +1,8 @@
 // Converts the manifest of a project between the API and the store. A field has the same name in both, but for its case.
-import { ProjectManifest, type ProjectRecord, type ProjectRequest } from '#proto'
-import type { ManifestJson, ProjectPathJson, ProjectRecordJson } from '../../common/api/project.js'
+import { CopyRequest, ProjectManifest, type ProjectRecord, type ProjectRequest } from '#proto'
+import { COPY_STATES, type CopyRequestJson, type ManifestJson, type ProjectPathJson, type ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
-import { binarySize, invalid } from '../../common/index.js'
+import { binarySize, invalid, rfc3339 } from '../../common/index.js'
 import type { Shape } from '../body.js'
 
 const PATH = {
@@ -102,6 +102,14 @@ export const CHECKOUT = {
   AcceptedRemovals: 'string[]',
 } as const satisfies Record<keyof CheckoutJson, Shape[string]>
 
+export const COPY = {
+  Source: 'string',
+  Point: 'string',
+  Opens: 'boolean',
+  Domains: 'map',
+  IsDataOnly: 'boolean',
+} as const satisfies Record<keyof CopyRequestJson, Shape[string]>
+
 /** A record and a revision have to fit into one Raft entry together. */
 const MANIFEST_BYTES_MAX = 256 * 1024
 
@@ -154,8 +162,12 @@ export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partia
     checkout: JSON.stringify(fromJson(checkout, CHECKOUT, (field) => field)),
     isPartial: checkout.IsPartial ?? false,
     noStart: checkout.NoStart ?? false,
+    copy: null,
   }
 }
+
+export const copyRequestFrom = (json: Partial<CopyRequestJson>): CopyRequest =>
+  CopyRequest.create(fromJson(json, COPY, storedName))
 
 function isObjectText(text: string): boolean {
   try {
@@ -165,9 +177,17 @@ function isObjectText(text: string): boolean {
   }
 }
 
-export const projectRecordJson = ({ id, manifest, hostPaths, takeover }: ProjectRecord): ProjectRecordJson => ({
+export const projectRecordJson = ({ id, manifest, hostPaths, takeover, copy }: ProjectRecord): ProjectRecordJson => ({
   Name: id,
   Manifest: toJson(manifest ?? ProjectManifest.create(), MANIFEST) as unknown as ManifestJson,
   HostPaths: hostPaths.map((path) => toJson(path, PATH) as unknown as ProjectPathJson),
   TakeoverID: takeover?.deploymentId ?? '',
+  Copy: copy && {
+    Source: copy.source,
+    State: COPY_STATES[copy.state],
+    IsOpen: copy.isOpen,
+    Domains: copy.domains,
+    DataAt: copy.dataMs > 0 ? rfc3339(copy.dataMs) : '',
+    Error: copy.error,
+  },
 })

@@ -1,5 +1,6 @@
 // Describes a writable path for the leader's plan.
 
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { lstatSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { CheckoutSource } from '../../common/api/project-plan.js'
@@ -65,8 +66,10 @@ export async function describeSource(
       `--replace ${source.displayPath}: the path does not exist: create it, or leave out the flag. To start it empty, add --data empty`,
     )
   // The plan also explains why the home cannot be asked.
+  const { copyOf } = deploy.flags
+  const compared = copyOf ? nameInCopy(Volume, { source: project.name, stack: copyOf }) : Volume
   const hasRequests = requests.replaced.length + requests.followed.length > 0
-  const status = scanned || hasRequests ? await sourceStatus(deploy, Volume, true).catch(() => null) : null
+  const status = scanned || hasRequests ? await sourceStatus(deploy, compared, true).catch(() => null) : null
   const contents = status?.Contents
   const version = contents?.Version ?? null
   const local = scanned && (await sentForm(scanned, version))

@@ -1,3 +1,4 @@
+import { checkCopyFlags } from './copy.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { style } from '../compose/bring-up.js'
 import { Context, type ProjectFlags } from '../compose/context.js'
@@ -23,14 +24,18 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     .argument('[service...]', 'deploy only these services and what they depend on')
     .option('--allow-missing <path>', 'deploy without a file or path that the last deploy had', collect)
     .option('--build', 'also build the images that a registry has')
+    .option('--copy-of <stack>', "make the stack a sealed copy, with that stack's present data")
     .option(
       '--data <mode>',
       'start new volumes, and the paths of --replace, as a "copy" of their local paths, or "empty"',
     )
+    .option('--domain <service=name>', 'give a service of a copy a domain, or "none"', collect)
     .option('--json', 'with --dry-run: print the plan as JSON')
     .option('--no-build', 'do not build any image')
     .option('--no-rollback', 'keep the services of a failed deploy, for their logs')
     .option('--no-start', 'create new services stopped, until the next deploy, and run no job')
+    .option('--open', 'let a copy reach the outside, until its next --copy-of')
+    .option('--point <id>', 'with --copy-of: take the data of this restore point')
     .option(
       '--replace <path>',
       "replace the cluster's file or directory with this local one, and keep a former copy",
@@ -52,11 +57,12 @@ export function registerDeploy(parent: Command, cli: Cli): void {
           1,
           `a deploy of only ${services.join(', ')} removes no other service: leave out --prune or the names`,
         )
+      checkCopyFlags({ ...flags, services })
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       const progress = new Progress(cli, style(context, flags.quiet))
       try {
         await context.keepResolvedDirectory()
-        await deployProject(context, { ...flags, services, rollbackOnFailure: flags.rollback }, progress)
+        await deployProject(context, { ...flags, services, rollbackOnFailure: flags.rollback && !flags.copyOf }, progress)
       } finally {
         progress.close()
       }

@@ -1,5 +1,6 @@
 // Describes a project's mounts for the leader's plan, and applies that plan to them (docs/reference/project-mounts.md).
 
+import { fetchCopiedStack } from './copy.js'
 import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import type { CheckoutJson, PlanJson } from '../../common/api/project-plan.js'
@@ -46,8 +47,8 @@ export async function scanMounts(
   images: ImageResolver,
   isSkipped: (source: string) => boolean = () => false,
 ): Promise<ScannedMounts> {
-  const deployed = await fetchDeployedStack(deploy.api, declared.name)
-  const { services = [] } = deploy.flags
+  const { copyOf, services = [] } = deploy.flags
+  const deployed = await (copyOf ? fetchCopiedStack(deploy.api, { source: copyOf, stack: declared.name }) : fetchDeployedStack(deploy.api, declared.name))
   const own = selected(declared, services)
   const imageVolumes = await fetchImageVolumes(deploy, own, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, own, deployed)

@@ -1,5 +1,5 @@
 // The lines of the leader's plan. Pure.
-import type { ConversionPlan, PlanJson } from '../../common/api/project-plan.js'
+import type { ConversionPlan, CopyPlan, PlanJson } from '../../common/api/project-plan.js'
 import { secondsText } from '../../common/rules/volume-standby.js'
 import { humanSize } from '../../common/size.js'
 import { nameList } from '../polling.js'
@@ -10,7 +10,7 @@ const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
 /** The lines about data, and about what is kept. */
 export function planLines(plan: PlanJson): string[] {
-  const { Takeover, Paths, Imports, Restart, Conversions, Kept, CreatedStopped, Started } = plan
+  const { Takeover, Paths, Imports, Restart, Conversions, Kept, CreatedStopped, Started, Copy } = plan
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
   const anonymous = (Takeover?.Copies ?? []).filter(
     ({ Volume }) =>
@@ -22,7 +22,9 @@ export function planLines(plan: PlanJson): string[] {
           `Takeover from "compose up" on ${Takeover.Hostname}: replace ${Takeover.Containers.join(', ')}, and keep their data`,
         ]
       : []),
-    ...[...volumes, ...Imports].map(({ Path, Message }) => `Data ${Path}: ${Message}`),
+    ...(Copy ? copyLines(Copy, volumes.map(({ Source }) => Source)) : []),
+    ...volumes.flatMap(({ Path, Action, Message }) => (Copy && Action === 'keep' ? [] : `Data ${Path}: ${Message}`)),
+    ...Imports.map(({ Path, Message }) => `Data ${Path}: ${Message}`),
     ...anonymous.map(({ Volume, From }) => `Data ${Volume}: copy ${From}`),
     ...Kept.map(({ Message }) => `Keep ${Message}`),
     ...(CreatedStopped.length > 0
@@ -36,6 +38,15 @@ export function planLines(plan: PlanJson): string[] {
         ]
       : []),
     ...Conversions.flatMap(conversionLines),
+  ]
+}
+
+/** `paths` are the volumes of writable paths, which have lines of their own. */
+function copyLines({ Source, Volume, Hostname, PointCreatedAt, EmptyVolumes }: CopyPlan, paths: readonly string[]): string[] {
+  const point = PointCreatedAt ? `its restore point of ${PointCreatedAt}` : 'a new restore point'
+  return [
+    ...(Volume ? [`Copy ${Volume} to ${Hostname}, from ${point}`] : []),
+    ...EmptyVolumes.flatMap((name) => paths.includes(name) ? [] : `Data ${name}: starts empty, since no restore point of ${Source} has it`),
   ]
 }
 

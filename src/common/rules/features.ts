@@ -103,6 +103,7 @@ const SINCE_0_6_0 = [
   'request-holds',
   'project-records',
   'source-parts',
+  'project-copies',
   'source-reports',
   'group-dumps',
   'constant-hostnames',

@@ -1,5 +1,5 @@
 // Asks the nodes for what a plan needs to know.
-
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { type DeployRequest, type Node, NodeState } from '#proto'
 import type { ComposeHost, ComposeResources } from '../../common/api/compose-host.js'
 import type { CheckoutJson, CheckoutSource, HostPathJson } from '../../common/api/project-plan.js'
@@ -14,7 +14,7 @@ import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { lacksWantedVersion } from '../volume-model/sources.js'
 import { locateSource } from '../volumes/locate-source.js'
-import type { NodeFacts } from './contract.js'
+import { type NodeFacts, refusal } from './contract.js'
 import { neededConversions } from './conversions.js'
 import { authorizeImport, importNode, mountedForm } from './imports.js'
 import { askNode, composePath, hostPathRoute, type NodeModules, sourcePath } from './nodes.js'
@@ -99,6 +99,23 @@ async function describeParts(
     },
   )
   return new Map(names.map((name, i) => [name, answer.Parts[i]!]))
+}
+
+/** The facts for a new copy: its writable paths have the contents of the source's. @throws conflict; forbidden */
+export async function gatherCopyFacts(modules: NodeModules, { view, request, checkout }: FactsRequest): Promise<NodeFacts> {
+  const { stack, caller, project } = request
+  const { source } = project!.copy!
+  const [host] = (await findComposeHosts(modules, view, stack)).composeHosts.filter((h) => h.Containers.length > 0)
+  if (host)
+    throw refusal(`project ${stack} has containers of "compose up" on ${host.Hostname}: choose another name with -p`)
+  const sources = checkout.Sources.map(async ({ Volume }) => {
+    const name = nameInCopy(Volume, { source: stack, stack: source })
+    if (isRestricted(caller)) requireOwnVolume(view, caller, name)
+    const status = await inspect(modules, view, name)
+    // The copy begins with the version that is installed.
+    return [Volume, status instanceof ShoalError ? status : { ...status, WantedVersion: '' }] as const
+  })
+  return { composeHosts: [], unreachable: [], sources: new Map(await Promise.all(sources)), dataBytes: new Map() }
 }
 
 async function findComposeHosts(

@@ -1,5 +1,6 @@
 // Draws the steps of a run. Each action is chosen by what the model expects at that time, so that most have something to act on.
 
+import { COPY_ACTIONS } from './actions/copies.js'
 import { type Rng, seededRng } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { COMPOSE_ACTIONS } from './actions/compose.js'
@@ -22,6 +23,7 @@ export const ACTIONS: readonly Action[] = [
   ...DEPLOYER_ACTIONS,
   ...HABIT_ACTIONS,
   ...COMPOSE_ACTIONS,
+  ...COPY_ACTIONS,
 ]
 
 /** How many actions and new projects a seed has by default. */
