@@ -4,6 +4,7 @@ import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
 import type { DockerdProject } from '../common/api/compose-host.js'
 import type { PackageJson } from '../common/api/package.js'
+import type { DomainCheckJson } from '../common/api/rehearsal.js'
 import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { ImageRestore } from '../common/rules/backup-images.js'
@@ -269,6 +270,8 @@ export interface ApiModules {
    * own overhead).
    */
   readonly unreadBytes: (fd: number) => number
+  /** Returns the status of a domain's check in place of a request, for containers without a network namespace. */
+  readonly checkContainer?: (container: { readonly id: string }, check: DomainCheckJson) => Promise<number>
 }
 
 /** The newest version of Docker's API that is served. */

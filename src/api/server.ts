@@ -34,6 +34,7 @@ import { registerComposeTakeover } from './routes/compose-takeover.js'
 import { registerConfigs } from './routes/configs.js'
 import { registerContainers } from './routes/containers.js'
 import { registerDistribution } from './routes/distribution.js'
+import { registerDomainCheck } from './routes/domain-check.js'
 import { registerEvents } from './routes/events.js'
 import { registerExec } from './routes/exec.js'
 import { registerForecast } from './routes/forecast.js'
@@ -260,6 +261,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStackPolicy(app, modules)
   registerQuotas(app, modules)
   registerServiceForward(app, modules)
+  registerDomainCheck(app, modules)
   registerServiceRun(app, modules)
   registerAuditLog(app, modules)
   registerOperations(app, modules)

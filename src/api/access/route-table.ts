@@ -275,6 +275,7 @@ const FOR_ADMINS: readonly string[] = [
   'POST /shoal/node/compose/:name/remove',
   'POST /shoal/node/compose/:name/start',
   'POST /shoal/node/compose/:name/stop',
+  'POST /shoal/node/containers/:id/check',
   'POST /shoal/node/containers/:id/forward',
   'POST /shoal/node/containers/:id/run',
   'POST /shoal/node/images',

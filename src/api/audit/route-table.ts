@@ -357,6 +357,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/networks/:id/usage',
   'POST /shoal/networks/examine',
   'GET /shoal/node/compose/:name',
+  'POST /shoal/node/containers/:id/check',
   'GET /shoal/node/packages/:digest',
   'GET /shoal/node/raft',
   'GET /shoal/node/stats',

@@ -22,6 +22,7 @@ import type { ManifestJson } from '../../common/api/project.js'
 import { type CheckoutJson, PHASE_STATES, type PhaseName, type PlanJson } from '../../common/api/project-plan.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
 import { conditionJson } from '../../common/rules/service-condition.js'
+import { rehearsalJson } from '../../manager/index.js'
 import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
 import { API_VERSION, type ApiModules } from '../contract.js'
@@ -59,6 +60,7 @@ type Body = Optional<{
   Retain: string[]
   RollbackOnFailure: boolean
   RollbackTo: number
+  Rehearse: boolean
   RestorePoint: string
   TimeoutSeconds: number
   Manifest: Partial<ManifestJson>
@@ -78,6 +80,7 @@ const BODY = {
   Retain: 'string[]',
   RollbackOnFailure: 'boolean',
   RollbackTo: 'number',
+  Rehearse: 'boolean',
   RestorePoint: 'string',
   TimeoutSeconds: 'number',
   Manifest: MANIFEST,
@@ -96,7 +99,7 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   )
 
   app.get<P>('/shoal/stacks/:name/deployments', async ({ params }) =>
-    (await stacks().deployments(params.name)).map(deploymentJson),
+    (await stacks().deployments(params.name)).map((one) => ({ ...deploymentJson(one), Rehearsal: rehearsalJson(one) })),
   )
 
   app.get<P>('/shoal/stacks/:name/deployments/:id', async ({ params }): Promise<DeploymentJson> => {
@@ -109,7 +112,12 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
       Message: message,
       Condition: conditions.has(name) ? conditionJson(conditions.get(name)!) : undefined,
     }))
-    return { ...deploymentJson(deployment), DataRevision: stacks().dataRevision(deployment), Services }
+    return {
+      ...deploymentJson(deployment),
+      Rehearsal: rehearsalJson(deployment),
+      DataRevision: stacks().dataRevision(deployment),
+      Services,
+    }
   })
 
   app.post<P>('/shoal/stacks/:name/deployments', large, async (http, reply) => {
@@ -235,6 +243,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
     options: {
       rollbackOnFailure: body.RollbackOnFailure ?? false,
       rollbackTo: body.RollbackTo ?? 0,
+      rehearse: body.Rehearse ?? false,
       timeoutMs: body.TimeoutSeconds == null ? null : Math.min(body.TimeoutSeconds * 1000, Number.MAX_SAFE_INTEGER),
     },
     services,

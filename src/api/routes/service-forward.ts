@@ -70,7 +70,7 @@ function portOf(query: Query): number {
 }
 
 /** Connects from inside the container's network namespace: to loopback, or else to one of the container's own addresses. */
-async function connectToContainer({ name, state, endpoints }: ContainerView, port: number): Promise<Socket> {
+export async function connectToContainer({ name, state, endpoints }: ContainerView, port: number): Promise<Socket> {
   if (state.pid <= 0) throw conflict('notRunning', `task ${name} has stopped: connect again`)
   const own = [...endpoints.values()].flatMap(({ record }) => [record?.ipv4Address, record?.ipv6Address])
   const errors: Error[] = []

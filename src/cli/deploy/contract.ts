@@ -15,6 +15,7 @@ export interface DataFlags {
   readonly allowMissing?: readonly string[]
   /** Removals need no confirmation. */
   readonly yes?: boolean
+  readonly rehearse?: boolean
   readonly json?: boolean
   readonly dryRun?: boolean
   readonly detach?: boolean

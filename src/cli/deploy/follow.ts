@@ -43,7 +43,7 @@ export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (de
       const isInError =
         Name === 'undo'
           ? State !== 'running'
-          : ['takeover', 'convert'].includes(Name) && ['failed', 'skipped'].includes(State)
+          : ['takeover', 'convert', 'rehearse', 'stop', 'check'].includes(Name) && ['failed', 'skipped'].includes(State)
       if (Message === '' || isInError || shown.get(Name) === Message) continue
       shown.set(Name, Message)
       progress.close()

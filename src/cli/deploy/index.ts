@@ -26,6 +26,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     .option('--json', 'with --dry-run: print the plan as JSON')
     .option('--no-build', 'do not build any image')
     .option('--no-rollback', 'keep the services of a failed deploy, for their logs')
+    .option('--rehearse', 'first run the new revision on a copy of the data, and undo a failed update with its data')
     .option('--replace <path>', "replace the cluster's data with this local path, and keep a former copy", collect)
     .option(
       '--take-over <path>',
@@ -38,6 +39,8 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       if (flags.data !== undefined && !['copy', 'empty'].includes(flags.data))
         throw new Exit(1, `invalid --data ${JSON.stringify(flags.data)}: use copy or empty`)
       if (flags.json && !flags.dryRun) throw new Exit(1, '--json prints the plan of a dry run: add --dry-run')
+      if (flags.rehearse && !flags.rollback)
+        throw new Exit(1, '--rehearse rolls back an update that fails: omit --no-rollback')
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       const progress = new Progress(cli, style(context, flags.quiet))
       try {

@@ -9,7 +9,7 @@ const DOWNTIME_MS = 2000
 const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
 /** The lines about data, and about what is kept. */
-export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJson): string[] {
+export function planLines({ Takeover, Paths, Restart, Conversions, Kept, Rehearsal }: PlanJson): string[] {
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
   const anonymous = (Takeover?.Copies ?? []).filter(({ Volume }) => !volumes.some(({ Source }) => Source === Volume))
   return [
@@ -28,6 +28,14 @@ export function planLines({ Takeover, Paths, Restart, Conversions, Kept }: PlanJ
         ]
       : []),
     ...Conversions.flatMap(conversionLines),
+    ...(Rehearsal
+      ? [
+          'Rehearse the new revision on a sealed copy of the data',
+          ...(Rehearsal.RestoresData
+            ? ['  Then requests are held while all services restart. A failure restores the services and the data']
+            : []),
+        ]
+      : []),
   ]
 }
 

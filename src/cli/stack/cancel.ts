@@ -1,4 +1,5 @@
 // Ends a deployment where it is, without a rollback.
+
 import { constants } from 'node:os'
 import type { DeploymentJson } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
@@ -6,6 +7,7 @@ import { versionNeededFor } from '../../common/rules/features.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'
+import { followOperation } from '../operation-wait.js'
 import { nameList, Poller } from '../polling.js'
 import { capabilitiesOf, listDeployments } from './capabilities.js'
 import { isInProgress } from './deployment.js'
@@ -14,6 +16,9 @@ import { isWritten, pathLines } from './wait.js'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
+/** How long a cancel waits for the rollback of a rehearsed deploy, in ms. */
+const ROLLBACK_WAIT_MS = 120_000
+
 interface Target {
   readonly stack: string
   readonly id: string
@@ -21,7 +26,22 @@ interface Target {
 
 /** Cancels the stack's deployment, if one is in progress. */
 export async function cancelDeployment(api: Api, stack: string): Promise<void> {
-  if ((await listDeployments(api, stack))?.some(isInProgress)) await api.post(`${stackPath(stack)}/deployments/cancel`)
+  const running = (await listDeployments(api, stack))?.find(isInProgress)
+  if (!running) return
+  await api.post(`${stackPath(stack)}/deployments/cancel`)
+  if (running.Rehearsal) await awaitRollback(api, { stack, id: running.ID })
+}
+
+/** Returns the deployment once it has ended. A cancel ends a rehearsed one only after its rollback, which may wait for a node. */
+function awaitRollback(api: Api, { stack, id }: Target): Promise<DeploymentJson> {
+  const poller = new Poller(api, () => {})
+  const deadlineMs = poller.clock.monotonic() + ROLLBACK_WAIT_MS
+  return followOperation(poller, {
+    read: () => poller.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`),
+    statusOf: (deployment, nowMs) => ({
+      state: isInProgress(deployment) && nowMs < deadlineMs ? 'running' : 'completed',
+    }),
+  })
 }
 
 /** `stack cancel`. */
@@ -40,6 +60,7 @@ export async function cancelStack(cli: Cli, stack: string): Promise<void> {
   }
   const { CancelByID } = await capabilitiesOf(api, stack)
   await api.post(`${stackPath(stack)}/deployments/${CancelByID ? `${id}/` : ''}cancel`)
+  if (deployments.find(isInProgress)?.Rehearsal) await awaitRollback(api, { stack, id })
   cli.out(await resultText(api, { stack, id }))
 }
 
@@ -91,6 +112,10 @@ export async function cancelOnInterrupt(
 async function resultText(api: Api, { stack, id }: Target): Promise<string> {
   const deployment = await api.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
   const { State, Services = [] } = deployment
+  if (deployment.Rehearsal && isInProgress(deployment))
+    return `The leader brings stack ${stack} and its data to one revision. To follow that: shoal stack wait ${stack}\n`
+  if (State === 'rolled_back' && deployment.Rehearsal)
+    return `Rolled back the deploy of stack ${stack}\n${printable(deployment.Rehearsal.Message)}\n`
   const changes = Services.filter((step) => step.Action !== 'keep')
   const line = (label: string, isChanged: boolean): string[] => {
     const names = changes.filter((step) => isWritten(step) === isChanged).map((step) => step.Name)

@@ -43,6 +43,8 @@ export interface DeployFlags {
   readonly resolveImage: Resolve
   /** `--resolve-image always` was given, and is not only the default. */
   readonly requiresDigests?: boolean
+  /** Only of `shoal deploy`. */
+  readonly rehearse?: boolean
   readonly rollbackOnFailure?: boolean
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
@@ -171,6 +173,7 @@ async function deploymentRequest(
     Retain: Object.keys(p.disabled).map((name) => `${p.name}_${name}`),
     RollbackOnFailure: flags.rollbackOnFailure,
     TimeoutSeconds: flags.waitTimeout,
+    ...(flags.rehearse && { Rehearse: true }),
   }
   const tooLarge = await sizeWarning(api, p.name, request)
   if (tooLarge) warn(tooLarge)

@@ -27,13 +27,13 @@ export class StepLogs {
   ) {}
 
   /** To be called with each poll. Never rejects. */
-  async update({ State, Error: error, CreatedAt, Services = [] }: DeploymentJson): Promise<void> {
+  async update({ State, Error: error, CreatedAt, Services = [], Rehearsal }: DeploymentJson): Promise<void> {
     const nowMs = this.clock.monotonic()
     this.#readMs ??= nowMs
     // Once a rollback has begun, the steps are its own, and only the error names the services that have failed.
     const failed = [
       ...Services.filter((step) => step.State === 'failed').map((step) => step.Name),
-      ...[...error.matchAll(/^service (\S+): /gm)].map(([, name]) => name!),
+      ...[...`${Rehearsal?.CopyError ?? ''}\n${error}`.matchAll(/^service (\S+): /gm)].map(([, name]) => name!),
     ]
     const names = [...new Set(failed)].slice(0, SERVICES_MAX).filter((name) => !this.#failed.has(name))
     for (const name of names) this.#failed.add(name)

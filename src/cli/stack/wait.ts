@@ -145,7 +145,15 @@ export const pathLines = ({ Paths = [], Error: error, RollbackError }: Deploymen
   Paths.flatMap(({ Message }) => (`${error}\n${RollbackError}`.includes(Message) ? [] : printable(Message)))
 
 const failureText = (stack: string, deployment: DeploymentJson): string =>
-  [stateText(stack, deployment), ...pathLines(deployment), ...phaseLines(deployment)].join('\n')
+  [
+    stateText(stack, deployment),
+    ...pathLines(deployment),
+    ...phaseLines(deployment),
+    ...rehearsalLines(deployment),
+  ].join('\n')
+
+const rehearsalLines = ({ Rehearsal }: DeploymentJson): string[] =>
+  Rehearsal?.Message && Rehearsal.Result !== 'interrupted' ? [printable(Rehearsal.Message)] : []
 
 /** What a deployment that has not succeeded has done to the data in its other phases. */
 const phaseLines = ({ Phases = [] }: DeploymentJson): string[] =>

@@ -1,8 +1,10 @@
 // Deployments of stacks, as the API serves them (docs/api.md, "Deployments").
+
 import { invalid } from '../errors.js'
 import type { ConditionJson } from '../rules/service-condition.js'
 import { binarySize } from '../size.js'
 import type { PhaseJson } from './project-plan.js'
+import type { RehearsalJson } from './rehearsal.js'
 
 /** The size of a deployment's request. */
 export interface DeploymentSize {
@@ -73,6 +75,8 @@ export interface DeploymentJson {
   readonly Paths?: readonly PathJson[]
   /** Of a project's deployment that does more than update services. Some go on after it has ended. */
   readonly Phases?: readonly PhaseJson[]
+  /** Of `shoal deploy --rehearse`. */
+  readonly Rehearsal?: RehearsalJson
   /** Not in a list. */
   readonly Services?: readonly StepJson[]
 }

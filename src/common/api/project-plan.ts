@@ -98,7 +98,20 @@ export interface CheckoutHostPaths {
 }
 
 /** The parts of a project's deployment. Each can occur once. */
-export const PHASES = ['takeover', 'convert', 'services', 'cleanup', 'standby', 'images', 'undo'] as const
+export const PHASES = [
+  'rehearse',
+  'stop',
+  'check',
+  'release',
+  'restore',
+  'takeover',
+  'convert',
+  'services',
+  'cleanup',
+  'standby',
+  'images',
+  'undo',
+] as const
 export type PhaseName = (typeof PHASES)[number]
 /** In the order of `PhaseState` in proto/projects.proto. */
 export const PHASE_STATES = ['pending', 'running', 'succeeded', 'failed', 'skipped'] as const
@@ -122,6 +135,7 @@ export type WarningCode =
   | 'compose_containers'
   | 'standby_pending'
   | 'failover_pending'
+  | 'restore_unavailable'
 
 export interface PlanWarning {
   readonly Code: WarningCode
@@ -208,6 +222,8 @@ export interface PlanJson {
   readonly Conversions: readonly ConversionPlan[]
   readonly Phases: readonly PhaseName[]
   readonly Kept: readonly Kept[]
+  /** With `--rehearse`: whether a failure in production also restores the data. */
+  readonly Rehearsal?: { readonly RestoresData: boolean }
   readonly Removals: readonly Removal[]
   readonly Warnings: readonly PlanWarning[]
 }

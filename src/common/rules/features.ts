@@ -102,6 +102,7 @@ const SINCE_0_6_0 = [
   'listening-ports',
   'request-holds',
   'project-records',
+  'rehearsals',
   'source-reports',
   'group-dumps',
   'constant-hostnames',

@@ -4,6 +4,7 @@ import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { isWildcard } from '../../common/rules/gateway.js'
 import {
+  activeCutover,
   clusterMs,
   equal,
   gatewayNetwork,
@@ -16,6 +17,7 @@ import {
 import type { ReadView, Store, StoreEvent, Transaction } from '../store/index.js'
 import { bindStoredSettings } from './binding.js'
 import { certificateOfSecret } from './certificate.js'
+import { withClosure } from './closures.js'
 import { sharedWildcards, usesDns } from './dns-settings.js'
 import { withStoredHold } from './hold-plan.js'
 import { secretOf } from './labels.js'
@@ -77,6 +79,7 @@ const isLiveUser = (service: Parameters<typeof usesGateway>[0] & { pendingDelete
   !service.pendingDelete && usesGateway(service)
 
 function affectsDomains(e: StoreEvent): boolean {
+  if (e.kind === 'deployment') return activeCutover(e.old) !== null && activeCutover(e.object) === null
   if (e.kind === 'domain') return isWildcard(e.object.id) && e.object.certificate?.chain !== e.old?.certificate?.chain
   if (e.kind !== 'service') return e.kind === 'secret' || e.kind === 'config' || e.kind === 'cluster'
   return usesGateway(e.object) || (e.old !== null && usesGateway(e.old))
@@ -147,7 +150,9 @@ function nextDomain(view: ReadView, name: string, desired: PlannedDomain | null,
   const domain = {
     ...(stored.dnsSettings === desired.dnsSettings ? stored : withoutBackoff(stored)),
     ...desired,
-    routes: desired.routes.map((route) => withStoredHold(withTaskPorts(view, route, stored.routes), stored.routes)),
+    routes: desired.routes.map((route) =>
+      withClosure(view, withStoredHold(withTaskPorts(view, route, stored.routes), stored.routes)),
+    ),
     ...(isSameMode ? {} : { order: null, failure: null, renewalRequested: false }),
   }
   if (domain.wildcard !== '') return withWildcard(view, domain, millis(now))

@@ -1,5 +1,6 @@
 // Long operations, and what they claim (docs/reference/maintenance.md, "Concurrent operations"). Both are derived from the
 // operations' own records, so a claim cannot outlive its operation. Pure.
+
 import {
   type BackupRun,
   DeploymentState,
@@ -18,6 +19,7 @@ import { conflict } from '../../common/index.js'
 import { isRestore } from '../../common/rules/move-kind.js'
 import type { ReadView } from '../store/index.js'
 import { VOLUME_JOB } from './backup-jobs.js'
+import { activeCutover } from './cutover.js'
 import { hostnameOf } from './nodes.js'
 import { isDeploying } from './stack.js'
 
@@ -43,7 +45,7 @@ type View = Pick<ReadView, 'get' | 'list' | 'cluster'>
 /** Whose claims each kind respects. A deploy may be the repair that the others wait for, so nothing holds it up. */
 const YIELDS_TO: Readonly<Record<OperationKind, readonly OperationKind[]>> = {
   deploy: [],
-  move: ['move', 'restore', 'reboot', 'upgrade'],
+  move: ['deploy', 'move', 'restore', 'reboot', 'upgrade'],
   restore: ['move', 'reboot', 'upgrade'],
   rebalance: ['deploy', 'reboot', 'upgrade'],
   reboot: ['deploy', 'move', 'restore'],
@@ -85,9 +87,9 @@ export function requireUnclaimed(view: View, kind: OperationKind, wanted: readon
 
 const volumeClaim = ({ spec }: Volume): OperationClaim => `volume/${spec?.annotations?.name}`
 
-/** The restore that a move of the volumes has to wait for. */
+/** The restore or cutover that a move of the volumes has to wait for. */
 export const restoreOf = (view: View, volumes: readonly Volume[]): Operation | undefined =>
-  claimHolders(view, 'move', volumes.map(volumeClaim)).find(({ kind }) => kind === 'restore')
+  claimHolders(view, 'move', volumes.map(volumeClaim)).find(({ kind }) => kind === 'restore' || kind === 'deploy')
 
 /** Whether the reboot of its home waits for the volume to move. */
 export function isMovedByReboot(view: View, { id, home }: Volume): boolean {
@@ -166,7 +168,9 @@ function* deploys(view: View): Iterable<Operation> {
     const { id, stack, error } = deployment
     const state = isDeploying(deployment) ? 'running' : (DEPLOY_RESULTS[deployment.state] ?? 'failed')
     const message = state === 'running' ? `stack ${stack} is being deployed` : error
-    yield { id, kind: 'deploy', subject: stack, state, message, claims: [`stack/${stack}`] }
+    // A move would leave the restore point of a cutover behind.
+    const volumes = (activeCutover(deployment)?.volumes ?? []).map(({ name }): OperationClaim => `volume/${name}`)
+    yield { id, kind: 'deploy', subject: stack, state, message, claims: [`stack/${stack}`, ...volumes] }
   }
 }
 

@@ -1,4 +1,5 @@
 // The order of a deployment's phases, and what its end means for them and for the record (docs/internals/projects.md).
+
 import {
   type Deployment,
   DeploymentPhase,
@@ -17,7 +18,9 @@ import { hasSucceeded, millis, stackRevisions } from '../objects/index.js'
 import type { Problem } from '../problems/contract.js'
 import { isApplied, servicesOf, stepsOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { markVolumes } from './cutover-state.js'
 import { recordHostPaths, updateRecord } from './record.js'
+import { endedRehearsal } from './rehearsal-result.js'
 import { removalsOf, specsWith } from './removals.js'
 
 const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED, PHASE_FAILED, PHASE_SKIPPED } = PhaseState
@@ -26,7 +29,7 @@ const MESSAGE_LENGTH_MAX = 2000
 /** The phases that follow a deployment's success, and cannot change it. */
 const FOLLOW_UPS: readonly string[] = ['standby', 'images'] satisfies PhaseName[]
 /** The phases whose failure is only a warning. */
-const OPTIONAL: readonly string[] = [...FOLLOW_UPS, 'cleanup', 'undo']
+const OPTIONAL: readonly string[] = [...FOLLOW_UPS, 'cleanup', 'undo', 'restore']
 
 export const isFollowUp = ({ name }: DeploymentPhase): boolean => FOLLOW_UPS.includes(name)
 
@@ -104,7 +107,11 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
       return { ...phase, state: PHASE_SKIPPED, message: '' }
     return { ...phase, state: isSuccess ? PHASE_SUCCEEDED : PHASE_FAILED }
   })
-  const deployment = { ...ended, project: { ...ended.project, manifest: null, phases } }
+  markVolumes(tx, ended, null)
+  const deployment = {
+    ...ended,
+    project: { ...ended.project, manifest: null, phases, rehearsal: endedRehearsal(ended) },
+  }
   if (!needsUndo(tx, deployment)) return deployment
   const takeover = tx.get('projectRecord', ended.stack)!.takeover!
   // Whoever has changed the new services wants them.
@@ -126,7 +133,9 @@ function recordManifest(
   const revisions = stackRevisions(tx).filter((revision) => revision.stack === stack)
   if (isRestored) {
     const target = revisions.findLast((revision) => revision.number <= baseRevision && hasSucceeded(revision))
-    if (target && target.number !== baseRevision) updateRecord(tx, stack, { manifest: target.manifest })
+    // A cutover returns to the revision of its data, whether that has worked or not.
+    if (target && target.number !== baseRevision && !project?.rehearsal?.cutover)
+      updateRecord(tx, stack, { manifest: target.manifest })
   } else if (project?.manifest) {
     const isUndone = phaseNamed(deployment, 'undo') !== undefined
     if ((hasChanged && !isUndone) || state === DeploymentState.DEPLOYMENT_SUCCEEDED)

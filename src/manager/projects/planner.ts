@@ -1,4 +1,5 @@
 // Collects the input of a plan on the leader.
+
 import { randomBytes } from 'node:crypto'
 import type { DeploymentStep, DeployRequest } from '#proto'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
@@ -9,6 +10,7 @@ import { gatherFacts } from './facts.js'
 import type { NodeModules } from './nodes.js'
 import { type ProjectPlan, planProject, planWithoutCheckout } from './plan.js'
 import { projectRecord } from './record.js'
+import { withRehearsalPlan } from './rehearsal-plan.js'
 
 /** Makes the plan of a request from the present state, and the steps that its services would have. */
 export type Planner = (view: ReadView, steps: readonly DeploymentStep[]) => ProjectPlan | null
@@ -24,6 +26,16 @@ export function requireNoTakeover(view: ReadView, stack: string): void {
 
 /** Asks the nodes, and returns the function that plans the request. Its result is null for a stack that is no project. */
 export async function preparePlan(
+  modules: NodeModules & { readonly store: Store },
+  request: DeployRequest,
+  isDryRun: boolean,
+): Promise<Planner> {
+  const planner = await prepareSteps(modules, request, isDryRun)
+  if (!request.options?.rehearse) return planner
+  return (view, steps) => withRehearsalPlan({ view, request, steps }, planner(view, steps)!)
+}
+
+async function prepareSteps(
   modules: NodeModules & { readonly store: Store },
   request: DeployRequest,
   isDryRun: boolean,

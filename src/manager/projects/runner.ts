@@ -1,4 +1,5 @@
 // The leader's loop for projects (docs/internals/projects.md, "The deployment"). ../stacks/runner.ts updates their services.
+
 import {
   type Caller,
   type Deployment,
@@ -13,7 +14,7 @@ import {
 import type { PhaseName } from '../../common/api/project-plan.js'
 import { isKind, newObjectId, ShoalError, type Timer } from '../../common/index.js'
 import { callerNamed } from '../access/index.js'
-import { equal, hasSucceeded, isDeploying, runsOnce, WorkLoop } from '../objects/index.js'
+import { activeCutover, equal, hasSucceeded, isDeploying, runsOnce, WorkLoop } from '../objects/index.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
@@ -25,6 +26,7 @@ import { dueLabels, liveLabels, withDataLabels } from './pending-protection.js'
 import { currentPhase, isFollowUp, isOpen, phaseNamed, withPhase } from './phases.js'
 import { advanceStandby, type ImageModules, prepareFailoverImages } from './protection-phases.js'
 import { isObsolete, updateRecord } from './record.js'
+import { RehearsalPhases } from './rehearsal-phases.js'
 import { storedRequest } from './stored-request.js'
 import { TakeoverAttempt } from './takeover.js'
 
@@ -63,16 +65,23 @@ export class ProjectRunner {
   readonly #loop: WorkLoop
   /** The work in progress that waits for nodes. */
   readonly #jobs = new Map<string, { readonly abort: AbortController; readonly ended: Promise<void> }>()
+  readonly #rehearsals: RehearsalPhases
   #timer: Timer | null = null
 
   constructor(private readonly modules: ProjectModules) {
     const { store } = modules
     this.#loop = new WorkLoop(() => this.#pass(), modules)
+    this.#rehearsals = new RehearsalPhases(modules, {
+      run: (key, job) => this.#run(key, job),
+      update: (id, name, step) => this.#update(id, name, step),
+      checkLater: () => this.#checkLater(),
+    })
     this.#loop.follow(
       store,
       () => {},
       ({ events }) => {
         if (events.some(({ kind }) => kind === 'deployment' || kind === 'projectRecord')) this.#loop.kick()
+        else if (store.view().list('deployment').some(activeCutover)) this.#loop.kick()
         else if (events.some(({ kind }) => kind === 'volume') && store.view().list('deployment').some(hasOpenPhase))
           this.#loop.kick()
         else if (store.view().list('projectRecord').length > 0 && events.some(({ kind }) => kind !== 'task'))
@@ -102,6 +111,7 @@ export class ProjectRunner {
       this.#checkLater()
       await this.#advance(id)
     }
+    await this.#rehearsals.pass()
     for (const record of store.view().list('projectRecord')) {
       if (record.takeover) await this.#advanceTakeover(record)
       else if (!isObsolete(store.view(), record)) this.#beginStandby(record)

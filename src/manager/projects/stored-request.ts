@@ -1,5 +1,5 @@
 // Makes the request for a deployment from what the cluster has stored, without a client. Pure.
-import { DeployRequest, type ProjectManifest, type ServiceSpec } from '#proto'
+import { DeploymentOptions, DeployRequest, type ProjectManifest, type ServiceSpec } from '#proto'
 import { callerNamed } from '../access/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
@@ -12,13 +12,19 @@ export interface StoredChange {
   /** Returns a service's new specification, or the same object. */
   readonly change: (spec: ServiceSpec) => ServiceSpec
   readonly nowMs: number
+  /** Whether the change is rehearsed. The request then also has the unchanged services, since all of them restart. */
+  readonly rehearse?: boolean
 }
 
 /** The request has the services that change, in the order of `depends_on`. @throws if the project's last deployer was removed */
-export function storedRequest(view: ReadView, { id, stack, manifest, change, nowMs }: StoredChange): DeployRequest {
+export function storedRequest(view: ReadView, stored: StoredChange): DeployRequest {
+  const { id, stack, manifest, change, nowMs, rehearse = false } = stored
   const author = view.get('projectRecord', stack)?.author ?? ''
-  const specs = servicesOf(view, stack).flatMap(({ spec }) => [change(spec!)].filter((next) => next !== spec))
-  const names = new Set(specs.map(nameOf))
+  const services = servicesOf(view, stack).flatMap(({ spec: old, meta }) => {
+    const spec = change(old!)
+    return spec !== old || rehearse ? { spec, unchangedAt: spec === old ? meta!.version : null } : []
+  })
+  const names = new Set(services.map(({ spec }) => nameOf(spec)))
   const dependenciesOf = (spec: ServiceSpec) =>
     (manifest.services.find(({ service }) => service === nameOf(spec))?.dependsOn ?? [])
       .filter(({ service }) => names.has(service))
@@ -27,7 +33,8 @@ export function storedRequest(view: ReadView, { id, stack, manifest, change, now
     id,
     stack,
     caller: author === '' ? null : callerNamed(view, author, nowMs),
-    services: specs.map((spec) => ({ spec, dependencies: dependenciesOf(spec), isForced: false, unchangedAt: null })),
+    options: rehearse ? DeploymentOptions.create({ rehearse, rollbackOnFailure: true }) : null,
+    services: services.map((service) => ({ ...service, dependencies: dependenciesOf(service.spec), isForced: false })),
     project: { manifest, checkout: '' },
   })
 }

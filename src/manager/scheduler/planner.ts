@@ -20,6 +20,7 @@ import { placeGroup } from '../placement/placement.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import { claimGeneric, fits, isEmptyReservation, reservationsOf } from '../placement/resources.js'
 import type { Commit, ReadView, StoreEvent, Transaction } from '../store/contract.js'
+import { concernsCutover } from '../volume-model/cutover-waits.js'
 import { type VolumeAssignment, VolumePlacement } from '../volume-model/placement.js'
 import { StackAffinity, WatcherIndex } from '../volume-model/stack-affinity.js'
 import { mountsNamedVolume, volumeUses } from '../volume-model/uses.js'
@@ -144,6 +145,7 @@ export class Planner {
     else if (event.kind === 'volume' || event.kind === 'cluster') this.#retryUnschedulable()
     else if (event.kind === 'deployment' && (event.object.dataRestore || event.object.project?.conversions.length))
       this.#retryUnschedulable()
+    else if (concernsCutover(this.#modules.view(), event)) this.#retryUnschedulable()
     else if (event.kind === 'service' && mountsNamedVolume(event.object.spec)) this.#retryUnschedulable()
   }
 

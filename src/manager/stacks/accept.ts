@@ -10,6 +10,7 @@ import {
 } from '#proto'
 import { checkDeployerObjects, checkStackSize } from '../../common/api/deployment.js'
 import { PROJECT_RECORDS } from '../../common/api/project.js'
+import { REHEARSALS } from '../../common/api/rehearsal.js'
 import {
   type Clock,
   conflict,
@@ -23,6 +24,7 @@ import {
 import { printable } from '../../common/printable.js'
 import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
 import { authorizeConversions } from '../projects/convert-phase.js'
+import { requireNoCutover } from '../projects/cutover-restore.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { type Planner, requireNoTakeover } from '../projects/planner.js'
 import { updateRecord } from '../projects/record.js'
@@ -101,6 +103,7 @@ export async function acceptDeployment(
     if (!haveSameDefinitions(specsOf(view, stack), specsOf(tx, stack)))
       throw unavailable('stackChanged', `stack ${stack} has changed during the request: try again`)
     requireNoTakeover(tx, stack)
+    requireNoCutover(tx, stack)
     if (plan?.takeover) updateRecord(tx, stack, { takeover: plan.takeover })
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
     const baseRevision =
@@ -158,6 +161,7 @@ export function requireFeatures(view: ReadView, writer: StackWriter, request: De
   const { services, restorePoint, project } = request
   requireManagers(view, 'deployments', 'a deployment')
   if (project) requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
+  if (request.options?.rehearse) requireManagers(view, REHEARSALS, '--rehearse')
   if (restorePoint) requireManagers(view, 'restore-points', '--with-data')
   for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }
@@ -173,6 +177,12 @@ export async function validateDeployment(
   checkRequest(request)
   const tx = store.dryRun()
   requireFeatures(tx, writer, request)
+  requireNoCutover(tx, stack)
+  if (
+    request.options?.rehearse &&
+    (!request.project || !request.options.rollbackOnFailure || request.options.rollbackTo)
+  )
+    refuse('Rehearse needs a Manifest and RollbackOnFailure, and cannot be combined with RollbackTo')
   requireNoTakeover(tx, stack)
   // The command needs the plan of its paths to make the specifications.
   if (request.project && request.services.length === 0) return { warnings: [], plan: planner(tx, []) }

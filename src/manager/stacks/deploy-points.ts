@@ -23,7 +23,8 @@ const newSpecs = (steps: readonly DeploymentStep[]): ServiceSpec[] =>
 /** Requests the points of a deployment with its first change. Call it before the `ready` steps are applied. */
 export function requestPointsForSteps(tx: Transaction, deployment: Deployment, ready: readonly DeploymentStep[]): void {
   const { id, stack, baseRevision, firstStep, dataRestore } = deployment
-  if (dataRestore || deployment.project?.isAmendment || !ready.some(isChange)) return
+  if (dataRestore || deployment.project?.isAmendment || deployment.project?.rehearsal?.cutover || !ready.some(isChange))
+    return
   const changes = stepsOf(tx, deployment).filter(isChange)
   const specs = newSpecs(changes)
   const isFirst =

@@ -1,4 +1,5 @@
 // How a deployment ends, and the revision that it leaves.
+
 import {
   type Caller,
   type CancelDeploymentRequest,
@@ -11,7 +12,8 @@ import {
   StepState,
 } from '#proto'
 import { notFound } from '../../common/index.js'
-import { isDeploying, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
+import { activeCutover, isDeploying, needsCompletion, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
+import { beginRestore, hasLostHome, isRestorable, requireNoCutover } from '../projects/cutover-restore.js'
 import { endProjectDeployment } from '../projects/phases.js'
 import { recordHostPaths } from '../projects/record.js'
 import type { Transaction } from '../store/index.js'
@@ -105,6 +107,10 @@ export function interrupt(
   caller: Caller | null,
 ): number | null {
   const current = currentDeployment(tx, stack)
+  if (current && needsCompletion(current) && state === DeploymentState.DEPLOYMENT_CANCELLED) {
+    cancelCutover(tx, current, causeText(by, caller))
+    return null
+  }
   if (current && isDeploying(current))
     return endDeployment(tx, {
       ...current,
@@ -114,6 +120,12 @@ export function interrupt(
     })
   if (current) tx.update('deployment', { ...current, isCurrent: false })
   return null
+}
+
+/** Undoes the update with its data, unless that has begun or the checks have passed. The deployment goes on either way. */
+function cancelCutover(tx: Transaction, deployment: Deployment, by: string): void {
+  if (isRestorable(deployment) && !activeCutover(deployment)!.isRepeated)
+    tx.update('deployment', beginRestore(tx, deployment, { error: `it was cancelled by ${by}`, isInterrupted: true }))
 }
 
 const causeText = (by: string, caller: Caller | null): string => (caller ? `${by} (user ${caller.user})` : by)
@@ -132,6 +144,7 @@ export function cancelDeployment(tx: Transaction, { stack, id, caller }: CancelD
       'deployment',
       Deployment.create({ id, stack, state, author: caller?.user ?? '', error: causeText('a request', caller) }),
     )
+  else if (needsCompletion(known)) cancelCutover(tx, known, causeText('a request', caller))
   // It stays the stack's last change, so that `stack wait` does not report a release that was never completed.
   else if (isDeploying(known)) endDeployment(tx, { ...known, state, error: causeText('a request', caller) })
 }
@@ -151,9 +164,13 @@ export function supersedeDeployment(
     const running = runningDeployment(tx, stack)
     const isUpdate = running && from && to && stackOf(from) === stackOf(to)
     if (isUpdate && !isRevised(withMinAvailableOf(to, from), to)) recordRollback(tx, running, nameOf(from))
-    else if (isUpdate && leavesAlone(tx, running, nameOf(from)))
+    else if (isUpdate && !needsCompletion(running) && leavesAlone(tx, running, nameOf(from)))
       tx.update('deployment', { ...running, updatedByOthers: [...new Set([...running.updatedByOthers, nameOf(from)])] })
-    else interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
+    else {
+      // A stack whose data is out of reach can still be removed.
+      if (to || !running || !hasLostHome(tx, running)) requireNoCutover(tx, stack)
+      interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
+    }
   }
   requestPointsForUpdate(tx, { from, to })
   if (!to) recordHostPaths(tx, [from])

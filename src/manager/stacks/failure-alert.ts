@@ -4,6 +4,7 @@ import { announcePastProblem } from '../alerts/index.js'
 import { millis } from '../objects/index.js'
 import type { Problem } from '../problems/contract.js'
 import { serviceOutage } from '../problems/problem-key.js'
+import { isUndoneWithData } from '../projects/rehearsal-result.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack } from './convergence.js'
 import { hasFailed, serviceNamed, stepsOf } from './steps.js'
@@ -26,7 +27,7 @@ export function rollbackProblem(
   const failed = stepsOf(tx, { ...deployment, firstStep: 0, stepCount: firstStep || stepCount }).filter(hasFailed)
   const hasRolledItselfBack = failed.flatMap(({ name }) => serviceNamed(tx, stack, name) ?? []).some(isRolledBack)
   const outcomes: Partial<Record<DeploymentState, string>> = {
-    [DeploymentState.DEPLOYMENT_ROLLED_BACK]: 'was rolled back',
+    [DeploymentState.DEPLOYMENT_ROLLED_BACK]: `was rolled back${isUndoneWithData(deployment) ? ' with its data' : ''}`,
     [DeploymentState.DEPLOYMENT_ROLLBACK_FAILED]:
       stepsOf(tx, deployment).some(hasFailed) || deployment.paths.length === 0
         ? 'could not be rolled back'

@@ -27,6 +27,7 @@ import { clusterMs, isDeploying, managersSupport, requireManagers } from '../obj
 import { preparePlan } from '../projects/planner.js'
 import type { ImageModules } from '../projects/protection-phases.js'
 import { projectRecord } from '../projects/record.js'
+import { leavesData } from '../projects/rehearsal-result.js'
 import { ProjectRunner } from '../projects/runner.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
@@ -173,7 +174,7 @@ export class StackHistory {
 
   /** Returns the revision to which a rollback with data would undo a deployment that has ended, if it has a restore point. */
   dataRevision(deployment: Deployment): number | undefined {
-    if (isDeploying(deployment)) return undefined
+    if (isDeploying(deployment) || leavesData(deployment)) return undefined
     const { dataRestore } = deployment
     const view = this.modules.store.view()
     const base = revisionBefore(view, deployment)

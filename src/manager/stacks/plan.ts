@@ -1,4 +1,5 @@
 // Decides what a deployment does next (docs/internals/deployments.md). Pure.
+
 import {
   type Deployment,
   DeploymentState,
@@ -14,8 +15,19 @@ import {
 import { BLOCKED_TIMEOUT_MS } from '../../common/api/deployment.js'
 import { awaitsPort, isOfProject } from '../../common/rules/listening.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
-import { hostnameOf, isJob, isLostNode, isTerminal, isWanted, stackOf, stateOf, usesGateway } from '../objects/index.js'
+import {
+  activeCutover,
+  hostnameOf,
+  isJob,
+  isLostNode,
+  isTerminal,
+  isWanted,
+  stackOf,
+  stateOf,
+  usesGateway,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { isScheduled } from '../volume-model/cutover-waits.js'
 import { type Conditions, judged } from './convergence.js'
 import { hasFailed, isApplied, isWaiting, serviceNamed } from './steps.js'
 import { EndpointClaims } from './transfers.js'
@@ -125,6 +137,9 @@ function checked(
   const condition = input.conditions.get(step.name)
   const service = serviceNamed(input.view, input.deployment.stack, step.name)
   if (!condition) return fail('it was removed during the deploy')
+  // A run that is due waits for the end of the cutover.
+  if (service && isScheduled(service) && activeCutover(input.deployment))
+    return { ...step, state: StepState.STEP_CONVERGED }
   const { reason, message, lastError, running, desired } = condition
   if (reason === 'stopped' && isRequired) return fail(`it is stopped: run shoal service start ${step.name}`)
   if (reason === 'completed' && desired > 0 && service && isServer(service, mustBeHealthy))

@@ -8,16 +8,19 @@ import {
   type StackRevision,
   StepAction,
 } from '#proto'
-import { equal, hasSucceeded, runsOnce } from '../objects/index.js'
+import { activeCutover, equal, hasSucceeded, runsOnce } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { keepStep } from './convergence.js'
 import { revisionsOf } from './revisions.js'
 import { isApplied, nameOf, serviceNamed, servicesOf, stepsOf, stepTo } from './steps.js'
 import { isRevised, storedSpec } from './stored-spec.js'
 
-/** The revision to which a failed deployment returns, if the stack has one that has succeeded. */
-export const fallbackRevision = (view: ReadView, { stack, baseRevision }: Deployment): StackRevision | undefined =>
-  revisionsOf(view, stack).findLast((r) => r.number <= baseRevision && hasSucceeded(r))
+/** The revision to which a failed deployment returns: the last that has succeeded or, after a cutover, that of the data. */
+export const fallbackRevision = (
+  view: ReadView,
+  { stack, baseRevision, project }: Deployment,
+): StackRevision | undefined =>
+  revisionsOf(view, stack).findLast((r) => r.number <= baseRevision && (project?.rehearsal?.cutover || hasSucceeded(r)))
 
 /** The steps from a failed deployment to the last revision that worked, or else to what the stack was before. Pure. */
 export function rollbackSteps(view: ReadView, deployment: Deployment): DeploymentStep[] {
@@ -33,17 +36,31 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
     ...[...changes.values()].flatMap((step) => step.previousSpec ?? []),
   ]
   const names = new Set(target.map(nameOf))
+  const isStopped = activeCutover(deployment) !== null
   const restored = target.flatMap((spec) => {
     // Running the previous job again would not undo what the new one did.
-    if (runsOnce(spec)) return []
+    // On restored data, it has to replace the new job, which must not run there.
+    if (runsOnce(spec) && !isStopped) return []
     const service = serviceNamed(view, stack, nameOf(spec))
     const change = changes.get(nameOf(spec))
-    if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change))) return []
+    if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change)))
+      return isStopped && !runsOnce(spec) ? keepStep(view, service) : []
     if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return keepStep(view, service)
     return stepTo(service, restorable(spec, service, change))
   })
   const removed = services.filter((s) => !names.has(nameOf(s.spec))).map((s) => stepTo(s, null))
-  return [...removed, ...restored].filter((step) => !deployment.updatedByOthers.includes(step.name))
+  const steps = [...removed, ...restored].filter((step) => !deployment.updatedByOthers.includes(step.name))
+  return isStopped ? withStartOrder(steps, stepsOf(view, deployment)) : steps
+}
+
+/** Gives the steps for a stopped stack the dependencies of its deploy. They are optional, so that all services start. */
+function withStartOrder(steps: readonly DeploymentStep[], deployed: readonly DeploymentStep[]): DeploymentStep[] {
+  const names = new Set(steps.flatMap(({ name, action }) => (action === StepAction.STEP_REMOVE ? [] : name)))
+  const needs = new Map(deployed.map(({ name, dependencies }) => [name, dependencies.filter((d) => names.has(d.name))]))
+  return steps.map((step) => ({
+    ...step,
+    dependencies: (needs.get(step.name) ?? []).map((dependency) => ({ ...dependency, isOptional: true })),
+  }))
 }
 
 /** A revision has no registry credentials. And an update keeps the extensions that are absent, instead of empty. */

@@ -1,9 +1,11 @@
 import {
   type Caller,
+  CutoverState,
   type Deployment,
   DeploymentState,
   DeploymentStep,
   type DeployRequest,
+  PhaseState,
   StepAction,
   StepState,
 } from '#proto'
@@ -12,7 +14,8 @@ import { isKind, KeyedMutex, Mutex, matchesStack, runInSlices, ShoalError, type 
 import { truncated } from '../../common/printable.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { callerNamed } from '../access/index.js'
-import { clusterMs, isDeploying, WorkLoop } from '../objects/index.js'
+import { activeCutover, clusterMs, isDeploying, WorkLoop } from '../objects/index.js'
+import { beginRestore, isRestorable } from '../projects/cutover-restore.js'
 import { beginUndo, needsUndo, phaseNamed, phaseObstacle, recordSteps, withServicesDone } from '../projects/phases.js'
 import type { Planner } from '../projects/planner.js'
 import { requireStack } from '../stack-policy/index.js'
@@ -131,7 +134,16 @@ export class DeploymentRunner {
 
   async #advance(deployment: Deployment): Promise<void> {
     if (deployment.dataRestore?.isComplete === false) return this.#restoreData(deployment)
+    const cutover = activeCutover(deployment)
+    if (cutover?.state === CutoverState.CUTOVER_RESTORING) return
+    if (cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && deployment.firstStep === 0)
+      return this.#rollBack(deployment, deployment.error)
     const obstacle = phaseObstacle(deployment)
+    if (obstacle?.error && deployment.project?.rehearsal) {
+      if (phaseNamed(deployment, 'check')?.state === PhaseState.PHASE_FAILED)
+        return this.#finish(deployment, obstacle.error)
+      await this.#removeUnused(deployment, deployment.createdIds)
+    }
     // A phase before the services has changed none, and one after them does not make them bad.
     if (obstacle) return obstacle.error ? this.#end(deployment, obstacle.error) : undefined
     const { store, clock } = this.modules
@@ -225,13 +237,16 @@ export class DeploymentRunner {
   }
 
   async #finish(deployment: Deployment, cause: string, ended: readonly DeploymentStep[] = []): Promise<void> {
-    const { store, logger } = this.modules
+    const { store } = this.modules
     const failed = ended.filter((step) => hasFailed(step) && step.message)
     // The containers of a takeover have to run again, so its tasks cannot be left running.
     const isStillStarting =
-      failed.length > 0 && failed.every((step) => step.isStillStarting) && !needsUndo(store.view(), deployment)
+      failed.length > 0 &&
+      failed.every((step) => step.isStillStarting) &&
+      !activeCutover(deployment) &&
+      !needsUndo(store.view(), deployment)
     const error = isStillStarting ? `${cause}\n${STILL_STARTING}` : cause
-    const { id, stack, options, stepCount } = deployment
+    const { options } = deployment
     const isRollback = deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK
     if (error && !isRollback && options?.rollbackOnFailure && !isStillStarting) {
       const isLogAwaited = ({ action, spec, meta }: DeploymentStep): boolean =>
@@ -239,23 +254,32 @@ export class DeploymentRunner {
         isOfProject(spec?.task) &&
         clusterMs(store.now()) - clusterMs(meta?.updatedAt) < LOG_READ_MS
       if (failed.some(isLogAwaited)) return
-      const steps = rollbackSteps(store.view(), deployment)
-      const next = {
-        ...deployment,
-        state: DeploymentState.DEPLOYMENT_ROLLING_BACK,
-        error,
-        firstStep: stepCount,
-        stepCount: steps.length,
-      }
-      await storeSteps(store, next, steps)
-      logger.warn('deployment failed, rolling back', { stack, id, error })
-      return this.#update(deployment, (tx) => tx.update('deployment', next))
+      if (!isRestorable(deployment)) return this.#rollBack(deployment, error)
+      return this.#update(deployment, (tx) =>
+        tx.update('deployment', beginRestore(tx, deployment, { error, isInterrupted: false })),
+      )
     }
     const next = error || isRollback ? null : withServicesDone(deployment)
     if (next) return this.#update(deployment, (tx) => tx.update('deployment', next))
     if (!error || (isRollback && !errorOfSteps(ended)))
       await this.#removeUnused(deployment, isRollback ? deployment.createdIds : [])
     return this.#end(deployment, error)
+  }
+
+  async #rollBack(deployment: Deployment, error: string): Promise<void> {
+    const { store, logger } = this.modules
+    const { id, stack, stepCount } = deployment
+    const steps = rollbackSteps(store.view(), deployment)
+    const next = {
+      ...deployment,
+      state: DeploymentState.DEPLOYMENT_ROLLING_BACK,
+      error,
+      firstStep: stepCount,
+      stepCount: steps.length,
+    }
+    await storeSteps(store, next, steps)
+    logger.warn('deployment failed, rolling back', { stack, id, error })
+    return this.#update(deployment, (tx) => tx.update('deployment', next))
   }
 
   /** Stores the final state, once a takeover that has failed is undone. */
@@ -351,7 +375,10 @@ export class DeploymentRunner {
 }
 
 /** A client can supersede a deployment between its plan and the writes. */
-const isUnchanged = (view: ReadView, { id, state }: Deployment): boolean => view.get('deployment', id)?.state === state
+function isUnchanged(view: ReadView, deployment: Deployment): boolean {
+  const stored = view.get('deployment', deployment.id)
+  return stored?.state === deployment.state && activeCutover(stored)?.state === activeCutover(deployment)?.state
+}
 
 /** Services that may exchange ports or domains stay together, which saves each of them an update. */
 function* batchesOf(steps: readonly DeploymentStep[]): Generator<DeploymentStep[]> {

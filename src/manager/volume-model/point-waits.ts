@@ -1,9 +1,11 @@
 // The tasks that wait for a restore point or for its restore, whether or not they mount the volume, or for their
 // service's update after a conversion. Pure.
+
 import { type Deployment, type Service, StepAction, StepState, type Task } from '#proto'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import { isDeploying, isDirty } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
+import { cutoverWaits } from './cutover-waits.js'
 import { findVolume, volumeName } from './lookup.js'
 import { convertingDeployments } from './planned-conversions.js'
 
@@ -31,7 +33,9 @@ export function pointWaits(view: ReadView): (task: Task) => string | undefined {
       ? isDirty(task, view.get('service', task.serviceId)!, null)
       : state === StepState.STEP_PENDING
   }
+  const cutoverWait = cutoverWaits(view)
   return (task) =>
+    cutoverWait(task) ??
     byService.get(task.serviceId) ??
     byStack.get(task.serviceAnnotations?.labels[STACK_LABEL] ?? '') ??
     (awaitsUpdate(task) ? 'its data has been converted, and the service is being updated' : undefined)
@@ -47,6 +51,8 @@ function stoppedByConversion(view: ReadView, { id, stepCount, project }: Deploym
   return Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${i}`)).flatMap((step) => {
     if (!step || step.action === StepAction.STEP_KEEP) return []
     const service = view.byName('service', step.name)
-    return service?.spec?.task?.container?.mounts.some(({ source }) => isConverted(source)) ? [[service.id, step.state]] : []
+    return service?.spec?.task?.container?.mounts.some(({ source }) => isConverted(source))
+      ? [[service.id, step.state]]
+      : []
   })
 }

@@ -69,8 +69,13 @@ export const restoredMembers = (view: ReadView, source: VolumePoint): MemberMapp
 
 /** Writes the move in which a volume returns to one of its own points. @throws conflict */
 export function beginInPlace(tx: Transaction, source: VolumePoint, id: string, details: Partial<PointSource>): void {
+  requireRestorable(tx, source.volume)
+  writeInPlace(tx, source, id, details)
+}
+
+/** Writes that move for a caller that has claimed the volume. */
+export function writeInPlace(tx: Transaction, source: VolumePoint, id: string, details: Partial<PointSource>): void {
   const { volume } = source
-  requireRestorable(tx, volume)
   const point = { ...pointSource(source), ...details }
   // Nodes tell the transfers of several volumes apart by this id.
   const copyId = `${id}-${volume.id}`

@@ -63,6 +63,8 @@ export interface VolumeCopies {
   inactive(): Iterable<InactiveCopy>
   /** Who has the volume, or a member of it, mounted: container ids, some with a suffix. File operations are left out. */
   mounts(name: string): readonly string[]
+  /** Sets the function that may refuse a container's mount of a volume or group, by throwing. */
+  setMountCheck(check: (name: string, user: string) => void): void
   /** Calls the listener after a change of copies or mounts. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void
   /** Gives the volume an identity. It is created if it does not exist. A new or rebuilt record gets the labels. */
@@ -136,6 +138,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   readonly #inactive = new Map<string, InactiveCopy>()
   readonly #partial = new Set<string>()
   readonly changed = new Emitter<void>()
+  checkMount: (name: string, user: string) => void = () => {}
 
   readonly monitor: ImageMonitor
   readonly sizes: LocalVolumeSizes
@@ -157,6 +160,10 @@ export class LocalVolumeCopies implements VolumeCopies {
     this.groups = new LocalVolumeGroups({ ...table, save: (record) => this.#save(record) })
     this.points = new LocalVolumePoints({ ...table, operations: this.operations })
     this.retired = new LocalRetiredCopies({ ...table, inactive: this.#inactive })
+  }
+
+  setMountCheck(check: (name: string, user: string) => void): void {
+    this.checkMount = check
   }
 
   /** Before any image is mounted. */

@@ -48,6 +48,18 @@ export class ImageSnapshots {
     })
   }
 
+  async takeOfPoint(id: string, pointId: string): Promise<void> {
+    await mkdir(this.#directory, { recursive: true })
+    await run(
+      'btrfs',
+      'subvolume',
+      'snapshot',
+      '-r',
+      dirname(new ImagePoints(this.image).dataOf(pointId)),
+      this.#path(id),
+    )
+  }
+
   async *send({ id, parentId }: { id: string; parentId: string }, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const parent = parentId === '' ? [] : ['-p', this.#path(parentId)]
     const sender = startProgram('btrfs', ['send', ...parent, this.#path(id)], signal)

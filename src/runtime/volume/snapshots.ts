@@ -64,13 +64,13 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
     return this.modules.monitor.reserveError(this.modules.copies.standbyDirectory(copyId) ?? '')
   }
 
-  take(name: string, id: string): Promise<string> {
+  take(name: string, id: string, pointId = ''): Promise<string> {
     const { clock, locks, records, writersOf } = this.modules
     return locks.run(name, async () => {
       const snapshots = this.#ofVolume(name)
       const sealedBy = records.get(name)?.sealedBy ?? ''
       const mark = this.#markOf({ id, sealedBy, requestedMs: clock.monotonic(), requestedWallMs: clock.now() })
-      await snapshots.take(id, writersOf(name))
+      await (pointId === '' ? snapshots.take(id, writersOf(name)) : snapshots.takeOfPoint(id, pointId))
       // If the move succeeds, this copy goes on as the standby.
       if (sealedBy !== '') await snapshots.mark(mark)
       return sealedBy

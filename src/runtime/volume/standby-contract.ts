@@ -27,8 +27,11 @@ export interface IncomingSnapshot {
 /** The snapshots that a home sends, by volume name, and those that a standby receives, by copy id. */
 export interface VolumeSnapshots {
   list(name: string): Promise<readonly string[]>
-  /** Returns the move for which the volume is sealed, or "". @throws conflict `nestedSubvolume`, `volumeFull` */
-  take(name: string, id: string): Promise<string>
+  /**
+   * Takes a snapshot of the present data, or else of a restore point. Returns the move for which the volume is sealed, or "".
+   * @throws conflict `nestedSubvolume`, `volumeFull`
+   */
+  take(name: string, id: string, pointId?: string): Promise<string>
   /** Everything in the snapshot, or its changes since `parentId` unless that is "". */
   send(name: string, ids: { id: string; parentId: string }, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Deletes all others. None may be being sent. */

@@ -551,6 +551,7 @@ class Volumes implements VolumeService {
           `volume ${name} is being moved to another node: see \`shoal volume ls --cluster\` on a manager`,
           { name },
         )
+      this.copies.checkMount(member?.group ?? name, containerId)
       const users = this.#users.get(name) ?? new Map<string, string>()
       this.#users.set(name, users)
       if (!isMounted(record)) {

@@ -4,7 +4,7 @@ import type { DesiredState, Server } from './proxy-state.js'
 
 /** What a proxy that serves reports. */
 export type ProxyStatus = Pick<GatewayStatus, 'revision' | 'domainsVersion' | 'proxyVersion' | 'rejected'> &
-  Partial<Pick<GatewayStatus, 'lacksLua'>>
+  Partial<Pick<GatewayStatus, 'lacksLua' | 'closureIds'>>
 
 /** What /.shoal/health answers. `partial` fails only the strict check. */
 export type GatewayHealth = 'ok' | 'partial' | 'unreachable'
@@ -22,6 +22,8 @@ export interface RouteStats extends BackendStats {
   readonly path: string
   /** Set if the route has a check. */
   readonly checkPath?: string
+  /** Set while the route is closed to clients. */
+  readonly isClosed?: true
   readonly servers?: readonly ServerStats[]
   /** Set while there is a reason to hold the route, also after the hold has expired. */
   readonly hold?: HoldStats

@@ -74,7 +74,8 @@ export class FailingRouteMonitor {
   /** Runs the route's check. A route that may have recovered gets a request also without one, since it may have no visitor. */
   async #request({ stats, check, window }: RouteState, isCheckDue: boolean): Promise<void> {
     const mayHaveRecovered = window.awaitsResponse && stats.readyServers > 0
-    if (!mayHaveRecovered && !(stats.checkPath && isCheckDue)) return
+    // The leader checks the tasks of a closed route, which the proxy does not reach.
+    if (stats.isClosed || (!mayHaveRecovered && !(stats.checkPath && isCheckDue))) return
     const isGood = await check.run((signal) => this.modules.check(stats, signal), Boolean(stats.checkPath))
     if (isGood && mayHaveRecovered) window.confirmRecovery()
   }

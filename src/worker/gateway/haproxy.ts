@@ -17,6 +17,7 @@ import { hasIpv6, type ProxyContainer } from './proxy-container.js'
 import type { ProxyFiles } from './proxy-files.js'
 import {
   backendsWithOldRules,
+  closureIdsOf,
   type DesiredState,
   initialState,
   needsReload,
@@ -140,7 +141,10 @@ export class Haproxy implements GatewayProxy {
         return { ...server, errors: s ? (s.responses['5xx'] ?? 0) + s.connectErrors + s.responseErrors : 0 }
       })
       const hold = own && held && holdStats(backend, { held, running: own.active, nowMs: this.modules.clock.now() })
-      return own ? [{ domain, path, ...(checkPath && { checkPath }), ...own, servers, ...(hold && { hold }) }] : []
+      const closed = backend.closureId ? ({ isClosed: true } as const) : {}
+      return own
+        ? [{ domain, path, ...(checkPath && { checkPath }), ...closed, ...own, servers, ...(hold && { hold }) }]
+        : []
     })
   }
 
@@ -329,12 +333,14 @@ export class Haproxy implements GatewayProxy {
   }
 
   #status(record: ProxyRecord): ProxyStatus {
+    const closureIds = closureIdsOf(record.state)
     return {
       revision: assignmentOf(record).revision,
       domainsVersion: record.domainsVersion,
       proxyVersion: record.program.version,
       rejected: this.#rejected.reasons,
       ...(record.program.hasLua === false && { lacksLua: true }),
+      ...(closureIds.length > 0 && { closureIds }),
     }
   }
 }

@@ -25,7 +25,9 @@ export class HoldMonitor {
 
   /** To be called when the proxy has applied the domains. */
   update(domains: readonly ServedDomain[]): void {
-    this.#ids = new Set(domains.flatMap(({ routes }) => routes.flatMap(({ hold }) => hold?.id ?? [])))
+    this.#ids = new Set(
+      domains.flatMap(({ routes }) => routes.flatMap(({ hold, closure }) => (hold ?? closure)?.id ?? [])),
+    )
     this.#setDrained(this.#drainedIds)
     if (this.#drainedIds.length < this.#ids.size) this.#pollAfter(0)
   }

@@ -7,6 +7,8 @@ import {
   type HtpasswdUser,
   type NetworkEndpoint,
   PasswordScheme,
+  type RouteClosure,
+  type RouteHold,
   type ServedDomain,
 } from '#proto'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
@@ -54,6 +56,8 @@ export interface Route {
   readonly holdLimitMs?: number
   /** The id of the leader's hold. */
   readonly holdId?: string
+  /** Set while the route is closed. It then has no ready server. */
+  readonly closureId?: string
 }
 
 /** The backend of one route. */
@@ -157,6 +161,7 @@ function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string
     ...(Object.keys(taskPorts).length > 0 ? { taskPorts } : {}),
     ...(checkPath ? { checkPath } : {}),
     ...(holdLimitMs > 0 ? { holdLimitMs, ...(hold && { holdId: hold.id }) } : {}),
+    ...(given.closure && closedRoute(given.closure, hold)),
     ...(h2c ? { isH2c: true } : {}),
     ...(h2cOnly ? { isH2cOnly: true } : {}),
     ...(fileIds.has(errorPageId) ? { errorPageId } : {}),
@@ -171,6 +176,17 @@ function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string
     ...(usersId !== '' ? { usersId } : {}),
   }
 }
+
+/** A closure is also a hold, so that the gateway reports when the running requests have finished. */
+const closedRoute = ({ id, holdLimitMs }: RouteClosure, hold: RouteHold | null): Partial<Route> => ({
+  closureId: id,
+  ...(holdLimitMs > 0 && { holdLimitMs, holdId: hold?.id ?? id }),
+})
+
+/** The ids of the closures that a state has. */
+export const closureIdsOf = ({ backends }: ProxyState): string[] => [
+  ...new Set(backends.flatMap((b) => b.closureId ?? [])),
+]
 
 const keyTypes = new WeakMap<ServedDomain, string>()
 
@@ -210,7 +226,7 @@ function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: Desir
   const backends = routesOf(desired).map((route): Backend => {
     const old = known.get(routeKey(route))
     const endpoints = (byService.get(route.serviceId) ?? []).map((e) =>
-      isPortOpen(e.listening, route.taskPorts?.[e.id] ?? route.port) ? e : { ...e, ready: false },
+      !route.closureId && isPortOpen(e.listening, route.taskPorts?.[e.id] ?? route.port) ? e : { ...e, ready: false },
     )
     const servers = assignServers(old?.servers ?? [], endpoints)
     return { ...route, index: old?.index ?? nextBackend++, servers: servers.map((s) => withPort(s, route)) }

@@ -30,6 +30,8 @@ export interface RestorePointModules {
   readonly logger: Logger
   readonly copies: VolumeCopies
   readonly state: VolumeState
+  /** The name of the standalone container that is this user of a mount; null for any other user. */
+  readonly standaloneName: (user: string) => string | null
   /** Called when `reports` may have changed. */
   readonly onStatus: () => void
 }
@@ -51,6 +53,14 @@ export class RestorePoints {
 
   constructor(private readonly modules: RestorePointModules) {
     this.#space = new PointSpaceMonitor({ ...modules, warn: (name, message) => this.#warn(name, message) })
+    // The restore of a cutover's point would discard the writes of such a container.
+    modules.copies.setMountCheck((name, user) => {
+      if (this.#volume(name)?.cutover && modules.standaloneName(user))
+        throw conflict(
+          'cutoverInProgress',
+          `a rehearsed deploy is updating volume ${name}: try again when it has ended`,
+        )
+    })
   }
 
   async stop(): Promise<void> {
@@ -172,6 +182,8 @@ export class RestorePoints {
     try {
       if (!points.state(name)) await points.load(name)
       if (points.state(name)?.handledRequestIds.includes(id)) return
+      const [container] = this.#volume(name)?.cutover?.id === id ? this.#standaloneUsers(name) : []
+      if (container) throw conflict('volumeInUse', `container ${container} uses it; stop that`)
       await this.#take(name, { id, reason: 'deploy', revisionId, followsFailure, members, retentionMs })
       // The managers have stopped waiting, so the deploy's tasks may have run.
       if (!isOpen(id)) await points.remove(name, [id])
@@ -197,6 +209,10 @@ export class RestorePoints {
       this.#errors.set(name, ShoalError.from(caught).message)
       throw caught
     }
+  }
+
+  #standaloneUsers(name: string): string[] {
+    return this.modules.copies.mounts(name).flatMap((user) => this.modules.standaloneName(user) ?? [])
   }
 
   /** Returns the volume's object if this node has its current copy. */

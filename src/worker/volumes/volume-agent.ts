@@ -84,15 +84,16 @@ export class VolumeAgent implements NodeVolumes {
     this.#state = state
     this.#allocations = new AllocationReporter(copies)
     this.#standbys = new Standbys({ ...modules, state, onStatus: () => this.#reportNow() })
-    this.points = new RestorePoints({ ...modules, state, onStatus: () => this.#reportNow() })
+    const standaloneName = (user: string): string | null => {
+      const found = userOf(user, '')
+      return found?.taskId === null ? found.name : null
+    }
+    this.points = new RestorePoints({ ...modules, state, standaloneName, onStatus: () => this.#reportNow() })
     this.#transfers = new Transfers({
       ...modules,
       standbys: this.#standbys,
       state,
-      standaloneName: (user) => {
-        const found = userOf(user, '')
-        return found?.taskId === null ? found.name : null
-      },
+      standaloneName,
       onStatus: () => this.#reportNow(),
     })
     this.gate = new TaskGate({

@@ -22,6 +22,8 @@ export interface ReceiverModules {
 export class SnapshotReceiver {
   /** Of the last request. */
   error: ShoalError | null = null
+  /** The committed cutover whose data the newest snapshot has. */
+  cutoverId = ''
   readonly #abort = new AbortController()
   readonly #mutex = new Mutex()
   #timer: Timer | null = null
@@ -41,8 +43,10 @@ export class SnapshotReceiver {
     const hasNewInterval = this.#intervalMs(volume) !== this.#intervalMs(this.volume)
     // Until the next snapshot, a failover would bring back the data that the restore has replaced.
     const isRestored = appliedRestoreId(volume) !== '' && appliedRestoreId(volume) !== appliedRestoreId(this.volume)
+    // The standby gets the last writes before a cutover, and the cutover waits until it has the new data.
+    const isCutoverDue = volume.cutover !== null && volume.cutover.isCommitted !== this.volume.cutover?.isCommitted
     this.volume = volume
-    if (hasNewInterval || isRestored) this.#schedule(0)
+    if (hasNewInterval || isRestored || isCutoverDue) this.#schedule(0)
   }
 
   /** Resolves when nothing writes to the copy any more. */
@@ -65,7 +69,11 @@ export class SnapshotReceiver {
         if (this.error) logger.info('standby receives snapshots again', { volume: nameOf(this.volume) })
         this.error = null
         this.#failures = this.#storeFailures = 0
-        this.#schedule(beganMs + this.#intervalMs(this.volume) - clock.monotonic())
+        const { cutover } = this.volume
+        const isAwaited = cutover?.isCommitted && cutover.id !== this.cutoverId
+        this.#schedule(
+          beganMs + (isAwaited ? SNAPSHOT_RETRY_MS.min : this.#intervalMs(this.volume)) - clock.monotonic(),
+        )
       } catch (caught) {
         if (!this.#abort.signal.aborted) this.#retryAfter(ShoalError.from(caught))
         throw caught
@@ -92,8 +100,10 @@ export class SnapshotReceiver {
       members: Object.fromEntries(Object.entries(state.membersOf(volume)).map(member)),
     }
     const received = { isIncremental: false, bytes: 0, spareBytes: 0 }
+    let cutoverId = ''
     const store: SnapshotSink = ({ id, labels, createdMs, ...header }, stream) => {
       received.isIncremental = header.isIncremental && parentId !== ''
+      cutoverId = String(header.cutoverId ?? '')
       received.spareBytes = Number(header.spareBytes) || 0
       return copies.snapshots.receive(copyId, {
         snapshot: { id, sealedBy: String(header.sealedBy), ...times },
@@ -104,6 +114,7 @@ export class SnapshotReceiver {
       })
     }
     await snapshotTransport.request(volume, { copyId, parentId, sealedBy }, store, this.#abort.signal)
+    this.cutoverId = cutoverId
     const parentMs = newest?.requestedMs ?? null
     if (!received.isIncremental || parentMs === null) return null
     const { requestedMs } = times

@@ -64,13 +64,27 @@ export class SnapshotSender {
     await snapshots.prune(name, parentId)
     if (volumeUsedPercent(size) >= (parentId ? SNAPSHOT_DROP_PERCENT : FULL_COPY_PERCENT_MAX)) throw tooFull()
     const id = newObjectId()
-    const sealedBy = await snapshots.take(name, id)
+    const present = state.volumes.get(volume.id) ?? volume
+    const sealedBy = await snapshots.take(name, id, this.#pointToSend(present))
+    const cutoverId = present.cutover?.isCommitted ? present.cutover.id : ''
     const { labels, createdMs } = record
     const { sizeBytes, usedBytes, availableBytes } = size
     const spareBytes = ((usedBytes + availableBytes) * VOLUME_NEARLY_FULL_PERCENT) / 100 - usedBytes
-    const header = { id, isIncremental: parentId !== '', sealedBy, sizeBytes, spareBytes, labels, createdMs }
+    const header = { id, isIncremental: parentId !== '', sealedBy, sizeBytes, spareBytes, labels, createdMs, cutoverId }
     await call.send(header, snapshots.send(name, { id, parentId }, signal))
     await snapshots.prune(name, id)
+  }
+
+  /** Returns the restore point that the standby gets while a cutover can be undone; "" for the present data. */
+  #pointToSend(volume: Volume): string {
+    const { cutover, pointRequests } = volume
+    if (!cutover || cutover.isCommitted) return ''
+    const points = this.modules.copies.points.state(nameOf(volume))
+    if (points?.points.some(({ id }) => id === cutover.id)) return cutover.id
+    // No task starts before the point is taken.
+    if (points?.handledRequestIds.includes(cutover.id) === false && pointRequests.some(({ id }) => id === cutover.id))
+      return ''
+    throw unavailable('noSuchPoint', 'a rehearsed deploy is updating the volume, and its restore point is missing')
   }
 
   /** Ends the calls of all other standbys, and waits for them. */

@@ -106,6 +106,7 @@ export class Standbys {
         error: error?.message ?? '',
         isHomeError: error?.code === 'homeFailed',
         sealedBy: copies.snapshots.newest(copyId)?.sealedBy ?? '',
+        cutoverId: this.#receivers.get(copyId)?.cutoverId ?? '',
         failoverRefusal: volume ? this.#failoverRefusal(volume) : null,
         reserveError: copies.snapshots.reserveError(copyId),
         imageError: this.#images.errorOf(volume?.standby?.images ?? []),

@@ -37,6 +37,8 @@ export interface SnapshotHeader extends Pick<VolumeRecord, 'labels' | 'createdMs
   readonly sizeBytes: number
   /** What can still be written before the volume is nearly full. Homes before 0.5.0 do not send it. */
   readonly spareBytes?: number
+  /** The committed cutover whose data it has. */
+  readonly cutoverId?: string
 }
 
 /** The stream throws unless it is complete. */

@@ -1,0 +1,64 @@
+// The route by which the leader has a node run `shoal.domain.check` against one of its tasks.
+import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
+import { connect } from 'node:http2'
+import type { Duplex } from 'node:stream'
+import type { FastifyInstance } from 'fastify'
+import type { DomainCheckJson } from '../../common/api/rehearsal.js'
+import { ShoalError } from '../../common/index.js'
+import { strictObject } from '../body.js'
+import type { ApiModules } from '../contract.js'
+import { connectToContainer } from './service-forward.js'
+
+const BODY = { Port: 'number', Path: 'string', Host: 'string', HTTPS: 'boolean', H2C: 'boolean' } as const
+/** How long a task has for the headers of its response, in ms, as with a gateway's check. */
+const TIMEOUT_MS = 9000
+/** As much as a gateway accepts. */
+const HEADER_BYTES_MAX = 64 * 1024
+
+/** The response has `Failure`, which is "" for a status below 400. */
+export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
+  app.post<{ Params: { id: string } }>('/shoal/node/containers/:id/check', async ({ params, body }) => {
+    const check = strictObject<DomainCheckJson>(body, BODY, 'check')
+    const abort = new AbortController()
+    const timer = m.clock.after(TIMEOUT_MS, () => abort.abort())
+    try {
+      const container = m.engine.containers.get(params.id)
+      const status = await (m.checkContainer?.(container, check) ??
+        requestStatus(await connectToContainer(container, check.Port), check, abort.signal))
+      return { Failure: status < 400 ? '' : `status ${status}` }
+    } catch (caught) {
+      return {
+        Failure: abort.signal.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : ShoalError.from(caught).message,
+      }
+    } finally {
+      timer.cancel()
+    }
+  })
+}
+
+/** Sends the request with the headers of a gateway's check, and closes the connection. The body is not read: it may be endless. */
+export async function requestStatus(socket: Duplex, check: DomainCheckJson, signal: AbortSignal): Promise<number> {
+  const { Path: path, Host: host } = check
+  const headers = {
+    accept: '*/*',
+    'user-agent': 'Shoal-Check',
+    'x-forwarded-host': host,
+    'x-forwarded-proto': check.HTTPS ? 'https' : 'http',
+  }
+  const createConnection = (): Duplex => socket
+  const ignore = (): void => {}
+  try {
+    if (check.H2C) {
+      const session = connect(`http://${host}`, { createConnection }).on('error', ignore)
+      const stream = session.request({ ...headers, ':path': path }).on('error', ignore)
+      const [response] = (await once(stream, 'response', { signal })) as [{ ':status': number }]
+      return response[':status']
+    }
+    const request = get({ path, headers: { ...headers, host }, createConnection, maxHeaderSize: HEADER_BYTES_MAX })
+    const [response] = (await once(request.on('error', ignore), 'response', { signal })) as [IncomingMessage]
+    return response.on('error', ignore).statusCode!
+  } finally {
+    socket.destroy()
+  }
+}

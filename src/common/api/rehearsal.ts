@@ -1,0 +1,36 @@
+// Rehearsed deploys, as the API serves them (docs/reference/rehearsals.md).
+
+/** The name in `features.ts`. */
+export const REHEARSALS = 'rehearsals'
+
+/** In the order of `RehearsalResult` in proto/projects.proto. */
+export const REHEARSAL_RESULTS = [
+  'pending',
+  'passed',
+  'failed',
+  'not_rehearsed',
+  'undone_with_data',
+  'rolled_back_without_data',
+  'interrupted',
+] as const
+
+export interface RehearsalJson {
+  readonly Result: (typeof REHEARSAL_RESULTS)[number]
+  /** One sentence about the result; "" while it is pending. */
+  readonly Message: string
+  /** How long the revision has taken to start on the copy; 0 until it has passed there. */
+  readonly StartSeconds: number
+  /** Why it has failed on the copy. */
+  readonly CopyError: string
+  /** Whether the stack is closed to clients. A cancel then ends the deployment only after its rollback. */
+  readonly Closed: boolean
+}
+
+/** The request of `shoal.domain.check` that a node sends to one of its containers. */
+export interface DomainCheckJson {
+  readonly Port: number
+  readonly Path: string
+  readonly Host: string
+  readonly HTTPS: boolean
+  readonly H2C: boolean
+}

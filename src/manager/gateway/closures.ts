@@ -1,0 +1,61 @@
+// Closes a stack's routes during its cutover (docs/internals/rehearsals.md, "Requests"). Pure.
+import type { DomainRoute, Node } from '#proto'
+import { REHEARSALS } from '../../common/api/rehearsal.js'
+import { RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
+import { isNoHold } from '../../common/rules/request-hold.js'
+import { closingDeployment, equal, hasFeature, holdLabelOf, stackOf } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { gatewayError, nodeName, selectedNodes } from './gateway-nodes.js'
+import { serviceIdOf } from './routing-table.js'
+
+/** How long the requests of a service without `shoal.domain.hold` are held, in ms. */
+const DEFAULT_HOLD_MS = 60_000
+
+/** Returns the route with a closure if its stack is in a cutover, and otherwise without one. */
+export function withClosure(view: ReadView, route: DomainRoute): DomainRoute {
+  const service = view.get('service', serviceIdOf(route))
+  const deployment = service && closingDeployment(view, stackOf(service.spec))
+  if (!deployment) return route.closure ? { ...route, closure: null } : route
+  const holdLimitMs = route.holdLimitMs || (isNoHold(holdLabelOf(service)) ? 0 : DEFAULT_HOLD_MS)
+  return { ...route, closure: { id: deployment.id, holdLimitMs } }
+}
+
+/** Closes all routes of a new cutover in its own transaction, so that a gateway's confirmation covers all of them. */
+export function closeRoutes(tx: Transaction): void {
+  for (const domain of tx.list('domain')) {
+    const routes = domain.routes.map((route) => withClosure(tx, route))
+    if (!equal(routes, domain.routes)) tx.update('domain', { ...domain, routes })
+  }
+}
+
+/** The nodes that may pass requests on. One that is no longer selected does so until it learns of that. */
+const possibleGateways = (view: ReadView): Node[] => [
+  ...new Set([...selectedNodes(view), ...view.list('node').filter(({ description }) => description?.gateway)]),
+]
+
+/** Says why a gateway could not confirm a closure, with the remedy; "" if all could. */
+export function closureObstacle(view: ReadView): string {
+  for (const node of possibleGateways(view)) {
+    const error = gatewayError(view, node)
+    if (error)
+      return `the gateway on ${nodeName(node)} cannot be told to hold requests (${error}): repair or remove that node`
+  }
+  return ''
+}
+
+/** Returns the gateways that have yet to confirm a deployment's closure, and whether the others have no running request. */
+export function closureStatus(view: ReadView, id: string): { readonly open: Node[]; readonly isDrained: boolean } {
+  const closures = view.list('domain').flatMap(({ routes }) => routes.flatMap(({ closure }) => closure ?? []))
+  const own = closures.filter((closure) => closure.id === id)
+  const nodes = own.length > 0 ? possibleGateways(view) : []
+  return {
+    open: nodes.filter(({ description }) => !description?.gateway?.closureIds.includes(id)),
+    isDrained: nodes.every(({ description }) => description?.gateway?.drainedHoldIds.includes(id)),
+  }
+}
+
+/** Returns the route as a node gets it. An older one would ignore a closure, so it gets a route without tasks. */
+export const routeFor = (node: Node | null, route: DomainRoute): DomainRoute =>
+  route.closure && !(node && hasFeature(node, REHEARSALS))
+    ? { ...route, serviceId: RESTRICTED_SERVICE_ID, access: null }
+    : route

@@ -1,0 +1,97 @@
+// Adds the rehearsal to the plan of a deploy (docs/internals/rehearsals.md). Pure.
+import {
+  DeploymentPhase,
+  type DeploymentStep,
+  type DeployRequest,
+  Rehearsal,
+  type ServiceSpec,
+  StepAction,
+} from '#proto'
+import type { PhaseName, PlanWarning } from '../../common/api/project-plan.js'
+import { REHEARSALS } from '../../common/api/rehearsal.js'
+import { conflict, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { POINT_USAGE_PERCENT_MAX } from '../../common/rules/restore-points.js'
+import { hasFeature, hostnameOf } from '../objects/index.js'
+import { nameOf, servicesOf } from '../stacks/steps.js'
+import type { ReadView } from '../store/index.js'
+import { bindDataPaths } from '../volume-model/bind-data.js'
+import { volumeName } from '../volume-model/lookup.js'
+import { pointObstacle } from '../volume-model/restore-points.js'
+import { currentCopy } from '../volume-model/sizes.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
+import { requireRestorable } from '../volumes/begin-point-restore.js'
+import { externalDatabases } from './external-databases.js'
+import type { ProjectPlan } from './plan.js'
+import { specsWith } from './removals.js'
+import { restoreObstacle, writtenVolumes } from './restore-obstacles.js'
+
+interface RehearsalInput {
+  readonly view: ReadView
+  readonly request: DeployRequest
+  readonly steps: readonly DeploymentStep[]
+}
+
+/** @throws conflict `notRehearsed` if no copy could tell how the deploy will go */
+export function withRehearsalPlan({ view, request, steps }: RehearsalInput, plan: ProjectPlan): ProjectPlan {
+  const { stack } = request
+  const specs = specsWith(view, stack, steps, 'spec')
+  const obstacles = [...planObstacles(view, stack, plan), ...dataObstacles(view, stack, specs)]
+  if (obstacles.length > 0)
+    throw conflict(
+      'notRehearsed',
+      `not rehearsed: ${[...new Set(obstacles)].join('\nnot rehearsed: ')}\nNothing was changed. Without --rehearse, the deploy does not need a copy.`,
+    )
+  const hasChanges = steps.some(({ action }) => action !== StepAction.STEP_KEEP)
+  const obstacle = hasChanges ? restoreObstacle(view, stack, specs) : ''
+  const RestoresData = hasChanges && obstacle === ''
+  const update: PhaseName[] = RestoresData ? ['stop', 'services', 'check', 'release'] : ['services', 'check']
+  const Phases = ['rehearse' as const, ...plan.json.Phases.flatMap((name) => (name === 'services' ? update : name))]
+  const warnings: PlanWarning[] = obstacle
+    ? [
+        {
+          Code: 'restore_unavailable',
+          Message: `a failure in production rolls back only the services, since ${obstacle}`,
+        },
+      ]
+    : []
+  return {
+    ...plan,
+    json: { ...plan.json, Phases, Rehearsal: { RestoresData }, Warnings: [...plan.json.Warnings, ...warnings] },
+    deployment: {
+      ...plan.deployment!,
+      isAmendment: false,
+      phases: Phases.map((name) => DeploymentPhase.create({ name })),
+      rehearsal: Rehearsal.create({ restoreObstacle: obstacle }),
+    },
+  }
+}
+
+function* planObstacles(view: ReadView, stack: string, { json, takeover }: ProjectPlan): Iterable<string> {
+  if (takeover || servicesOf(view, stack).length === 0) yield `stack ${stack} is not deployed yet`
+  for (const { Name } of json.Conversions)
+    yield `${Name} has no restore points before its conversion: deploy that first, without the new release`
+  const older = view.list('node').find((node) => node.description && !hasFeature(node, REHEARSALS))
+  if (older) yield `node ${hostnameOf(older)} has an older Shoal: upgrade it to ${versionNeededFor(REHEARSALS)}`
+}
+
+function* dataObstacles(view: ReadView, stack: string, specs: readonly ServiceSpec[]): Iterable<string> {
+  for (const cause of externalDatabases(specs)) yield `${cause}, so it can be neither copied nor restored`
+  for (const spec of specs)
+    for (const path of bindDataPaths(spec.task))
+      yield `${nameOf(spec)} writes to ${path}, which is outside the project's data: make it a relative path or a volume`
+  const index = new VolumeIndex(view)
+  for (const volume of writtenVolumes(view, stack, specs)) {
+    const [name, size] = [volumeName(volume), currentCopy(index, volume)?.size]
+    const obstacle = pointObstacle(index, volume)
+    if (obstacle)
+      yield `volume ${name} has no restore points: ${obstacle}. For a project's data, \`shoal protect --size SIZE\` does that`
+    else if (size && volumeUsedPercent(size) >= POINT_USAGE_PERCENT_MAX)
+      yield `volume ${name} is too full for a restore point: raise ${SIZE_LABEL}`
+    try {
+      requireRestorable(view, volume)
+    } catch (caught) {
+      yield ShoalError.from(caught).message
+    }
+  }
+}

@@ -1,0 +1,69 @@
+// The result of a rehearsed deployment. Pure.
+import { CutoverState, type Deployment, DeploymentState, PhaseState, type Rehearsal, RehearsalResult } from '#proto'
+import { REHEARSAL_RESULTS, type RehearsalJson } from '../../common/api/rehearsal.js'
+import { secondsText } from '../../common/index.js'
+import { activeCutover } from '../objects/index.js'
+
+/** Returns the deployment with a changed rehearsal. */
+export const withRehearsal = (deployment: Deployment, change: Partial<Rehearsal>): Deployment => ({
+  ...deployment,
+  project: { ...deployment.project!, rehearsal: { ...deployment.project!.rehearsal!, ...change } },
+})
+
+/** Returns the rehearsal of a deployment that has its final state, with its result. */
+export function endedRehearsal({ project, state, firstStep }: Deployment): Rehearsal | null {
+  const rehearsal = project?.rehearsal ?? null
+  if (!rehearsal || rehearsal.result !== RehearsalResult.REHEARSAL_PENDING) return rehearsal
+  if (state === DeploymentState.DEPLOYMENT_SUCCEEDED) return { ...rehearsal, result: RehearsalResult.REHEARSAL_PASSED }
+  if (firstStep === 0) return { ...rehearsal, result: RehearsalResult.REHEARSAL_INTERRUPTED, isInterrupted: true }
+  const result =
+    rehearsal.cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && rehearsal.restoreObstacle === ''
+      ? RehearsalResult.REHEARSAL_UNDONE_WITH_DATA
+      : RehearsalResult.REHEARSAL_ROLLED_BACK_WITHOUT_DATA
+  return { ...rehearsal, result }
+}
+
+/** Whether a deployment that has ended has restored its stack's data. */
+export const isUndoneWithData = ({ project }: Deployment): boolean =>
+  project?.rehearsal?.result === RehearsalResult.REHEARSAL_UNDONE_WITH_DATA
+
+/** Whether a rehearsed deployment has ended with the data that it began with. */
+export const leavesData = (deployment: Deployment): boolean =>
+  isUndoneWithData(deployment) ||
+  (deployment.project?.phases.some(({ name, state }) => name === 'services' && state === PhaseState.PHASE_SKIPPED) ===
+    true &&
+    deployment.project.rehearsal !== null)
+
+/** Returns one sentence about the result; "" while there is none. */
+export function rehearsalText({ project }: Deployment): string {
+  const { result, startMs, restoreObstacle } = project!.rehearsal!
+  switch (result) {
+    case RehearsalResult.REHEARSAL_PENDING:
+      return ''
+    case RehearsalResult.REHEARSAL_PASSED:
+      return `The revision has passed on a copy of the data, where it started in ${secondsText(startMs)}, and in production.`
+    case RehearsalResult.REHEARSAL_FAILED:
+      return 'The revision has failed on a copy of the data. Production was not changed.'
+    case RehearsalResult.REHEARSAL_NOT_REHEARSED:
+      return 'The revision was not rehearsed. Production was not changed.'
+    case RehearsalResult.REHEARSAL_UNDONE_WITH_DATA:
+      return 'The data is as before the deploy, and no request has reached the new revision.'
+    case RehearsalResult.REHEARSAL_ROLLED_BACK_WITHOUT_DATA:
+      return `The data was not restored${restoreObstacle && `, since ${restoreObstacle}`}.`
+    case RehearsalResult.REHEARSAL_INTERRUPTED:
+      return 'The rehearsed deploy has ended without a result.'
+  }
+}
+
+/** Returns the API's form of a deployment's rehearsal, if it has one. */
+export function rehearsalJson(deployment: Deployment): RehearsalJson | undefined {
+  const rehearsal = deployment.project?.rehearsal
+  if (!rehearsal) return undefined
+  return {
+    Result: REHEARSAL_RESULTS[rehearsal.result],
+    Message: rehearsalText(deployment),
+    StartSeconds: rehearsal.startMs / 1000,
+    CopyError: rehearsal.copyError,
+    Closed: activeCutover(deployment) !== null,
+  }
+}
