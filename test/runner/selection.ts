@@ -51,6 +51,7 @@ const NOT_PURE_CODE = [
 ]
 /** Files that reach a child process, the native addon or build/ in a way that those patterns do not show. */
 const NOT_PURE = [
+  'api/domain-check',
   'cli/deploy/build-inputs',
   'cli/dial-ssh',
   'common/directory-listing',

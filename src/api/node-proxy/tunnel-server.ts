@@ -10,7 +10,7 @@ import { isTaskContainer } from '../task-containers.js'
  */
 const FOR_CONTAINERS =
   /^\/containers\/[^/?]+\/(json|top|logs|changes|export|stats|archive|attach|attach\/ws|exec|resize|wait)(\?|$)/
-const FOR_SERVICE_ACCESS = /^\/shoal\/node\/containers\/[^/?]+\/(forward|run)(\?|$)/
+const FOR_SERVICE_ACCESS = /^\/shoal\/node\/containers\/[^/?]+\/(check|forward|run)(\?|$)/
 const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES =
   /^\/shoal\/(node\/stats|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/remove)(\?|$)/

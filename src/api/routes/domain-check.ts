@@ -52,6 +52,8 @@ export async function requestStatus(socket: Duplex, check: DomainCheckJson, sign
     if (check.H2C) {
       const session = connect(`http://${host}`, { createConnection }).on('error', ignore)
       const stream = session.request({ ...headers, ':path': path }).on('error', ignore)
+      // A connection that ends early closes the stream without an error.
+      stream.once('close', () => stream.emit('error', new Error('the task has closed the connection')))
       const [response] = (await once(stream, 'response', { signal })) as [{ ':status': number }]
       return response[':status']
     }

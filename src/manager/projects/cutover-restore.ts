@@ -1,4 +1,5 @@
 // Returns the data of a cutover to its restore point, and refuses what would interrupt that. Pure.
+import { isNodeFailure } from './domain-checks.js'
 import { CutoverState, type Deployment, PhaseState, type Volume } from '#proto'
 import { conflict } from '../../common/index.js'
 import { isRestorePending } from '../../common/rules/move-kind.js'
@@ -58,7 +59,7 @@ export function beginRestore(
   })
   const failed = withRehearsal(
     { ...deployment, error, project: { ...project, phases } },
-    { isInterrupted: isInterrupted || hasLostHome(tx, deployment) },
+    { isInterrupted: isInterrupted || isNodeFailure(error) || hasLostHome(tx, deployment) },
   )
   const phase = {
     state: PhaseState.PHASE_RUNNING,

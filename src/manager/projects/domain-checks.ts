@@ -14,6 +14,11 @@ const RETRY_MS = 1000
 /** How long a node may take to answer, in ms. It gives the task less. */
 const NODE_TIMEOUT_MS = 15_000
 
+const NODE_FAILURE = 'its node could not be asked'
+
+/** Whether a result of `checkDomains` says nothing about the revision. */
+export const isNodeFailure = (error: string): boolean => error.includes(NODE_FAILURE)
+
 /** A service to check, and the specification that has its domains. That is another service's if it is a copy. */
 export interface CheckedService {
   readonly name: string
@@ -29,7 +34,7 @@ function checksOf(spec: ServiceSpec): DomainCheckJson[] {
   })
 }
 
-/** Returns a line for each service with a task that has not passed; "" if there is none. @throws if a node does not answer */
+/** Returns a line for each service with a task that has not passed; "" if there is none. */
 export async function checkDomains(
   modules: NodeModules & { readonly store: Store },
   services: readonly CheckedService[],
@@ -39,7 +44,10 @@ export async function checkDomains(
   const failureOf = async (task: Task, check: DomainCheckJson): Promise<string> => {
     const path = `/shoal/node/containers/${taskName(task)}/check`
     const request = { nodeId: task.nodeId, path, body: check, timeoutMs: NODE_TIMEOUT_MS, signal }
-    const { Failure } = await askNode<{ Failure: string }>(modules, request)
+    const { Failure } = await askNode<{ Failure: string }>(modules, request).catch((caught: Error) => {
+      signal.throwIfAborted()
+      return { Failure: `${NODE_FAILURE}: ${caught.message}` }
+    })
     return Failure && `its check of ${check.Host}${check.Path} has failed: ${Failure}`
   }
   const checkOnce = async ({ name, spec }: CheckedService): Promise<string> => {

@@ -108,6 +108,8 @@ function concernsVolumes(event: StoreEvent): boolean {
       )
     case 'service':
       return mountsNamedVolume(event.object.spec) || mountsNamedVolume(event.old?.spec ?? null)
+    case 'deployment':
+      return Boolean(event.object.project?.conversions.length)
     case 'task':
       return (
         (event.action !== 'update' ||

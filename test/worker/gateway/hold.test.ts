@@ -194,3 +194,20 @@ proxyTest('a request is not passed to another service whose access rules it has 
   t.is(await site.post('/private'), 403)
   t.deepEqual(site.urls, [])
 })
+
+proxyTest('a closed route passes no request on, also after its hold has expired and after a reload', async (t, kit) => {
+  const site = await HeldSite.start(kit, { holdLimitMs: 0 })
+  const closed = { holdLimitMs: 0, closure: { id: 'd1', holdLimitMs: 1000 }, task: 'new' }
+  await site.apply(closed)
+  t.deepEqual((await kit.proxy.apply(null, new AbortController().signal))?.closureIds, ['d1'])
+  t.is(await site.post('/expired'), 503)
+  await site.apply({ ...closed, isDraining: true })
+  t.is(await site.post('/reloaded'), 503)
+
+  await site.apply({ ...closed, isDraining: true, closure: { id: 'd2', holdLimitMs: 300_000 } })
+  const held = site.post('/held')
+  await site.untilWaiting(1)
+  await site.apply({ holdLimitMs: 0, isDraining: true, task: 'new' })
+  t.is(await held, 200)
+  t.deepEqual(site.urls, ['/held'])
+})

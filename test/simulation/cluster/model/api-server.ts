@@ -58,6 +58,11 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
     },
     checkHost: async () => [],
     unreadBytes: () => 0,
+    async checkContainer({ id }) {
+      const container = host.containers.get(id)
+      if (!container?.isRunning) throw new Error('connection refused')
+      return container.behaviour.checkStatus ?? 200
+    },
   }
   return createApi(modules)
 }

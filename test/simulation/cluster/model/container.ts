@@ -24,6 +24,8 @@ export interface Behaviour {
   /** From its start until it listens on port 80. Without it, the task reports no ports, as with a health check. */
   readonly listenMs?: number
   readonly exitCode?: number
+  /** Its response to `shoal.domain.check`; by default 200. */
+  readonly checkStatus?: number
   readonly stopMs?: number
   readonly cpus?: number
   /** The engine starts no second one on its volume. */

@@ -4,7 +4,7 @@ import { intBetween } from '../../../../src/common/index.js'
 import type { RouteStats } from '../../../../src/worker/gateway/contract.js'
 import { HoldMonitor } from '../../../../src/worker/gateway/hold-monitor.js'
 import { holdStats, withHolds } from '../../../../src/worker/gateway/holds.js'
-import { initialState, type ProxyState } from '../../../../src/worker/gateway/proxy-state.js'
+import { closureIdsOf, initialState, type ProxyState } from '../../../../src/worker/gateway/proxy-state.js'
 import type { Host } from './host.js'
 import type { Process } from './process.js'
 
@@ -14,6 +14,8 @@ const REQUEST_MAX_MS = 3000
 /** The gateways of all hosts, for `sim.state`. */
 export class Gateways {
   readonly byHost = new Map<Host, GatewayHolds>()
+  /** The domains whose requests each host's proxy passes on. It keeps that state without its daemon. */
+  readonly openDomains = new Map<Host, ReadonlySet<string>>()
 }
 
 export class GatewayHolds {
@@ -36,13 +38,19 @@ export class GatewayHolds {
     return this.#monitor.drainedIds
   }
 
+  get closureIds(): string[] {
+    return this.#state ? closureIdsOf(this.#state) : []
+  }
+
   /** Each route has a ready task here, so only the leader's holds apply. */
   apply({ assignment, full, domains, removedDomains }: GatewayUpdate, report: () => void): void {
     this.#report = report
     if (full || !assignment) this.#domains.clear()
     for (const domain of domains) this.#domains.set(domain.name, { ...domain, pem: '' })
     for (const name of removedDomains) this.#domains.delete(name)
-    const all = [...this.#domains.values()].filter(({ routes }) => routes.some((route) => route.holdLimitMs > 0))
+    const open = [...this.#domains.values()].filter(({ routes }) => !routes.some((route) => route.closure))
+    this.host.sim.state(Gateways).openDomains.set(this.host, new Set(open.map(({ name }) => name)))
+    const all = [...this.#domains.values()].filter(({ routes }) => routes.some((route) => route.holdLimitMs > 0 || route.closure))
     const endpoints = all.flatMap(({ routes }) =>
       routes.map(({ serviceId }) => NetworkEndpoint.create({ id: serviceId, serviceId, ready: true })),
     )

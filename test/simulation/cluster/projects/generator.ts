@@ -1,5 +1,6 @@
 // Draws the steps of a run. Each action is chosen by what the model expects at that time, so that most have something to act on.
 
+import { REHEARSAL_ACTIONS } from './actions/rehearsals.js'
 import { type Rng, seededRng } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { composeRun, composeUp, HABIT_ACTIONS, restart } from './actions/habits.js'
@@ -11,7 +12,7 @@ import { chance, drawProject } from './draw-project.js'
 import { PROJECT_NAMES } from './project.js'
 import { type Result, type RunOptions, runScript } from './run.js'
 
-export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS]
+export const ACTIONS: readonly Action[] = [...RELEASE_ACTIONS, ...VOLUME_ACTIONS, ...DEPLOYER_ACTIONS, ...HABIT_ACTIONS, ...REHEARSAL_ACTIONS]
 
 /** How many actions and new projects a seed has by default. */
 const LENGTH = 16

@@ -1,3 +1,4 @@
+import { RehearsedStore } from './rehearsed-store.js'
 import type { Simulation } from '../simulation.js'
 import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
@@ -44,6 +45,7 @@ export class Operator {
   remedies: readonly Remedy[] = []
   readonly #terminal: Terminal
   readonly #application: Application
+  readonly #store: RehearsedStore
   #problems: readonly Problem[] = []
   /** By stack: the last command that may have changed it. */
   readonly #lastChange = new Map<string, Command>()
@@ -52,12 +54,18 @@ export class Operator {
     this.#terminal = new Terminal(sim)
     this.#application = new Application(sim)
     publishImages(sim)
+    this.#store = new RehearsedStore(sim, this.#terminal, this.transcript)
   }
 
   /** Returns the step's command, or else whether the step had something to act on. @throws Violation */
   async perform(step: Step): Promise<Command | boolean> {
     if ('shoal' in step) return this.#command(step)
     if ('remedy' in step) return this.#remedy(step)
+    if ('rehearse' in step) {
+      const command = await this.#store.rehearse(step)
+      if (command.isDisturbed) await this.#checkAfterFault(command.beganMs)
+      return command
+    }
     if ('write' in step) {
       const stack = this.model.stack(step.stack)
       const row = this.#application.write(stack, step)

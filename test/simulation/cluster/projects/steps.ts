@@ -22,6 +22,7 @@ export type Step =
   | FaultStep
   | WaitStep
   | ExitStep
+  | RehearsalStep
 
 /** Writes the compose.yaml of a checkout. A new checkout also gets `FIRST_FILES`. */
 export interface ComposeStep extends Project {
@@ -68,6 +69,10 @@ export interface Disturbance {
   readonly request?: number
   /** In place of a request: the beginning of this phase of a deployment. */
   readonly phase?: string
+  /** The delay after that, in ms. */
+  readonly afterMs?: number
+  /** The home of the project's data loses power for this long. */
+  readonly homeOffSeconds?: number
   readonly signal?: 'INT' | 'KILL'
   readonly fault?: Fault
   /** Another command, by root. */
@@ -110,6 +115,12 @@ export interface WaitStep {
 /** The one-off containers of this stack exit. */
 export interface ExitStep {
   readonly exit: string
+}
+
+/** Deploys a release of rehearsed-store.ts with `--rehearse`. It is good, fails on real rows or in production, or migrates slowly. */
+export interface RehearsalStep {
+  readonly rehearse: 'good' | 'rows' | 'production' | 'slow'
+  readonly meanwhile?: Disturbance | undefined
 }
 
 /** Returns YAML with one line for each step. */

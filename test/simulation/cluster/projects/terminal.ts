@@ -3,7 +3,7 @@ import type { CommandResult, RunningCommand } from '../operator/contract.js'
 import { runStep } from '../run.js'
 import type { Simulation } from '../simulation.js'
 import type { Checkout } from './checkout.js'
-import type { CommandStep, Fault } from './steps.js'
+import type { CommandStep, Disturbance, Fault } from './steps.js'
 import { Violation } from './violation.js'
 
 /** A command that has not ended by then waits without a limit. In ms. */
@@ -74,6 +74,12 @@ export class Terminal {
     const disturb = (): void => {
       if (isDisturbed || !meanwhile) return
       isDisturbed = true
+      if (meanwhile.afterMs) this.#concurrent.push(clock.sleep(meanwhile.afterMs).then(() => act(meanwhile)))
+      else act(meanwhile)
+    }
+    const act = (meanwhile: Disturbance): void => {
+      const home = meanwhile.homeOffSeconds && this.sim.host(this.sim.view().byName('volume', `${checkout.project.name}_data.group`)?.home)
+      if (home) this.#concurrent.push(home.powerOff(meanwhile.homeOffSeconds! * 1000))
       if (meanwhile.signal) running[meanwhile.signal === 'INT' ? 'interrupt' : 'kill']()
       if (meanwhile.fault) this.beginFault(meanwhile.fault)
       if (meanwhile.shoal) this.#concurrent.push(this.run(meanwhile.shoal, checkout).catch((error) => error))
@@ -82,7 +88,7 @@ export class Terminal {
       this.sim
         .view()
         .list('deployment')
-        .some(({ project }) =>
+        .some(({ stack, project }) => stack === checkout.project.name &&
           project?.phases.some(({ name, state }) => name === meanwhile?.phase && state === PhaseState.PHASE_RUNNING),
         )
     const running: RunningCommand = this.start(line, checkout, options, () => {
@@ -128,6 +134,8 @@ export class Terminal {
   async awaitConcurrent(): Promise<void> {
     const error = (await Promise.all(this.#concurrent.splice(0))).find((result) => result instanceof Error)
     if (error) throw error
+    // A delayed disturbance begins its fault only now.
+    if (this.#concurrent.length > 0) await this.awaitConcurrent()
   }
 }
 

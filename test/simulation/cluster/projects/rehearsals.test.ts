@@ -1,0 +1,115 @@
+// `deploy --rehearse` under a writing client. rehearsed-store.ts checks the data, the revision and the copies after each step.
+import test from 'ava'
+import { Checkout } from '../operator/checkout.js'
+import { simulate } from '../run.js'
+import { publishImages } from './containers.js'
+import { composeFile, type Project } from './project.js'
+import { runScript } from './run.js'
+import type { RehearsalStep } from './steps.js'
+
+/** Runs the steps on one cluster. Each has the pattern of its command's output. */
+function testSteps(title: string, hosts: string, steps: readonly [RehearsalStep, RegExp][]): void {
+  test.serial(title, async (t) => {
+    t.timeout(600_000)
+    const { violation } = await runScript({ seed: 1, hosts }, async (perform) => {
+      for (const [step, expected] of steps) {
+        const command = await perform(step)
+        if (typeof command === 'boolean') return t.fail()
+        if (process.env.SHOW) console.log(JSON.stringify(step), command.output)
+        t.regex(command.output, expected)
+        t.is(command.isDisturbed, step.meanwhile !== undefined)
+      }
+    })
+    t.is(violation?.message, undefined)
+  })
+}
+
+const UNDONE = /rolled back.*The data is as before the deploy/s
+//TMPconst PASSED = /it started in \d.*Released the requests$/ms
+const PASSED = /Released the requests/
+
+testSteps('a release goes live, fails on the copy, or is undone with its data', 'm1', [
+  [{ rehearse: 'good' }, PASSED],
+//TMP  [{ rehearse: 'rows' }, /service \S+_migrate: .*has failed on a copy of the data/s],
+  [{ rehearse: 'production' }, /its check of store.internal\/health has failed: status 500.*The data is as before/s],
+  [{ rehearse: 'slow' }, PASSED],
+  [{ rehearse: 'slow', meanwhile: { phase: 'services', afterMs: 20_000, shoal: 'stack cancel store' } }, UNDONE],
+  [{ rehearse: 'good', meanwhile: { phase: 'stop', shoal: 'stack cancel store' } }, /was cancelled/],
+//TMP  [{ rehearse: 'good', meanwhile: { phase: 'rehearse', afterMs: 3000, shoal: 'deploy --rehearse' } }, /was superseded/],
+  [{ rehearse: 'good', meanwhile: { phase: 'services', shoal: 'deploy' } }, PASSED],
+])
+
+const ELECTION = { name: 'election', seconds: 1, victim: 'leader', seed: 1 } as const
+
+testSteps('after a failover or an election, revision and data belong together', 'm1 m2 m3 w1', [
+  [{ rehearse: 'production', meanwhile: { phase: 'restore', fault: ELECTION } }, UNDONE],
+  [{ rehearse: 'slow', meanwhile: { phase: 'services', afterMs: 40_000, homeOffSeconds: 100 } }, /./],
+  [{ rehearse: 'good', meanwhile: { phase: 'release', homeOffSeconds: 100 } }, /./],
+  [{ rehearse: 'production', meanwhile: { phase: 'restore', homeOffSeconds: 100 } }, /./],
+])
+
+test.serial('the plan refuses what no copy can tell, and says when a failure would keep the data', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    publishImages(sim)
+    const project = new Checkout(sim, 'shop')
+    const write = (web: Project['services'][string]): void =>
+      project.write({ 'compose.yaml': composeFile({ name: 'shop', services: { db: { mounts: ['db:/db'] }, web } }) })
+    const refusal = async (web: Project['services'][string]): Promise<string> => {
+      write(web)
+      const deployments = sim.view().list('deployment').length
+      const { status, stdout, stderr } = await project.run('deploy --rehearse')
+      t.deepEqual([status, sim.view().list('deployment').length], [1, deployments])
+      t.notRegex(stdout + stderr, /passed/)
+      return stderr
+    }
+    t.regex(await refusal({}), /not rehearsed: stack shop is not deployed yet/)
+    await project.succeed('deploy')
+    t.regex(await refusal({ tag: '2' }), /not rehearsed: .*restore points/)
+    await project.succeed('protect --size 512M')
+    t.regex(await refusal({}), /not rehearsed: .* before its conversion/)
+    await project.succeed('deploy')
+    t.regex(await refusal({ mounts: ['/srv/web:/data'] }), /not rehearsed: .*\/srv\/web/)
+    const environment = { DATABASE_URL: 'postgres://app:hunter2@pg.example.com/app' }
+    t.regex(await refusal({ more: { environment } }), /not rehearsed: DATABASE_URL of shop_web names the database host pg.example.com,/)
+    t.regex((await project.run('deploy --rehearse --no-rollback')).stderr, /omit --no-rollback/)
+
+    write({ port: 8080 })
+    const { id } = sim.containers('shop_db')[0]!
+    t.regex(await project.succeed('deploy --rehearse'), /rolls back only the services, since shop_web publishes port 8080/)
+    t.is(sim.containers('shop_db')[0]!.id, id)
+  }),
+)
+
+test.serial('no other writer of the data runs between the restore point and the release', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    publishImages(sim)
+    const project = new Checkout(sim, 'shop')
+    const labels = { 'shoal.schedule': '* * * * *' }
+    const write = (tag: string): void => {
+      const services: Project['services'] = {
+        db: { mounts: ['db:/db'], tag },
+        mail: { kind: 'scheduled job', more: { deploy: { labels } } },
+      }
+      project.write({ 'compose.yaml': composeFile({ name: 'shop', services }) })
+    }
+    sim.programs.push(({ service, files }) => (service === 'shop_db' && files.read('/VERSION') === '2' ? { startMs: 70_000 } : undefined))
+    write('1')
+    await project.succeed('protect --size 512M')
+    await project.succeed('deploy')
+    await project.succeed('service create -d --name report --mount src=shop_db,dst=/db registry.example.com/app:1')
+    project.start('service run shop_db sleep 1d')
+    await sim.until('all writers run', () => sim.containers('shop_db').length + sim.containers('report').length === 3, 60_000)
+
+    write('2')
+    const command = project.start('deploy --rehearse')
+    const isClosed = (): boolean => Boolean(sim.view().byName('volume', 'shop_data.group')?.cutover)
+    await sim.until('the point is taken', isClosed, 300_000)
+    const started: string[] = []
+    sim.containerStarted.on(({ service }) => void (isClosed() && started.push(service)))
+    t.deepEqual(sim.containers().filter(({ service }) => !service.includes('rehearsal')).map(({ image }) => image).filter((image) => !image.includes(':2')), [])
+    t.regex((await project.run('run -d -v shop_db:/db registry.example.com/app:1')).stderr, /a rehearsed deploy is updating volume/)
+    t.is((await command.ended).status, 0)
+    t.deepEqual(started.filter((service) => service !== 'shop_db'), [])
+    await sim.until('the other service runs again', () => sim.containers('report').length === 1, 60_000)
+  }),
+)

@@ -1,0 +1,189 @@
+// An application with a schema, a migration and clients, and what `deploy --rehearse` promises for it (docs/reference/rehearsals.md).
+import { volumeName } from '../../../../src/manager/volume-model/lookup.js'
+import type { Behaviour, Container } from '../model/container.js'
+import { Gateways } from '../model/gateway-holds.js'
+import type { Simulation } from '../simulation.js'
+import { Checkout } from './checkout.js'
+import { eventually, RECOVERY_MS, settle } from './checks/settle.js'
+import { versionOf } from './containers.js'
+import type { Project } from './project.js'
+import type { RehearsalStep } from './steps.js'
+import { type Command, lastLines, type Terminal } from './terminal.js'
+import type { Transcript } from './transcript.js'
+import { Violation } from './violation.js'
+
+export const STORE = 'store'
+const DOMAIN = 'store.internal'
+const SCHEMA = '/db/schema'
+/** It outlasts the hold. */
+const SLOW_MIGRATION_MS = 100_000
+/** The bound that `shoal protect --standby` states, in ms. */
+const FAILOVER_LOSS_MS = 120_000
+
+const PROJECT: Project = {
+  name: STORE,
+  services: {
+    db: { mounts: ['db:/db'] },
+    migrate: { kind: 'job', env: true, dependsOn: 'db' },
+    web: { env: true, dependsOn: 'migrate', more: { labels: { 'shoal.domain.check': '/health' } } },
+  },
+}
+
+/** A release's VERSION is NUMBER-KIND. Its migration gives the data that schema, and only it can serve that data. */
+export class RehearsedStore {
+  #checkout: Checkout | null = null
+  #version = '0-good'
+  /** When each write was acknowledged, by its file. */
+  readonly #rows = new Map<string, number>()
+  /** The versions that have run in production, and those that have answered a client. */
+  readonly #started = new Set<string>()
+  readonly #served = new Set<string>()
+  #mismatch = ''
+  /** When the store's data has last lost its home, if it has failed over in this step. */
+  #failedOverMs: number | null = null
+
+  constructor(
+    private readonly sim: Simulation,
+    private readonly terminal: Terminal,
+    private readonly transcript: Transcript,
+  ) {
+    sim.programs.push((container) => this.#behaviourOf(container))
+  }
+
+  #database(stack = STORE): Container | undefined {
+    return this.sim.containers(`${stack}_db`).find((container) => !container.isFenced)
+  }
+
+  #behaviourOf(container: Container): Behaviour | undefined {
+    const [, stack = '', service] = /^(store.*)_(migrate|web)$/.exec(container.service) ?? []
+    const version = versionOf(container)
+    if (stack === STORE) this.#started.add(version)
+    if (service === 'web') return stack === STORE && version.endsWith('production') ? { checkStatus: 500 } : undefined
+    if (service !== 'migrate') return undefined
+    const database = this.#database(stack)
+    if (!database) return { runMs: 100, exitCode: 1 }
+    const schema = database.files.read(SCHEMA) ?? '-1'
+    if (schema === version || Number.parseInt(schema, 10) > Number.parseInt(version, 10)) return { runMs: 100 }
+    database.files.write(SCHEMA, `${version}, unfinished`)
+    if (version.endsWith('rows') && database.files.list('/db').length > 1) return { runMs: 100, exitCode: 1 }
+    const runMs = version.endsWith('slow') ? SLOW_MIGRATION_MS : 2000
+    this.sim.clock.after(runMs, () => {
+      if (container.isRunning && database.isRunning) database.files.write(SCHEMA, version)
+      else container.end(1)
+    })
+    return { runMs }
+  }
+
+  /** A client writes through any gateway that has the route open. It reaches each task at once, also while it is cut off. */
+  #write(): void {
+    const isOpen = [...this.sim.state(Gateways).openDomains.values()].some((names) => names.has(DOMAIN))
+    const [web, database] = [this.sim.containers(`${STORE}_web`).at(-1), this.#database()]
+    if (!isOpen || !web || !database) return
+    const [row, version, schema] = [`row-${this.sim.next('row')}`, versionOf(web), database.files.read(SCHEMA)]
+    if (schema !== version) this.#mismatch ||= `version ${version} has answered a client with the schema ${schema}`
+    try {
+      database.files.write(`/db/${row}`, row)
+    } catch (error) {
+      if (/ENOSPC|EROFS/.test((error as NodeJS.ErrnoException).code ?? '')) return
+      throw error
+    }
+    this.#rows.set(row, this.sim.clock.now())
+    this.#served.add(version)
+  }
+
+  async #run(line: string, options: Pick<RehearsalStep, 'meanwhile'> = {}): Promise<Command> {
+    const entry = this.transcript.add({ stack: STORE, step: { shoal: line, in: this.#checkout!.name, ...options } })
+    const command = await this.terminal.run(line, this.#checkout!, options)
+    Object.assign(entry, { command })
+    return command
+  }
+
+  async #create(): Promise<void> {
+    this.#checkout = new Checkout(`ann/${STORE}`, this.sim.laptop('ann'))
+    this.#checkout.setProject(PROJECT)
+    this.#checkout.write('./.env', `VERSION=${this.#version}`)
+    const standby = this.sim.hosts.length > 2 ? ' --standby' : ''
+    for (const line of ['gateway enable', `protect --size 512M --domain web=${DOMAIN}:80${standby}`, 'deploy']) {
+      const { status, output } = await this.#run(line)
+      if (status !== 0) throw new Violation('result', `shoal ${line} has failed: ${lastLines(output)}`, STORE)
+    }
+    await this.sim.clock.sleep(15_000)
+  }
+
+  /** Deploys a release under a writing client. @throws Violation */
+  async rehearse({ rehearse: kind, meanwhile }: RehearsalStep): Promise<Command> {
+    const { sim } = this
+    if (!this.#checkout) await this.#create()
+    const [before, version] = [this.#version, `${sim.next('release')}-${kind}`]
+    this.#checkout!.write('./.env', `VERSION=${version}`)
+    this.#failedOverMs = null
+    const load = sim.clock.every(1000, () => this.#write())
+    const stopWatching = sim.onCommit(({ events }) => {
+      for (const e of events)
+        if (e.kind === 'volume' && volumeName(e.object) === `${STORE}_data.group` && e.old && e.old.copyId !== e.object.copyId)
+          this.#failedOverMs = sim.clock.now()
+    })
+    try {
+      await sim.clock.sleep(2000)
+      const command = await this.#run('deploy --rehearse', { meanwhile })
+      await this.terminal.awaitConcurrent()
+      await settle(sim, STORE, command.isDisturbed ? 10_000 : 0)
+      await eventually(sim, RECOVERY_MS, () => this.#leftover() ?? this.#outage())
+      this.#version = versionOf(sim.containers(`${STORE}_web`)[0]!)
+      const error = this.#dataError() || this.#resultError(command, { before, version })
+      if (error) throw new Violation('rehearsal', `${error}: ${lastLines(command.output)}`, STORE)
+      return command
+    } finally {
+      load.cancel()
+      stopWatching()
+    }
+  }
+
+  #leftover(): Violation | undefined {
+    const view = this.sim.view()
+    const names = [
+      ...(['service', 'network', 'volume', 'secret', 'config'] as const).flatMap((kind) =>
+        view.list(kind).map(({ spec }) => spec?.annotations?.name ?? ''),
+      ),
+      ...view.list('node').flatMap(({ description }) => description?.volumes.map(({ name }) => name) ?? []),
+      ...view.list('projectRecord').map(({ id }) => id),
+      ...this.sim.containers().map(({ service }) => service),
+    ]
+    const left = names.find((name) => name.includes('rehearsal'))
+    return left === undefined ? undefined : new Violation('rehearsal', `${left} is left of a copy`, STORE)
+  }
+
+  #outage(): Violation | undefined {
+    const closed = [...this.sim.state(Gateways).openDomains].find(([host, names]) => host.name.startsWith('m') && !names.has(DOMAIN))
+    if (closed) return new Violation('rehearsal', `the gateway on ${closed[0].name} still holds the requests`, STORE)
+    const stopped = ['db', 'web'].find((service) => this.sim.containers(`${STORE}_${service}`).length !== 1)
+    return stopped === undefined ? undefined : new Violation('running', `${STORE}_${stopped} has no running task`, STORE)
+  }
+
+  #dataError(): string {
+    const { files } = this.#database()!
+    const schema = files.read(SCHEMA)
+    if (schema !== this.#version) return `version ${this.#version} runs with the schema ${schema}`
+    const endMs = this.#failedOverMs
+    for (const [row, atMs] of this.#rows) {
+      if (files.read(`/db/${row}`) !== null) continue
+      if (endMs === null || atMs > endMs || atMs < endMs - 2 * FAILOVER_LOSS_MS) return `the acknowledged ${row} is lost`
+      this.#rows.delete(row)
+    }
+    return this.#mismatch
+  }
+
+  #resultError({ status, output, isDisturbed }: Command, { before, version }: Record<'before' | 'version', string>): string {
+    const isGood = /good|slow/.test(version)
+    const isLive = this.#version === version
+    if (!isLive && this.#version !== before) return `version ${this.#version} runs after ${before} and ${version}`
+    if (!isLive && this.#served.has(version)) return `version ${version} has answered a client, and was undone`
+    if (version.endsWith('rows') && this.#started.has(version)) return `version ${version} has run in production`
+    if (!isGood && (isLive || status === 0)) return `version ${version} has passed`
+    if (isLive && /The data is as before|Production was not changed/.test(output)) return `version ${version} is live`
+    if (status === 0 && !isLive) return `version ${version} is not live after its success`
+    if (isDisturbed) return ''
+    const verdict = isGood ? /it started in \d/ : version.endsWith('rows') ? /has failed on a copy/ : /The data is as before/
+    return verdict.test(output) && isGood === (status === 0) ? '' : `version ${version} has the wrong verdict`
+  }
+}
