@@ -35,6 +35,7 @@ import { registerConfigs } from './routes/configs.js'
 import { registerContainers } from './routes/containers.js'
 import { registerDeployedProject } from './routes/deployed-project.js'
 import { registerDistribution } from './routes/distribution.js'
+import { registerDomainCheck } from './routes/domain-check.js'
 import { registerEvents } from './routes/events.js'
 import { registerExec } from './routes/exec.js'
 import { registerForecast } from './routes/forecast.js'
@@ -263,6 +264,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStackPolicy(app, modules)
   registerQuotas(app, modules)
   registerServiceForward(app, modules)
+  registerDomainCheck(app, modules)
   registerServiceRun(app, modules)
   registerAuditLog(app, modules)
   registerOperations(app, modules)

@@ -359,6 +359,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/networks/:id/usage',
   'POST /shoal/networks/examine',
   'GET /shoal/node/compose/:name',
+  'POST /shoal/node/containers/:id/check',
   'GET /shoal/node/host-path',
   'GET /shoal/node/packages/:digest',
   'GET /shoal/node/raft',

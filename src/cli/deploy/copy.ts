@@ -23,6 +23,15 @@ export function checkCopyFlags({ copyOf, point, data, takeOver, services = [], s
     throw new Exit(1, `--copy-of takes the data of ${copyOf}: leave out ${takeOver ? '--take-over' : '--data empty'}`)
 }
 
+/** @throws Exit for a flag that a rehearsed deploy cannot honour */
+export function checkRehearsalFlags({ rehearse, rollback, copyOf, start, services = [] }: DataFlags & { readonly rollback: boolean }): void {
+  if (!rehearse) return
+  if (!rollback) throw new Exit(1, '--rehearse rolls back an update that fails: leave out --no-rollback')
+  if (copyOf) throw new Exit(1, '--rehearse makes its own copy: leave out --copy-of')
+  if (services.length > 0 || start === false)
+    throw new Exit(1, `--rehearse restarts all services: leave out ${start === false ? '--no-start' : services.join(', ')}`)
+}
+
 /** The settings that a copy has after this deploy. Null for a stack that is no copy. @throws Exit */
 export function copySettings(project: Project, stored: ProjectCopyJson | null, flags: CopyFlags): CopySettings | null {
   const Source = flags.copyOf ?? stored?.Source

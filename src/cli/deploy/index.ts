@@ -1,4 +1,4 @@
-import { checkCopyFlags } from './copy.js'
+import { checkCopyFlags, checkRehearsalFlags } from './copy.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { style } from '../compose/bring-up.js'
 import { Context, type ProjectFlags } from '../compose/context.js'
@@ -36,6 +36,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     .option('--no-start', 'create new services stopped, until the next deploy, and run no job')
     .option('--open', 'let a copy reach the outside, until its next --copy-of')
     .option('--point <id>', 'with --copy-of: take the data of this restore point')
+    .option('--rehearse', 'first run the new revision on a copy of the data, and undo a failed update with its data')
     .option(
       '--replace <path>',
       "replace the cluster's file or directory with this local one, and keep a former copy",
@@ -58,6 +59,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
           `a deploy of only ${services.join(', ')} removes no other service: leave out --prune or the names`,
         )
       checkCopyFlags({ ...flags, services })
+      checkRehearsalFlags({ ...flags, services })
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       const progress = new Progress(cli, style(context, flags.quiet))
       try {

@@ -10,7 +10,7 @@ const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
 /** The lines about data, and about what is kept. */
 export function planLines(plan: PlanJson): string[] {
-  const { Takeover, Paths, Imports, Restart, Conversions, Kept, CreatedStopped, Started, Copy } = plan
+  const { Takeover, Paths, Imports, Restart, Conversions, Kept, CreatedStopped, Started, Copy, Rehearsal } = plan
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
   const anonymous = (Takeover?.Copies ?? []).filter(
     ({ Volume }) =>
@@ -38,6 +38,14 @@ export function planLines(plan: PlanJson): string[] {
         ]
       : []),
     ...Conversions.flatMap(conversionLines),
+    ...(Rehearsal
+      ? [
+          'Rehearse the new revision on a sealed copy of the data',
+          ...(Rehearsal.RestoresData
+            ? ['  Then requests are held while all services restart. A failure restores the services and the data']
+            : []),
+        ]
+      : []),
   ]
 }
 

@@ -104,6 +104,7 @@ const SINCE_0_6_0 = [
   'project-records',
   'source-parts',
   'project-copies',
+  'rehearsals',
   'source-reports',
   'group-dumps',
   'constant-hostnames',

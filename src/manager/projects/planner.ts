@@ -13,6 +13,7 @@ import { gatherCopyFacts, gatherFacts } from './facts.js'
 import type { NodeModules } from './nodes.js'
 import { type ProjectPlan, planProject, planWithoutCheckout } from './plan.js'
 import { projectRecord } from './record.js'
+import { withRehearsalPlan } from './rehearsal-plan.js'
 
 export interface PlannerModules extends NodeModules {
   readonly store: Store
@@ -32,7 +33,21 @@ export function requireNoTakeover(view: ReadView, stack: string): void {
 }
 
 /** Asks the nodes, and returns the function that plans the request. Its result is null for a stack that is no project. */
-export async function preparePlan(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
+export async function preparePlan(
+  modules: PlannerModules,
+  request: DeployRequest,
+  isDryRun: boolean,
+): Promise<Planner> {
+  const planner = await prepareSteps(modules, request, isDryRun)
+  if (!request.options?.rehearse) return planner
+  return (view, steps) => withRehearsalPlan({ view, request, steps }, planner(view, steps)!)
+}
+
+async function prepareSteps(
+  modules: PlannerModules,
+  request: DeployRequest,
+  isDryRun: boolean,
+): Promise<Planner> {
   const { stack, project } = request
   if (copiesData(request)) return prepareCopyPlan(modules, request, isDryRun)
   if (!project?.checkout)

@@ -4,6 +4,7 @@ import { type Deployment, DeploymentState, PhaseState, type Service, StepAction,
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import { isDeploying, isDirty } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
+import { cutoverWaits } from './cutover-waits.js'
 import { findVolume, volumeName } from './lookup.js'
 import { convertingDeployments } from './planned-conversions.js'
 
@@ -32,7 +33,9 @@ export function pointWaits(view: ReadView): (task: Task) => string | undefined {
       ? isDirty(task, view.get('service', task.serviceId)!, null)
       : state === StepState.STEP_PENDING
   }
+  const cutoverWait = cutoverWaits(view)
   return (task) =>
+    cutoverWait(task) ??
     byService.get(task.serviceId) ??
     byStack.get(task.serviceAnnotations?.labels[STACK_LABEL] ?? '') ??
     (awaitsUpdate(task, imported) ? 'its path on the host is being copied into a volume' : undefined) ??

@@ -1,6 +1,7 @@
 // Draws the steps of a run. Each action is chosen by what the model expects at that time, so that most have something to act on.
 
 import { COPY_ACTIONS } from './actions/copies.js'
+import { REHEARSAL_ACTIONS } from './actions/rehearsals.js'
 import { type Rng, seededRng } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { COMPOSE_ACTIONS } from './actions/compose.js'
@@ -24,6 +25,7 @@ export const ACTIONS: readonly Action[] = [
   ...HABIT_ACTIONS,
   ...COMPOSE_ACTIONS,
   ...COPY_ACTIONS,
+  ...REHEARSAL_ACTIONS,
 ]
 
 /** How many actions and new projects a seed has by default. */
