@@ -270,8 +270,8 @@ export interface ApiModules {
    * own overhead).
    */
   readonly unreadBytes: (fd: number) => number
-  /** Returns the status of a domain's check in place of a request, for containers without a network namespace. */
-  readonly checkContainer?: (container: { readonly id: string }, check: DomainCheckJson) => Promise<number>
+  /** Returns the status of a domain's check in place of a request, for containers without a network namespace. Null for a closed port. */
+  readonly checkContainer?: (container: { readonly id: string }, check: DomainCheckJson) => Promise<number | null>
 }
 
 /** The newest version of Docker's API that is served. */

@@ -32,8 +32,11 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     v.services.some((name) => names.has(name)),
   )
   const isOfStack = (p: Problem): boolean =>
-    concerns(p, services) || (p.kind === 'copy_incomplete' && p.subject.name === stack) || (p.subject.type === 'volume' && volumes.some(({ name }) => name === p.subject.name))
-  const problems = stack && status.isCurrent ? [...status.problems, ...(status.copyProblems ?? [])].filter(isOfStack) : status.problems
+    concerns(p, services) ||
+    (p.kind === 'copy_incomplete' && p.subject.name === stack) ||
+    (p.subject.type === 'volume' && volumes.some(({ name }) => name === p.subject.name))
+  const problems =
+    stack && status.isCurrent ? [...status.problems, ...(status.copyProblems ?? [])].filter(isOfStack) : status.problems
   // Without a quorum, the store does not have this node's report.
   const own = status.isCurrent
     ? []

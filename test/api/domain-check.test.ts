@@ -20,14 +20,22 @@ for (const [name, H2C] of [
   test(`a check by ${name} has the domain's headers, and does not wait for the body`, async (t) => {
     const server: Server = H2C ? http2.createServer() : http.createServer()
     server.on('request', ({ url, headers }, response) => {
-      t.deepEqual([url, headers.host ?? headers[':authority'], headers['x-forwarded-proto']], ['/up?a=1', 'a.test', 'https'])
+      t.deepEqual(
+        [url, headers.host ?? headers[':authority'], headers['x-forwarded-proto']],
+        ['/up?a=1', 'a.test', 'https'],
+      )
       response.writeHead(503).write('endless')
     })
     t.is(await check(t, server, H2C), 503)
   })
 
   test(`a check by ${name} ends if the task closes the connection, or does not answer`, async (t) => {
-    const closing = createServer((socket) => socket.on('error', () => {}).end().resume())
+    const closing = createServer((socket) =>
+      socket
+        .on('error', () => {})
+        .end()
+        .resume(),
+    )
     await t.throwsAsync(check(t, closing, H2C))
     const abort = new AbortController()
     const silent = createServer((socket) => socket.on('error', () => {}).once('data', () => abort.abort()))

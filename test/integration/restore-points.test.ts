@@ -37,46 +37,69 @@ services:
 volumes: { db: { labels: *labels }, files: { labels: *labels } }
 `
 
-test.serial('a rollback with data has every write of the former release, and its point can be read and copied', async (t) => {
-  t.timeout(600_000)
-  await run('stack deploy -c - shop', stackFile(image, 'true'))
-  await inTask(host, 'shop_app', 'echo order >/db/rows; echo invoice >/files/1')
-  await run('stack deploy -c - shop', stackFile(image, 'rm /db/rows /files/1'))
+test.serial(
+  'a rollback with data has every write of the former release, and its point can be read and copied',
+  async (t) => {
+    t.timeout(600_000)
+    await run('stack deploy -c - shop', stackFile(image, 'true'))
+    await inTask(host, 'shop_app', 'echo order >/db/rows; echo invoice >/files/1')
+    await run('stack deploy -c - shop', stackFile(image, 'rm /db/rows /files/1'))
 
-  const [, point] = /^(\w+) .* before deploy +1$/m.exec(await run('volume points shop_db'))!
-  t.is(await run(`volume files -q --point ${point} shop_files`), '1')
-  await run(`volume restore --point ${point} --as test_data.group shop_data.group`)
-  t.is(await run('volume files -q test_db'), 'rows')
+    const [, point] = /^(\w+) .* before deploy +1$/m.exec(await run('volume points shop_db'))!
+    t.is(await run(`volume files -q --point ${point} shop_files`), '1')
+    await run(`volume restore --point ${point} --as test_data.group shop_data.group`)
+    t.is(await run('volume files -q test_db'), 'rows')
 
-  await fails(host, ['stack', 'rollback', '--with-data', 'shop'], /nothing was changed: confirm, or use --force/)
-  t.regex(await run('stack rollback --with-data shop', 'y\n'), /discards .* minute.*rollback --with-data shop 2$/s)
-  t.is(await inTask(host, 'shop_app', 'cat /db/rows /files/1'), 'order\nlast\ninvoice')
-})
+    await fails(host, ['stack', 'rollback', '--with-data', 'shop'], /nothing was changed: confirm, or use --force/)
+    t.regex(await run('stack rollback --with-data shop', 'y\n'), /discards .* minute.*rollback --with-data shop 2$/s)
+    t.is(await inTask(host, 'shop_app', 'cat /db/rows /files/1'), 'order\nlast\ninvoice')
+  },
+)
 
 test.serial("a sealed copy has production's data, and reaches nothing that production does", async (t) => {
   t.timeout(600_000)
   const outside = `${cluster.plan.subnet}.254`
   const heard: string[] = []
-  const tcp = createServer((socket) => socket.on('error', () => {}).once('data', (data) => {
-    heard.push(String(data).trim())
-    socket.end()
-  }))
+  const tcp = createServer((socket) =>
+    socket
+      .on('error', () => {})
+      .once('data', (data) => {
+        heard.push(String(data).trim())
+        socket.end()
+      }),
+  )
   const dns = createSocket('udp4', (query, from) => {
     heard.push(/(udp|dns)-[a-z]+/.exec(query.toString('latin1'))?.[0] ?? '')
     // The same message as a response with NXDOMAIN.
-    dns.send(Buffer.concat([query.subarray(0, 2), Buffer.from([0x81, 0x83]), query.subarray(4)]), from.port, from.address)
+    dns.send(
+      Buffer.concat([query.subarray(0, 2), Buffer.from([0x81, 0x83]), query.subarray(4)]),
+      from.port,
+      from.address,
+    )
   })
   t.teardown(() => void [tcp.close(), dns.close()])
   await Promise.all([once(tcp.listen(0, outside), 'listening'), once(dns.bind(53, outside), 'listening')])
-  const serve = 'echo probe 192.0.2.1 >/dnsd.conf; busybox dnsd -c /dnsd.conf -p 5353 & exec busybox httpd -f -p 80 -h /db'
+  const serve =
+    'echo probe 192.0.2.1 >/dnsd.conf; busybox dnsd -c /dnsd.conf -p 5353 & exec busybox httpd -f -p 80 -h /db'
   const app = { image, entrypoint: ['sh', '-c', serve], stop_signal: 'KILL', restart: 'always', volumes: ['db:/db'] }
   const file = JSON.stringify({
-    services: { app: { ...app, ports: ['8080:80', '5353:5353/udp'], dns: [outside], deploy: { update_config: { monitor: '1s' } } } },
+    services: {
+      app: {
+        ...app,
+        ports: ['8080:80', '5353:5353/udp'],
+        dns: [outside],
+        deploy: { update_config: { monitor: '1s' } },
+      },
+    },
     volumes: { db: { name: 'orders' } },
     'x-shoal': { volume_labels: { 'shoal.size': '256M' } },
   })
   await run('deploy -f - -p store', file)
-  const address = await inTask(host, 'store_app', "echo order >/db/rows; busybox nslookup -type=a tasks.store_app | busybox sed -n 's/^Address: *//p' | busybox tail -1")
+  const address = await inTask(
+    host,
+    'store_app',
+    "echo order >/db/rows; busybox nslookup -type=a tasks.store_app | busybox sed -n 's/^Address: *//p' | busybox tail -1",
+  )
   await run('deploy -f - -p staging --copy-of store', file)
   t.is(await inTask(host, 'staging_app', 'cat /db/rows; echo test >/db/rows'), 'order')
   t.is(await inTask(host, 'store_app', 'cat /db/rows'), 'order')
@@ -90,7 +113,9 @@ test.serial("a sealed copy has production's data, and reaches nothing that produ
       itself: 'busybox wget -qO- http://app/rows',
     }
     const script = [
-      ...Object.entries(probes).map(([name, probe]) => `(busybox timeout 10 sh -c '${probe}' >/dev/null 2>&1 && echo ${name}) &`),
+      ...Object.entries(probes).map(
+        ([name, probe]) => `(busybox timeout 10 sh -c '${probe}' >/dev/null 2>&1 && echo ${name}) &`,
+      ),
       `echo tcp-${stack} | busybox timeout 10 busybox nc ${outside} ${(tcp.address() as AddressInfo).port} >/dev/null 2>&1 &`,
       `busybox nslookup -type=a udp-${stack}.test ${outside} >/dev/null 2>&1 &`,
       `busybox nslookup -type=a dns-${stack}.test >/dev/null 2>&1; wait`,
@@ -98,7 +123,16 @@ test.serial("a sealed copy has production's data, and reaches nothing that produ
     const answered = (await inTask(host, `${stack}_app`, script.join('\n'))).split('\n')
     return [...new Set([...answered, ...heard.splice(0).map((text) => text.replace(`-${stack}`, ''))])].sort()
   }
-  t.deepEqual(await reached('store'), ['dns', 'host', 'itself', 'production', 'published-tcp', 'published-udp', 'tcp', 'udp'])
+  t.deepEqual(await reached('store'), [
+    'dns',
+    'host',
+    'itself',
+    'production',
+    'published-tcp',
+    'published-udp',
+    'tcp',
+    'udp',
+  ])
   t.deepEqual(await reached('staging'), ['itself'])
   await run('deploy -f - -p staging --open', file)
   t.deepEqual(await reached('staging'), ['dns', 'host', 'itself', 'published-tcp', 'published-udp', 'tcp', 'udp'])

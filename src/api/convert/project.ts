@@ -1,6 +1,12 @@
 // Converts the manifest of a project between the API and the store. A field has the same name in both, but for its case.
 import { CopyRequest, ProjectManifest, type ProjectRecord, type ProjectRequest } from '#proto'
-import { COPY_STATES, type CopyRequestJson, type ManifestJson, type ProjectPathJson, type ProjectRecordJson } from '../../common/api/project.js'
+import {
+  COPY_STATES,
+  type CopyRequestJson,
+  type ManifestJson,
+  type ProjectPathJson,
+  type ProjectRecordJson,
+} from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
 import { binarySize, invalid, rfc3339 } from '../../common/index.js'
 import type { Shape } from '../body.js'

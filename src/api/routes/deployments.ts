@@ -224,7 +224,9 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
   const filters = [{ key: 'label', values: [`${STACK_LABEL}=${stack}`] }]
   const { objects } = await m.cluster.control().list({ kind: ObjectKind.KIND_SERVICE, filters })
   // A new copy keeps nothing of its former services.
-  const stored = new Map((body.Copy?.Source ? [] : objects).map((o) => [o.service!.spec!.annotations?.name, o.service!.spec]))
+  const stored = new Map(
+    (body.Copy?.Source ? [] : objects).map((o) => [o.service!.spec!.annotations?.name, o.service!.spec]),
+  )
   if (body.Checkout && !body.Manifest) throw invalid('badBody', 'deployment.Checkout needs a Manifest')
   if (body.Copy && !body.Checkout) throw invalid('badBody', 'deployment.Copy needs a Checkout')
   // The takeover removes the networks of `compose up`, whose names the stack gets.
@@ -263,7 +265,10 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
     prune: body.Prune ?? false,
     retained: body.Retain ?? [],
     project: body.Manifest
-      ? { ...projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId }), copy: body.Copy ? copyRequestFrom(body.Copy) : null }
+      ? {
+          ...projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId }),
+          copy: body.Copy ? copyRequestFrom(body.Copy) : null,
+        }
       : null,
   })
 }

@@ -4,8 +4,9 @@ import { get, type IncomingMessage } from 'node:http'
 import { connect } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
-import type { DomainCheckJson } from '../../common/api/rehearsal.js'
+import type { DomainCheckJson, DomainCheckResult } from '../../common/api/rehearsal.js'
 import { ShoalError } from '../../common/index.js'
+import type { ContainerView } from '../../engine/index.js'
 import { strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { connectToContainer } from './service-forward.js'
@@ -16,25 +17,37 @@ const TIMEOUT_MS = 9000
 /** As much as a gateway accepts. */
 const HEADER_BYTES_MAX = 64 * 1024
 
-/** The response has `Failure`, which is "" for a status below 400. */
+/** Registers the route. */
 export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
-  app.post<{ Params: { id: string } }>('/shoal/node/containers/:id/check', async ({ params, body }) => {
-    const check = strictObject<DomainCheckJson>(body, BODY, 'check')
-    const abort = new AbortController()
-    const timer = m.clock.after(TIMEOUT_MS, () => abort.abort())
-    try {
-      const container = m.engine.containers.get(params.id)
-      const status = await (m.checkContainer?.(container, check) ??
-        requestStatus(await connectToContainer(container, check.Port), check, abort.signal))
-      return { Failure: status < 400 ? '' : `status ${status}` }
-    } catch (caught) {
-      return {
-        Failure: abort.signal.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : ShoalError.from(caught).message,
+  app.post<{ Params: { id: string } }>(
+    '/shoal/node/containers/:id/check',
+    async ({ params, body }): Promise<DomainCheckResult> => {
+      const check = strictObject<DomainCheckJson>(body, BODY, 'check')
+      const abort = new AbortController()
+      const timer = m.clock.after(TIMEOUT_MS, () => abort.abort())
+      try {
+        const container = m.engine.containers.get(params.id)
+        const status = await (m.checkContainer?.(container, check) ?? statusOf(container, check, abort.signal))
+        if (status === null) return { Failure: 'no connection', IsClosed: true }
+        return { Failure: status < 400 ? '' : `status ${status}`, IsClosed: false }
+      } catch (caught) {
+        return {
+          Failure: abort.signal.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : ShoalError.from(caught).message,
+          IsClosed: false,
+        }
+      } finally {
+        timer.cancel()
       }
-    } finally {
-      timer.cancel()
-    }
-  })
+    },
+  )
+}
+
+/** Null if the port is closed. A check without a path passes once it has connected. */
+async function statusOf(container: ContainerView, check: DomainCheckJson, signal: AbortSignal): Promise<number | null> {
+  const socket = await connectToContainer(container, check.Port).catch(() => null)
+  if (socket && check.Path !== '') return requestStatus(socket, check, signal)
+  socket?.destroy()
+  return socket && 200
 }
 
 /** Sends the request with the headers of a gateway's check, and closes the connection. The body is not read: it may be endless. */

@@ -18,9 +18,9 @@ import {
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
+import { workingDirectory } from '../working-directory.js'
 import { fetchDeployed } from './deployed.js'
 import type { ProjectStack } from './project-stack.js'
-import { workingDirectory } from '../working-directory.js'
 import { existsOnlyResolved } from './resolved-directory.js'
 
 /** Flags between `compose` and its verb. */

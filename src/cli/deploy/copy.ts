@@ -18,18 +18,30 @@ export function checkCopyFlags({ copyOf, point, data, takeOver, services = [], s
   if (copyOf === '') throw new Exit(1, '--copy-of needs the name of a stack')
   if (point !== undefined && !copyOf) throw new Exit(1, '--point chooses the data of a copy: add --copy-of STACK')
   if (copyOf && (services.length > 0 || start === false))
-    throw new Exit(1, `--copy-of starts all services: leave out ${start === false ? '--no-start' : services.join(', ')}`)
+    throw new Exit(
+      1,
+      `--copy-of starts all services: leave out ${start === false ? '--no-start' : services.join(', ')}`,
+    )
   if (copyOf && (data === 'empty' || takeOver))
     throw new Exit(1, `--copy-of takes the data of ${copyOf}: leave out ${takeOver ? '--take-over' : '--data empty'}`)
 }
 
 /** @throws Exit for a flag that a rehearsed deploy cannot honour */
-export function checkRehearsalFlags({ rehearse, rollback, copyOf, start, services = [] }: DataFlags & { readonly rollback: boolean }): void {
+export function checkRehearsalFlags({
+  rehearse,
+  rollback,
+  copyOf,
+  start,
+  services = [],
+}: DataFlags & { readonly rollback: boolean }): void {
   if (!rehearse) return
   if (!rollback) throw new Exit(1, '--rehearse rolls back an update that fails: leave out --no-rollback')
   if (copyOf) throw new Exit(1, '--rehearse makes its own copy: leave out --copy-of')
   if (services.length > 0 || start === false)
-    throw new Exit(1, `--rehearse restarts all services: leave out ${start === false ? '--no-start' : services.join(', ')}`)
+    throw new Exit(
+      1,
+      `--rehearse restarts all services: leave out ${start === false ? '--no-start' : services.join(', ')}`,
+    )
 }
 
 /** The settings that a copy has after this deploy. Null for a stack that is no copy. @throws Exit */
@@ -38,7 +50,10 @@ export function copySettings(project: Project, stored: ProjectCopyJson | null, f
   if (Source === undefined) {
     if (!flags.open && !flags.domain) return null
     const remedy = flags.domain ? 'give a project its domain with "shoal protect --domain"' : 'leave it out'
-    throw new Exit(1, `${flags.domain ? '--domain' : '--open'} is for a copy, and ${project.name} is none: add --copy-of STACK, or ${remedy}`)
+    throw new Exit(
+      1,
+      `${flags.domain ? '--domain' : '--open'} is for a copy, and ${project.name} is none: add --copy-of STACK, or ${remedy}`,
+    )
   }
   const withStored = mapServices(project, (service, name) => ({
     ...service,
@@ -46,7 +61,10 @@ export function copySettings(project: Project, stored: ProjectCopyJson | null, f
     deploy: { labels: { [DOMAIN_LABEL]: stored?.Domains[name] ?? '' } },
   }))
   const routes = [...changedRoutes({ ...withStored, disabled: {} }, flags.domain ?? [])]
-  const all = Object.entries({ ...stored?.Domains, ...Object.fromEntries(routes.map(([name, list]) => [name, list.join()])) })
+  const all = Object.entries({
+    ...stored?.Domains,
+    ...Object.fromEntries(routes.map(([name, list]) => [name, list.join()])),
+  })
   return {
     Source,
     // Fresh data is sealed, even if the former data was not.

@@ -1,10 +1,10 @@
 // Describes a writable path for the leader's plan.
 
-import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { lstatSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { CheckoutSource } from '../../common/api/project-plan.js'
 import { isDesktopFile } from '../../common/rules/desktop-files.js'
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { SMALL_SOURCE_BYTES, summarizeTree } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'

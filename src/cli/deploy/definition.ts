@@ -1,7 +1,5 @@
 // Reads a project for a deploy, and notes which files and variables have defined it.
-import type { DataFlags } from './contract.js'
-import { copySettings } from './copy.js'
-import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
+
 import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import { isScalar, parseDocument, visit } from 'yaml'
@@ -11,7 +9,10 @@ import { disk } from '../../compose/host-files.js'
 import { type Project, withoutUnused } from '../../compose/index.js'
 import type { Context } from '../compose/context.js'
 import { once } from '../stack/deploy.js'
+import type { DataFlags } from './contract.js'
+import { copySettings } from './copy.js'
 import { shoalFilePath } from './load.js'
+import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
 import { withEnabled } from './selection.js'
 
 /** A project, and what the leader compares with its last deploy. */

@@ -1,6 +1,5 @@
 // The steps of `shoal deploy`, in their order. The leader makes the plan, and carries it out (docs/internals/projects.md).
 
-import { copiesDataFirst, copyRequest } from './copy.js'
 import { relative, resolve } from 'node:path'
 import type { ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson, PlanJson, PlanWarning } from '../../common/api/project-plan.js'
@@ -27,6 +26,7 @@ import {
 } from '../stack/deploy.js'
 import { fetchPlan } from '../stack/deployment.js'
 import type { DataFlags, DeployContext } from './contract.js'
+import { copiesDataFirst, copyRequest } from './copy.js'
 import { checkLocalWriters, confirmCopies, findPath, findSource, sendSources, warnOfAccess } from './data.js'
 import { type Definition, loadDefinition } from './definition.js'
 import { copyData, followPhases, phasePrinter, submitAndFollow } from './follow.js'
@@ -71,7 +71,9 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 
-  const translation = await buildAndTranslate(run, definition.project, definition.record, (all) => selected(all, services))
+  const translation = await buildAndTranslate(run, definition.project, definition.record, (all) =>
+    selected(all, services),
+  )
   const Manifest = manifestOf(definition, selected(translation.project, services), translation.builtImages)
   const mounts = await scanMounts(deploy, translation.project, run.images)
   const Checkout = checkoutOf(deploy, definition, mounts)
@@ -116,7 +118,12 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
       await confirmRemovals(deploy, plan)
       await confirmCopies(deploy, plan)
     })
-    await copyData(run, name, { ...planned.request!, Manifest, Checkout: { ...Checkout, AcceptedRemovals }, Copy }, print)
+    await copyData(
+      run,
+      name,
+      { ...planned.request!, Manifest, Checkout: { ...Checkout, AcceptedRemovals }, Copy },
+      print,
+    )
     return deployProject(context, { ...flags, copyOf: undefined, point: undefined, data: 'copy' }, progress)
   }
   const Sources = await abortOnInterrupt(interrupt, async () => {
@@ -129,7 +136,12 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     return { Sources: sources.map(({ json }) => json), Files: files.map(({ json }) => json) }
   })
   const accepted = { ...Checkout, ...Sources, AcceptedRemovals }
-  await submitAndFollow(run, { planned, plan, print, request: { ...planned.request!, Manifest, Checkout: accepted, Copy } })
+  await submitAndFollow(run, {
+    planned,
+    plan,
+    print,
+    request: { ...planned.request!, Manifest, Checkout: accepted, Copy },
+  })
   // The deploy has succeeded, with or without a forecast.
   if (!flags.detach && flags.start !== false && Manifest.ShoalFile && !definition.copy)
     await printForecast(deploy, planned.project, print).catch((error: Error) =>

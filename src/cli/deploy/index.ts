@@ -1,9 +1,9 @@
-import { checkCopyFlags, checkRehearsalFlags } from './copy.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { style } from '../compose/bring-up.js'
 import { Context, type ProjectFlags } from '../compose/context.js'
 import { Progress } from '../compose/progress.js'
 import { checkDeployFlags, deployFlags, type ProgressFlags } from '../stack/deploy-flags.js'
+import { checkCopyFlags, checkRehearsalFlags } from './copy.js'
 import { deployProject, type ProjectDeployFlags } from './deploy-project.js'
 
 type Flags = ProjectDeployFlags & ProgressFlags & Omit<ProjectFlags, 'ansi'> & { readonly rollback: boolean }
@@ -64,7 +64,11 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       const progress = new Progress(cli, style(context, flags.quiet))
       try {
         await context.keepResolvedDirectory()
-        await deployProject(context, { ...flags, services, rollbackOnFailure: flags.rollback && !flags.copyOf }, progress)
+        await deployProject(
+          context,
+          { ...flags, services, rollbackOnFailure: flags.rollback && !flags.copyOf },
+          progress,
+        )
       } finally {
         progress.close()
       }

@@ -1,6 +1,5 @@
 // Describes a project's mounts for the leader's plan, and applies that plan to them (docs/reference/project-mounts.md).
 
-import { fetchCopiedStack } from './copy.js'
 import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import type { CheckoutJson, PlanJson } from '../../common/api/project-plan.js'
@@ -11,6 +10,7 @@ import type { ImageResolver } from '../stack/images.js'
 import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, classifyMounts } from './classify-mounts.js'
 import type { DataSource, DeployContext } from './contract.js'
+import { fetchCopiedStack } from './copy.js'
 import { pathPlanOf, withVersion } from './data.js'
 import { describeSource, type ScannedSource } from './data-source.js'
 import { type DeployedStack, fetchDeployedStack } from './deployed-stack.js'
@@ -48,7 +48,9 @@ export async function scanMounts(
   isSkipped: (source: string) => boolean = () => false,
 ): Promise<ScannedMounts> {
   const { copyOf, services = [] } = deploy.flags
-  const deployed = await (copyOf ? fetchCopiedStack(deploy.api, { source: copyOf, stack: declared.name }) : fetchDeployedStack(deploy.api, declared.name))
+  const deployed = await (copyOf
+    ? fetchCopiedStack(deploy.api, { source: copyOf, stack: declared.name })
+    : fetchDeployedStack(deploy.api, declared.name))
   const own = selected(declared, services)
   const imageVolumes = await fetchImageVolumes(deploy, own, { images, deployed })
   const volumes = await withExternalVolumes(deploy.api, own, deployed)

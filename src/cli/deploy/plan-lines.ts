@@ -22,9 +22,14 @@ export function planLines(plan: PlanJson): string[] {
           `Takeover from "compose up" on ${Takeover.Hostname}: replace ${Takeover.Containers.join(', ')}, and keep their data`,
         ]
       : []),
-    ...(Copy ? copyLines(Copy, volumes.map(({ Source }) => Source)) : []),
+    ...(Copy
+      ? copyLines(
+          Copy,
+          volumes.map(({ Source }) => Source),
+        )
+      : []),
     ...volumes.flatMap(({ Path, Action, Message }) => (Copy && Action === 'keep' ? [] : `Data ${Path}: ${Message}`)),
-    ...Imports.map(({ Path, Message }) => `Data ${Path}: ${Message}`),
+    ...(Copy ? [] : Imports.map(({ Path, Message }) => `Data ${Path}: ${Message}`)),
     ...anonymous.map(({ Volume, From }) => `Data ${Volume}: copy ${From}`),
     ...Kept.map(({ Message }) => `Keep ${Message}`),
     ...(CreatedStopped.length > 0
@@ -50,11 +55,16 @@ export function planLines(plan: PlanJson): string[] {
 }
 
 /** `paths` are the volumes of writable paths, which have lines of their own. */
-function copyLines({ Source, Volume, Hostname, PointCreatedAt, EmptyVolumes }: CopyPlan, paths: readonly string[]): string[] {
+function copyLines(
+  { Source, Volume, Hostname, PointCreatedAt, EmptyVolumes }: CopyPlan,
+  paths: readonly string[],
+): string[] {
   const point = PointCreatedAt ? `its restore point of ${PointCreatedAt}` : 'a new restore point'
   return [
     ...(Volume ? [`Copy ${Volume} to ${Hostname}, from ${point}`] : []),
-    ...EmptyVolumes.flatMap((name) => paths.includes(name) ? [] : `Data ${name}: starts empty, since no restore point of ${Source} has it`),
+    ...EmptyVolumes.flatMap((name) =>
+      paths.includes(name) ? [] : `Data ${name}: starts empty, since no restore point of ${Source} has it`,
+    ),
   ]
 }
 

@@ -29,7 +29,9 @@ export function sealedProject(project: Project, copy: CopySettings): Project {
   // A name may be made from the project's, by interpolation.
   const ownName = (key: string, name = ''): string => {
     if (name === '' || name === `${stack}_${key}`) return `${stack}_${key}`
-    const prefixes = [copy.Source, stack].filter((prefix) => name.startsWith(`${prefix}_`) || name.startsWith(`${prefix}-`))
+    const prefixes = [copy.Source, stack].filter(
+      (prefix) => name.startsWith(`${prefix}_`) || name.startsWith(`${prefix}-`),
+    )
     return nameInCopy(name, { source: prefixes.sort((a, b) => b.length - a.length)[0] ?? copy.Source, stack })
   }
   const renamed = <T extends { readonly name?: string; readonly external?: unknown }>(object: T, key: string): T =>
@@ -53,13 +55,19 @@ export function sealedProject(project: Project, copy: CopySettings): Project {
     ...project,
     services: sealAll(project.services),
     disabled: sealAll(project.disabled),
-    networks: { ...networks, ...(copy.IsOpen && { [EGRESS_KEY]: { name: `${stack}_copy-egress`, attachable: false } }) },
+    networks: {
+      ...networks,
+      ...(copy.IsOpen && { [EGRESS_KEY]: { name: `${stack}_copy-egress`, attachable: false } }),
+    },
     volumes: mapValues(project.volumes, (volume, name) =>
       volume.external ? volume : { ...renamed(volume, name), labels: sealedVolumeLabels(volume.labels) },
     ),
     secrets: mapValues(project.secrets, renamed),
     configs: mapValues(project.configs, renamed),
-    extensions: { ...project.extensions, [extension]: { [key]: volumeLabels } },
+    extensions: {
+      ...project.extensions,
+      [extension]: { ...(project.extensions[extension] as object), [key]: volumeLabels },
+    },
   }
 }
 
@@ -71,10 +79,14 @@ function sealedService(project: Project, copy: CopySettings, name: string, servi
   )
   const isOnBridge = service.network_mode === 'bridge' || service.network_mode === 'default'
   const given = isOnBridge ? { default: null } : (service.networks ?? {})
-  const hasEgress = Object.keys(given).some((key) => !project.networks[key]?.internal && !isPredefined(project.networks[key]))
+  const hasEgress = Object.keys(given).some(
+    (key) => !project.networks[key]?.internal && !isPredefined(project.networks[key]),
+  )
   // The application may know its services by their full names.
   const networks = mapValues(given, (endpoint, key) =>
-    isPredefined(project.networks[key]) ? endpoint : { aliases: [...(endpoint?.aliases ?? []), `${copy.Source}_${name}`] },
+    isPredefined(project.networks[key])
+      ? endpoint
+      : { aliases: [...(endpoint?.aliases ?? []), `${copy.Source}_${name}`] },
   )
   return {
     ...service,

@@ -2,6 +2,7 @@
 import { type Project, selectServices, withoutUnused } from '../../compose/index.js'
 import { serviceKey } from '../../compose/translate/index.js'
 import type { Classification } from './classify-mounts.js'
+import { stableName } from './local-paths.js'
 import { withUsedFiles } from './secrets-configs.js'
 
 /** Enables the named services and their dependencies, whatever their profiles. @throws for a name that no service has */
@@ -32,5 +33,6 @@ export function selectedMounts(all: Classification, names: readonly string[]): C
     mounts,
     sources: all.sources.filter(({ volumeKey }) => used.has(volumeKey)),
     files: all.files.filter(({ repository }) => used.has(repository)),
+    imports: all.imports.filter((path) => used.has(stableName(path))),
   }
 }

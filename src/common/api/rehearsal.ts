@@ -29,8 +29,16 @@ export interface RehearsalJson {
 /** The request of `shoal.domain.check` that a node sends to one of its containers. */
 export interface DomainCheckJson {
   readonly Port: number
+  /** With "", the node only connects. */
   readonly Path: string
   readonly Host: string
   readonly HTTPS: boolean
   readonly H2C: boolean
+}
+
+export interface DomainCheckResult {
+  /** "" for a status below 400. */
+  readonly Failure: string
+  /** Whether the container has accepted no connection. */
+  readonly IsClosed: boolean
 }

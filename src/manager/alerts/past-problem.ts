@@ -1,6 +1,6 @@
-import { copyWithProblem } from '../problems/copy-problems.js'
 import { severityOf } from '../../common/rules/problem-kinds.js'
 import { clusterMs } from '../objects/index.js'
+import { copyWithProblem } from '../problems/copy-problems.js'
 import { type ActiveProblem, type Problem, problemKey } from '../problems/index.js'
 import { withSilences } from '../problems/silences.js'
 import type { Transaction } from '../store/index.js'

@@ -10,8 +10,8 @@ import {
   type Volume,
   VolumeMove,
 } from '#proto'
-import { conflict } from '../../common/index.js'
 import { timeText } from '../../common/clock.js'
+import { conflict } from '../../common/index.js'
 import { moveFields } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { clusterMs, hostnameOf, isLostNode } from '../objects/index.js'
@@ -72,7 +72,12 @@ export function advanceCopy({ tx, deployment, caller, newId }: PhaseContext): Ph
 }
 
 /** The home keeps the point for as long as the request is stored, which is until this phase ends. Returns the point's id. */
-function requestPoint(tx: Transaction, source: Volume, { id: deploymentId, stack, project }: Deployment, id: string): string {
+function requestPoint(
+  tx: Transaction,
+  source: Volume,
+  { id: deploymentId, stack, project }: Deployment,
+  id: string,
+): string {
   const members = Object.keys(project!.copy!.members)
   const times = { createdAt: tx.now, dueAt: tx.now }
   const request = RestorePointRequest.create({ id, stack, deploymentId, members, ...times, isForCopy: true })
@@ -88,7 +93,8 @@ function pointOf(tx: Transaction, source: Volume, deployment: Deployment): Resto
   const point = report?.points.find(({ id }) => id === pointId)
   const request = source.pointRequests.find(({ id }) => id === pointId)
   if (point && (request || !isNewPoint)) return point
-  if (!request) throw failure(deployment, `the restore point has expired, or ${volume} was moved or restored: try again`)
+  if (!request)
+    throw failure(deployment, `the restore point has expired, or ${volume} was moved or restored: try again`)
   if (report?.handledRequestIds.includes(pointId))
     throw failure(deployment, `${volume} got no restore point: ${report.error || 'it is low on space'}`)
   if (clusterMs(tx.now) - clusterMs(request.createdAt) > POINT_TIMEOUT_MS)
@@ -114,12 +120,20 @@ function beginTransfer(
     target: nodeId,
     attempt: 1,
     ...moveFields({ type: 'copy' }),
-    point: PointSource.create({ id, createdMs, volume, nodeId: source.home, hostname: source.homeHostname, renamed: members }),
+    point: PointSource.create({
+      id,
+      createdMs,
+      volume,
+      nodeId: source.home,
+      hostname: source.homeHostname,
+      renamed: members,
+    }),
     isFromPoint: true,
   })
   const created = newVolume(newId(), destination, labels)
   tx.create('volume', { ...(isGroup(source) ? asGroup(created) : created), move })
-  for (const name of Object.values(members)) tx.create('volume', asMember(newVolume(newId(), name, labels), destination))
+  for (const name of Object.values(members))
+    tx.create('volume', asMember(newVolume(newId(), name, labels), destination))
   checkVolumeQuota(tx, deployment.stack)
   return move.id
 }

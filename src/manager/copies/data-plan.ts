@@ -116,7 +116,9 @@ export function takenName(view: ReadView, stack: string, { destination, members 
     if (stored) return !own.volumes.includes(stored)
     return [...index.copies(name), ...index.dataCopies(name)].some(({ copy }) => !ownCopies.includes(copy))
   }
-  return [destination, ...Object.values(members)].find((name, i, all) => all.indexOf(name) < i || name in members || isForeign(name))
+  return [destination, ...Object.values(members)].find(
+    (name, i, all) => all.indexOf(name) < i || name in members || isForeign(name),
+  )
 }
 
 interface NodeChoice {

@@ -17,18 +17,25 @@ export class MemoryEstimate {
 
   constructor(view: ReadView, { stack, services, project }: DeployRequest, measured: MeasuredMemory) {
     const { source } = project!.copy!
-    const originals = new Map(servicesOf(view, source).map((s) => [nameInCopy(nameOf(s.spec), { source, stack }), s.id]))
+    const originals = new Map(
+      servicesOf(view, source).map((s) => [nameInCopy(nameOf(s.spec), { source, stack }), s.id]),
+    )
     const bytesOf = (task: Task, serviceId = ''): number =>
       Math.max(reservationsOf(task).memoryBytes, measured.get(serviceId) ?? 0)
     this.#needs = services.flatMap(({ spec }) => {
       const service = nameOf(spec)
       const bytes = bytesOf(sampleTask({ id: service, spec }), originals.get(service))
-      return Array.from({ length: bytes > 0 && spec?.mode?.replicated ? requestedTasks(spec) : 0 }, () => ({ service, bytes }))
+      return Array.from({ length: bytes > 0 && spec?.mode?.replicated ? requestedTasks(spec) : 0 }, () => ({
+        service,
+        bytes,
+      }))
     })
     for (const node of view.list('node').filter((other) => !isLostNode(other))) {
       const usedBytes = view
         .tasksOfNode(node.id)
-        .filter((task) => isWanted(task) && holdsNode(task) && stackOf({ annotations: task.serviceAnnotations }) !== stack)
+        .filter(
+          (task) => isWanted(task) && holdsNode(task) && stackOf({ annotations: task.serviceAnnotations }) !== stack,
+        )
         .reduce((sum, task) => sum + bytesOf(task, task.serviceId), 0)
       this.#freeBytes.set(node.id, Math.max(0, totalsOf(node).memoryBytes - usedBytes))
     }
@@ -47,7 +54,8 @@ export class MemoryEstimate {
     }
     for (const { service, bytes } of this.#needs.filter((need) => !isUser(need)).sort((a, b) => b.bytes - a.bytes)) {
       const [id, left] = [...free].reduce((a, b) => (b[1] > a[1] ? b : a), ['', 0])
-      if (bytes > left) return `a task of ${service} needs ${binarySize(bytes)} of memory, which no node has left: ${remedy}`
+      if (bytes > left)
+        return `a task of ${service} needs ${binarySize(bytes)} of memory, which no node has left: ${remedy}`
       free.set(id, left - bytes)
     }
     return null

@@ -22,18 +22,25 @@ export function checkCopyTarget(view: ReadView, { stack, caller, project }: Depl
   const stored = copyOf(view, stack)
   const source = project?.copy?.source
   if (stored?.state === ProjectCopyState.PROJECT_COPY_REMOVING)
-    throw conflict('copyRemoved', `the copy ${stack} is being removed: wait for that with \`shoal stack rm --volumes ${stack}\``)
+    throw conflict(
+      'copyRemoved',
+      `the copy ${stack} is being removed: wait for that with \`shoal stack rm --volumes ${stack}\``,
+    )
   if (!source) {
     if (stored) requireData(stack, stored)
     if (!project?.copy) return
     if (!stored) throw refusal(`stack ${stack} is no copy: --open and --domain need --copy-of`)
-    return requireStack(caller, stored.source)
+    requireStack(caller, stored.source)
+    return
   }
   requireStack(caller, source)
   if (source === stack) throw refusal(`stack ${stack} cannot be a copy of itself: name the copy with -p`)
-  if (!exists(view, source)) throw notFound('stackNotFound', `stack ${printable(source, 80)} not found: see shoal stack ls`)
+  if (!exists(view, source))
+    throw notFound('stackNotFound', `stack ${printable(source, 80)} not found: see shoal stack ls`)
   if (!stored && (exists(view, stack) || runningDeployment(view, stack)))
-    throw refusal(`stack ${stack} exists, and is no copy: --copy-of would replace its data. Choose another name with -p`)
+    throw refusal(
+      `stack ${stack} exists, and is no copy: --copy-of would replace its data. Choose another name with -p`,
+    )
 }
 
 function exists(view: ReadView, stack: string): boolean {
@@ -78,7 +85,12 @@ export function recordCopy(tx: Transaction, request: DeployRequest, { isDryRun =
 }
 
 /** Turns the plan of a request that copies data into one that replaces the whole stack. @throws conflict with all obstacles */
-export function withCopy(view: ReadView, request: DeployRequest, plan: ProjectPlan, measured: MeasuredMemory): ProjectPlan {
+export function withCopy(
+  view: ReadView,
+  request: DeployRequest,
+  plan: ProjectPlan,
+  measured: MeasuredMemory,
+): ProjectPlan {
   const { stack, services, project } = request
   const { source, isDataOnly } = project!.copy!
   const Removals = exists(view, stack) ? [replacedData(stack)] : []

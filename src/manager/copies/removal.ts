@@ -60,10 +60,15 @@ async function removeNext(modules: Modules, stack: string, signal: AbortSignal):
   if (reachable.length > 0) return
   const lost = lostNodeOf(view, stack)
   if (lost) throw conflict('nodeDown', lostNodeText(hostnameOf(lost)))
-  if (volumes.length > 0) return writeEach(store, volumes, (tx, { id }) => tx.get('volume', id) && tx.remove('volume', id))
+  if (volumes.length > 0)
+    return writeEach(store, volumes, (tx, { id }) => tx.get('volume', id) && tx.remove('volume', id))
   // A transfer that has just ended may still leave a copy.
   const target = view.get('node', copyOf(view, stack)?.nodeId ?? '')
-  if (target?.description?.volumeTransfers.some(({ copyId }) => !view.list('volume').some((v) => v.move?.copyId === copyId)))
+  if (
+    target?.description?.volumeTransfers.some(
+      ({ copyId }) => !view.list('volume').some((v) => v.move?.copyId === copyId),
+    )
+  )
     return
   if (isRemoval) await removeResources(modules, stack)
   await store.update((tx) => finish(tx, stack, isRemoval))
@@ -86,7 +91,12 @@ function requireUnused(view: ReadView, names: readonly string[]): void {
 }
 
 /** A group goes with its last member. */
-async function deleteCopy(modules: Modules, stack: string, { node, copy }: NodeCopy, signal: AbortSignal): Promise<void> {
+async function deleteCopy(
+  modules: Modules,
+  stack: string,
+  { node, copy }: NodeCopy,
+  signal: AbortSignal,
+): Promise<void> {
   const paths =
     copy.state === CopyState.COPY_ACTIVE
       ? (copy.members.length > 0 ? copy.members : [copy.name]).map(

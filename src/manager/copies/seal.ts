@@ -47,7 +47,8 @@ export const admitToCopy: NonNullable<Admission['validateService']> = (tx, { old
   const stack = stackOf(spec)
   const joined = networksOf(spec).map(({ target }) => stackOf(tx.get('network', target)?.spec))
   const other = [stackOf(old?.spec), ...joined].find((name) => name !== stack && copyOf(tx, name))
-  if (other) throw sealError(other, [`service ${nameOf(spec)} is outside the copy, and cannot use its networks or data`])
+  if (other)
+    throw sealError(other, [`service ${nameOf(spec)} is outside the copy, and cannot use its networks or data`])
   const copy = copyOf(tx, stack)
   if (!copy) return
   requireData(stack, copy)
@@ -101,7 +102,9 @@ function serviceViolations(seal: Seal, spec: ServiceSpec): string[] {
       .map(({ name }) => `it has the domain ${name}: give the copy one of its own with \`shoal deploy --domain\``),
     ...(spec.schedule?.cron || isTriggeredJob(labels) ? ['it is a scheduled job or an address job: leave it out'] : []),
     ...Object.keys(labels).flatMap((key) => (isProductionLabel(key) ? `it has the label ${key}: remove that` : [])),
-    ...(LOCAL_LOG_DRIVERS.includes(logDriver) ? [] : [`it has the log driver ${logDriver || 'of its node'}: use local`]),
+    ...(LOCAL_LOG_DRIVERS.includes(logDriver)
+      ? []
+      : [`it has the log driver ${logDriver || 'of its node'}: use local`]),
     ...container.mounts.flatMap((mount) => mountViolations(seal, spec, mount)),
     ...hostAccess(seal, container).map((what) => `${what} gives it access to its node: remove that`),
   ].map((reason) => `service ${nameOf(spec)}: ${reason}`)

@@ -8,6 +8,7 @@ import {
   type NetworkAttachmentConfig,
   NetworkSpec,
   ProjectManifest,
+  ProjectRequest,
   type ServiceSpec,
 } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
@@ -22,7 +23,7 @@ import {
   sealedVolumeLabels,
 } from '../../common/rules/sealed-copy.js'
 import { SECRET_ENV_LABEL, secretVariables, usesSecretEnv } from '../../common/rules/secret-env.js'
-import { networksOf, stackOf, withPayloadIds } from '../objects/index.js'
+import { networksOf, withPayloadIds } from '../objects/index.js'
 import { AVOID_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
 import { nameOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
@@ -39,27 +40,21 @@ export interface CopyOfServices {
   readonly ownerDeploymentId: string
 }
 
-export interface SealedRequest {
-  /** It has no user, and no rollback. What cannot be sealed is unchanged in it, so that `copyObstacles` names that. */
-  readonly request: DeployRequest
-  /** The networks outside the source that its services use. The copy has an empty one in place of each. */
-  readonly externalNetworks: readonly string[]
-}
-
-/** The copy mounts the source's own secrets, configs and project files, which no task can change. */
-export function sealedRequest(view: ReadView, input: CopyOfServices): SealedRequest {
+/**
+ * The copy mounts the source's own secrets, configs and project files, which no task can change. The request has no user. What
+ * cannot be sealed is unchanged in it, so that `copyObstacles` names that.
+ */
+export function sealedRequest(view: ReadView, input: CopyOfServices): DeployRequest {
   const { id, source, stack, ownerDeploymentId } = input
   const services = input.services.filter(
     ({ spec }) => !spec!.schedule?.cron && !isTriggeredJob({ ...spec!.annotations?.labels }),
   )
   const names = new Set(services.map(({ spec }) => nameOf(spec)))
   const networks = new Map<string, NetworkSpec>()
-  const externalNetworks = new Set<string>()
   const attach = (attachment: NetworkAttachmentConfig, service: string): NetworkAttachmentConfig => {
     const { target, aliases } = attachment
     if (target === 'host' || target === 'none') return attachment
     const original = (view.get('network', target) ?? view.byName('network', target))?.spec
-    if (original && stackOf(original) !== source) externalNetworks.add(nameOf(original))
     const name = nameInCopy(original ? nameOf(original) : target, input)
     const { ipv6Enabled = false, ipv4Disabled = false } = original ?? {}
     const options = original?.driverConfig?.name === 'overlay' ? original.driverConfig.options : {}
@@ -79,11 +74,8 @@ export function sealedRequest(view: ReadView, input: CopyOfServices): SealedRequ
     }
   })
   const copy = { source, point: '', opens: false, domains: {}, isDataOnly: false, ownerDeploymentId }
-  const project = { manifest: ProjectManifest.create(), checkout: '', copy }
-  return {
-    request: DeployRequest.create({ id, stack, services: sealed, networks: [...networks.values()], project }),
-    externalNetworks: [...externalNetworks],
-  }
+  const project = ProjectRequest.create({ manifest: ProjectManifest.create(), copy })
+  return DeployRequest.create({ id, stack, services: sealed, networks: [...networks.values()], project })
 }
 
 function sealedSpec(spec: ServiceSpec, names: CopyOfServices, networks: NetworkAttachmentConfig[]): ServiceSpec {
@@ -117,7 +109,9 @@ function sealedSpec(spec: ServiceSpec, names: CopyOfServices, networks: NetworkA
     task: {
       ...task,
       networks,
-      logDriver: LOCAL_LOG_DRIVERS.includes(task.logDriver?.name ?? '') ? task.logDriver : { name: 'local', options: {} },
+      logDriver: LOCAL_LOG_DRIVERS.includes(task.logDriver?.name ?? '')
+        ? task.logDriver
+        : { name: 'local', options: {} },
       container: {
         ...container,
         labels: { ...containerLabels, [STACK_LABEL]: stack },

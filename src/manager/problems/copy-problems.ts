@@ -12,7 +12,10 @@ export function copyWithProblem(view: ReadView, { kind, subject: { type, name } 
     if (type === 'stack') return name === stack && kind !== 'copy_incomplete'
     if (type === 'service' || type === 'network') return stackOf(view.byName(type, name)?.spec) === stack
     if (type === 'volume') return stackOf(volumeObject(view, name)?.spec) === stack
-    return type === 'domain' && view.list('service').some(({ spec }) => stackOf(spec) === stack && hasDomain(spec?.annotations?.labels))
+    return (
+      type === 'domain' &&
+      view.list('service').some(({ spec }) => stackOf(spec) === stack && hasDomain(spec?.annotations?.labels))
+    )
   }
   return view.list('projectRecord').find(({ id, copy }) => copy && isOf(id))?.id ?? ''
 }

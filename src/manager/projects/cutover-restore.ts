@@ -1,5 +1,5 @@
 // Returns the data of a cutover to its restore point, and refuses what would interrupt that. Pure.
-import { isNodeFailure } from './domain-checks.js'
+
 import { CutoverState, type Deployment, PhaseState, type Volume } from '#proto'
 import { conflict } from '../../common/index.js'
 import { isRestorePending } from '../../common/rules/move-kind.js'
@@ -14,6 +14,7 @@ import { VolumeIndex } from '../volume-model/volume-index.js'
 import { restoredMembers, writeInPlace } from '../volumes/begin-point-restore.js'
 import { pointRestoreStatus } from '../volumes/point-restore-plan.js'
 import { markVolumes, volumesOf, withCutover, withState } from './cutover-state.js'
+import { isNodeFailure } from './domain-checks.js'
 import { isOpen, withPhase } from './phases.js'
 import { withRehearsal } from './rehearsal-result.js'
 

@@ -5,7 +5,7 @@
 //                 │                           v           │ a failover
 //                 │      rolling back <─ restoring        │
 //                 └───────────────────────────────────────┘
-import { conflict } from '../../common/index.js'
+
 import {
   Cutover,
   CutoverState,
@@ -20,6 +20,7 @@ import {
   type Volume,
 } from '#proto'
 import type { PhaseName } from '../../common/api/project-plan.js'
+import { conflict } from '../../common/index.js'
 import { pointRetentionMs } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { closeRoutes, closureStatus } from '../gateway/closures.js'
@@ -72,7 +73,10 @@ export function beginCutover(tx: Transaction, deployment: Deployment, id: string
   const specs = newSpecsOf(tx, deployment)
   const obstacle = restoreObstacle(tx, stack, specs)
   if (obstacle)
-    throw conflict('restoreUnavailable', `a failed update could not be undone with its data any more, since ${obstacle}`)
+    throw conflict(
+      'restoreUnavailable',
+      `a failed update could not be undone with its data any more, since ${obstacle}`,
+    )
   const volumes = writtenVolumes(tx, stack, specs)
   for (const volume of volumes) requireRestorable(tx, volume)
   const cutover = Cutover.create({

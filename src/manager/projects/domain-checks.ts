@@ -1,6 +1,6 @@
 // Runs `shoal.domain.check` against the tasks of a deployment. Their nodes send the requests, so no gateway is involved.
-import type { ServiceSpec, Task } from '#proto'
-import type { DomainCheckJson } from '../../common/api/rehearsal.js'
+import { type ServiceSpec, type Task, TaskState } from '#proto'
+import type { DomainCheckJson, DomainCheckResult } from '../../common/api/rehearsal.js'
 import { ShoalError } from '../../common/index.js'
 import { taskName } from '../../common/rules/task-template.js'
 import { storedDomainLabels } from '../gateway/labels.js'
@@ -25,12 +25,19 @@ export interface CheckedService {
   readonly spec: ServiceSpec
 }
 
+interface CheckOptions {
+  readonly signal: AbortSignal
+  /** For a copy: how long its tasks may take to open the ports of the domains. Routes without a check then count too. */
+  readonly portTimeoutMs?: number
+}
+
+/** A route without a check has the path "". */
 function checksOf(spec: ServiceSpec): DomainCheckJson[] {
   const labels = storedDomainLabels(spec)
   if (!labels || labels instanceof ShoalError) return []
-  return labels.routes.flatMap(({ name, port, checkPath }) => {
+  return labels.routes.map(({ name, port, checkPath }) => {
     const Host = name.replace(/^\*/, 'shoal-check')
-    return checkPath ? { Port: port, Path: checkPath, Host, HTTPS: labels.tls !== 'none', H2C: labels.isH2c } : []
+    return { Port: port, Path: checkPath ?? '', Host, HTTPS: labels.tls !== 'none', H2C: labels.isH2c }
   })
 }
 
@@ -38,36 +45,42 @@ function checksOf(spec: ServiceSpec): DomainCheckJson[] {
 export async function checkDomains(
   modules: NodeModules & { readonly store: Store },
   services: readonly CheckedService[],
-  signal: AbortSignal,
+  { signal, portTimeoutMs }: CheckOptions,
 ): Promise<string> {
   const { clock, store } = modules
-  const failureOf = async (task: Task, check: DomainCheckJson): Promise<string> => {
+  const ask = async (task: Task, check: DomainCheckJson): Promise<DomainCheckResult> => {
     const path = `/shoal/node/containers/${taskName(task)}/check`
     const request = { nodeId: task.nodeId, path, body: check, timeoutMs: NODE_TIMEOUT_MS, signal }
-    const { Failure } = await askNode<{ Failure: string }>(modules, request).catch((caught: Error) => {
+    const { Failure, IsClosed } = await askNode<DomainCheckResult>(modules, request).catch((caught: Error) => {
       signal.throwIfAborted()
-      return { Failure: `${NODE_FAILURE}: ${caught.message}` }
+      return { Failure: `${NODE_FAILURE}: ${caught.message}`, IsClosed: false }
     })
-    return Failure && `its check of ${check.Host}${check.Path} has failed: ${Failure}`
+    if (IsClosed) return { Failure: `a task does not accept connections on port ${check.Port}`, IsClosed }
+    return { Failure: Failure && `its check of ${check.Host}${check.Path} has failed: ${Failure}`, IsClosed }
   }
-  const checkOnce = async ({ name, spec }: CheckedService): Promise<string> => {
-    const view = store.view()
-    const service = view.byName('service', name)
-    const checks = checksOf(spec)
-    if (!service || checks.length === 0 || isStopped(service)) return ''
-    const tasks = view.tasksOfService(service.id).filter(isRunning)
-    if (tasks.length === 0) return 'it has no running task for its check'
-    const failures = await Promise.all(tasks.flatMap((task) => checks.map((check) => failureOf(task, check))))
-    return failures.find(Boolean) ?? ''
+  const portDeadlineMs = clock.monotonic() + (portTimeoutMs ?? 0)
+  const failureOf = async ({ name, spec }: CheckedService): Promise<string> => {
+    const checks = checksOf(spec).filter(({ Path }) => Path !== '' || portTimeoutMs !== undefined)
+    let firstIds: readonly string[] | undefined
+    for (let deadlineMs = clock.monotonic() + FAILING_MAX_MS; ; await clock.sleep(RETRY_MS, signal)) {
+      const service = store.view().byName('service', name)
+      if (!service || checks.length === 0 || isStopped(service)) return ''
+      const tasks = store.view().tasksOfService(service.id).filter(isRunning)
+      firstIds ??= tasks.map(({ id }) => id)
+      const [ended] = firstIds.flatMap((id) => store.view().get('task', id) ?? []).filter(hasExited)
+      if (ended) return `a task has ended before its check had passed: ${ended.status!.err || 'it has exited'}`
+      const results = await Promise.all(tasks.flatMap((task) => checks.map((check) => ask(task, check))))
+      const failure =
+        tasks.length > 0 ? results.find(({ Failure }) => Failure)?.Failure : 'it has no running task for its check'
+      if (!failure) return ''
+      if (results.some(({ IsClosed }) => IsClosed) && clock.monotonic() < portDeadlineMs)
+        deadlineMs = clock.monotonic() + FAILING_MAX_MS
+      else if (clock.monotonic() > deadlineMs) return failure
+    }
   }
-  const deadlineMs = clock.monotonic() + FAILING_MAX_MS
-  const lines = await Promise.all(
-    services.map(async (service) => {
-      for (; ; await clock.sleep(RETRY_MS, signal)) {
-        const failure = await checkOnce(service)
-        if (!failure || clock.monotonic() > deadlineMs) return failure && `service ${service.name}: ${failure}`
-      }
-    }),
-  )
-  return lines.filter(Boolean).join('\n')
+  const failures = await Promise.all(services.map(failureOf))
+  return failures.flatMap((failure, i) => (failure ? `service ${services[i]!.name}: ${failure}` : [])).join('\n')
 }
+
+const hasExited = ({ status }: Task): boolean =>
+  status?.state === TaskState.TASK_FAILED || status?.state === TaskState.TASK_COMPLETE

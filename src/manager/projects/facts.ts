@@ -1,10 +1,11 @@
 // Asks the nodes for what a plan needs to know.
-import { nameInCopy } from '../../common/rules/sealed-copy.js'
+
 import { type DeployRequest, type Node, NodeState } from '#proto'
 import type { ComposeHost, ComposeResources } from '../../common/api/compose-host.js'
 import type { CheckoutJson, CheckoutSource, HostPathJson } from '../../common/api/project-plan.js'
 import { conflict, ShoalError } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { type PartState, SOURCE_PARTS } from '../../common/rules/source-files.js'
 import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
 import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
@@ -102,20 +103,30 @@ async function describeParts(
 }
 
 /** The facts for a new copy: its writable paths have the contents of the source's. @throws conflict; forbidden */
-export async function gatherCopyFacts(modules: NodeModules, { view, request, checkout }: FactsRequest): Promise<NodeFacts> {
+export async function gatherCopyFacts(
+  modules: NodeModules,
+  { view, request, checkout }: FactsRequest,
+): Promise<NodeFacts> {
   const { stack, caller, project } = request
   const { source } = project!.copy!
   const [host] = (await findComposeHosts(modules, view, stack)).composeHosts.filter((h) => h.Containers.length > 0)
   if (host)
     throw refusal(`project ${stack} has containers of "compose up" on ${host.Hostname}: choose another name with -p`)
-  const sources = checkout.Sources.map(async ({ Volume }) => {
-    const name = nameInCopy(Volume, { source: stack, stack: source })
+  const original = (volume: string): string => nameInCopy(volume, { source: stack, stack: source })
+  const inspected = [...checkout.Sources, ...checkout.Imports].map(async ({ Volume }) => {
+    const name = original(Volume)
     if (isRestricted(caller)) requireOwnVolume(view, caller, name)
     const status = await inspect(modules, view, name)
     // The copy begins with the version that is installed.
     return [Volume, status instanceof ShoalError ? status : { ...status, WantedVersion: '' }] as const
   })
-  return { composeHosts: [], unreachable: [], sources: new Map(await Promise.all(sources)), dataBytes: new Map() }
+  const sources = new Map(await Promise.all(inspected))
+  const parts = new Map<string, Map<string, PartState>>()
+  for (const local of checkout.Sources.filter(({ Volume }) => !(sources.get(Volume) instanceof ShoalError))) {
+    const states = await describeParts(modules, view, { ...local, Volume: original(local.Volume) })
+    if (states) parts.set(local.Volume, states)
+  }
+  return { composeHosts: [], unreachable: [], sources, parts, hostPaths: new Map(), dataBytes: new Map() }
 }
 
 async function findComposeHosts(

@@ -9,6 +9,7 @@ import { isWithin } from '../../common/rules/mount-paths.js'
 import { HOST_PATH_LABEL } from '../../common/rules/project-labels.js'
 import { shellWord } from '../../common/shell-word.js'
 import { humanSize } from '../../common/size.js'
+import { copiesData, copyOf } from '../copies/record.js'
 import { hostnameOf, runsOnce } from '../objects/index.js'
 import { checkCopyQuota } from '../quotas/copy-check.js'
 import { isRestricted } from '../stack-policy/index.js'
@@ -100,6 +101,8 @@ export function planImport(
   const status = facts.sources.get(Volume)!
   if (status instanceof ShoalError) throw status
   const hasData = (status.Contents?.State ?? 'empty') !== 'empty'
+  // A copy gets only its source's data, and nothing of a host.
+  if (!hasData && (copiesData(request) || copyOf(view, stack))) return planned('', 'starts empty')
   const wasOnHost = record?.manifest?.paths.some(({ kind, path }) => kind === 'host' && isWithin(path, Path))
   if (hasData && form === null && !wasOnHost) {
     const { Version, OnlyFile } = status.Contents!

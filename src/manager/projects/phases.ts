@@ -1,5 +1,5 @@
 // The order of a deployment's phases, and what its end means for them and for the record (docs/internals/projects.md).
-import { discardPartialCopy } from '../copies/record.js'
+
 import {
   type Deployment,
   DeploymentPhase,
@@ -15,6 +15,7 @@ import { truncated } from '../../common/printable.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { announcePastProblem } from '../alerts/index.js'
+import { discardPartialCopy } from '../copies/record.js'
 import { hasSucceeded, millis, stackRevisions } from '../objects/index.js'
 import type { Problem } from '../problems/contract.js'
 import { isApplied, servicesOf, stepsOf } from '../stacks/steps.js'

@@ -1,13 +1,14 @@
 // Collects the input of a plan on the leader.
-import { checkCopyTarget, withCopy } from '../copies/plan.js'
-import { copiesData } from '../copies/record.js'
-import { SampleStore, type SegmentStore } from '../history/index.js'
-import { readMeasuredMemory } from '../usage/index.js'
+
 import { randomBytes } from 'node:crypto'
 import type { DeploymentStep, DeployRequest } from '#proto'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
 import { conflict } from '../../common/index.js'
+import { checkCopyTarget, withCopy } from '../copies/plan.js'
+import { copiesData } from '../copies/record.js'
+import { SampleStore, type SegmentStore } from '../history/index.js'
 import type { ReadView, Store } from '../store/index.js'
+import { type MeasuredMemory, readMeasuredMemory } from '../usage/index.js'
 import { refusal } from './contract.js'
 import { gatherCopyFacts, gatherFacts } from './facts.js'
 import type { NodeModules } from './nodes.js'
@@ -40,14 +41,14 @@ export async function preparePlan(
 ): Promise<Planner> {
   const planner = await prepareSteps(modules, request, isDryRun)
   if (!request.options?.rehearse) return planner
-  return (view, steps) => withRehearsalPlan({ view, request, steps }, planner(view, steps)!)
+  const memory = await measureMemory(modules)
+  return (view, steps) => withRehearsalPlan({ view, request, steps, memory }, planner(view, steps)!)
 }
 
-async function prepareSteps(
-  modules: PlannerModules,
-  request: DeployRequest,
-  isDryRun: boolean,
-): Promise<Planner> {
+const measureMemory = ({ history, clock }: PlannerModules): Promise<MeasuredMemory> =>
+  readMeasuredMemory(new SampleStore(history, clock), clock.now())
+
+async function prepareSteps(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
   const { stack, project } = request
   if (copiesData(request)) return prepareCopyPlan(modules, request, isDryRun)
   if (!project?.checkout)
@@ -66,12 +67,12 @@ async function prepareSteps(
 
 /** Plans a deployment that replaces its stack with a copy, as a first deploy onto the source's data. */
 async function prepareCopyPlan(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
-  const { store, history, clock } = modules
+  const { store } = modules
   const { manifest, checkout: text } = request.project!
   checkCopyTarget(store.view(), request)
   const checkout = text === '' ? null : (JSON.parse(text) as CheckoutJson)
   const facts = checkout && (await gatherCopyFacts(modules, { view: store.view(), request, checkout, isDryRun }))
-  const memory = await readMeasuredMemory(new SampleStore(history, clock), clock.now())
+  const memory = await measureMemory(modules)
   return (view, steps) => {
     const input = { view, request, record: null }
     if (!checkout || !facts) return withCopy(view, request, planWithoutCheckout(input, steps), memory)
@@ -82,9 +83,9 @@ async function prepareCopyPlan(modules: PlannerModules, request: DeployRequest, 
 }
 
 function withAcceptedRemovals(plan: ProjectPlan, checkout: CheckoutJson): ProjectPlan {
-    const added = plan.json.Removals.filter(({ ID }) => !checkout.AcceptedRemovals.includes(ID))
-    if (added.length === 0) return plan
-    throw refusal(
-      `the stack has changed meanwhile, and the deploy would now also remove ${added.map(({ Message }) => Message).join('; ')}. Run it again for a new plan`,
-    )
+  const added = plan.json.Removals.filter(({ ID }) => !checkout.AcceptedRemovals.includes(ID))
+  if (added.length === 0) return plan
+  throw refusal(
+    `the stack has changed meanwhile, and the deploy would now also remove ${added.map(({ Message }) => Message).join('; ')}. Run it again for a new plan`,
+  )
 }

@@ -50,8 +50,9 @@ export const isObsolete = (view: ReadView, { id, takeover, hostPaths, copy }: Pr
   !runningDeployment(view, id) &&
   !view.list('volume').some(({ spec }) => stackOf(spec) === id)
 
-/** A copy stays sealed while it has any object, or the leader is removing some. */
-const hasRemains = (view: ReadView, stack: string, { state }: ProjectCopy): boolean =>
+/** A copy stays sealed while it has any object, or the leader is removing some. The leader removes its own copies. */
+const hasRemains = (view: ReadView, stack: string, { state, ownerDeploymentId }: ProjectCopy): boolean =>
+  ownerDeploymentId !== '' ||
   state > ProjectCopyState.PROJECT_COPY_READY ||
   (['network', 'secret', 'config'] as const).some((kind) => view.list(kind).some(({ spec }) => stackOf(spec) === stack))
 

@@ -9,18 +9,25 @@ import { replaceTask } from '../volume-model/homes.js'
 import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, tasksToReplace } from './cutover.js'
 import { checkDomains } from './domain-checks.js'
 import { currentPhase } from './phases.js'
+import { isRehearsing, RehearsalAttempt, removeEndedCopies } from './rehearsal-copies.js'
 import type { PhaseContext, PhaseStep, ProjectModules } from './runner.js'
 
 /** What the loop of all projects does for these phases. */
 export interface PhaseRunner {
   /** Starts a job, unless one with this key is in progress. */
   readonly run: (key: string, job: (signal: AbortSignal) => Promise<void>) => void
+  readonly abort: (key: string) => void
   /** Stores one step of a phase that has not ended. */
   readonly update: (id: string, name: PhaseName, step: (context: PhaseContext) => PhaseStep) => Promise<void>
   readonly checkLater: () => void
 }
 
+const rehearsalKey = (id: string): string => `rehearse/${id}`
+
 export class RehearsalPhases {
+  /** The ids of the deployments whose phase "rehearse" this leader is running. */
+  readonly #attempts = new Set<string>()
+
   constructor(
     private readonly modules: ProjectModules,
     private readonly runner: PhaseRunner,
@@ -34,6 +41,10 @@ export class RehearsalPhases {
       .filter((d) => d.project?.rehearsal && isDeploying(d))
     if (rehearsed.length > 0) this.runner.checkLater()
     for (const deployment of rehearsed) await this.#advance(deployment)
+    for (const id of this.#attempts)
+      if (!isRehearsing(store.view().get('deployment', id))) this.runner.abort(rehearsalKey(id))
+    // An attempt that is still storing its copy's objects would add them after the removal.
+    await removeEndedCopies(this.modules, (id) => this.#attempts.has(id))
     // A restore of the swarm ends a deployment without its volumes.
     const marked = store
       .view()
@@ -52,8 +63,7 @@ export class RehearsalPhases {
     const { id, state } = deployment
     const phase = state === DeploymentState.DEPLOYMENT_RUNNING ? currentPhase(deployment) : undefined
     const running = phase?.state === PhaseState.PHASE_RUNNING ? phase.name : ''
-    if (running === 'rehearse')
-      return this.runner.update(id, 'rehearse', () => ({ state: PhaseState.PHASE_SUCCEEDED, message: '' }))
+    if (running === 'rehearse') return this.runner.run(rehearsalKey(id), (signal) => this.#rehearse(deployment, signal))
     if (running === 'check') this.runner.run(`check/${id}`, (signal) => this.#check(deployment, signal))
     if (activeCutover(deployment)) return this.#advanceCutover(deployment)
     if (running !== 'stop') return
@@ -64,6 +74,22 @@ export class RehearsalPhases {
         return this.#ifUnchanged(deployment, (tx) => tx.update('deployment', failed))
       },
     )
+  }
+
+  async #rehearse(deployment: Deployment, signal: AbortSignal): Promise<void> {
+    const { id } = deployment
+    const attempt = new RehearsalAttempt(
+      this.modules,
+      deployment,
+      (step, change) =>
+        this.runner.update(id, 'rehearse', ({ deployment: { project } }) => ({
+          ...step,
+          project: { rehearsal: { ...project!.rehearsal!, ...change } },
+        })),
+      signal,
+    )
+    this.#attempts.add(id)
+    await attempt.run().finally(() => this.#attempts.delete(id))
   }
 
   async #advanceCutover(deployment: Deployment): Promise<void> {
@@ -97,7 +123,7 @@ export class RehearsalPhases {
       name: nameOf(spec),
       spec: spec!,
     }))
-    const message = await checkDomains(this.modules, services, signal)
+    const message = await checkDomains(this.modules, services, { signal })
     await this.runner.update(id, 'check', () => ({
       state: message ? PhaseState.PHASE_FAILED : PhaseState.PHASE_SUCCEEDED,
       message,

@@ -12,9 +12,13 @@ import { REHEARSALS } from '../../common/api/rehearsal.js'
 import { conflict, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { POINT_USAGE_PERCENT_MAX } from '../../common/rules/restore-points.js'
+import { shellWord } from '../../common/shell-word.js'
+import { copyObstacles } from '../copies/plan.js'
+import { copyOf } from '../copies/record.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
+import type { MeasuredMemory } from '../usage/index.js'
 import { bindDataPaths } from '../volume-model/bind-data.js'
 import { volumeName } from '../volume-model/lookup.js'
 import { pointObstacle } from '../volume-model/restore-points.js'
@@ -23,6 +27,7 @@ import { VolumeIndex } from '../volume-model/volume-index.js'
 import { requireRestorable } from '../volumes/begin-point-restore.js'
 import { externalDatabases } from './external-databases.js'
 import type { ProjectPlan } from './plan.js'
+import { copyRequestOf, nameObstacles } from './rehearsal-request.js'
 import { specsWith } from './removals.js'
 import { restoreObstacle, writtenVolumes } from './restore-obstacles.js'
 
@@ -30,13 +35,17 @@ interface RehearsalInput {
   readonly view: ReadView
   readonly request: DeployRequest
   readonly steps: readonly DeploymentStep[]
+  readonly memory: MeasuredMemory
 }
 
 /** @throws conflict `notRehearsed` if no copy could tell how the deploy will go */
-export function withRehearsalPlan({ view, request, steps }: RehearsalInput, plan: ProjectPlan): ProjectPlan {
+export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): ProjectPlan {
+  const { view, request, steps } = input
   const { stack } = request
   const specs = specsWith(view, stack, steps, 'spec')
   const obstacles = [...planObstacles(view, stack, plan), ...dataObstacles(view, stack, specs)]
+  // Without steps, the command asks only for the plan of its paths.
+  if (obstacles.length === 0 && steps.length > 0) obstacles.push(...obstaclesOfCopy(input))
   if (obstacles.length > 0)
     throw conflict(
       'notRehearsed',
@@ -67,8 +76,19 @@ export function withRehearsalPlan({ view, request, steps }: RehearsalInput, plan
   }
 }
 
+function obstaclesOfCopy({ view, request: { id, stack }, steps, memory }: RehearsalInput): string[] {
+  const request = copyRequestOf(view, { id, stack, steps }, 'new')
+  if (request.services.length === 0) return [`all services of ${stack} are stopped`]
+  const obstacles = [...nameObstacles(view, { stack }, request.stack), ...copyObstacles(view, request, memory)]
+  // The user knows the services and volumes by their names in production.
+  return obstacles.map((text) => text.replaceAll(`${request.stack}_`, `${stack}_`))
+}
+
 function* planObstacles(view: ReadView, stack: string, { json, takeover }: ProjectPlan): Iterable<string> {
   if (takeover || servicesOf(view, stack).length === 0) yield `stack ${stack} is not deployed yet`
+  if (copyOf(view, stack)) yield `stack ${stack} is a copy itself`
+  for (const { Path } of json.Imports.filter(({ NodeID }) => NodeID !== ''))
+    yield `${Path} is not in the project's data yet: deploy its import first, without the new release`
   for (const { Name } of json.Conversions)
     yield `${Name} has no restore points before its conversion: deploy that first, without the new release`
   const older = view.list('node').find((node) => node.description && !hasFeature(node, REHEARSALS))
@@ -79,7 +99,7 @@ function* dataObstacles(view: ReadView, stack: string, specs: readonly ServiceSp
   for (const cause of externalDatabases(specs)) yield `${cause}, so it can be neither copied nor restored`
   for (const spec of specs)
     for (const path of bindDataPaths(spec.task))
-      yield `${nameOf(spec)} writes to ${path}, which is outside the project's data: make it a relative path or a volume`
+      yield `${nameOf(spec)} writes to ${path}, which is outside the project's data: bring it in with \`shoal protect --import ${shellWord(path)}\`, and deploy`
   const index = new VolumeIndex(view)
   for (const volume of writtenVolumes(view, stack, specs)) {
     const [name, size] = [volumeName(volume), currentCopy(index, volume)?.size]

@@ -1,7 +1,5 @@
 // The leader's loop for projects (docs/internals/projects.md, "The deployment"). ../stacks/runner.ts updates their services.
-import { advanceCopy } from '../copies/copy-phase.js'
-import { isBeingCleared } from '../copies/record.js'
-import { advanceRemoval } from '../copies/removal.js'
+
 import {
   type Caller,
   type Deployment,
@@ -16,6 +14,9 @@ import {
 import type { PhaseName } from '../../common/api/project-plan.js'
 import { isKind, newObjectId, ShoalError, type Timer } from '../../common/index.js'
 import { callerNamed } from '../access/index.js'
+import { advanceCopy } from '../copies/copy-phase.js'
+import { isBeingCleared } from '../copies/record.js'
+import { advanceRemoval } from '../copies/removal.js'
 import { activeCutover, equal, hasSucceeded, isDeploying, runsOnce, WorkLoop } from '../objects/index.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
@@ -61,8 +62,8 @@ const PHASE_STEPS: Partial<Record<PhaseName, (context: PhaseContext) => PhaseSte
 }
 
 export interface ProjectModules extends DeploymentModules, ImageModules {
-  /** Starts a deployment that completes the stack's last revision. */
-  readonly amend: (request: DeployRequest) => Promise<unknown>
+  /** Starts a deployment of the leader's own. */
+  readonly deploy: (request: DeployRequest) => Promise<unknown>
 }
 
 /** Runs the phases of deployments and the takeovers, begins pending standbys, and removes obsolete records. */
@@ -78,6 +79,7 @@ export class ProjectRunner {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
     this.#rehearsals = new RehearsalPhases(modules, {
       run: (key, job) => this.#run(key, job),
+      abort: (key) => this.#jobs.get(key)?.abort.abort(),
       update: (id, name, step) => this.#update(id, name, step),
       checkLater: () => this.#checkLater(),
     })
@@ -241,7 +243,7 @@ export class ProjectRunner {
 
   /** Gives a project the standby that has waited for its hosts. */
   #beginStandby({ id: stack, manifest }: ProjectRecord): void {
-    const { store, clock, logger, amend } = this.modules
+    const { store, clock, logger, deploy } = this.modules
     const view = store.view()
     const labels = liveLabels(dueLabels(view, stack, manifest))
     if (Object.keys(labels).length === 0 || runningDeployment(view, stack)) return
@@ -252,7 +254,7 @@ export class ProjectRunner {
     this.#run(`standby/${stack}`, async (signal) => {
       try {
         const pendingLabels = manifest!.pendingLabels.filter((key) => !(key in labels))
-        await amend(
+        await deploy(
           storedRequest(view, {
             id: newObjectId(),
             stack,

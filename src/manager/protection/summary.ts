@@ -1,6 +1,6 @@
-import { stackOf } from '../objects/index.js'
 import type { Timestamp, VolumeProtection } from '#proto'
 import { isGroup } from '../../common/rules/volume-kind.js'
+import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { serviceNames } from '../volume-model/listing.js'
 import { listHomed, memberNames, volumeName } from '../volume-model/lookup.js'
@@ -19,10 +19,12 @@ export interface ProtectionSummary {
 /** For `shoal stack status` and metrics. Sealed copies need no protection. */
 export function listProtection({ view, now }: { view: ReadView; now: Timestamp }): ProtectionSummary[] {
   const context = protectionContext({ view, now })
-  return listHomed(view).filter(({ spec }) => !view.get('projectRecord', stackOf(spec))?.copy).map((volume) => ({
-    name: volumeName(volume),
-    members: isGroup(volume) ? memberNames(view, volume) : [],
-    services: serviceNames(context.index, memberNames(view, volume)),
-    protection: protectionOf(context, volume),
-  }))
+  return listHomed(view)
+    .filter(({ spec }) => !view.get('projectRecord', stackOf(spec))?.copy)
+    .map((volume) => ({
+      name: volumeName(volume),
+      members: isGroup(volume) ? memberNames(view, volume) : [],
+      services: serviceNames(context.index, memberNames(view, volume)),
+      protection: protectionOf(context, volume),
+    }))
 }

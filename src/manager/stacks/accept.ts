@@ -1,8 +1,5 @@
 // Validates a request for a deployment, and stores it.
 
-import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
-import { checkCopy, recordCopy } from '../copies/plan.js'
-import { copiesData } from '../copies/record.js'
 import {
   type DeployedService,
   Deployment,
@@ -25,6 +22,9 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
+import { checkCopy, recordCopy } from '../copies/plan.js'
+import { copiesData } from '../copies/record.js'
 import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
 import { authorizeConversions } from '../projects/convert-phase.js'
 import { requireNoCutover } from '../projects/cutover-restore.js'
@@ -139,8 +139,18 @@ export function checkId(id: string): void {
     refuse(`invalid deployment ID "${id}": use up to 64 random letters, digits, _ and -`)
 }
 
-function checkRequest({ stack, services, networks, secrets, configs, caller, prune, project }: DeployRequest): void {
+function checkOptions(request: DeployRequest): void {
+  const { prune, project, options } = request
   if (prune && project?.isPartial) refuse('a deploy of some services removes no others: leave out Prune')
+  if (options?.rehearse && (!project || !options.rollbackOnFailure || options.rollbackTo || copiesData(request)))
+    refuse('Rehearse needs a Manifest and RollbackOnFailure, and cannot be combined with RollbackTo or Copy.Source')
+  if ((options?.rehearse || copiesData(request)) && (project!.isPartial || project!.noStart))
+    refuse('Rehearse and Copy.Source start all services: leave out Checkout.IsPartial and Checkout.NoStart')
+}
+
+function checkRequest(request: DeployRequest): void {
+  const { stack, services, networks, secrets, configs, caller } = request
+  checkOptions(request)
   const changed = services.filter((service) => !service.unchangedAt)
   if (isRestricted(caller)) checkDeployerObjects(changed.length + networks.length + secrets.length + configs.length)
   checkStackSize(stack, { services: services.length, resources: networks.length + secrets.length + configs.length })
@@ -187,11 +197,6 @@ export async function validateDeployment(
   const tx = store.dryRun()
   requireFeatures(tx, writer, request)
   requireNoCutover(tx, stack)
-  if (
-    request.options?.rehearse &&
-    (!request.project || !request.options.rollbackOnFailure || request.options.rollbackTo)
-  )
-    refuse('Rehearse needs a Manifest and RollbackOnFailure, and cannot be combined with RollbackTo')
   requireNoTakeover(tx, stack)
   checkCopy(tx, request)
   // The command needs the plan of its paths to make the specifications.

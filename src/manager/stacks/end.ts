@@ -12,7 +12,15 @@ import {
   StepState,
 } from '#proto'
 import { notFound } from '../../common/index.js'
-import { activeCutover, isDeploying, isOneOffService, needsCompletion, runsOnce, stackOf, withMinAvailableOf } from '../objects/index.js'
+import {
+  activeCutover,
+  isDeploying,
+  isOneOffService,
+  needsCompletion,
+  runsOnce,
+  stackOf,
+  withMinAvailableOf,
+} from '../objects/index.js'
 import { beginRestore, hasLostHome, isRestorable, requireNoCutover } from '../projects/cutover-restore.js'
 import { endProjectDeployment } from '../projects/phases.js'
 import { recordHostPaths } from '../projects/record.js'
@@ -159,7 +167,10 @@ export function supersedeDeployment(
   caller: Caller | null,
 ): void {
   // The node of a tool's absolute paths is kept for its next run.
-  if ([from, to].every((spec) => !spec || isOneOffService(spec))) return recordHostPaths(tx, to ? [] : [from])
+  if ([from, to].every((spec) => !spec || isOneOffService(spec))) {
+    recordHostPaths(tx, to ? [] : [from])
+    return
+  }
   const by = `${from && to ? 'an update' : to ? 'the creation' : 'the removal'} of service ${nameOf(from ?? to)}`
   for (const stack of new Set([stackOf(from), stackOf(to)])) {
     if (stack === '') continue

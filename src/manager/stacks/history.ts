@@ -1,5 +1,3 @@
-import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
-import { beginCopyRemoval } from '../copies/record.js'
 import type * as grpc from '@grpc/grpc-js'
 import {
   type Caller,
@@ -23,6 +21,8 @@ import { PROJECT_RECORDS } from '../../common/api/project.js'
 import { invalid, notFound, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { DataRollbackJson } from '../../common/rules/restore-points.js'
+import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
+import { beginCopyRemoval } from '../copies/record.js'
 import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
@@ -89,9 +89,9 @@ export class StackHistory {
   startLoops(store: Store = this.modules.store): Loop {
     const modules = { ...this.modules, store }
     const loops = { recorder: new RevisionRecorder(modules), runner: new DeploymentRunner(modules) }
-    const amend = async (request: DeployRequest): Promise<unknown> =>
+    const deploy = async (request: DeployRequest): Promise<unknown> =>
       loops.runner.accept(request, await preparePlan(modules, request, false))
-    const projects = new ProjectRunner({ ...modules, amend })
+    const projects = new ProjectRunner({ ...modules, deploy })
     this.#loops = loops
     return {
       stop: async () => {

@@ -1,6 +1,7 @@
 // Finds restore points in the reports of homes (docs/internals/restore-points.md). Pure.
-import { RestorePointReason } from '#proto'
+
 import type { Node, RestorePoint, RestorePointReport, Service, ServiceSpec, Volume } from '#proto'
+import { RestorePointReason } from '#proto'
 import { conflict, invalid, notFound, rfc3339, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
@@ -34,7 +35,9 @@ export const pointReport = (view: View, { home, copyId }: Volume): RestorePointR
 
 /** Returns the points of a volume or group, the oldest first. Those for sealed copies last only a moment, and are left out. */
 export const pointsOf = (view: View, volume: Volume): RestorePoint[] =>
-  pointReport(view, volume)?.points.filter(({ createdMs, reason }) => createdMs < TIME_MS_MAX && reason !== RestorePointReason.POINT_FOR_COPY) ?? []
+  pointReport(view, volume)?.points.filter(
+    ({ createdMs, reason }) => createdMs < TIME_MS_MAX && reason !== RestorePointReason.POINT_FOR_COPY,
+  ) ?? []
 
 export const wantsPoints = (volume: Volume): boolean => Boolean(pointRetentionMs(volume.spec?.annotations?.labels))
 

@@ -1,5 +1,13 @@
 // The leader's requests for a restore point before a deploy (docs/internals/restore-points.md, "Before a deploy"). Pure.
-import { type Deployment, PhaseState, RestorePointRequest, type Service, type ServiceSpec, type Timestamp, type Volume } from '#proto'
+import {
+  type Deployment,
+  PhaseState,
+  RestorePointRequest,
+  type Service,
+  type ServiceSpec,
+  type Timestamp,
+  type Volume,
+} from '#proto'
 import { pointRetentionMs, RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { clusterMs, equal, hasFeature, isDeploying, managersSupport } from '../objects/index.js'
@@ -82,7 +90,10 @@ export function* planPointRequests(index: VolumeIndex, now: Timestamp): Iterable
     const handled = pointReport(view, volume)?.handledRequestIds ?? []
     const pointRequests = volume.pointRequests
       .filter(({ id, dueAt, isForCopy, deploymentId }) =>
- isForCopy ? isCopying(view.get('deployment', deploymentId)) : !handled.includes(id) && elapsedMs(dueAt) < REQUEST_TIMEOUT_MS)
+        isForCopy
+          ? isCopying(view.get('deployment', deploymentId))
+          : !handled.includes(id) && elapsedMs(dueAt) < REQUEST_TIMEOUT_MS,
+      )
       .map((request) => (!request.dueAt && hasEnded(request) ? { ...request, dueAt: now } : request))
     if (!equal(pointRequests, volume.pointRequests)) yield (tx) => tx.update('volume', { ...volume, pointRequests })
   }

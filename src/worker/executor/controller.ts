@@ -1,4 +1,3 @@
-import { COPY_OF_LABEL } from '../../common/rules/sealed-copy.js'
 import {
   type ComposeOptions,
   type ContainerStatus,
@@ -17,6 +16,7 @@ import { hasLogin } from '../../common/api/registry-login.js'
 import { type Clock, isKind, millisOf, ShoalError, type SingleFlight, STACK_LABEL } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
+import { COPY_OF_LABEL } from '../../common/rules/sealed-copy.js'
 import { secretEnvironment, secretVariables } from '../../common/rules/secret-env.js'
 import { DEFAULT_STOP_GRACE_MS } from '../../common/rules/spec-normal-form.js'
 import { imagesOfTask, registryAuthFor } from '../../common/rules/task-images.js'
@@ -198,7 +198,8 @@ export class ContainerController implements TaskController {
 
   async #create(): Promise<void> {
     const stacks = [STACK_LABEL, COPY_OF_LABEL].map((key) => this.#task.serviceAnnotations?.labels[key] ?? '')
-    for (const image of imagesOfTask(this.#task.spec)) await checkProjectFilesOwner(this.engine.images, image, ...stacks)
+    for (const image of imagesOfTask(this.#task.spec))
+      await checkProjectFilesOwner(this.engine.images, image, ...stacks)
     try {
       const { body, options } = await this.#containerRequest()
       await this.engine.containers.create(body, options)

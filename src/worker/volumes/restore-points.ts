@@ -190,7 +190,14 @@ export class RestorePoints {
       if (points.state(name)?.handledRequestIds.includes(id)) return
       const [container] = this.#volume(name)?.cutover?.id === id ? this.#standaloneUsers(name) : []
       if (container) throw conflict('volumeInUse', `container ${container} uses it; stop that`)
-      await this.#take(name, { id, reason: isForCopy ? 'copy' : 'deploy', revisionId, followsFailure, members, retentionMs })
+      await this.#take(name, {
+        id,
+        reason: isForCopy ? 'copy' : 'deploy',
+        revisionId,
+        followsFailure,
+        members,
+        retentionMs,
+      })
       // The managers have stopped waiting, so the deploy's tasks may have run.
       if (!isOpen(id)) await points.remove(name, [id])
     } catch (caught) {

@@ -21,7 +21,20 @@ test('a variable that names a database outside the stack is found, without its p
 })
 
 test('services of the stack, sockets, loopback and other variables are no external database', (t) => {
-  const entries = ['DB_HOST=db:3306', 'DB_HOST=shop_db', 'DB_HOST=/run/mysqld.sock', 'DB_HOST=', 'DB_HOST', 'PGHOST=127.0.0.1']
-  const urls = ['A=postgres://app@db/app', 'A=postgres:///app', 'SMTP_HOST=mail.example.com', 'MYSQL_ROOT_HOST=%', 'A=https://example.com']
+  const entries = [
+    'DB_HOST=db:3306',
+    'DB_HOST=shop_db',
+    'DB_HOST=/run/mysqld.sock',
+    'DB_HOST=',
+    'DB_HOST',
+    'PGHOST=127.0.0.1',
+  ]
+  const urls = [
+    'A=postgres://app@db/app',
+    'A=postgres:///app',
+    'SMTP_HOST=mail.example.com',
+    'MYSQL_ROOT_HOST=%',
+    'A=https://example.com',
+  ]
   t.deepEqual([...entries, ...urls].filter(hostOf), [])
 })

@@ -60,10 +60,10 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
     },
     checkHost: async () => [],
     unreadBytes: () => 0,
-    async checkContainer({ id }) {
+    async checkContainer({ id }, { Path }) {
       const container = host.containers.get(id)
-      if (!container?.isRunning) throw new Error('connection refused')
-      return container.behaviour.checkStatus ?? 200
+      if (!container?.isRunning || container.listeningPorts?.length === 0) return null
+      return Path === '' ? 200 : (container.behaviour.checkStatus ?? 200)
     },
   }
   return createApi(modules)

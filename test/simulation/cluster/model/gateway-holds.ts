@@ -50,7 +50,9 @@ export class GatewayHolds {
     for (const name of removedDomains) this.#domains.delete(name)
     const open = [...this.#domains.values()].filter(({ routes }) => !routes.some((route) => route.closure))
     this.host.sim.state(Gateways).openDomains.set(this.host, new Set(open.map(({ name }) => name)))
-    const all = [...this.#domains.values()].filter(({ routes }) => routes.some((route) => route.holdLimitMs > 0 || route.closure))
+    const all = [...this.#domains.values()].filter(({ routes }) =>
+      routes.some((route) => route.holdLimitMs > 0 || route.closure),
+    )
     const endpoints = all.flatMap(({ routes }) =>
       routes.map(({ serviceId }) => NetworkEndpoint.create({ id: serviceId, serviceId, ready: true })),
     )

@@ -1,9 +1,5 @@
 // Sealed copies of a project. test/integration/restore-points.test.ts checks the seal on real networks.
 import test, { type ExecutionContext } from 'ava'
-import { DeploymentState } from '#proto'
-import { copyObstacles } from '../../../../src/manager/copies/plan.js'
-import { sealedRequest } from '../../../../src/manager/copies/sealed-request.js'
-import { servicesOf } from '../../../../src/manager/stacks/steps.js'
 import type { Container } from '../model/container.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
@@ -32,12 +28,18 @@ function testOn(hosts: string, title: string, script: (t: ExecutionContext, sim:
 
 testOn('m1 w1', "a copy runs the checkout on production's data, stays sealed, and is removed whole", async (t, sim) => {
   const services = {
-    db: { mounts: ['db:/db', './app.conf:/etc/app/app.conf'], port: 5432, secret: true, more: { container_name: 'db1' } },
+    db: {
+      mounts: ['db:/db', './app.conf:/etc/app/app.conf'],
+      port: 5432,
+      secret: true,
+      more: { container_name: 'db1' },
+    },
     cron: { kind: 'scheduled job' },
   } as const
   const files = { 'app.conf': 'one', 'token.txt': 'token' }
   const project = checkout(sim, { services, volumes: { db: { name: 'pgdata' } } }, files)
-  const staging = (): string => ['/db/row', '/etc/app/app.conf'].map((p) => task(sim, 'staging_db').files.read(p)).join(' ')
+  const staging = (): string =>
+    ['/db/row', '/etc/app/app.conf'].map((p) => task(sim, 'staging_db').files.read(p)).join(' ')
   await project.succeed('gateway enable')
   await project.succeed('protect --size 256M --standby --backup daily --domain db=shop.internal:80')
   await project.succeed('deploy')
@@ -57,7 +59,12 @@ testOn('m1 w1', "a copy runs the checkout on production's data, stays sealed, an
   const { id } = task(sim, 'staging_db')
   await project.succeed('deploy -p staging')
   t.is(task(sim, 'staging_db').id, id)
-  for (const change of ['--publish-add 81:80', '--network-add shop_default', '--mount-add src=pgdata,dst=/x', '--label-add shoal.domain=shop.internal'])
+  for (const change of [
+    '--publish-add 81:80',
+    '--network-add shop_default',
+    '--mount-add src=pgdata,dst=/x',
+    '--label-add shoal.domain=shop.internal',
+  ])
     t.regex(await refusal(project, `service update ${change} staging_db`), /staging is a sealed copy/, change)
   t.regex(await refusal(project, 'service update --network-add staging_default shop_db'), /outside the copy/)
   t.regex(await refusal(project, 'deploy --copy-of staging'), /shop exists, and is no copy/)
@@ -86,7 +93,9 @@ testOn('m1', 'what cannot be sealed or copied is refused by name, and a deployer
   await project.succeed('deploy')
 
   const more = { privileged: true, network_mode: 'host', cap_add: ['SYS_ADMIN'] }
-  checkout(sim, { services: { db, agent: { mounts: ['/var/run/docker.sock:/s', '/etc/localtime:/etc/localtime'], more } } })
+  checkout(sim, {
+    services: { db, agent: { mounts: ['/var/run/docker.sock:/s', '/etc/localtime:/etc/localtime'], more } },
+  })
   const reasons = await refusal(project, COPY)
   for (const reason of [/network host is outside/, /mounts \/var\/run\/docker.sock/, /privileged gives/, /SYS_ADMIN/])
     t.regex(reasons, reason)
@@ -113,23 +122,4 @@ testOn('m1', 'what cannot be sealed or copied is refused by name, and a deployer
   t.regex((await project.run('status')).stdout, /staging.*copy of shop without services/)
   await project.succeed('stack rm --volumes staging', { user: 'half' })
   t.deepEqual(remainsOf(sim, 'staging'), [])
-})
-
-testOn('m1', "the leader makes a copy from a stack's specifications, without a checkout", async (t, sim) => {
-  const db = { mounts: ['db:/db', './site:/site:ro'], port: 5432, secret: true }
-  const project = checkout(sim, { services: { db } }, { 'site/index.html': 'welcome', 'token.txt': 'token' })
-  await project.succeed('protect --size 256M')
-  await project.succeed('deploy')
-  task(sim, 'shop_db').files.write('/db/row', 'order')
-  const services = servicesOf(sim.view(), 'shop').map(({ spec }) => ({ spec, dependencies: [] }))
-  const { request } = sealedRequest(sim.view(), { id: 'a', source: 'shop', stack: 'trial', services, ownerDeploymentId: 'b' })
-  t.deepEqual(copyObstacles(sim.view(), request), [])
-  const { stacks } = sim.leader()!.daemon!.manager!.features
-  await stacks.deploy(request)
-  await sim.until('it has ended', () => sim.view().get('deployment', 'a')!.state !== DeploymentState.DEPLOYMENT_RUNNING, 120_000)
-  t.is(sim.view().get('deployment', 'a')!.error, '')
-  const { files } = task(sim, 'trial_db')
-  t.deepEqual(['/db/row', '/site/index.html', '/run/secrets/token'].map((path) => files.read(path)), ['order', 'welcome', 'token'])
-  await project.succeed('stack rm --volumes trial')
-  t.is(task(sim, 'shop_db').files.read('/run/secrets/token'), 'token')
 })

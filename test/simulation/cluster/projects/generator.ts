@@ -1,13 +1,13 @@
 // Draws the steps of a run. Each action is chosen by what the model expects at that time, so that most have something to act on.
 
-import { COPY_ACTIONS } from './actions/copies.js'
-import { REHEARSAL_ACTIONS } from './actions/rehearsals.js'
 import { type Rng, seededRng } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { COMPOSE_ACTIONS } from './actions/compose.js'
+import { COPY_ACTIONS } from './actions/copies.js'
 import { composeRun, composeUp, HABIT_ACTIONS, restart } from './actions/habits.js'
 import { PART_ACTIONS } from './actions/parts.js'
 import { PATH_ACTIONS } from './actions/paths.js'
+import { REHEARSAL_ACTIONS } from './actions/rehearsals.js'
 import { deploy, RELEASE_ACTIONS } from './actions/releases.js'
 import { type Action, type Rates, Team } from './actions/team.js'
 import { DEPLOYER_ACTIONS, SIZE_FLAGS, VOLUME_ACTIONS } from './actions/volumes.js'

@@ -1,10 +1,9 @@
-import { checkCopy, isAboutCopy } from './checks/copies.js'
-import { RehearsedStore } from './rehearsed-store.js'
 import type { Simulation } from '../simulation.js'
 import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './checks/commands.js'
 import { checkCompose, checkToolData, watchCompose } from './checks/compose.js'
+import { checkCopy, isAboutCopy } from './checks/copies.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage } from './checks/deployers.js'
 import { changedHostnames, separatedServices } from './checks/one-host.js'
 import { checkUntouched, startedServices } from './checks/parts.js'
@@ -25,6 +24,7 @@ import { oneOffContainers, publishImages } from './containers.js'
 import { keepsRow } from './model/imports.js'
 import { afterFailover, Model } from './model/model.js'
 import type { HistoryLine, StackModel } from './model/stack.js'
+import { RehearsedStore } from './rehearsed-store.js'
 import type { CommandStep, RemedyStep, Step } from './steps.js'
 import { type Command, CommandTimeout, lastLines, Terminal } from './terminal.js'
 import { type CommandLine, type Line, Transcript } from './transcript.js'
@@ -177,7 +177,13 @@ export class Operator {
   }
 
   /** Runs a command, with the application's writes during it, and applies both to the model. */
-  async #run(stack: StackModel, checkout: Checkout, step: CommandStep, typed: string, rows: Row[] = []): Promise<Command> {
+  async #run(
+    stack: StackModel,
+    checkout: Checkout,
+    step: CommandStep,
+    typed: string,
+    rows: Row[] = [],
+  ): Promise<Command> {
     const next = Object.entries(checkout.project.services).map(([service, definition]) => ({ service, definition }))
     const load = step.writes
       ? this.sim.clock.every(1000, () => rows.length < 40 && rows.push(...this.#application.writeAll(stack, next)))
@@ -209,7 +215,7 @@ export class Operator {
   /** Runs a command for the project's sealed copy, which must leave the project as it is. */
   async #copyCommand(stack: StackModel, checkout: Checkout, step: CommandStep): Promise<Command> {
     const specs = async (): Promise<string> =>
-      [...(await inspectServices(this.#terminal, stack, checkout)).values()].map(specText).join()
+      [...(await inspectServices(this.#terminal, stack, checkout)).values()].map((spec) => specText(spec)).join()
     const [before, specsBefore] = [stack.data, await specs()]
     const rows: Row[] = []
     const command = await this.#run(stack, checkout, step, step.shoal, rows)

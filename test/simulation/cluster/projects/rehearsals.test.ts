@@ -25,17 +25,16 @@ function testSteps(title: string, hosts: string, steps: readonly [RehearsalStep,
 }
 
 const UNDONE = /rolled back.*The data is as before the deploy/s
-//TMPconst PASSED = /it started in \d.*Released the requests$/ms
-const PASSED = /Released the requests/
+const PASSED = /it started in \d.*Released the requests$/ms
 
 testSteps('a release goes live, fails on the copy, or is undone with its data', 'm1', [
   [{ rehearse: 'good' }, PASSED],
-//TMP  [{ rehearse: 'rows' }, /service \S+_migrate: .*has failed on a copy of the data/s],
+  [{ rehearse: 'rows' }, /service \S+_migrate: .*has failed on a copy of the data/s],
   [{ rehearse: 'production' }, /its check of store.internal\/health has failed: status 500.*The data is as before/s],
   [{ rehearse: 'slow' }, PASSED],
   [{ rehearse: 'slow', meanwhile: { phase: 'services', afterMs: 20_000, shoal: 'stack cancel store' } }, UNDONE],
   [{ rehearse: 'good', meanwhile: { phase: 'stop', shoal: 'stack cancel store' } }, /was cancelled/],
-//TMP  [{ rehearse: 'good', meanwhile: { phase: 'rehearse', afterMs: 3000, shoal: 'deploy --rehearse' } }, /was superseded/],
+  [{ rehearse: 'good', meanwhile: { phase: 'rehearse', afterMs: 3000, shoal: 'deploy --rehearse' } }, /was superseded/],
   [{ rehearse: 'good', meanwhile: { phase: 'services', shoal: 'deploy' } }, PASSED],
 ])
 
@@ -70,12 +69,18 @@ test.serial('the plan refuses what no copy can tell, and says when a failure wou
     await project.succeed('deploy')
     t.regex(await refusal({ mounts: ['/srv/web:/data'] }), /not rehearsed: .*\/srv\/web/)
     const environment = { DATABASE_URL: 'postgres://app:hunter2@pg.example.com/app' }
-    t.regex(await refusal({ more: { environment } }), /not rehearsed: DATABASE_URL of shop_web names the database host pg.example.com,/)
-    t.regex((await project.run('deploy --rehearse --no-rollback')).stderr, /omit --no-rollback/)
+    t.regex(
+      await refusal({ more: { environment } }),
+      /not rehearsed: DATABASE_URL of shop_web names the database host pg.example.com,/,
+    )
+    t.regex((await project.run('deploy --rehearse --no-rollback')).stderr, /leave out --no-rollback/)
 
     write({ port: 8080 })
     const { id } = sim.containers('shop_db')[0]!
-    t.regex(await project.succeed('deploy --rehearse'), /rolls back only the services, since shop_web publishes port 8080/)
+    t.regex(
+      await project.succeed('deploy --rehearse'),
+      /rolls back only the services, since shop_web publishes port 8080/,
+    )
     t.is(sim.containers('shop_db')[0]!.id, id)
   }),
 )
@@ -87,18 +92,28 @@ test.serial('no other writer of the data runs between the restore point and the 
     const labels = { 'shoal.schedule': '* * * * *' }
     const write = (tag: string): void => {
       const services: Project['services'] = {
-        db: { mounts: ['db:/db'], tag },
+        db: { mounts: ['db:/db', './site:/site:ro'], secret: true, tag },
         mail: { kind: 'scheduled job', more: { deploy: { labels } } },
       }
-      project.write({ 'compose.yaml': composeFile({ name: 'shop', services }) })
+      project.write({
+        'compose.yaml': composeFile({ name: 'shop', services }),
+        'site/index.html': tag,
+        'token.txt': tag,
+      })
     }
-    sim.programs.push(({ service, files }) => (service === 'shop_db' && files.read('/VERSION') === '2' ? { startMs: 70_000 } : undefined))
+    sim.programs.push(({ service, files }) =>
+      service === 'shop_db' && files.read('/VERSION') === '2' ? { startMs: 70_000 } : undefined,
+    )
     write('1')
     await project.succeed('protect --size 512M')
     await project.succeed('deploy')
     await project.succeed('service create -d --name report --mount src=shop_db,dst=/db registry.example.com/app:1')
     project.start('service run shop_db sleep 1d')
-    await sim.until('all writers run', () => sim.containers('shop_db').length + sim.containers('report').length === 3, 60_000)
+    await sim.until(
+      'all writers run',
+      () => sim.containers('shop_db').length + sim.containers('report').length === 3,
+      60_000,
+    )
 
     write('2')
     const command = project.start('deploy --rehearse')
@@ -106,10 +121,23 @@ test.serial('no other writer of the data runs between the restore point and the 
     await sim.until('the point is taken', isClosed, 300_000)
     const started: string[] = []
     sim.containerStarted.on(({ service }) => void (isClosed() && started.push(service)))
-    t.deepEqual(sim.containers().filter(({ service }) => !service.includes('rehearsal')).map(({ image }) => image).filter((image) => !image.includes(':2')), [])
-    t.regex((await project.run('run -d -v shop_db:/db registry.example.com/app:1')).stderr, /a rehearsed deploy is updating volume/)
+    t.deepEqual(
+      sim
+        .containers()
+        .filter(({ service }) => !service.includes('rehearsal'))
+        .map(({ image }) => image)
+        .filter((image) => !image.includes(':2')),
+      [],
+    )
+    t.regex(
+      (await project.run('run -d -v shop_db:/db registry.example.com/app:1')).stderr,
+      /a rehearsed deploy is updating volume/,
+    )
     t.is((await command.ended).status, 0)
-    t.deepEqual(started.filter((service) => service !== 'shop_db'), [])
+    t.deepEqual(
+      started.filter((service) => service !== 'shop_db'),
+      [],
+    )
     await sim.until('the other service runs again', () => sim.containers('report').length === 1, 60_000)
   }),
 )

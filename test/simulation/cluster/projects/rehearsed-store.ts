@@ -120,7 +120,12 @@ export class RehearsedStore {
     const load = sim.clock.every(1000, () => this.#write())
     const stopWatching = sim.onCommit(({ events }) => {
       for (const e of events)
-        if (e.kind === 'volume' && volumeName(e.object) === `${STORE}_data.group` && e.old && e.old.copyId !== e.object.copyId)
+        if (
+          e.kind === 'volume' &&
+          volumeName(e.object) === `${STORE}_data.group` &&
+          e.old &&
+          e.old.copyId !== e.object.copyId
+        )
           this.#failedOverMs = sim.clock.now()
     })
     try {
@@ -154,10 +159,14 @@ export class RehearsedStore {
   }
 
   #outage(): Violation | undefined {
-    const closed = [...this.sim.state(Gateways).openDomains].find(([host, names]) => host.name.startsWith('m') && !names.has(DOMAIN))
+    const closed = [...this.sim.state(Gateways).openDomains].find(
+      ([host, names]) => host.name.startsWith('m') && !names.has(DOMAIN),
+    )
     if (closed) return new Violation('rehearsal', `the gateway on ${closed[0].name} still holds the requests`, STORE)
     const stopped = ['db', 'web'].find((service) => this.sim.containers(`${STORE}_${service}`).length !== 1)
-    return stopped === undefined ? undefined : new Violation('running', `${STORE}_${stopped} has no running task`, STORE)
+    return stopped === undefined
+      ? undefined
+      : new Violation('running', `${STORE}_${stopped} has no running task`, STORE)
   }
 
   #dataError(): string {
@@ -167,13 +176,17 @@ export class RehearsedStore {
     const endMs = this.#failedOverMs
     for (const [row, atMs] of this.#rows) {
       if (files.read(`/db/${row}`) !== null) continue
-      if (endMs === null || atMs > endMs || atMs < endMs - 2 * FAILOVER_LOSS_MS) return `the acknowledged ${row} is lost`
+      if (endMs === null || atMs > endMs || atMs < endMs - 2 * FAILOVER_LOSS_MS)
+        return `the acknowledged ${row} is lost`
       this.#rows.delete(row)
     }
     return this.#mismatch
   }
 
-  #resultError({ status, output, isDisturbed }: Command, { before, version }: Record<'before' | 'version', string>): string {
+  #resultError(
+    { status, output, isDisturbed }: Command,
+    { before, version }: Record<'before' | 'version', string>,
+  ): string {
     const isGood = /good|slow/.test(version)
     const isLive = this.#version === version
     if (!isLive && this.#version !== before) return `version ${this.#version} runs after ${before} and ${version}`
@@ -183,7 +196,11 @@ export class RehearsedStore {
     if (isLive && /The data is as before|Production was not changed/.test(output)) return `version ${version} is live`
     if (status === 0 && !isLive) return `version ${version} is not live after its success`
     if (isDisturbed) return ''
-    const verdict = isGood ? /it started in \d/ : version.endsWith('rows') ? /has failed on a copy/ : /The data is as before/
+    const verdict = isGood
+      ? /it started in \d/
+      : version.endsWith('rows')
+        ? /has failed on a copy/
+        : /The data is as before/
     return verdict.test(output) && isGood === (status === 0) ? '' : `version ${version} has the wrong verdict`
   }
 }

@@ -78,7 +78,9 @@ export class Terminal {
       else act(meanwhile)
     }
     const act = (meanwhile: Disturbance): void => {
-      const home = meanwhile.homeOffSeconds && this.sim.host(this.sim.view().byName('volume', `${checkout.project.name}_data.group`)?.home)
+      const home =
+        meanwhile.homeOffSeconds &&
+        this.sim.host(this.sim.view().byName('volume', `${checkout.project.name}_data.group`)?.home)
       if (home) this.#concurrent.push(home.powerOff(meanwhile.homeOffSeconds! * 1000))
       if (meanwhile.signal) running[meanwhile.signal === 'INT' ? 'interrupt' : 'kill']()
       if (meanwhile.fault) this.beginFault(meanwhile.fault)
@@ -88,8 +90,10 @@ export class Terminal {
       this.sim
         .view()
         .list('deployment')
-        .some(({ stack, project }) => stack === checkout.project.name &&
-          project?.phases.some(({ name, state }) => name === meanwhile?.phase && state === PhaseState.PHASE_RUNNING),
+        .some(
+          ({ stack, project }) =>
+            stack === checkout.project.name &&
+            project?.phases.some(({ name, state }) => name === meanwhile?.phase && state === PhaseState.PHASE_RUNNING),
         )
     const running: RunningCommand = this.start(line, checkout, options, () => {
       if (++requests === meanwhile?.request || (meanwhile?.phase && isInPhase())) disturb()

@@ -76,7 +76,9 @@ export const slowStarts: Workload = {
     {
       name: 'slow-start',
       end(sim, fail) {
-        for (const { task, service, listensFromMs } of PROJECT_NAMES.flatMap((stack) => sim.containers(`${stack}_web`))) {
+        for (const { task, service, listensFromMs } of PROJECT_NAMES.flatMap((stack) =>
+          sim.containers(`${stack}_web`),
+        )) {
           const stored = sim.view().get('task', task.id)
           if (
             listensFromMs < sim.time.now - 10_000 &&

@@ -22,7 +22,9 @@ export const COPY_ACTIONS: readonly Action[] = [
     name: 'change a copy',
     weight: (team) => withCopy.has(team) && 1,
     run: (team) =>
-      team.succeeds(pick(team.rng, ['deploy --data copy -p', 'stack rollback']) + ` ${copyName(team.name)}`, { as: undefined }),
+      team.succeeds(pick(team.rng, ['deploy --data copy -p', 'stack rollback']) + ` ${copyName(team.name)}`, {
+        as: undefined,
+      }),
   },
   {
     name: 'remove a copy',

@@ -9,7 +9,12 @@ import { type Action, drawFault, type Team } from './team.js'
 
 const PHASES = ['rehearse', 'stop', 'services', 'services', 'check', 'release', 'restore']
 const KINDS = ['good', 'rows', 'production', 'slow'] as const
-const COMMANDS = [`stack cancel ${STORE}`, 'deploy --rehearse', `service restart ${STORE}_db`, `volume move ${STORE}_data.group m2`]
+const COMMANDS = [
+  `stack cancel ${STORE}`,
+  'deploy --rehearse',
+  `service restart ${STORE}_db`,
+  `volume move ${STORE}_data.group m2`,
+]
 
 function drawDisturbance({ rng }: Team): Disturbance {
   const when = { phase: pick(rng, PHASES), afterMs: pick(rng, [0, intBetween(rng, 1, 4000)]) }
@@ -28,17 +33,26 @@ async function rehearse(team: Team, kind: RehearsalStep['rehearse'], given?: Dis
 export const REHEARSAL_ACTIONS: readonly Action[] = [
   { name: 'rehearse a good release', weight: () => 0.4, run: (team) => rehearse(team, 'good') },
   { name: 'rehearse a release that fails on real rows', weight: () => 0.3, run: (team) => rehearse(team, 'rows') },
-  { name: 'rehearse a release that fails in production', weight: () => 0.5, run: (team) => rehearse(team, 'production') },
+  {
+    name: 'rehearse a release that fails in production',
+    weight: () => 0.5,
+    run: (team) => rehearse(team, 'production'),
+  },
   { name: 'rehearse a slow migration', weight: () => 0.3, run: (team) => rehearse(team, 'slow') },
   {
     name: 'deploy during a rehearsal',
     weight: () => 0.4,
-    run: (team) => rehearse(team, pick(team.rng, KINDS), { phase: pick(team.rng, PHASES.slice(0, 5)), shoal: pick(team.rng, COMMANDS.slice(0, 2)) }),
+    run: (team) =>
+      rehearse(team, pick(team.rng, KINDS), {
+        phase: pick(team.rng, PHASES.slice(0, 5)),
+        shoal: pick(team.rng, COMMANDS.slice(0, 2)),
+      }),
   },
   {
     name: 'rehearse the project',
     weight: (team) => (team.hasPoints ? 1.5 : 0.1),
     // These writes would bypass the gateway.
-    run: async (team) => edit(team).then(async () => (await deploy(team, '--rehearse', { writes: undefined }))?.status === 0),
+    run: async (team) =>
+      edit(team).then(async () => (await deploy(team, '--rehearse', { writes: undefined }))?.status === 0),
   },
 ]

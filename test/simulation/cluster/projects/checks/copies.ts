@@ -22,14 +22,20 @@ export const isAboutCopy = (line: string): boolean => / copy-[a-z-]+( |$)/.test(
 export function remainsOf(sim: Simulation, stack: string): string[] {
   const view = sim.view()
   const objects = (['service', 'network', 'secret', 'config', 'volume'] as const).flatMap((kind) =>
-    view.list(kind).flatMap(({ spec }) => (spec?.annotations?.labels[STACK_LABEL] === stack ? `${kind} ${spec.annotations.name}` : [])),
+    view
+      .list(kind)
+      .flatMap(({ spec }) =>
+        spec?.annotations?.labels[STACK_LABEL] === stack ? `${kind} ${spec.annotations.name}` : [],
+      ),
   )
-  const onNodes = view.list('node').flatMap(({ description }) => [
-    ...(description?.volumes ?? []).flatMap(({ name }) => (name.startsWith(`${stack}_`) ? `a copy of ${name}` : [])),
-    ...(description?.restorePoints ?? [])
-      .flatMap(({ points }) => points)
-      .flatMap(({ reason }) => (reason === RestorePointReason.POINT_FOR_COPY ? 'a restore point' : [])),
-  ])
+  const onNodes = view
+    .list('node')
+    .flatMap(({ description }) => [
+      ...(description?.volumes ?? []).flatMap(({ name }) => (name.startsWith(`${stack}_`) ? `a copy of ${name}` : [])),
+      ...(description?.restorePoints ?? [])
+        .flatMap(({ points }) => points)
+        .flatMap(({ reason }) => (reason === RestorePointReason.POINT_FOR_COPY ? 'a restore point' : [])),
+    ])
   return [
     ...objects,
     ...onNodes,
@@ -46,21 +52,35 @@ export interface CopyCommand {
 }
 
 /** Checks the copy once all operations have ended. The ordinary checks of production show that this is untouched. */
-export async function checkCopy(sim: Simulation, stack: StackModel, run: CopyCommand, problems: () => Promise<string>): Promise<void> {
+export async function checkCopy(
+  sim: Simulation,
+  stack: StackModel,
+  run: CopyCommand,
+  problems: () => Promise<string>,
+): Promise<void> {
   const { line, status, output, isDisturbed } = run.command
   const name = copyName(stack.name)
   const fail = (text: string): Violation => new Violation('copy', `after shoal ${line}, ${text}`, stack.name)
-  if (/TypeError|Cannot read prop|is not a function|undefined|\[object /.test(output) || (!isDisturbed && /failed to copy|not removed yet/.test(output)))
+  if (
+    /TypeError|Cannot read prop|is not a function|undefined|\[object /.test(output) ||
+    (!isDisturbed && /failed to copy|not removed yet/.test(output))
+  )
     throw fail(`it has failed without a cause: ${lastLines(output)}`)
-  const services = sim.view().list('service').filter((s) => s.spec?.annotations?.labels[STACK_LABEL] === name && !s.pendingDelete)
+  const services = sim
+    .view()
+    .list('service')
+    .filter((s) => s.spec?.annotations?.labels[STACK_LABEL] === name && !s.pendingDelete)
   for (const { spec } of services) {
     const isSealed = spec!.task!.networks.every(({ target }) => {
       const network = sim.view().get('network', target)?.spec
       return network?.internal && network.annotations?.labels[STACK_LABEL] === name
     })
     const isOwn = spec!.task!.container!.mounts.every(({ source }) => /^(stack\.shoal\/)?copy-|^$/.test(source))
-    const asks = /"shoal\.(domain|backup|standby|failover|restore-points|schedule|address-job|dump)/.test(JSON.stringify(spec))
-    if (!isSealed || !isOwn || asks || spec!.endpoint?.ports.length) throw fail(`${spec!.annotations!.name} is not sealed`)
+    const asks = /"shoal\.(domain|backup|standby|failover|restore-points|schedule|address-job|dump)/.test(
+      JSON.stringify(spec),
+    )
+    if (!isSealed || !isOwn || asks || spec!.endpoint?.ports.length)
+      throw fail(`${spec!.annotations!.name} is not sealed`)
   }
   if (status === 0 && line.includes('--copy-of')) for (const text of wrongRows(sim, stack, run)) throw fail(text)
   if (services.length > 0 && !(status === 0 && line.startsWith('stack rm'))) return
@@ -68,7 +88,8 @@ export async function checkCopy(sim: Simulation, stack: StackModel, run: CopyCom
     const [left] = remainsOf(sim, name)
     const isNoticed = left && !(status === 0 && line.startsWith('stack rm')) && (await problems()).includes(name)
     // A deploy that was killed before its request leaves what any deploy has created until then.
-    const isOrdinary = isDisturbed && !sim.view().get('projectRecord', name) && /^(network|secret|config)/.test(left ?? '')
+    const isOrdinary =
+      isDisturbed && !sim.view().get('projectRecord', name) && /^(network|secret|config)/.test(left ?? '')
     return !left || isNoticed || isOrdinary ? undefined : fail(`${left} is left`)
   })
 }
@@ -82,7 +103,13 @@ function* wrongRows(sim: Simulation, stack: StackModel, { command, before, rows 
       for (const { source, target, isReadOnly } of mountsOf(service, definition)) {
         const isData = target.startsWith('/data/') && !isReadOnly && !isAbsolute(source) && !source.includes(':')
         const isWritten = deployed.some((mount) => mount.source === source && !mount.isReadOnly)
-        if (!isData || !isWritten || !stack.isCertain || command.output.includes('starts empty, since no restore point')) continue
+        if (
+          !isData ||
+          !isWritten ||
+          !stack.isCertain ||
+          command.output.includes('starts empty, since no restore point')
+        )
+          continue
         const listed = files.list(target).filter((file) => file.startsWith(ROW))
         const known = (path: string): boolean => stack.data.or(before).texts(path).some(Boolean)
         const unknown = listed.find((file) => !known(`${source}/${file}`))
