@@ -69,13 +69,17 @@ export class ApplicationLab {
   async run(...sections: string[]): Promise<void> {
     for (const section of sections) {
       assert.equal(this.#remaining[0]?.section, section)
-      while (this.#remaining[0]?.section === section) {
-        const block = this.#remaining.shift()!
-        const text = this.replacements.reduce((all, [from, to]) => all.replaceAll(from, to), block.text)
-        const { faults } = await this.manual.runBlocks([{ ...block, text }], this.manual.home)
-        if (faults.length > 0) throw new Error(faults.join('\n'))
-      }
+      while (this.#remaining[0]?.section === section) await this.runNext(section)
     }
+  }
+
+  /** Runs the next block, which must be of this section. */
+  async runNext(section: string): Promise<void> {
+    const block = this.#remaining.shift()
+    assert.equal(block?.section, section)
+    const text = this.replacements.reduce((all, [from, to]) => all.replaceAll(from, to), block.text)
+    const { faults } = await this.manual.runBlocks([{ ...block, text }], this.manual.home)
+    if (faults.length > 0) throw new Error(faults.join('\n'))
   }
 
   /** The output of a command that has to succeed. */

@@ -1,13 +1,14 @@
 // Runs docs/manual/ci.md. m1 and m2 are managers; m3 is the CI system's machine, outside the cluster.
-import { writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { parse } from 'yaml'
+import { shellWord } from '../../src/common/shell-word.js'
 import { until } from '../integration/support.js'
 import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
 import { ApplicationLab } from './application-lab.js'
 
 const SUBNET = '10.107.1'
-const JOB = 'DB_PASSWORD=hush bash deploy.sh'
 const CI = 'shoal --context prod'
 const ORDERS = '/var/lib/postgresql/data/orders'
 const SHORT_MONITOR = 'deploy: { update_config: { monitor: 1s }, rollback_config: { monitor: 1s } }'
@@ -28,18 +29,42 @@ test.before(async () => {
   // Nothing listens at the first name, so every command of the job has to find a manager.
   await app.shell('m1', `shoal access enable --name ${SUBNET}.254; shoal backup target add main ${home}/backups`)
   writeFileSync(join(home, '.dockerignore'), '*\n!migrate\n')
-  app.replacements.push(
-    ['echo "$SHOAL_CONTEXT"', 'cat ci.base64'],
-    ['bash deploy.sh', JOB],
-    [/^ {2}(web|db):\n(?= {4}image)/gm, `$&    ${SHORT_MONITOR}\n`],
-  )
+  app.replacements.push([/^ {2}(web|db):\n(?= {4}image)/gm, `$&    ${SHORT_MONITOR}\n`])
+  await app.shell('m3', 'git init --quiet')
 })
 test.after.always(() => app?.manual.down())
 
-function commit(version: string, instruction = ''): void {
+/** Returns the commit's ID. */
+function commit(version: string, instruction = ''): Promise<string> {
   const { home } = app.manual
   writeFileSync(join(home, 'migrate'), `#!/bin/sh\necho migrated to ${version}\n`, { mode: 0o755 })
   writeFileSync(join(home, 'Dockerfile'), `FROM nginx:1.28\nCOPY migrate /app/\n${instruction}\n`)
+  const author = '-c user.name=ci -c user.email=ci@example.com'
+  return app.shell('m3', `git add migrate Dockerfile; git ${author} commit --quiet -m ${version}; git rev-parse HEAD`)
+}
+
+interface Job {
+  readonly env: Record<string, string>
+  readonly steps: readonly { readonly run?: string; readonly env?: Record<string, string> }[]
+}
+
+/** Runs the steps of the page's workflow as a runner does, until one fails. */
+function runWorkflow(runId: number, stack = 'shop'): Promise<{ status: number; output: string }> {
+  const { home } = app.manual
+  const values: Record<string, string> = {
+    'github.run_id': String(runId),
+    'github.run_attempt': '1',
+    'secrets.SHOAL_CONTEXT': readFileSync(join(home, 'ci.base64'), 'utf8'),
+    'secrets.DB_PASSWORD': 'hush',
+  }
+  const text = readFileSync(join(home, 'deploy.yml'), 'utf8').replace(/\$\{\{ (\S+) \}\}/g, (_, name) => values[name]!)
+  const job: Job = parse(text).jobs.deploy
+  const runner = { COMPOSE_PROJECT_NAME: stack, RUNNER_TEMP: mkdtempSync(join(home, 'runner-')) }
+  const commands = job.steps.flatMap(({ run, env }) => {
+    const variables = Object.entries({ ...job.env, ...env, ...runner }).map(([name, value]) => `${name}=${value}`)
+    return run ? ['env', ...variables, 'bash', '-eo', 'pipefail', '-c', run].map(shellWord).join(' ') : []
+  })
+  return attempt(commands.join('\n'))
 }
 
 const ci = (command: string): Promise<string> => app.shell('m3', `${CI} --log-level error ${command}`)
@@ -48,21 +73,26 @@ const onManagers = (command: string): Promise<string[]> => Promise.all(['m1', 'm
 
 test('a deployer builds, sends, backs up, migrates and deploys, and a broken release is rolled back', async (t) => {
   t.timeout(900_000)
-  commit('v1')
+  const firstCommit = await commit('v1')
   await app.run("Create the job's user", 'Write the job')
+  const first = await runWorkflow(1)
+  t.is(first.status, 0, first.output)
+  await app.shell('m3', 'shoal context import prod ci.dockercontext')
+  t.regex(await ci('stack history --commit shop'), new RegExp(`COMMIT.* ${firstCommit.slice(0, 12)} `, 's'))
+  t.notRegex(await ci('stack history shop'), /COMMIT/)
   t.regex(await ci('service logs shop_migrate'), /migrated to v1/)
   await ci(`exec shop_db.1 sh -c 'echo 42 >${ORDERS}'`)
 
-  commit('v2', 'CMD ["/app/missing"]')
-  const broken = await attempt(`${JOB} shop v2`)
+  await commit('v2', 'CMD ["/app/missing"]')
+  const broken = await runWorkflow(2)
   t.is(broken.status, 1, broken.output)
-  t.regex(broken.output, /shop_db: Saved backup/)
+  t.regex(broken.output, /shop_data.group: Saved backup/)
   t.regex(await ci('service logs shop_migrate'), /migrated to v2/)
   t.regex(
     await ci("service ps -f desired-state=running --format '{{.Image}} {{.CurrentState}}' shop_web"),
-    /^stack\.shoal\/shop\/web:v1\S* Running[^\n]*$/,
+    /^stack\.shoal\/shop\/web:1-1\S* Running[^\n]*$/,
   )
-  for (const tags of await onManagers("shoal images --format '{{.Tag}}' stack.shoal/shop/web")) t.regex(tags, /v2/)
+  for (const tags of await onManagers("shoal images --format '{{.Tag}}' stack.shoal/shop/web")) t.regex(tags, /2-1/)
 
   await ci(`exec shop_db.1 rm ${ORDERS}`)
   await app.run('Cancel a deploy', 'Undo a migration')
@@ -75,7 +105,12 @@ test('a deployer builds, sends, backs up, migrates and deploys, and a broken rel
   t.deepEqual(await onManagers('shoal images -q stack.shoal/bank/web'), ['', ''])
   await ci(`login -u ci -p hush ${app.manual.lab.plan.registry}`)
 
-  commit('v1')
+  await commit('v1')
+  await app.runNext('A stack for each pull request')
+  await app.shell('m3', 'echo "# edited" >>migrate')
+  const preview = await runWorkflow(3, 'pr-17')
+  t.is(preview.status, 0, preview.output)
+  t.regex(await ci('stack history --format {{.Commit}} pr-17'), /^\w{40}-dirty$/)
   await app.run('A stack for each pull request')
   t.is((await onManagers('shoal volume ls -q')).join(''), 'shop_db')
   await ci('stack rm --volumes shop')

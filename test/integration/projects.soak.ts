@@ -1,8 +1,8 @@
 // npm run soak -- projects [NAME...]: deploys the Compose projects of the reference data four times each, with stand-in
-// programs, and compares every mount with what it would contain on one host. One project may be refused; none may be wrong.
+// programs, and compares every mount with what it would contain on one host. Then each gets a standby, and the forecast has
+// to promise that it survives any host. One project may be refused; none may be wrong.
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pack } from 'tar-stream'
@@ -25,9 +25,10 @@ const names = process.argv.length > 2 ? process.argv.slice(2) : [...filesByProje
 for (const name of names)
   assert.ok(filesByProject.has(name), `no project ${name}: use ${[...filesByProject.keys()].join(', ')}`)
 
-const l = await lab('projects', '10.92.184', 1, 2, [], SHOALD, undefined, true)
+const l = await lab('projects', '10.92.184', 3, 0, [], SHOALD, undefined, true)
 const m1 = l.host('m1')
-const scratch = mkdtempSync(join(tmpdir(), 'shoal-projects-'))
+// A path in /tmp would count as the system's.
+const scratch = mkdtempSync('/var/tmp/shoal-projects-')
 
 /** Runs a command in a project's directory. */
 function shoal(name: string, args: readonly string[], release = 1): Promise<Result> {
@@ -115,7 +116,18 @@ async function soak(name: string, images: { image: string; databaseImage: string
   output(await deploy(2))
   const replaced = await check('a new release', { withJobs: true })
   assert.ok(!replaced.some((root) => before.includes(root)), 'a new release has kept a task')
-  return `works: ${services.length + jobs.size} services, ${mounts.length} mounts`
+
+  const protect = async (...settings: string[]): Promise<string> =>
+    output(await shoal(name, ['protect', ...flags, '-f', 'stand-ins.yaml', ...settings]))
+  const imports = [...first.stdout.matchAll(/"shoal protect --import (\S+)"/g)].map(([, path]) => path!)
+  const outermost = new Set(imports.filter((path) => !imports.some((other) => path.startsWith(`${other}/`))))
+  await protect('--standby', '--size', '512M', ...[...outermost].flatMap((path) => ['--import', path]))
+  const forecast = output(await deploy(2)).match(/^If .* fails: .*(\n {2}.*)*/gm) ?? []
+  await check('the standby')
+  assert.ok(forecast.length > 0, 'the deploy has printed no forecast')
+  const obstacles = forecast.filter((lines) => !/ fails: stack \S+ (keeps serving|returns after)/.test(lines))
+  const summary = `${services.length + jobs.size} services, ${mounts.length} mounts, ${outermost.size} imports`
+  return obstacles.length > 0 ? `FAILED: ${summary}\n${obstacles.join('\n')}` : `works: ${summary}`
 }
 
 /** Pushes an image with only busybox, which fills no volume. The manager has to read it from the registry. */
@@ -141,7 +153,7 @@ try {
   for (const name of names) {
     results.push(await soak(name, { image, databaseImage }).catch((error: Error) => `FAILED: ${error.message}`))
     console.log(`${name.padEnd(10)} ${results.at(-1)}`)
-    await shoal(name, ['stack', 'rm', name])
+    await shoal(name, ['stack', 'rm', '--volumes', name])
     await until('its ports are free', 300, async () => (await call<object[]>(m1.socket, 'GET', '/tasks')).length === 0)
   }
   const count = (result: string): number => results.filter((line) => line.startsWith(result)).length

@@ -1,5 +1,7 @@
 // An override file that replaces a project's programs, and leaves its networks, ports, order and restart policies alone.
+import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { isSystemPath } from '../../../src/common/rules/mount-paths.js'
 import type { Project, Service } from '../../../src/compose/index.js'
 import type { ModelMount } from './one-host-model.js'
 
@@ -35,7 +37,7 @@ export function standIns({ services }: Pick<Project, 'services'>, options: Stand
   const lines = Object.entries(services).map(([name, service]) => {
     const isDatabase = DATABASE.test(service.image ?? '')
     const volumes = (service.volumes ?? []).map((mount) => {
-      if (mount.type !== 'bind' || mount.source!.startsWith(options.client)) return mount
+      if (mount.type !== 'bind' || mount.source!.startsWith(options.client) || isSharedWithMachine(mount)) return mount
       return { ...mount, source: mount.source!.endsWith('.sock') ? LAB_SOCKET : join(options.system, mount.source!) }
     })
     const own = modelMounts(name, isDatabase ? [...volumes, { type: 'volume', target: IMAGE_VOLUME }] : volumes)
@@ -68,9 +70,13 @@ export function standIns({ services }: Pick<Project, 'services'>, options: Stand
   return { override: ['services:', ...lines.flat(), ''].join('\n'), mounts, jobs }
 }
 
+/** Whether the mount is of a path such as /etc/localtime, which tasks can only read. */
+const isSharedWithMachine = ({ type, source = '', read_only }: NonNullable<Service['volumes']>[number]): boolean =>
+  type === 'bind' && read_only === true && isSystemPath(source) && !source.endsWith('.sock') && existsSync(source)
+
 const modelMounts = (service: string, volumes: NonNullable<Service['volumes']>): ModelMount[] =>
   volumes
-    .filter(({ type, source }) => type !== 'tmpfs' && source !== LAB_SOCKET)
+    .filter((mount) => mount.type !== 'tmpfs' && mount.source !== LAB_SOCKET && !isSharedWithMachine(mount))
     .map(({ source, target, read_only }) => ({
       service,
       source: source?.replace(/\/$/, '') || encodeURIComponent(`${service}:${target}`),

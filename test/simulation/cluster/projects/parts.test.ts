@@ -1,5 +1,4 @@
 // `shoal deploy SERVICE...` and `--no-start`, with the real command.
-import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import { Checkout } from '../operator/checkout.js'
@@ -70,22 +69,11 @@ testOn('m1', 'a deploy of some services leaves the others, and a later one sees 
   for (const path of ['/site/a', '/own/a', '/app/a']) t.is(task(sim, 'worker').files.read(path), '2')
 })
 
-testOn('m1', 'a failed deploy of one service rolls back no other, and the history has the commit', async (t, sim) => {
+testOn('m1', 'a failed deploy of one service rolls back no other', async (t, sim) => {
   const project = new Checkout(sim, 'shop', compose({ web: {}, worker: {} }))
-  const git = (...args: string[]): string =>
-    execFileSync('git', ['-c', 'user.name=ci', '-c', 'user.email=ci@example.com', ...args], { cwd: project.directory })
-      .toString()
-      .trim()
-  git('init', '--quiet')
-  git('add', '.')
-  git('commit', '--quiet', '--message', 'first')
   await project.succeed('deploy')
   project.write(compose({ web: {}, worker: { tag: 'no-shell' } }))
   t.is((await project.run('deploy --no-rollback')).status, 1)
-  const commit = git('rev-parse', 'HEAD')
-  t.is(await project.succeed('stack history --format {{.Commit}} shop'), `${commit}\n${commit}-dirty\n`)
-  t.regex(await project.succeed('stack history --commit shop'), new RegExp(`COMMIT.* ${commit.slice(0, 12)} `, 's'))
-  t.notRegex(await project.succeed('stack history shop'), /COMMIT/)
 
   const { spec } = stored(sim, 'worker')!
   project.write(compose({ web: { tag: 'no-shell' }, worker: {} }))
@@ -112,7 +100,7 @@ testOn('m1 m2 m3', '--no-start creates stopped services, and the next deploy sta
     sim
       .view()
       .list('task')
-      .map(({ serviceAnnotations }) => serviceAnnotations?.name),
+      .flatMap(({ serviceAnnotations }) => serviceAnnotations?.name ?? []),
     [],
   )
   t.deepEqual(JSON.parse(await project.succeed('status --json')).Problems, [])
