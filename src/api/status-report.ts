@@ -10,6 +10,7 @@ import {
   diskProblems,
   fileSystemProblems,
   incidentsOf,
+  listImageUpdates,
   listProtection,
   missingAddressProblem,
   type Problem,
@@ -41,6 +42,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
   const own = status.isCurrent
     ? []
     : [...hostAddressProblems(m), ...hostDiskProblems(m, () => problems[0]?.sinceMs ?? m.clock.now())]
+  const ImageUpdates = (status.store ? listImageUpdates(status.store.view) : []).filter((u) => names.has(u.Service))
   const RunningTasks: Record<string, number> = {}
   for (const { tasksByNode } of services)
     for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count
@@ -51,6 +53,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     Nodes: status.nodes.map(nodeJson),
     Services: services.map((s) => serviceJson(s.service, s.status)),
     RunningTasks,
+    ...(ImageUpdates.length > 0 && { ImageUpdates }),
     ...(stack &&
       ({
         Volumes: volumes.map(

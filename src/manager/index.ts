@@ -70,6 +70,7 @@ export {
 } from './stack-policy/index.js'
 export * from './store/index.js'
 export type { TimelineFilter } from './timeline/index.js'
+export { listImageUpdates } from './updates/tags.js'
 export type { ReportedFormerCopy } from './volume-model/former-copies.js'
 export { type ClusterVolume, listVolumes } from './volume-model/listing.js'
 export { lacksWantedVersion, revisionVersions } from './volume-model/sources.js'

@@ -562,6 +562,7 @@ class SwarmManager implements Manager {
         clock,
         logger: this.#logger.child({ component: 'history' }),
       }),
+      status: () => monitoring.status.current(),
       tailOf: (task, lines, signal) => broker.tailOf(task, lines, signal),
       connectToNode: nodeProxy.connect,
       permitImage: nodeProxy.permitImage,
@@ -585,7 +586,7 @@ class SwarmManager implements Manager {
     })
     const forwarding = new ForwardingControl(link, local)
     const authority = new CertificateAuthority(store, clock, external)
-    const monitoring = new MonitoringComponents({
+    const monitoring: MonitoringComponents = new MonitoringComponents({
       ...shared,
       raft,
       logger: this.#logger,

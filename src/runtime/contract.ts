@@ -178,6 +178,8 @@ export interface ImageService {
     reference: string,
     options: { readonly auth?: RegistryAuth; readonly signal?: AbortSignal },
   ): Promise<RemoteImage>
+  /** The digest that a registry has under a tag. Registries do not count this as a pull. */
+  remoteDigest(reference: string, options: Pick<PullOptions, 'auth' | 'signal'>): Promise<string>
   /** What a pull would bring. Nothing is stored. */
   describe(reference: string, options: Pick<PullOptions, 'platform' | 'auth' | 'signal'>): Promise<DescribedImage>
   /**

@@ -290,6 +290,7 @@ const FOR_ADMINS: readonly string[] = [
   'GET /shoal/node/volume-files/:name/archive',
   'HEAD /shoal/node/volume-files/:name/archive',
   'GET /shoal/node/volume-files/:name/files',
+  'GET /shoal/node/tag-digest/:name',
   'GET /shoal/node/host-path',
   'GET /shoal/node/host-path/archive',
   'GET /shoal/node/volume-sources/:name',

@@ -364,6 +364,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/node/packages/:digest',
   'GET /shoal/node/raft',
   'GET /shoal/node/stats',
+  'GET /shoal/node/tag-digest/:name',
   'GET /shoal/node/volume-copies',
   'HEAD /shoal/node/volume-files/:name/archive',
   'GET /shoal/node/volume-sources/:name',

@@ -41,6 +41,12 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
     }
   })
 
+  app.get<{ Params: { name: string } }>('/shoal/node/tag-digest/:name', async (request) => {
+    const reference = text(request.query as Query, 'reference')
+    const auth = await stackLogin(m, request, reference)
+    return { Digest: await m.engine.images.remoteDigest(reference, { auth, signal: clientGone(request) }) }
+  })
+
   app.get<{ Params: { name: string } }>('/shoal/stacks/:name/image', async (request) => {
     const reference = text(request.query as Query, 'reference')
     const auth = await stackLogin(m, request, reference)

@@ -32,6 +32,7 @@ import { type Definition, loadDefinition } from './definition.js'
 import { copyData, followPhases, phasePrinter, submitAndFollow } from './follow.js'
 import { printForecast } from './forecast.js'
 import { pinnedNodes } from './host-paths.js'
+import { changedImageLines, projectUpdates } from './image-updates.js'
 import { abortOnInterrupt } from './interrupt.js'
 import { declaredNames, fetchProjectRecord, manifestOf } from './manifest.js'
 import { mountLine } from './mount-lines.js'
@@ -68,6 +69,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   const { name } = definition.project
+  projectUpdates(definition.project)
   print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 
@@ -103,6 +105,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     ...mounts.classified.mounts.map((mount) => mountLine(mount, described)),
     ...planLines(plan),
     ...translation.lines,
+    ...changedImageLines(planned.plan, run.images.built),
   )
   if (progress.style === 'quiet' && !flags.dryRun) for (const line of removalLines(plan)) run.warn(line)
   else print(...removalLines(plan))

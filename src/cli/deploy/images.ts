@@ -8,6 +8,7 @@ import { swarmServiceName } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { inBuildOrder } from '../compose/images.js'
 import type { StackDeploy } from '../stack/deploy.js'
+import { projectUpdates } from './image-updates.js'
 import { ProjectBuilds } from './project-builds.js'
 
 /**
@@ -51,15 +52,15 @@ async function needsBuild({ images, flags }: StackDeploy, p: Project, name: stri
   return found ? Boolean(found.isBuilt) && stackOfImage(image) === null : !image.includes('@')
 }
 
-/** With `missing` and `never`, a deployed service does not follow its tag in the registry. */
+/** With `missing`, `never` or the setting `updates`, a deployed service does not follow its tag in the registry. */
 async function applyPullPolicy(run: StackDeploy, p: Project, name: string, { services }: Existing): Promise<void> {
   const { api, images, flags } = run
   const { image = '', pull_policy: policy } = p.services[name]!
-  if ((policy !== 'missing' && policy !== 'never') || images.lookupOf(image)?.isBuilt) return
+  if ((policy !== 'missing' && policy !== 'never' && !projectUpdates(p)) || images.lookupOf(image)?.isBuilt) return
   if (Object.values(p.services).some((s) => s.build && s.image === image)) return
   const serviceName = swarmServiceName(p, name)
   if (services.some(({ Spec }) => Spec.Name === serviceName && Spec.Labels[STACK.image] === image)) {
-    if (!flags.requiresDigests) images.keepsImage.add(serviceName)
+    if (!flags.requiresDigests || (flags.pull && policy === 'never')) images.keepsImage.add(serviceName)
   } else if (policy === 'never' && !images.lookupOf(image)?.isCached && !(await findImage(api, image))) {
     const why = `the manager does not have ${image}: build, load or pull it there first`
     throw new Exit(1, p.withLocation(['services', name, 'pull_policy'], why))

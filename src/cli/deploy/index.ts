@@ -36,6 +36,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     .option('--no-start', 'create new services stopped, until the next deploy, and run no job')
     .option('--open', 'let a copy reach the outside, until its next --copy-of')
     .option('--point <id>', 'with --copy-of: take the data of this restore point')
+    .option('--pull', 'follow the tags of images, also with the setting "updates" or "pull_policy: missing"')
     .option('--rehearse', 'first run the new revision on a copy of the data, and undo a failed update with its data')
     .option(
       '--replace <path>',
@@ -58,6 +59,8 @@ export function registerDeploy(parent: Command, cli: Cli): void {
           1,
           `a deploy of only ${services.join(', ')} removes no other service: leave out --prune or the names`,
         )
+      if (flags.pull && flags.resolveImage !== 'always')
+        throw new Exit(1, `--pull resolves all tags: leave out --resolve-image ${flags.resolveImage}`)
       checkCopyFlags({ ...flags, services })
       checkRehearsalFlags({ ...flags, services })
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
@@ -66,7 +69,12 @@ export function registerDeploy(parent: Command, cli: Cli): void {
         await context.keepResolvedDirectory()
         await deployProject(
           context,
-          { ...flags, services, rollbackOnFailure: flags.rollback && !flags.copyOf },
+          {
+            ...flags,
+            ...(flags.pull && { requiresDigests: true }),
+            services,
+            rollbackOnFailure: flags.rollback && !flags.copyOf,
+          },
           progress,
         )
       } finally {

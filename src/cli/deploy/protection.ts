@@ -1,5 +1,6 @@
 // The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
 
+import { MIN_AGE_KEY, UPDATES_KEY } from '../../common/rules/image-updates.js'
 import { LABELS } from '../../common/rules/label-table.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
 import { volumeSizeBytes } from '../../common/rules/volume-size.js'
@@ -24,9 +25,9 @@ export function protectionLabels(project: Project): Labels {
   const mistake = (path: readonly string[], text: string): Exit => new Exit(1, project.withLocation(path, text))
   const settings = project.extensions[extension] ?? {}
   if (!isMapping(settings)) throw mistake([extension], `must be a mapping with the key ${key}`)
-  const unknown = Object.keys(settings).find((other) => ![key, FOLLOW_PATHS, IMPORT_PATHS].includes(other))
-  if (unknown !== undefined)
-    throw mistake([extension, unknown], `unknown key: use ${key}, ${FOLLOW_PATHS} or ${IMPORT_PATHS}`)
+  const keys = [key, FOLLOW_PATHS, IMPORT_PATHS, UPDATES_KEY, MIN_AGE_KEY]
+  const unknown = Object.keys(settings).find((other) => !keys.includes(other))
+  if (unknown !== undefined) throw mistake([extension, unknown], `unknown key: use ${keys.join(', ')}`)
   const given = settings[key] ?? {}
   if (!isMapping(given)) throw mistake(VOLUME_LABELS_PATH, 'must be a mapping, such as { shoal.size: 10G }')
   const entries = Object.entries(given).map(([name, value]) => {

@@ -34,7 +34,7 @@ export async function buildAndTranslate(
   const own = selectServices(declared, names, false)
   const { lines: imageLines, builtImages } = await prepareImages(run, own, existing, record?.Manifest.Images)
   await images.resolveAll(checked, existing.services)
-  if (flags.requiresDigests) images.requireResolved(checked)
+  if (flags.requiresDigests) images.requireResolved(checked, flags.pull ? '--pull' : undefined)
   const imageVolumes = await inheritedVolumes(run, selectServices(declared, names), volumesFromSources(declared))
   const { project, lines } = translateProject(input, { ...swarm, imageVolumes })
   return { project, lines: [...imageLines, ...lines], builtImages }

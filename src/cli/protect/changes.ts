@@ -24,6 +24,8 @@ export interface ProtectFlags {
   readonly dump?: readonly string[]
   readonly follow?: readonly string[]
   readonly import?: readonly string[]
+  readonly updates?: string
+  readonly minAge?: string
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
   readonly size?: string
@@ -36,7 +38,7 @@ export interface ProtectFlags {
 export const KEEP_LABEL = `${BACKUP_LABEL}.keep`
 export const TIME_ZONE_LABEL = `${BACKUP_LABEL}.timezone`
 
-const SCHEDULES = new Map([
+export const SCHEDULES = new Map([
   ['hourly', '0 * * * *'],
   ['daily', '0 3 * * *'],
   ['weekly', '0 3 * * 0'],

@@ -19,6 +19,7 @@ export function registerProtect(parent: Command, cli: Cli): void {
       'leave unhealthy tasks of a service running, as Compose does (default)',
       collect,
     )
+    .option('--min-age <duration>', 'update only to images that have been known for this long (default: 3d)')
     .option(
       '--replace-unhealthy <service>',
       'replace the tasks of a service when they fail their health check',
@@ -34,6 +35,10 @@ export function registerProtect(parent: Command, cli: Cli): void {
     .option(
       '--standby-max-interval <duration>',
       'under heavy writes, lengthen the interval of snapshots up to this, or "none"',
+    )
+    .option(
+      '--updates <schedule>',
+      'keep the images: "notify" of newer ones, update on a schedule as for --backup, or "none"',
     )
     .action((flags: ProtectFlags & ProjectFlags) =>
       protectProject(new Context(cli, () => ({ ...flags, ansi: 'auto', progress: 'auto' })), flags),

@@ -30,6 +30,7 @@ import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
 import { type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
+import { updateChanges } from './updates.js'
 
 /** Updates the project's compose.shoal.yaml, and says what the swarm still lacks. */
 export async function protectProject(context: Context, flags: ProtectFlags): Promise<void> {
@@ -52,10 +53,12 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     prompt?.close(),
   )
   const holds = changedHolds(declared, protection.routes, flags.hold)
+  const updates = updateChanges(classified.project, protection.labels, flags)
   const summary = [
     ...summaryLines(classified, { ...protection, holds }),
     ...paths.lines,
     ...dumps.lines,
+    ...updates.lines,
     ...health.lines,
   ]
   const missing = await missingPrerequisites(api, classified.project, protection)
@@ -66,7 +69,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...holdEdits(declared, holds),
     ...health.edits,
     ...dumps.edits,
-    ...inOwnExtension(declared, before, [...volumeEdits(declared, protection), ...paths.edits]),
+    ...inOwnExtension(declared, before, [...volumeEdits(declared, protection), ...paths.edits, ...updates.edits]),
   ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
@@ -92,8 +95,9 @@ const hasSettings = ({
   restorePoints,
   ...flags
 }: ProtectFlags): boolean =>
-  [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined) ||
-  Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
+  [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints, flags.updates, flags.minAge].some(
+    (value) => value !== undefined,
+  ) || Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

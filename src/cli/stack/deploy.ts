@@ -45,6 +45,7 @@ export interface DeployFlags {
   readonly requiresDigests?: boolean
   /** Only of `shoal deploy`. */
   readonly rehearse?: boolean
+  readonly pull?: boolean
   readonly rollbackOnFailure?: boolean
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean

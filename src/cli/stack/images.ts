@@ -142,14 +142,14 @@ export class ImageResolver {
   }
 
   /** @throws Exit if the lookup of an image has failed */
-  requireResolved(p: Project): void {
+  requireResolved(p: Project, flag = '--resolve-image always'): void {
     const services = Object.values(p.services)
     const built = new Set(services.flatMap((s) => (s.build ? s.image! : [])))
     const errors = [...new Set(services.map((s) => s.image!))].flatMap((image) => {
       const failure = this.#failure(image, built.has(image))
       return failure ? `failed to resolve the digest of ${plain(image)}: ${failure}` : []
     })
-    const remedy = 'Nothing was deployed; try again, or omit --resolve-image always'
+    const remedy = `Nothing was deployed; try again, or omit ${flag}`
     if (errors.length > 0) throw new Exit(1, [...errors, remedy].join('\n'))
   }
 

@@ -1,5 +1,7 @@
+import type { ImageUpdateJson } from '../../common/api/status.js'
 import { humanDuration } from '../../common/duration.js'
 import { printable } from '../../common/printable.js'
+import { shortDigest } from '../../common/rules/image-updates.js'
 import {
   groupIntoIncidents,
   type IncidentItem,
@@ -58,6 +60,12 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
     Protection: printable(`${Protection.Condition}: ${Protection.Reason}`),
     hasProblem: Problems.some(({ Subject }) => Subject.Type === 'volume' && Subject.Name === Name),
   }))
+  const images = (report.ImageUpdates ?? []).map((update) => ({
+    Service: update.Service,
+    Image: printable(update.Image),
+    Newer: newerImageText(update, Date.parse(report.Time)),
+    hasProblem: false,
+  }))
   const incidents = groupIntoIncidents(Problems.map(memberOf))
   const problems = incidents.map((incident) => incidentText(incident, Date.parse(report.Time), showAll))
   return [
@@ -70,12 +78,24 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
     ),
     table(services, { Service: 'SERVICE', Running: 'RUNNING', State: 'STATE' }, showAll),
     table(volumes, { Volume: 'VOLUME', Protection: 'PROTECTION' }, showAll),
+    table(images, { Service: 'SERVICE', Image: 'IMAGE', Newer: 'NEWER IMAGE' }, showAll),
     problems.length > 0
       ? `Problems:\n${cut(problems, showAll).join('\n')}${more(problems, showAll)}\n`
       : 'No problems found.\n',
   ]
     .filter(Boolean)
     .join('\n')
+}
+
+function newerImageText({ Newer, Error: error }: ImageUpdateJson, nowMs: number): string {
+  const age = Newer && humanDuration(nowMs - Date.parse(Newer.FirstSeen)).toLowerCase()
+  return [
+    Newer && `${printable(shortDigest(Newer.Digest))}, first seen ${age} ago`,
+    Newer?.Skipped && 'deployed only with --pull',
+    error && `the last check has failed: ${printable(error, 200)}`,
+  ]
+    .filter(Boolean)
+    .join('; ')
 }
 
 function summary({ Name, Swarm, Containers, Nodes, Services, RunningTasks }: StatusReport, stack: string): string {

@@ -15,10 +15,23 @@ export interface StatusJson {
   readonly Services: readonly ServiceJson[]
   /** Only for a stack: its groups, and its other volumes that have a home. */
   readonly Volumes?: readonly StatusVolumeJson[]
+  /** Only if a project with the setting `updates` has any. */
+  readonly ImageUpdates?: readonly ImageUpdateJson[]
   /** By node id. */
   readonly RunningTasks: Readonly<Record<string, number>>
   /** Only on a host without a swarm. */
   readonly Containers?: { readonly Running: number; readonly Total: number }
+}
+
+/** A service whose tag has a newer image, or cannot be checked. */
+export interface ImageUpdateJson {
+  readonly Service: string
+  readonly Image: string
+  readonly Digest: string
+  /** `Skipped`: no scheduled update deploys it. */
+  readonly Newer: { readonly Digest: string; readonly FirstSeen: string; readonly Skipped: boolean } | null
+  /** Of the last check. */
+  readonly Error: string
 }
 
 export interface StatusVolumeJson extends Required<Pick<ClusterVolumeJson, 'Name' | 'Members'>> {

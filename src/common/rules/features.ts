@@ -105,6 +105,7 @@ const SINCE_0_6_0 = [
   'source-parts',
   'project-copies',
   'rehearsals',
+  'image-updates',
   'source-reports',
   'group-dumps',
   'constant-hostnames',

@@ -348,6 +348,31 @@ const DEFINITIONS = {
     meaning: 'An update or a rollback has failed',
     remedy: 'Correct the service, or run `shoal service rollback --stable SERVICE`',
   },
+  image_available: {
+    subjects: ['stack'],
+    severity: 'warning',
+    isPast: true,
+    meaning: 'The tag of an image of a project with [`updates: notify`](updates.md) has moved. It is one message',
+    remedy: 'In the project, run `shoal deploy --pull --rehearse`',
+    onlyIn: 'alerts',
+  },
+  image_updated: {
+    subjects: ['stack'],
+    severity: 'warning',
+    isPast: true,
+    meaning: 'A [scheduled update](updates.md#scheduled-updates) has succeeded. It is one message',
+    remedy: 'None is needed. `shoal stack history STACK` shows the change',
+    onlyIn: 'alerts',
+  },
+  image_update_failed: {
+    subjects: ['stack'],
+    severity: 'warning',
+    isPast: true,
+    meaning:
+      'A [scheduled update](updates.md#scheduled-updates) has failed or was skipped, or the checks of a tag have failed for a day. It is one message',
+    remedy: 'The message has the cause. `shoal timeline --logs --stack STACK` has the logs of failed tasks',
+    onlyIn: 'alerts',
+  },
   deploy_removed: {
     subjects: ['stack'],
     severity: 'warning',

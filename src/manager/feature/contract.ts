@@ -22,7 +22,7 @@ import type { Logger } from '../../common/log.js'
 import type { SegmentStore } from '../history/index.js'
 import type { LeaderCallModules } from '../leader/index.js'
 import type { DnsSolver, Probe } from '../objects/index.js'
-import type { ProblemRule } from '../problems/contract.js'
+import type { ClusterStatus, ProblemRule } from '../problems/contract.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
 /** Everything that a feature adds to a manager. */
@@ -100,6 +100,8 @@ export interface ApiModules extends LeaderCallModules {
   readonly selfId: () => string
   /** Resolves when this replica has everything that was committed before the call. */
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>
+  /** The cluster's status, from this manager's replica. */
+  readonly status: () => ClusterStatus
   /** This manager's copy of the last week. */
   readonly history: SegmentStore
   /** On the leader: the last lines of a task, from its node. @throws unavailable if that has no session */

@@ -130,7 +130,10 @@ export class RehearsalAttempt {
         checkCopyTarget(tx, request)
         updateCopy(tx, request.stack, { source, ownerDeploymentId: id })
       })
-      await deploy({ ...request, options: DeploymentOptions.create({ timeoutMs: options?.timeoutMs ?? null }) })
+      await deploy(
+        { ...request, options: DeploymentOptions.create({ timeoutMs: options?.timeoutMs ?? null }) },
+        store.view(),
+      )
       return ''
     } catch (caught) {
       if (this.signal.aborted || isKind(caught, 'unavailable') || isKind(caught, 'internal')) throw caught

@@ -62,8 +62,8 @@ const PHASE_STEPS: Partial<Record<PhaseName, (context: PhaseContext) => PhaseSte
 }
 
 export interface ProjectModules extends DeploymentModules, ImageModules {
-  /** Starts a deployment of the leader's own. */
-  readonly deploy: (request: DeployRequest) => Promise<unknown>
+  /** Starts a deployment of the leader's own. @throws unavailable `stackChanged` if it would undo a change since `basis` */
+  readonly deploy: (request: DeployRequest, basis: ReadView) => Promise<unknown>
 }
 
 /** Runs the phases of deployments and the takeovers, begins pending standbys, and removes obsolete records. */
@@ -262,6 +262,7 @@ export class ProjectRunner {
             change: (spec) => withDataLabels(spec, labels),
             nowMs: clock.now(),
           }),
+          view,
         )
       } catch (caught) {
         logger.debug('the standby of a project cannot begin yet', { stack, error: ShoalError.from(caught).message })

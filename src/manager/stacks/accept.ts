@@ -22,6 +22,7 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { IMAGE_UPDATES } from '../../common/rules/image-updates.js'
 import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { checkCopy, recordCopy } from '../copies/plan.js'
 import { copiesData } from '../copies/record.js'
@@ -34,6 +35,7 @@ import { updateRecord } from '../projects/record.js'
 import { checkQuotas } from '../quotas/index.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { settingsOf } from '../updates/tags.js'
 import { ServiceBatch } from './apply.js'
 import { auditedUpdate } from './audit.js'
 import type { DeploymentModules, Resource, StackWriter } from './contract.js'
@@ -179,6 +181,7 @@ export function requireFeatures(view: ReadView, writer: StackWriter, request: De
   const { services, restorePoint, project } = request
   requireManagers(view, 'deployments', 'a deployment')
   if (project) requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
+  if (project && settingsOf(project)) requireManagers(view, IMAGE_UPDATES, 'the setting updates')
   if (project?.copy) requireManagers(view, PROJECT_COPIES, 'a sealed copy')
   if (request.options?.rehearse) requireManagers(view, REHEARSALS, '--rehearse')
   if (restorePoint) requireManagers(view, 'restore-points', '--with-data')

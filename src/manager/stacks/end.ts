@@ -25,6 +25,7 @@ import { beginRestore, hasLostHome, isRestorable, requireNoCutover } from '../pr
 import { endProjectDeployment } from '../projects/phases.js'
 import { recordHostPaths } from '../projects/record.js'
 import type { Transaction } from '../store/index.js'
+import { endImageUpdate } from '../updates/result.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { requestPointsForUpdate } from './deploy-points.js'
 import { announceRollback } from './failure-alert.js'
@@ -42,7 +43,7 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
   // Its success says nothing about the updates of others, which `stack wait` then has to follow.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
   tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
-  announceRollback(tx, deployment)
+  if (!endImageUpdate(tx, deployment)) announceRollback(tx, deployment)
   return recordDeployment(tx, deployment)
 }
 

@@ -23,7 +23,7 @@ import { printable } from '../../common/printable.js'
 import type { DataRollbackJson } from '../../common/rules/restore-points.js'
 import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { beginCopyRemoval } from '../copies/record.js'
-import type { Loop } from '../feature/index.js'
+import type { ApiModules, Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
 import { type PlannerModules, preparePlan } from '../projects/planner.js'
@@ -33,6 +33,7 @@ import { leavesData } from '../projects/rehearsal-result.js'
 import { ProjectRunner } from '../projects/runner.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
+import { ImageUpdater } from '../updates/updater.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import type { DeploymentModules } from './contract.js'
 import { describeDataRollback, latestPointOf, revisionBefore } from './data-rollback.js'
@@ -43,10 +44,17 @@ import { updateWithSpecs } from './revision-specs.js'
 import { revisionsOf, specsOf } from './revisions.js'
 import { DeploymentRunner } from './runner.js'
 import { type DeploymentStatus, deploymentStatus } from './status.js'
+import { runningDeployment } from './steps.js'
+import { haveSameDefinitions } from './stored-spec.js'
 
 const DESCRIPTION_LENGTH_MAX = 100
 
-export interface HistoryModules extends LeaderCallModules, DeploymentModules, ImageModules, PlannerModules {
+export interface HistoryModules
+  extends LeaderCallModules,
+    DeploymentModules,
+    ImageModules,
+    PlannerModules,
+    Pick<ApiModules, 'status' | 'selfId'> {
   /** Resolves when this replica has everything that was committed before. */
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>
 }
@@ -89,15 +97,24 @@ export class StackHistory {
   startLoops(store: Store = this.modules.store): Loop {
     const modules = { ...this.modules, store }
     const loops = { recorder: new RevisionRecorder(modules), runner: new DeploymentRunner(modules) }
-    const deploy = async (request: DeployRequest): Promise<unknown> =>
-      loops.runner.accept(request, await preparePlan(modules, request, false))
+    const deploy = async (request: DeployRequest, basis: ReadView): Promise<unknown> => {
+      const { stack } = request
+      const specs = specsOf(basis, stack)
+      const planner = await preparePlan(modules, request, false)
+      return loops.runner.accept(request, (view, steps) => {
+        if (runningDeployment(view, stack) || !haveSameDefinitions(specs, specsOf(view, stack)))
+          throw unavailable('stackChanged', `stack ${stack} has changed meanwhile`)
+        return planner(view, steps)
+      })
+    }
+    const updater = new ImageUpdater({ ...modules, deploy })
     const projects = new ProjectRunner({ ...modules, deploy })
     this.#loops = loops
     return {
       stop: async () => {
         this.#loops = null
         loops.recorder.stop()
-        await Promise.all([projects.stop(), loops.runner.stop()])
+        await Promise.all([projects.stop(), updater.stop(), loops.runner.stop()])
       },
     }
   }

@@ -11,7 +11,7 @@ import { addLayerAliases, type KnownLayer } from './layer-aliases.js'
 import { loadImages } from './load.js'
 import { imageFor, unpackFor } from './multi-platform.js'
 import { ImageShare } from './peer-distribution.js'
-import { describeImage, pullFrom, pullImage, resolveRemote } from './pull.js'
+import { describeImage, pullFrom, pullImage, remoteDigest, resolveRemote } from './pull.js'
 import { pushImage } from './push.js'
 import { removeImage } from './remove.js'
 import { saveImages } from './save.js'
@@ -72,6 +72,10 @@ class LocalImages implements LocalImageService {
     options: Parameters<ImageService['resolveRemote']>[1],
   ): ReturnType<ImageService['resolveRemote']> {
     return resolveRemote(this.store, reference, options)
+  }
+
+  remoteDigest(reference: string, options: Parameters<ImageService['remoteDigest']>[1]): Promise<string> {
+    return remoteDigest(this.store, reference, options)
   }
 
   describe(reference: string, options: Parameters<ImageService['describe']>[1]): ReturnType<ImageService['describe']> {

@@ -360,6 +360,17 @@ export function isInRegistry(
   )
 }
 
+/** Finds the digest that a registry has under a tag. Registries do not count that as a pull. */
+export function remoteDigest(
+  store: ImageStore,
+  reference: string,
+  o: Pick<PullOptions, 'auth' | 'signal'>,
+): Promise<string> {
+  return queryRegistry(store, reference, o, (repository, ref, signal) =>
+    repository.digestOf(ref.digest ?? ref.tag!, signal),
+  )
+}
+
 /** Finds the digest and the platforms that a registry has under a name. */
 export function resolveRemote(
   store: ImageStore,

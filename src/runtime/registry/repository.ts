@@ -65,6 +65,14 @@ export class Repository {
     }, signal)
   }
 
+  /** The digest that a tag has now. It takes a GET only if the answer to HEAD lacks the digest. */
+  async digestOf(tag: string, signal?: AbortSignal): Promise<Digest> {
+    const response = await this.#askManifest('HEAD', tag, [200], signal)
+    await response.body.dump()
+    const digest = headerOf(response, 'docker-content-digest')
+    return digest && isDigest(digest) ? (digest as Digest) : (await this.manifest(tag, signal)).descriptor.digest
+  }
+
   /** Whether the registry has a manifest under a tag or digest. Registries do not count this as a pull. */
   async hasManifest(reference: string, signal?: AbortSignal): Promise<boolean> {
     const response = await this.#askManifest('HEAD', reference, [200, 404], signal)

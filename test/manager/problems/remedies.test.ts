@@ -17,10 +17,17 @@ import { commitProblems, quorumProblems, swarmProblems } from '../../../src/mana
 import { removalProblem } from '../../../src/manager/projects/phases.js'
 import { rollbackProblem } from '../../../src/manager/stacks/failure-alert.js'
 import { createStore, type Kind, type Transaction } from '../../../src/manager/store/index.js'
+import {
+  availableProblem,
+  notUpdatedProblem,
+  uncheckedProblem,
+  updatedProblem,
+} from '../../../src/manager/updates/messages.js'
 import { checkCommand } from '../../docs/command-line.js'
 import { FakeClock } from '../support/fake-clock.js'
 import * as s from '../support/state.js'
 
+const IMAGE_UPDATE = { stack: 'shop', images: [{ image: 'db:1', digest: 'sha256:0' }], sinceMs: 0 }
 const { NOW, all, down, job, minutesAgo, mount, reports, service, serviceFields, task } = s
 const { PressureKind: Pressure, TaskState, UpdateState } = proto
 const DAY = 86_400_000
@@ -387,6 +394,15 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     s.labelled('db', { 'shoal.size': '1G', 'shoal.restore-points': '1d' }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
   ),
+  image_available: { problems: () => [availableProblem(IMAGE_UPDATE)] },
+  image_updated: { problems: () => [updatedProblem(IMAGE_UPDATE)] },
+  image_update_failed: {
+    problems: () => [
+      notUpdatedProblem(IMAGE_UPDATE, 'it has failed', true),
+      notUpdatedProblem(IMAGE_UPDATE, 'a service is stopped'),
+      uncheckedProblem(IMAGE_UPDATE, 'db:1', 'denied'),
+    ],
+  },
   deploy_removed: {
     problems: () => [
       removalProblem(proto.Deployment.create({ stack: 'shop' }), [{ ID: '', Kind: 'backup', Message: 'the backups' }]),

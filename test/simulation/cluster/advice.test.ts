@@ -140,13 +140,12 @@ scenario('a deploy that is stuck is alerted after ten minutes', ['m1'], async (t
   t.deepEqual(await followRemedy(forge, 'tasks_missing'), ['service explain forge_server'])
 })
 
-scenario("a project's remedies convert and grow its data", ['m1'], async (t, sim, forge) => {
+scenario("a detached deploy converts a project's data, and a remedy grows it", ['m1'], async (t, sim, forge) => {
   await forge.succeed('deploy')
   await forge.succeed('protect --size 1g')
   await forge.succeed('deploy --detach')
   await sim.clock.sleep(5 * MINUTE)
-  t.regex(chatMessages(sim).join(), /data of forge \(\.\/gitea\) has no size limit/)
-  t.deepEqual(await followRemedy(forge, 'volume_size_mismatch'), ['deploy'])
+  t.deepEqual(chatMessages(sim), [])
   t.deepEqual(await reportedProblems(forge), [])
 
   sim.state(Snapshots).usage.set(GROUP, 90)

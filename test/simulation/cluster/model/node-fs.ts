@@ -139,7 +139,11 @@ function functionsOn(files: FileSystem, open: Map<number, OpenFile>, hooks: File
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, { type, name: base }]) =>
         options.withFileTypes
-          ? Reflect.construct(fs.Dirent, [base, DIRENT_TYPES[type], dirname(join(path, name))])
+          ? Reflect.construct(fs.Dirent, [
+              encoded(Buffer.from(base), options, 'utf8'),
+              DIRENT_TYPES[type],
+              dirname(join(path, name)),
+            ])
           : encoded(Buffer.from(name), options, 'utf8'),
       )
   }

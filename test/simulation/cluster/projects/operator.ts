@@ -67,7 +67,7 @@ export class Operator {
     if ('remedy' in step) return this.#remedy(step)
     if ('rehearse' in step) {
       const command = await this.#store.rehearse(step)
-      if (command.isDisturbed) await this.#checkAfterFault(command.beganMs)
+      if (command !== false && command.isDisturbed) await this.#checkAfterFault(command.beganMs)
       return command
     }
     if ('write' in step) {

@@ -79,7 +79,7 @@ testOn('m1', 'a failed deploy of one service rolls back no other', async (t, sim
   project.write(compose({ web: { tag: 'no-shell' }, worker: {} }))
   t.regex((await project.run('deploy web')).stderr, /failed and was rolled back/)
   t.deepEqual(stored(sim, 'worker')!.spec, spec)
-  t.regex(await project.succeed('stack history --format {{.Outcome}} shop'), /^succeeded\nfailed\n(pending|failed)\n$/)
+  t.regex(await project.succeed('stack history --format {{.Outcome}} shop'), /^succeeded\nfailed\n$/)
 })
 
 testOn('m1 m2 m3', '--no-start creates stopped services, and the next deploy starts them in order', async (t, sim) => {
@@ -107,7 +107,7 @@ testOn('m1 m2 m3', '--no-start creates stopped services, and the next deploy sta
   t.regex(await project.succeed(`volume files -q ${/volume (shop_data-\w+)/.exec(created)![1]}`), /seed/)
 
   await project.succeed('service stop shop_mail')
-  t.regex((await project.run('deploy')).stderr, /failed and was rolled back/)
+  t.regex((await project.run('deploy --wait-timeout 60')).stderr, /failed and was rolled back/)
   await sim.until('the services have stopped again', () => running(sim).length === 0, 60_000)
   project.write({ '.env': 'VERSION=1' })
   t.regex(await project.succeed('deploy'), /^Start shop_db(,| and) shop_web, which --no-start/m)

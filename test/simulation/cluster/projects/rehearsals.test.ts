@@ -15,7 +15,6 @@ function testSteps(title: string, hosts: string, steps: readonly [RehearsalStep,
       for (const [step, expected] of steps) {
         const command = await perform(step)
         if (typeof command === 'boolean') return t.fail()
-        if (process.env.SHOW) console.log(JSON.stringify(step), command.output)
         t.regex(command.output, expected)
         t.is(command.isDisturbed, step.meanwhile !== undefined)
       }
@@ -32,6 +31,8 @@ testSteps('a release goes live, fails on the copy, or is undone with its data', 
   [{ rehearse: 'rows' }, /service \S+_migrate: .*has failed on a copy of the data/s],
   [{ rehearse: 'production' }, /its check of store.internal\/health has failed: status 500.*The data is as before/s],
   [{ rehearse: 'slow' }, PASSED],
+  [{ rehearse: 'production', isScheduled: true }, UNDONE],
+  [{ rehearse: 'good', isScheduled: true }, /Converged/],
   [{ rehearse: 'slow', meanwhile: { phase: 'services', afterMs: 20_000, shoal: 'stack cancel store' } }, UNDONE],
   [{ rehearse: 'good', meanwhile: { phase: 'stop', shoal: 'stack cancel store' } }, /was cancelled/],
   [{ rehearse: 'good', meanwhile: { phase: 'rehearse', afterMs: 3000, shoal: 'deploy --rehearse' } }, /was superseded/],

@@ -1,11 +1,14 @@
 // An application with a schema, a migration and clients, and what `deploy --rehearse` promises for it (docs/reference/rehearsals.md).
+import type { StatusJson } from '../../../../src/common/api/status.js'
+import { runningDeployment } from '../../../../src/manager/stacks/steps.js'
 import { volumeName } from '../../../../src/manager/volume-model/lookup.js'
+import type { Digest } from '../../../../src/runtime/index.js'
 import type { Behaviour, Container } from '../model/container.js'
 import { Gateways } from '../model/gateway-holds.js'
 import type { Simulation } from '../simulation.js'
 import { Checkout } from './checkout.js'
 import { eventually, RECOVERY_MS, settle } from './checks/settle.js'
-import { versionOf } from './containers.js'
+import { versionOf as variableOf } from './containers.js'
 import type { Project } from './project.js'
 import type { RehearsalStep } from './steps.js'
 import { type Command, lastLines, type Terminal } from './terminal.js'
@@ -14,7 +17,12 @@ import { Violation } from './violation.js'
 
 export const STORE = 'store'
 const DOMAIN = 'store.internal'
+const IMAGE = 'registry.example.com/store:latest'
+/** Command lines are split at spaces. */
+const EVERY_MINUTE = '*\t*\t*\t*\t*'
 const SCHEMA = '/db/schema'
+/** By then a turn of the schedule has begun, in ms. */
+const TURN_MS = 100_000
 /** It outlasts the hold. */
 const SLOW_MIGRATION_MS = 100_000
 /** The bound that `shoal protect --standby` states, in ms. */
@@ -24,10 +32,16 @@ const PROJECT: Project = {
   name: STORE,
   services: {
     db: { mounts: ['db:/db'] },
-    migrate: { kind: 'job', env: true, dependsOn: 'db' },
-    web: { env: true, dependsOn: 'migrate', more: { labels: { 'shoal.domain.check': '/health' } } },
+    migrate: { kind: 'job', env: true, dependsOn: 'db', more: { image: IMAGE } },
+    web: { env: true, dependsOn: 'migrate', more: { image: IMAGE, labels: { 'shoal.domain.check': '/health' } } },
   },
 }
+
+/** The later of the releases in the container's variable and in its image. */
+const versionOf = (container: Container): string =>
+  [variableOf(container), container.files.read('/RELEASE') ?? '0']
+    .toSorted((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10))
+    .at(0)!
 
 /** A release's VERSION is NUMBER-KIND. Its migration gives the data that schema, and only it can serve that data. */
 export class RehearsedStore {
@@ -54,12 +68,16 @@ export class RehearsedStore {
     return this.sim.containers(`${stack}_db`).find((container) => !container.isFenced)
   }
 
+  #variable(): string {
+    return variableOf(this.sim.containers(`${STORE}_web`)[0]!)
+  }
+
   #behaviourOf(container: Container): Behaviour | undefined {
     const [, stack = '', service] = /^(store.*)_(migrate|web)$/.exec(container.service) ?? []
+    if (!service) return undefined
     const version = versionOf(container)
     if (stack === STORE) this.#started.add(version)
     if (service === 'web') return stack === STORE && version.endsWith('production') ? { checkStatus: 500 } : undefined
-    if (service !== 'migrate') return undefined
     const database = this.#database(stack)
     if (!database) return { runMs: 100, exitCode: 1 }
     const schema = database.files.read(SCHEMA) ?? '-1'
@@ -102,20 +120,43 @@ export class RehearsedStore {
     this.#checkout = new Checkout(`ann/${STORE}`, this.sim.laptop('ann'))
     this.#checkout.setProject(PROJECT)
     this.#checkout.write('./.env', `VERSION=${this.#version}`)
+    this.sim.registry.publish(IMAGE)
     const standby = this.sim.hosts.length > 2 ? ' --standby' : ''
-    for (const line of ['gateway enable', `protect --size 512M --domain web=${DOMAIN}:80${standby}`, 'deploy']) {
+    for (const line of [
+      'gateway enable',
+      `protect --size 512M --domain web=${DOMAIN}:80${standby} --updates ${EVERY_MINUTE} --min-age 0`,
+      'deploy',
+    ]) {
       const { status, output } = await this.#run(line)
       if (status !== 0) throw new Violation('result', `shoal ${line} has failed: ${lastLines(output)}`, STORE)
     }
     await this.sim.clock.sleep(15_000)
   }
 
+  /** Publishes a release, and follows the leader's update. Then the tag moves back. Null if the stack has skipped its turn. */
+  async #followUpdate(version: string, options: Pick<RehearsalStep, 'meanwhile'>): Promise<Command | null> {
+    const { sim } = this
+    const running = sim.view().byName('service', `${STORE}_web`)!.spec!.task!.container!.image.split('@')[1] as Digest
+    sim.registry.publish(IMAGE, { files: { '/RELEASE': version } })
+    try {
+      for (const endMs = sim.clock.now() + TURN_MS; !runningDeployment(sim.view(), STORE); await sim.clock.sleep(200)) {
+        if (sim.clock.now() < endMs) continue
+        const problems = await this.terminal.query<StatusJson>('status --json', this.#checkout!)
+        if (problems[0]?.Problems.some(({ Severity }) => Severity === 'critical')) return null
+        throw new Violation('rehearsal', `no update to version ${version} has begun`, STORE)
+      }
+      return await this.#run(`stack wait ${STORE}`, options)
+    } finally {
+      sim.registry.tag(IMAGE, running)
+    }
+  }
+
   /** Deploys a release under a writing client. @throws Violation */
-  async rehearse({ rehearse: kind, meanwhile }: RehearsalStep): Promise<Command> {
+  async rehearse({ rehearse: kind, meanwhile, isScheduled }: RehearsalStep): Promise<Command | false> {
     const { sim } = this
     if (!this.#checkout) await this.#create()
     const [before, version] = [this.#version, `${sim.next('release')}-${kind}`]
-    this.#checkout!.write('./.env', `VERSION=${version}`)
+    this.#checkout!.write('./.env', `VERSION=${isScheduled ? this.#variable() : version}`)
     this.#failedOverMs = null
     const load = sim.clock.every(1000, () => this.#write())
     const stopWatching = sim.onCommit(({ events }) => {
@@ -130,7 +171,10 @@ export class RehearsedStore {
     })
     try {
       await sim.clock.sleep(2000)
-      const command = await this.#run('deploy --rehearse', { meanwhile })
+      const command = await (isScheduled
+        ? this.#followUpdate(version, { meanwhile })
+        : this.#run('deploy --rehearse', { meanwhile }))
+      if (!command) return false
       await this.terminal.awaitConcurrent()
       await settle(sim, STORE, command.isDisturbed ? 10_000 : 0)
       await eventually(sim, RECOVERY_MS, () => this.#leftover() ?? this.#outage())
@@ -184,7 +228,7 @@ export class RehearsedStore {
   }
 
   #resultError(
-    { status, output, isDisturbed }: Command,
+    { args, status, output, isDisturbed }: Command,
     { before, version }: Record<'before' | 'version', string>,
   ): string {
     const isGood = /good|slow/.test(version)
@@ -192,12 +236,14 @@ export class RehearsedStore {
     if (!isLive && this.#version !== before) return `version ${this.#version} runs after ${before} and ${version}`
     if (!isLive && this.#served.has(version)) return `version ${version} has answered a client, and was undone`
     if (version.endsWith('rows') && this.#started.has(version)) return `version ${version} has run in production`
-    if (!isGood && (isLive || status === 0)) return `version ${version} has passed`
+    // `stack wait` may report another deploy, which has superseded the update.
+    const isSuccess = status === 0 && (args[0] === 'deploy' || !isDisturbed)
+    if (!isGood && (isLive || isSuccess)) return `version ${version} has passed`
     if (isLive && /The data is as before|Production was not changed/.test(output)) return `version ${version} is live`
-    if (status === 0 && !isLive) return `version ${version} is not live after its success`
+    if (isSuccess && !isLive) return `version ${version} is not live after its success`
     if (isDisturbed) return ''
     const verdict = isGood
-      ? /it started in \d/
+      ? /it started in \d|Converged/
       : version.endsWith('rows')
         ? /has failed on a copy/
         : /The data is as before/

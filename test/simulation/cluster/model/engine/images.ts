@@ -92,6 +92,7 @@ export function createImages(host: Host, process: Process): LocalImageService {
       const { descriptor, config } = await inRegistry(name, signal)
       return { descriptor, platforms: [{ os: config.os, architecture: config.architecture }] }
     },
+    remoteDigest: async (name, { signal }) => (await inRegistry(name, signal)).descriptor.digest,
     async describe(name, { signal }) {
       const { descriptor, config, id } = await inRegistry(name, signal)
       return { reference: `${name.split('@')[0]}@${descriptor.digest}`, manifest: descriptor, id, config }

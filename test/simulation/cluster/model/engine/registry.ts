@@ -44,6 +44,9 @@ export class Registry {
   /** The layers of the images whose pull is to fail. */
   readonly #missingLayers = new Set<Digest>()
 
+  /** While set, each request fails with it. */
+  failure: Error | null = null
+
   constructor(private readonly sim: Simulation) {}
 
   /** Whether any image has contents. */
@@ -73,6 +76,12 @@ export class Registry {
     return digest
   }
 
+  /** Gives a tag to an image that its repository has. */
+  tag(name: string, digest: Digest): void {
+    const reference = withDefaultTag(parseReference(name))
+    this.#repositories.get(repositoryOf(reference))!.set(reference.tag!, digest)
+  }
+
   /** Records that a host has given an image a name. */
   addLocalName(name: string): void {
     this.#local.add(repositoryOf(parseReference(name)))
@@ -93,6 +102,7 @@ export class Registry {
   open(host: Host, process: Process, reference: Reference): ImageSource {
     const request = async (signal?: AbortSignal): Promise<void> => {
       await process.sleep(20, signal)
+      if (this.failure) throw this.failure
       if (!this.sim.reaches(host, 'registry'))
         throw unavailable('registryUnreachable', `Get "https://${reference.domain}/v2/": connect ETIMEDOUT`)
     }

@@ -23,10 +23,19 @@ function drawDisturbance({ rng }: Team): Disturbance {
   return chance(rng, 0.3) ? { ...when, homeOffSeconds: pick(rng, [5, 45, 100]) } : { ...when, fault: drawFault(rng) }
 }
 
-async function rehearse(team: Team, kind: RehearsalStep['rehearse'], given?: Disturbance): Promise<boolean> {
+async function rehearse(
+  team: Team,
+  kind: RehearsalStep['rehearse'],
+  given?: Disturbance,
+  isScheduled = false,
+): Promise<boolean> {
   const { fault, signal, command } = team.cluster.rates
   const meanwhile = given ?? (chance(team.rng, 4 * (fault + signal + command)) ? drawDisturbance(team) : undefined)
-  const result = await team.perform({ rehearse: kind, ...(meanwhile && { meanwhile }) })
+  const result = await team.perform({
+    rehearse: kind,
+    ...(isScheduled && { isScheduled }),
+    ...(meanwhile && { meanwhile }),
+  })
   return typeof result !== 'boolean' && (!given || result.isDisturbed)
 }
 
@@ -39,6 +48,11 @@ export const REHEARSAL_ACTIONS: readonly Action[] = [
     run: (team) => rehearse(team, 'production'),
   },
   { name: 'rehearse a slow migration', weight: () => 0.3, run: (team) => rehearse(team, 'slow') },
+  {
+    name: 'update on a schedule',
+    weight: () => 0.6,
+    run: (team) => rehearse(team, pick(team.rng, KINDS), undefined, true),
+  },
   {
     name: 'deploy during a rehearsal',
     weight: () => 0.4,

@@ -1,0 +1,193 @@
+// The leader's loop that checks the tags of projects, and starts their scheduled updates (docs/internals/updates.md).
+import { type ImageUpdates, type ProjectRecord, type ServiceSpec, TrackedTag } from '#proto'
+import { parseCron } from '../../common/cron.js'
+import { isKind, newObjectId, ShoalError, type Timer } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import type { UpdateSettings } from '../../common/rules/image-updates.js'
+import { problemText } from '../../common/rules/incidents.js'
+import { announcePastProblem } from '../alerts/index.js'
+import type { ApiModules } from '../feature/index.js'
+import { equal, isDeploying, isStopped, millis, WorkLoop } from '../objects/index.js'
+import { askNode } from '../projects/nodes.js'
+import { updateRecord } from '../projects/record.js'
+import type { ProjectModules } from '../projects/runner.js'
+import { storedRequest } from '../projects/stored-request.js'
+import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { availableProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
+import { withoutTurn } from './result.js'
+import {
+  type CheckResult,
+  dueUpdates,
+  isTracked,
+  newerDigests,
+  settingsOf,
+  stateOf,
+  type TagUse,
+  tagUses,
+  withCheck,
+} from './tags.js'
+
+const MINUTE_MS = 60_000
+const HOUR_MS = 60 * MINUTE_MS
+const PASS_INTERVAL_MS = 15_000
+/** How often a project's tags are checked, and after an error. */
+const CHECK_INTERVAL_MS = 6 * HOUR_MS
+const RETRY_INTERVAL_MS = HOUR_MS
+const CHECK_TIMEOUT_MS = 30_000
+/** After this many failed checks in a row, which take about a day, the receivers are told. */
+const FAILURES_ANNOUNCED = 24
+/** How long after its time an update may still begin, as after those of other stacks. */
+const WINDOW_MS = 3 * HOUR_MS
+const ERROR_LENGTH_MAX = 300
+
+export interface UpdaterModules
+  extends Pick<ApiModules, 'store' | 'clock' | 'logger' | 'selfId' | 'connectToNode' | 'lookUpImage' | 'status'>,
+    Pick<ProjectModules, 'deploy'> {}
+
+export class ImageUpdater {
+  readonly #loop: WorkLoop
+  readonly #timer: Timer
+  readonly #abort = new AbortController()
+
+  constructor(private readonly modules: UpdaterModules) {
+    this.#loop = new WorkLoop(() => this.#pass(), modules)
+    this.#timer = modules.clock.every(PASS_INTERVAL_MS, () => this.#loop.kick())
+  }
+
+  stop(): Promise<void> {
+    this.#timer.cancel()
+    this.#abort.abort()
+    return this.#loop.stop()
+  }
+
+  async #pass(): Promise<void> {
+    for (const { id } of this.modules.store.view().list('projectRecord')) await this.#advance(id)
+  }
+
+  async #advance(stack: string): Promise<void> {
+    const { store } = this.modules
+    const view = store.view()
+    const record = view.get('projectRecord', stack)
+    if (!record || isUpdating(view, record)) return
+    const settings = settingsOf(record)
+    if (!settings) return record.updates ? this.#change(stack, () => null) : undefined
+    const [state, nowMs] = [stateOf(record), millis(store.now())]
+    if (state.schedule !== settings.schedule)
+      return this.#change(stack, (present) => ({ ...present, schedule: settings.schedule, turnMs: nowMs }))
+    const dueMs = state.schedule === '' ? Number.POSITIVE_INFINITY : nextTurnMs(state)
+    const mayBegin = dueMs <= nowMs && !view.list('projectRecord').some((other) => isUpdating(view, other))
+    // A deploy in progress may still be rolled back, so its images do not count as having run.
+    if (runningDeployment(view, stack)) return
+    const uses = tagUses(view, record)
+    if (mayBegin || isCheckDue(state, uses, nowMs)) await this.#check(stack, uses, settings)
+    if (mayBegin) await this.#takeTurn(stack, settings, nowMs - dueMs)
+  }
+
+  #change(stack: string, change: (state: ImageUpdates, tx: Transaction) => ImageUpdates | null): Promise<void> {
+    return this.modules.store.update((tx) => {
+      const record = tx.get('projectRecord', stack)
+      if (record) updateRecord(tx, stack, { updates: change(stateOf(record), tx) })
+    })
+  }
+
+  /** Asks for one tag at a time. */
+  async #check(stack: string, uses: readonly TagUse[], { schedule }: UpdateSettings): Promise<void> {
+    const results = new Map<string, CheckResult>()
+    for (const image of new Set(uses.map((use) => use.image))) results.set(image, await this.#digestOf(stack, image))
+    await this.#change(stack, (state, tx) => {
+      const nowMs = millis(tx.now)
+      const tags = [...results].map(([image, result]) => {
+        const known = state.tags.find((tag) => tag.image === image) ?? TrackedTag.create({ image })
+        const running = uses.flatMap((use) => (use.image === image ? use.digest : []))
+        return withCheck(known, result, { running, nowMs })
+      })
+      const next = { ...state, tags, checkedMs: nowMs }
+      const images = uses.flatMap((use) => {
+        const digest = newerDigests(next, use).at(-1)?.digest
+        return digest && !isTracked(state, { ...use, digest }) ? { ...use, digest } : []
+      })
+      if (schedule === '' && images.length > 0)
+        announcePastProblem(tx, availableProblem({ stack, images, sinceMs: nowMs }))
+      const failing = tags.find(({ failures }) => failures === FAILURES_ANNOUNCED)
+      if (failing) announcePastProblem(tx, uncheckedProblem({ stack, sinceMs: nowMs }, failing.image, failing.error))
+      return next
+    })
+  }
+
+  async #digestOf(stack: string, reference: string): Promise<CheckResult> {
+    const { signal } = this.#abort
+    // A registry's image of the same name may be somebody else's.
+    const found = await this.modules.lookUpImage(reference)
+    if (found.digest !== '' && !found.isPublished) return { digest: '' }
+    const path = `/shoal/node/tag-digest/${encodeURIComponent(stack)}?${new URLSearchParams({ reference })}`
+    const request = { nodeId: this.modules.selfId(), path, timeoutMs: CHECK_TIMEOUT_MS, signal }
+    return askNode<{ Digest: string }>(this.modules, request).then(
+      ({ Digest }) => ({ digest: Digest }),
+      (caught: Error) => {
+        signal.throwIfAborted()
+        return { error: printable(caught.message, ERROR_LENGTH_MAX) }
+      },
+    )
+  }
+
+  /** The turn is over only when its result is stored, so a new leader repeats one that has not begun. */
+  async #takeTurn(stack: string, settings: UpdateSettings, lateMs: number): Promise<void> {
+    const { store, clock, deploy } = this.modules
+    const view = store.view()
+    const record = view.get('projectRecord', stack)
+    if (!record?.manifest || !equal(settingsOf(record), settings)) return
+    const sinceMs = millis(store.now())
+    const images = dueUpdates(stateOf(record), tagUses(view, record), sinceMs - settings.minAgeMs)
+    const skip = (cause: string): Promise<void> =>
+      this.#change(stack, (state, tx) => {
+        if (images.length > 0) announcePastProblem(tx, notUpdatedProblem({ stack, images, sinceMs }, cause))
+        return withoutTurn(state, millis(tx.now))
+      })
+    const obstacle = images.length === 0 ? 'it has no update' : this.#obstacle(stack, lateMs)
+    if (obstacle) return skip(obstacle)
+    const id = newObjectId()
+    const change = (spec: ServiceSpec): ServiceSpec => {
+      const update = images.find(({ service }) => service === nameOf(spec))
+      if (!update) return spec
+      const container = { ...spec.task!.container!, image: `${update.image}@${update.digest}` }
+      return { ...spec, task: { ...spec.task!, container } }
+    }
+    const planned = images.map(({ image, digest }) => ({ image, digest }))
+    await this.#change(stack, (state) => ({ ...state, deploymentId: id, planned }))
+    try {
+      await deploy(
+        storedRequest(view, { id, stack, manifest: record.manifest, change, nowMs: clock.now(), rehearse: true }),
+        view,
+      )
+    } catch (caught) {
+      const { code, message } = ShoalError.from(caught)
+      if (code === 'stackChanged') return
+      if (isKind(caught, 'unavailable') || code === 'outOfSequence') throw caught
+      await skip(message)
+    }
+  }
+
+  /** Says why a stack skips its turn; "" if it does not. */
+  #obstacle(stack: string, lateMs: number): string {
+    if (lateMs > WINDOW_MS) return 'the update could not begin within 3 hours of its time'
+    const critical = this.modules.status().problems.find(({ severity }) => severity === 'critical')
+    if (critical) return `the cluster has a critical problem: ${problemText(critical)}`
+    const stopped = servicesOf(this.modules.store.view(), stack).find(isStopped)
+    return stopped ? `service ${nameOf(stopped.spec)} is stopped` : ''
+  }
+}
+
+function isUpdating(view: ReadView, { updates }: ProjectRecord): boolean {
+  const deployment = view.get('deployment', updates?.deploymentId ?? '')
+  return deployment !== null && isDeploying(deployment)
+}
+
+const nextTurnMs = ({ schedule, turnMs }: ImageUpdates): number =>
+  parseCron({ cron: schedule, timeZone: '' }).nextRun(new Date(turnMs))?.getTime() ?? Number.POSITIVE_INFINITY
+
+function isCheckDue(state: ImageUpdates, uses: readonly TagUse[], nowMs: number): boolean {
+  if (!uses.every((use) => isTracked(state, use))) return nowMs - state.checkedMs >= MINUTE_MS
+  const hasFailed = state.tags.some(({ error }) => error !== '')
+  return uses.length > 0 && nowMs - state.checkedMs >= (hasFailed ? RETRY_INTERVAL_MS : CHECK_INTERVAL_MS)
+}
