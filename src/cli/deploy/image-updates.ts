@@ -1,5 +1,5 @@
 // What x-shoal.updates means for a deploy, and the plan's lines about images that change (docs/reference/updates.md). Pure.
-import { ShoalError } from '../../common/index.js'
+import { ShoalError } from '../../common/errors.js'
 import { shortDigest, type UpdateSettings, updateSettings } from '../../common/rules/image-updates.js'
 import type { Project } from '../../compose/index.js'
 import { STACK, type StackPlan } from '../../compose/stack/index.js'
