@@ -1,11 +1,11 @@
-// The commands for restore points and sealed copies, on one host with real btrfs.
+// The commands for restore points, sealed copies and rehearsals, on one host with real btrfs.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import test from 'ava'
 import { requireBtrfs } from '../support/btrfs.js'
-import { daemonLogs, fails, inTask, succeeds } from './backup-kit.js'
-import { type LabHost, lab, swarm, webImage } from './support.js'
+import { daemonLogs, fails, inTask, shoal, succeeds } from './backup-kit.js'
+import { type LabHost, lab, swarm, until, webImage } from './support.js'
 
 let cluster: Awaited<ReturnType<typeof lab>>
 let host: LabHost
@@ -139,4 +139,38 @@ test.serial("a sealed copy has production's data, and reaches nothing that produ
 
   await run('stack rm --volumes staging')
   t.notRegex((await run('volume ls --cluster')) + (await run('network ls')), /staging/)
+})
+
+test.serial('a rehearsed release fails on the copy, is undone in production with its data, or goes live', async (t) => {
+  t.timeout(600_000)
+  const release = (script: string): string =>
+    JSON.stringify({
+      services: {
+        app: {
+          ...{ image, stop_signal: 'KILL', restart: 'always', volumes: ['db:/db'] },
+          entrypoint: ['sh', '-c', `${script}; exec busybox httpd -f -p 80 -h /db`],
+          labels: { 'shoal.domain': 'books.internal:80', 'shoal.domain.check': '/rows' },
+          deploy: { update_config: { monitor: '1s' }, rollback_config: { monitor: '1s' } },
+        },
+      },
+      volumes: { db: {} },
+      'x-shoal': { volume_labels: { 'shoal.size': '256M', 'shoal.restore-points': '1d' } },
+    })
+  const rehearse = (script: string) => shoal(host, 'deploy -f - -p books --rehearse'.split(' '), release(script))
+  await run('gateway enable')
+  await run('deploy -f - -p books', release('echo started >>/db/rows'))
+
+  const failed = await rehearse('rm /db/rows; echo no such column; exit 1')
+  t.regex(failed.stderr, /has failed on a copy of the data.*no such column/s)
+  // Only production has a default route.
+  const undone = await rehearse('busybox ip route | busybox grep default && rm /db/rows && exit 1')
+  t.regex(undone.stderr, /The data is as before the deploy/)
+  const passed = await rehearse('echo migrated >>/db/rows')
+  t.deepEqual([failed.status, undone.status, passed.status], [1, 1, 0], passed.stderr)
+  t.is(await inTask(host, 'books_app', 'cat /db/rows'), 'started\nstarted\nmigrated')
+  await until(
+    'no copy is left',
+    60,
+    async () => !/rehearsal/.test((await run('volume ls --cluster')) + (await run('network ls'))),
+  )
 })

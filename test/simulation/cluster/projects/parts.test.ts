@@ -107,20 +107,14 @@ testOn('m1 m2 m3', '--no-start creates stopped services, and the next deploy sta
   t.regex(await project.succeed(`volume files -q ${/volume (shop_data-\w+)/.exec(created)![1]}`), /seed/)
 
   await project.succeed('service stop shop_mail')
+  const started = new Set<string>()
+  sim.containerStarted.on(({ service }) => void started.add(service))
   t.regex((await project.run('deploy --wait-timeout 60')).stderr, /failed and was rolled back/)
+  t.deepEqual([...started], ['shop_db', 'shop_migrate', 'shop_web'])
   await sim.until('the services have stopped again', () => running(sim).length === 0, 60_000)
   project.write({ '.env': 'VERSION=1' })
   t.regex(await project.succeed('deploy'), /^Start shop_db(,| and) shop_web, which --no-start/m)
   t.deepEqual(running(sim), ['shop_db', 'shop_web'])
-  const [db, migrate, web] = ['db', 'migrate', 'web'].map((name) =>
-    Math.min(
-      ...sim
-        .view()
-        .tasksOfService(stored(sim, name)!.id)
-        .map(({ meta }) => Number(meta!.createdAt!.seconds)),
-    ),
-  )
-  t.true(db! <= migrate! && migrate! <= web!)
 
   const { id } = task(sim, 'web')
   project.write({ ...compose({ ...services, cache: {} }), '.env': 'VERSION=2' })
