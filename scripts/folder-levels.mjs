@@ -8,8 +8,8 @@ function folderOf(path) {
   if (rest === undefined) return name === 'manager' && !first.startsWith('contract.') ? ASSEMBLY : null
   // The helpers for objects take the store's views, and its indexes use them.
   if (name === 'manager' && first === 'objects') return 'manager/store'
-  // A project's deployment is that of a stack, with further phases.
-  return name === 'manager' && first === 'projects' ? 'manager/stacks' : `${name}/${first}`
+  // A project's deployment is that of a stack, with further phases. Copies and scheduled updates are such deployments.
+  return name === 'manager' && ['projects', 'copies', 'updates'].includes(first) ? 'manager/stacks' : `${name}/${first}`
 }
 
 const isWithinPackage = ([file, target]) => file.split('/')[1] === target.split('/')[1]

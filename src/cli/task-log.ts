@@ -56,3 +56,9 @@ function unframed(bytes: Buffer): string {
 
 /** Log lines as they are shown below a diagnosis. */
 export const quotedLog = (lines: readonly string[] = []): string[] => lines.map((line) => `    | ${line}`)
+
+/** Splits a line of a log with timestamps and details: "TIME ATTRIBUTES TEXT", where the attributes are URL-encoded pairs. */
+export function splitLogLine(line: string): { time: string; attributes: URLSearchParams; text: string } {
+  const [head = '', time = '', pairs = ''] = /^(\S*) (\S*) /.exec(line) ?? []
+  return { time, attributes: new URLSearchParams(pairs.replaceAll(',', '&')), text: line.slice(head.length) }
+}

@@ -1,7 +1,7 @@
 // The commands for restore points, sealed copies and rehearsals, on one host with real btrfs.
-import { createSocket } from 'node:dgram'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { type AddressInfo, createServer } from 'node:net'
+import { createInterface } from 'node:readline'
 import test from 'ava'
 import { requireBtrfs } from '../support/btrfs.js'
 import { daemonLogs, fails, inTask, shoal, succeeds } from './backup-kit.js'
@@ -59,26 +59,15 @@ test.serial(
 test.serial("a sealed copy has production's data, and reaches nothing that production does", async (t) => {
   t.timeout(600_000)
   const outside = `${cluster.plan.subnet}.254`
-  const heard: string[] = []
-  const tcp = createServer((socket) =>
-    socket
-      .on('error', () => {})
-      .once('data', (data) => {
-        heard.push(String(data).trim())
-        socket.end()
-      }),
-  )
-  const dns = createSocket('udp4', (query, from) => {
-    heard.push(/(udp|dns)-[a-z]+/.exec(query.toString('latin1'))?.[0] ?? '')
-    // The same message as a response with NXDOMAIN.
-    dns.send(
-      Buffer.concat([query.subarray(0, 2), Buffer.from([0x81, 0x83]), query.subarray(4)]),
-      from.port,
-      from.address,
-    )
+  const netns = `--net=/run/netns/${cluster.plan.switchNetns}`
+  const server = spawn('nsenter', [netns, process.execPath, 'build/test/integration/outside-server.js', outside], {
+    stdio: ['ignore', 'pipe', 'inherit'],
   })
-  t.teardown(() => void [tcp.close(), dns.close()])
-  await Promise.all([once(tcp.listen(0, outside), 'listening'), once(dns.bind(53, outside), 'listening')])
+  t.teardown(() => void server.kill())
+  const lines = createInterface(server.stdout)
+  const [tcpPort] = await once(lines, 'line')
+  const heard: string[] = []
+  lines.on('line', (line) => heard.push(line))
   const serve =
     'echo probe 192.0.2.1 >/dnsd.conf; busybox dnsd -c /dnsd.conf -p 5353 & exec busybox httpd -f -p 80 -h /db'
   const app = { image, entrypoint: ['sh', '-c', serve], stop_signal: 'KILL', restart: 'always', volumes: ['db:/db'] }
@@ -116,7 +105,7 @@ test.serial("a sealed copy has production's data, and reaches nothing that produ
       ...Object.entries(probes).map(
         ([name, probe]) => `(busybox timeout 10 sh -c '${probe}' >/dev/null 2>&1 && echo ${name}) &`,
       ),
-      `echo tcp-${stack} | busybox timeout 10 busybox nc ${outside} ${(tcp.address() as AddressInfo).port} >/dev/null 2>&1 &`,
+      `echo tcp-${stack} | busybox timeout 10 busybox nc ${outside} ${tcpPort} >/dev/null 2>&1 &`,
       `busybox nslookup -type=a udp-${stack}.test ${outside} >/dev/null 2>&1 &`,
       `busybox nslookup -type=a dns-${stack}.test >/dev/null 2>&1; wait`,
     ]

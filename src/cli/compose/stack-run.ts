@@ -57,7 +57,7 @@ export async function runInStack(stack: ProjectStack, request: RunRequest, progr
       await startDependencies()
       return await run(deployed.ID, deployed.Spec.TaskTemplate.ContainerSpec?.Args)
     }
-    const { prepareOneOffService, withOneOffService } = await import('../deploy/one-off-service.js')
+    const { prepareOneOffService, withOneOffService } = await import('../one-off-service.js')
     const spec = await prepareOneOffService(stack, request, progress)
     await startDependencies()
     await withOneOffService(stack, spec, (id) => run(id, spec.TaskTemplate.ContainerSpec.Args as string[] | undefined))

@@ -8,9 +8,9 @@ import type { Project } from '../../compose/index.js'
 import { mapServices } from '../../compose/translate/index.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
-import { changedRoutes } from '../protect/changes.js'
 import type { CopyFlags, DataFlags } from './contract.js'
 import { type DeployedStack, fetchDeployedStack } from './deployed-stack.js'
+import { changedRoutes } from './domain-flags.js'
 import type { CopySettings } from './sealed-project.js'
 
 /** @throws Exit for flags that do not go together */

@@ -1,7 +1,5 @@
 // Translates the flags of `shoal protect` into labels. Pure.
 import { parseCron } from '../../common/cron.js'
-import { DOMAIN_LABEL, labelEntries } from '../../common/rules/domain-labels.js'
-import { parseRoute, quoted } from '../../common/rules/domain-route.js'
 import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
 import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import {
@@ -12,8 +10,8 @@ import {
   STANDBY_LABEL,
   standbyIntervalMs,
 } from '../../common/rules/volume-standby.js'
-import type { Project, Service } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { checkFlag } from '../deploy/check-flag.js'
 import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
 
 /** What is absent stays as it is. */
@@ -48,7 +46,6 @@ const KEEP = 'last=24,daily=7,weekly=4,monthly=6'
 const STANDBY: Labels = { [STANDBY_LABEL]: '10s', [MAX_LOSS_LABEL]: '2m' }
 /** The retention of restore points, which data gets together with its size. */
 const POINT_RETENTION = '1d'
-const HTTP_PORT = 80
 
 const isNone = (text: string): boolean => text.trim().toLowerCase() === 'none'
 
@@ -108,70 +105,4 @@ function parseBackupFlag(text: string): string {
     if (parseCron({ cron, timeZone: '' }).nextRun(new Date(0)) === null) throw new Error('there is no such day')
     return cron
   })
-}
-
-/** Runs a label's parser, and reports its error as the flag's. */
-export function checkFlag<T>(flag: string, value: string, parse: () => T): T {
-  try {
-    return parse()
-  } catch (error) {
-    const cause = (error as Error).message.replace(/^(label|schedule) .*?: /, '')
-    throw new Exit(1, `invalid ${flag} ${quoted(value)}: ${cause}`)
-  }
-}
-
-/** The routes that a service has in the project's files. */
-export const routesOf = (service: Service): string[] =>
-  labelEntries(service.deploy?.labels?.[DOMAIN_LABEL] ?? service.labels?.[DOMAIN_LABEL] ?? '')
-
-/** Returns the routes of each service that has or had any. The flags for a service replace its routes. */
-export function changedRoutes(project: Project, flags: readonly string[]): Map<string, string[]> {
-  const services = new Map(Object.entries({ ...project.disabled, ...project.services }))
-  const given = new Map<string, string[]>()
-  for (const flag of flags)
-    checkFlag('--domain', flag, () => {
-      const [name = '', text = ''] = flag.split(/=(.*)/s)
-      if (labelEntries(text).length === 0)
-        throw new Error('give SERVICE=NAME[:PORT], such as web=shop.example.com:3000')
-      const service = services.get(name)
-      if (!service) throw new Error(`no such service: the project has ${[...services.keys()].sort().join(', ')}`)
-      const routes = isNone(text) ? [] : labelEntries(text).map((entry) => normalRoute(entry, service))
-      given.set(name, [...new Set([...(given.get(name) ?? []), ...routes])])
-    })
-  const current = [...services].map(([name, service]) => [name, routesOf(service)] as const)
-  const all = new Map([...current.filter(([, routes]) => routes.length > 0), ...given])
-  requireUniqueRoutes([...all].filter(([name]) => given.has(name) || name in project.services))
-  return all
-}
-
-function requireUniqueRoutes(services: readonly (readonly [string, readonly string[]])[]): void {
-  const owners = new Map<string, string>()
-  for (const [service, routes] of services)
-    for (const address of routes.map((route) => route.replace(/:\d+$/, ''))) {
-      const owner = owners.get(address)
-      if (owner === service) throw new Exit(1, `${address} is given twice for ${service}: choose one port`)
-      if (owner)
-        throw new Exit(
-          1,
-          `${address} cannot go to both ${owner} and ${service}: add a path to one, or use --domain ${owner}=none`,
-        )
-      owners.set(address, service)
-    }
-}
-
-/** The TCP ports on which the file says that a service listens. */
-export function containerPorts({ ports = [], expose = [] }: Service): number[] {
-  const published = ports.filter(({ protocol = 'tcp' }) => protocol === 'tcp').map(({ target }) => Number(target))
-  const exposed = expose.map((entry) => Number(String(entry).replace(/\/tcp$/, '')))
-  return [...new Set([...published, ...exposed])].filter(Boolean)
-}
-
-/** Returns a route with its port, which by default is the service's only one. */
-function normalRoute(text: string, service: Service): string {
-  const { name, path, port } = parseRoute(text)
-  const ports = containerPorts(service)
-  if (text.includes(':') || ports.length === 0 || ports.includes(HTTP_PORT)) return `${name}${path}:${port}`
-  if (ports.length > 1)
-    throw new Error(`the service has the ports ${ports.join(', ')}: add the one for HTTP, as in ${text}:${ports[0]}`)
-  return `${name}${path}:${ports[0]}`
 }

@@ -2,8 +2,8 @@
 import { DUMP_LABEL, dumpCommandOf, parseCommand } from '../../common/rules/dumps.js'
 import type { Project } from '../../compose/index.js'
 import { isOneShot } from '../../compose/stack/index.js'
+import { checkFlag } from '../deploy/check-flag.js'
 import { isProjectData } from '../deploy/data-group.js'
-import { checkFlag } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 
 /** The edits of the file, and a line of the summary for each dump. */

@@ -2,8 +2,8 @@
 import { checkHoldValue, HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { checkFlag } from '../deploy/check-flag.js'
 import { holdOf } from '../deploy/start-first.js'
-import { checkFlag } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 import type { Protection } from './summary.js'
 

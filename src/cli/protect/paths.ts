@@ -2,6 +2,7 @@
 import { resolve } from 'node:path'
 import { isWithin } from '../../common/rules/mount-paths.js'
 import type { Project } from '../../compose/index.js'
+import { checkFlag } from '../deploy/check-flag.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import {
   EXTENSION,
@@ -12,7 +13,7 @@ import {
   listedPaths,
 } from '../deploy/path-settings.js'
 import { findPart, shownPart } from '../deploy/source-parts.js'
-import { checkFlag, type ProtectFlags } from './changes.js'
+import type { ProtectFlags } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 
 type Key = typeof FOLLOW_PATHS | typeof IMPORT_PATHS

@@ -6,8 +6,9 @@ import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { type Cli, Exit } from '../command.js'
 import { isProjectData } from '../deploy/data-group.js'
+import { changedRoutes, containerPorts, routesOf } from '../deploy/domain-flags.js'
 import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
-import { changedRoutes, changedVolumeLabels, containerPorts, type ProtectFlags, routesOf } from './changes.js'
+import { changedVolumeLabels, type ProtectFlags } from './changes.js'
 import { STANDBY_COSTS } from './summary.js'
 
 /** Asks questions, and reads a line for each. The caller closes it. */

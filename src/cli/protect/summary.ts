@@ -16,10 +16,11 @@ import { binarySize } from '../../common/size.js'
 import type { Port, Project } from '../../compose/index.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
+import { containerPorts } from '../deploy/domain-flags.js'
 import { SHOAL_FILE } from '../deploy/load.js'
 import { importRemedy } from '../deploy/mount-lines.js'
 import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
-import { containerPorts, KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
+import { KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
 
 /** The labels of a project's data, and the routes of its services. */
 export interface Protection {

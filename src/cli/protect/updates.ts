@@ -9,10 +9,11 @@ import {
 import { pointRetentionMs } from '../../common/rules/restore-points.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { checkFlag } from '../deploy/check-flag.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { EXTENSION } from '../deploy/path-settings.js'
 import type { Labels } from '../deploy/protection.js'
-import { checkFlag, type ProtectFlags, SCHEDULES } from './changes.js'
+import { type ProtectFlags, SCHEDULES } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 
 /** Returns the edits of the file, and the lines of the summary. `labels` are those that the data gets. @throws Exit */

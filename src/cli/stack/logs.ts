@@ -8,6 +8,7 @@ import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { isSearch, prefixAligner, printSearch, type SearchFlags } from '../container/log-search.js'
 import { timestamp } from '../container/session.js'
+import { splitLogLine } from '../task-log.js'
 import { stackNotFound, stackPath } from './history.js'
 import { stackFilter } from './queries.js'
 
@@ -46,12 +47,6 @@ export async function printStackLogs(cli: Cli, stack: string, f: LogFlags): Prom
     const out = isStderr ? cli.err : cli.out
     out(`${f.timestamps ? `${time} ` : ''}${prefix} | ${text}\n`, 'raw')
   }
-}
-
-/** Splits a line of a log with timestamps and details: "TIME ATTRIBUTES TEXT", where the attributes are URL-encoded pairs. */
-export function splitLogLine(line: string): { time: string; attributes: URLSearchParams; text: string } {
-  const [head = '', time = '', pairs = ''] = /^(\S*) (\S*) /.exec(line) ?? []
-  return { time, attributes: new URLSearchParams(pairs.replaceAll(',', '&')), text: line.slice(head.length) }
 }
 
 /** Names tasks as "shop_web.1@m1", padded to the longest so far. */

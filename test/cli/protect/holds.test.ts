@@ -1,7 +1,7 @@
 // `shoal protect --hold`, and the update order that a deploy derives from its label.
 import test from 'ava'
+import { changedRoutes } from '../../../src/cli/deploy/domain-flags.js'
 import { withStartFirst } from '../../../src/cli/deploy/start-first.js'
-import { changedRoutes } from '../../../src/cli/protect/changes.js'
 import { changedHolds, holdEdits } from '../../../src/cli/protect/holds.js'
 import { projectOf } from '../../compose/support.js'
 

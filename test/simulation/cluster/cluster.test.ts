@@ -5,6 +5,7 @@ import { ACTIONS, FAULTS } from '../../integration/operations/generator.js'
 import { testSeed } from '../../support/seed.js'
 import type { Scenario } from './contract.js'
 import { PLANTS, planted } from './plants.js'
+import { ACTIONS as PROJECT_ACTIONS } from './projects/generator.js'
 import { type Result, runScenario } from './run.js'
 import { formatScenario, generate, parseScenario, scenarioOf } from './scenario.js'
 import { shrink } from './shrink.js'
@@ -26,7 +27,10 @@ async function passes(t: ExecutionContext, scenario: Scenario): Promise<Result> 
 }
 
 test('every feature of the manager has actions', (t) => {
-  const covered = WORKLOADS.flatMap((workload) => (workload.actions.length > 0 && workload.features) || [])
+  const covered = [
+    ...WORKLOADS.flatMap((workload) => (workload.actions.length > 0 && workload.features) || []),
+    ...PROJECT_ACTIONS.flatMap((action) => action.features ?? []),
+  ]
   t.deepEqual(
     MANAGER_FEATURES.map(([name]) => name).filter((name) => !covered.includes(name)),
     [],

@@ -16,7 +16,12 @@ async function copy(team: Team): Promise<boolean> {
 }
 
 export const COPY_ACTIONS: readonly Action[] = [
-  { name: 'make a copy', weight: (team) => team.hasPoints && !withCopy.has(team) && 1.5, run: copy },
+  {
+    name: 'make a copy',
+    features: ['copies'],
+    weight: (team) => team.hasPoints && !withCopy.has(team) && 1.5,
+    run: copy,
+  },
   { name: 'refresh a copy', weight: (team) => team.hasPoints && withCopy.has(team) && 2, run: copy },
   {
     name: 'change a copy',

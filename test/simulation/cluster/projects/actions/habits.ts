@@ -59,6 +59,7 @@ export const HABIT_ACTIONS: readonly Action[] = [
   { name: 'compose run', weight: (team) => (isDeployed(team) ? !hasOneOff(team) && 2 : 6), run: composeRun },
   {
     name: 'take over',
+    features: ['projectTasks'],
     weight: (team) => isUp(team) && !isDeployed(team) && 30,
     async run(team) {
       if (chance(team.rng, 0.3)) await edit(team)

@@ -13,6 +13,8 @@ import type { Command } from '../terminal.js'
 /** Something that people do with a project, in one or more steps. */
 export interface Action {
   readonly name: string
+  /** The features of the manager that only this simulation has actions for. */
+  readonly features?: readonly string[]
   /** How often it is drawn, relative to the others. 0 or false if it has nothing to act on. */
   weight(team: Team): number | false
   /** How often a service is restarted afterwards. It is higher for the actions that exchange a volume's data. */
