@@ -8,6 +8,8 @@ import {
   ProjectCopyState,
   type Rehearsal,
   RehearsalResult,
+  StepState,
+  TaskState,
 } from '#proto'
 import { isKind, ShoalError, secondsText } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
@@ -15,7 +17,7 @@ import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { checkCopyTarget } from '../copies/plan.js'
 import { beginCopyRemoval, copyOf, isBeingCleared, lostNodeOf, updateCopy } from '../copies/record.js'
-import { clusterMs, hostnameOf, isDeploying } from '../objects/index.js'
+import { clusterMs, hostnameOf, isDeploying, stateOf } from '../objects/index.js'
 import { nameOf, stepsOf, writeEach } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { checkDomains, isNodeFailure } from './domain-checks.js'
@@ -51,6 +53,16 @@ export function removeEndedCopies({ store }: ProjectModules, isInUse: (id: strin
   const ended = view.list('projectRecord').filter(({ id }) => hasEnded(view, id))
   return writeEach(store, ended, (tx, { id }) => hasEnded(tx, id) && beginCopyRemoval(tx, id, null))
 }
+
+/** Whether a service of a copy has failed before any container of it was started, as when its image cannot be pulled. */
+const hasNotRun = (view: ReadView, deployment: Deployment): boolean =>
+  stepsOf(view, deployment)
+    .filter(({ state }) => state === StepState.STEP_FAILED)
+    .some(({ name }) =>
+      view
+        .tasksOfService(view.byName('service', name)?.id ?? '')
+        .every((task) => stateOf(task) < TaskState.TASK_STARTING || stateOf(task) === TaskState.TASK_REJECTED),
+    )
 
 /** One leader's attempt at the phase. After an error it can be repeated. */
 export class RehearsalAttempt {
@@ -114,7 +126,7 @@ export class RehearsalAttempt {
     const [copy, lost] = [copyOf(view, stack), lostNodeOf(view, stack)]
     if (!copy || isBeingCleared(copy)) return { type: 'unknown', error: `the copy ${stack} was removed` }
     if (error && lost) return { type: 'unknown', error: `node ${hostnameOf(lost)} went down with the copy` }
-    if (error) return { type: isNodeFailure(error) ? 'unknown' : 'failed', error }
+    if (error) return { type: isNodeFailure(error) || hasNotRun(view, ended) ? 'unknown' : 'failed', error }
     const servicesMs = clusterMs(ended.meta?.updatedAt) - clusterMs(phaseNamed(ended, 'services')?.startedAt)
     return { type: 'passed', startMs: Math.max(1, Math.round(servicesMs + clock.monotonic() - checkedMs)) }
   }

@@ -73,6 +73,8 @@ export interface Disturbance {
   readonly afterMs?: number
   /** The home of the project's data loses power for this long. */
   readonly homeOffSeconds?: number
+  /** The registry refuses all requests for this long. */
+  readonly registryOffSeconds?: number
   readonly signal?: 'INT' | 'KILL'
   readonly fault?: Fault
   /** Another command, by root. */

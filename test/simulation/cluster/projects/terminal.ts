@@ -1,4 +1,5 @@
 import { PhaseState } from '#proto'
+import { unavailable } from '../../../../src/common/index.js'
 import type { CommandResult, RunningCommand } from '../operator/contract.js'
 import { runStep } from '../run.js'
 import type { Simulation } from '../simulation.js'
@@ -82,6 +83,7 @@ export class Terminal {
         meanwhile.homeOffSeconds &&
         this.sim.host(this.sim.view().byName('volume', `${checkout.project.name}_data.group`)?.home)
       if (home) this.#concurrent.push(home.powerOff(meanwhile.homeOffSeconds! * 1000))
+      if (meanwhile.registryOffSeconds) this.#concurrent.push(this.#limitRegistry(meanwhile.registryOffSeconds))
       if (meanwhile.signal) running[meanwhile.signal === 'INT' ? 'interrupt' : 'kill']()
       if (meanwhile.fault) this.beginFault(meanwhile.fault)
       if (meanwhile.shoal) this.#concurrent.push(this.run(meanwhile.shoal, checkout).catch((error) => error))
@@ -128,6 +130,12 @@ export class Terminal {
     const { stdout } = await this.run(line, checkout)
     if (/^[[{]\n/.test(stdout)) return [JSON.parse(stdout)].flat()
     return stdout.split('\n').flatMap((text) => (text ? JSON.parse(text) : []))
+  }
+
+  async #limitRegistry(seconds: number): Promise<void> {
+    this.sim.registry.failure = unavailable('tooManyRequests', 'toomanyrequests: too many requests')
+    await this.sim.clock.sleep(seconds * 1000)
+    this.sim.registry.failure = null
   }
 
   beginFault({ name, seconds, victim, seed }: Fault): void {

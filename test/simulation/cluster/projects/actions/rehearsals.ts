@@ -19,6 +19,7 @@ const COMMANDS = [
 function drawDisturbance({ rng }: Team): Disturbance {
   const when = { phase: pick(rng, PHASES), afterMs: pick(rng, [0, intBetween(rng, 1, 4000)]) }
   if (chance(rng, 0.15)) return { ...when, signal: 'KILL' }
+  if (chance(rng, 0.15)) return { phase: 'rehearse', registryOffSeconds: pick(rng, [5, 60]) }
   if (chance(rng, 0.3)) return { ...when, shoal: pick(rng, COMMANDS) }
   return chance(rng, 0.3) ? { ...when, homeOffSeconds: pick(rng, [5, 45, 100]) } : { ...when, fault: drawFault(rng) }
 }
