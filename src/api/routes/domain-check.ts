@@ -64,7 +64,7 @@ export async function requestStatus(socket: Duplex, check: DomainCheckJson, sign
   try {
     if (check.H2C) {
       const session = connect(`http://${host}`, { createConnection }).on('error', ignore)
-      const stream = session.request({ ...headers, ':path': path }).on('error', ignore)
+      const stream = session.request({ ...headers, ':authority': host, ':path': path }).on('error', ignore)
       // A connection that ends early closes the stream without an error.
       stream.once('close', () => stream.emit('error', new Error('the task has closed the connection')))
       const [response] = (await once(stream, 'response', { signal })) as [{ ':status': number }]

@@ -112,6 +112,11 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const orphans = flags.prune || services.length > 0 ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
   if (orphans.length > 0)
     run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
+  for (const { service, old } of planned.plan.services)
+    if (old?.Halt?.All && !old.Halt.UntilDeploy && flags.start !== false)
+      run.warn(
+        `${old.Spec.Name} was stopped, and stays so: to start it, run "shoal compose start ${declaredNames(definition.project)(service)}"`,
+      )
   if (flags.json) return context.cli.out(`${JSON.stringify(planJson(plan, planned, warnings), null, 2)}\n`)
   if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project: translation.project }, flags))
 

@@ -62,7 +62,7 @@ export async function scanMounts(
   const mounted = deployed.services.flatMap(({ Spec }) => mountsOfSpec(Spec, 'volume')).map(({ Source }) => Source)
   const { project } = classified
   const replaced = replacedPaths(deploy, classified, deployed)
-  const followed = followedParts(classified, deploy.context.warn)
+  const followed = followedParts(all, deploy.context.warn)
   const namesIn = (source: DataSource, parts: readonly SourcePart[]): string[] =>
     parts.flatMap((part) => (part.source === source ? part.name : []))
   const files = await describeProjectFiles(deploy, {

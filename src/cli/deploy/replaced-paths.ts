@@ -58,7 +58,7 @@ export function followedParts({ project, sources, files }: Classification, warn:
     const part = findPart(sources, given, [project.directory])
     if (part && !(part.name && part.source.fileName)) return part
     if (!findPart(files, given, [project.directory]))
-      warn(project.withLocation([EXTENSION, FOLLOW_PATHS, index], `no service of this deploy mounts ${given}`))
+      warn(project.withLocation([EXTENSION, FOLLOW_PATHS, index], `no active service mounts ${given}`))
     return []
   })
 }

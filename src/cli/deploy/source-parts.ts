@@ -21,6 +21,9 @@ import { readError, resolveSource } from './local-source.js'
 /** How many changed files the leader is told about for its warning. */
 const CHANGES_MAX = 100
 
+export const MISSING_PART =
+  'the path does not exist here, or is behind a symbolic link: check its name, or first get the cluster\'s file with "shoal compose cp"'
+
 /** A path inside a writable one. `name` is relative to the source, and "" for all of it. */
 export interface SourcePart<T = DataSource> {
   readonly source: T
@@ -95,11 +98,7 @@ export async function describeParts(
 
   for (const name of replaced) {
     const type = flags.data === 'empty' ? 'directory' : typeAt(path, name)
-    if (!type)
-      throw new Exit(
-        1,
-        `--replace ${shownPart({ source, name })}: the path does not exist, or is behind a symbolic link: create it, or add --data empty to start it empty`,
-      )
+    if (!type) throw new Exit(1, `--replace ${shownPart({ source, name })}: ${MISSING_PART}`)
     if (type === 'file') add(name, 'replace', (await listRequested(name))?.get(name) ?? '')
     else if (flags.data === 'empty') add(name, 'replace', '')
     else add(name, 'replace', '', (await summarizeTree({ ...tree, only: [name] }).catch(fail)).diskBytes)

@@ -4,6 +4,7 @@ import { isWithin } from '../../common/rules/mount-paths.js'
 import type { Project } from '../../compose/index.js'
 import { checkFlag } from '../deploy/check-flag.js'
 import type { Classification } from '../deploy/classify-mounts.js'
+import { resolveSource } from '../deploy/local-source.js'
 import {
   EXTENSION,
   FOLLOW_PATHS,
@@ -12,7 +13,7 @@ import {
   importObstacle,
   listedPaths,
 } from '../deploy/path-settings.js'
-import { findPart, shownPart } from '../deploy/source-parts.js'
+import { findPart, MISSING_PART, shownPart, typeAt } from '../deploy/source-parts.js'
 import type { ProtectFlags } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 
@@ -22,6 +23,7 @@ type Key = typeof FOLLOW_PATHS | typeof IMPORT_PATHS
 export interface PathChanges {
   readonly edits: readonly LabelEdit[]
   readonly lines: readonly string[]
+  readonly warnings: readonly string[]
   readonly extensions: Project['extensions']
 }
 
@@ -59,6 +61,11 @@ export function pathChanges(classified: Classification, flags: Pick<ProtectFlags
       ),
       ...imported.map((path) => `Import:   ${path} is a volume, which starts as a copy of the host's path`),
     ],
+    warnings: followed.flatMap((path) => {
+      const part = findPart(classified.sources, path, [project.directory])
+      const isMissing = part?.name && !typeAt(resolveSource(part.source, project.directory), part.name)
+      return isMissing ? `${path} is followed, but ${MISSING_PART}` : []
+    }),
     extensions: { ...project.extensions, [EXTENSION]: settings },
   }
 }

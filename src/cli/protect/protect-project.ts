@@ -75,7 +75,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
   printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
-  for (const warning of [...projectWarnings(declared, classified, protection), ...health.warnings])
+  for (const warning of [...projectWarnings(declared, classified, protection), ...paths.warnings, ...health.warnings])
     context.warn(printable(warning))
   if (dumps.lines.length > 0 && !protection.labels[BACKUP_LABEL])
     context.warn('there is no backup schedule, so only `shoal backup run` makes dumps: add --backup daily')

@@ -70,8 +70,16 @@ export function planParts(
     throw refusal(
       `cannot replace ${pathOf(local, blocked.Name)}: in volume ${local.Volume}, one of its parents is a symbolic link or a file. Name that parent with --replace, or the link's target`,
     )
-  const written = parts.filter(({ Name, Digest, SentDigest }) => {
+  const emptied = parts.filter((part) => isEmptied(context, part))
+  const missing = emptied.find(({ Name }) => stateOf(context, local, Name).Type === 'missing')
+  if (missing)
+    throw refusal(
+      `cannot empty ${pathOf(local, missing.Name)}: volume ${local.Volume} does not have it. See what it has with \`shoal volume files ${local.Volume}\``,
+    )
+  const written = parts.filter((part) => {
+    const { Name, Digest, SentDigest } = part
     const { Type, Digest: present, SizeBytes } = stateOf(context, local, Name)
+    if (isData && emptied.includes(part)) return SizeBytes > 0
     if (Type === 'directory') return isData && SizeBytes > 0
     return isData && Type !== 'missing' && !hasSameBytes(present, Digest) && !hasSameBytes(present, SentDigest)
   })
@@ -83,7 +91,6 @@ export function planParts(
       Message: `what a container has written to ${namesText(local, written)} (${humanSize(bytes, 3)}), of which a former copy is kept. To merge it into yours first: shoal volume cp ${shellWord(`${local.Volume}:/${written[0]!.Name}`)} DIRECTORY`,
     })
   }
-  const emptied = parts.filter((part) => isEmptied(context, part))
   const sent = parts.filter((part) => !isEmptied(context, part))
   const changes = [
     ...(sent.length > 0 ? [`replace only ${namesText(local, sent)}`] : []),

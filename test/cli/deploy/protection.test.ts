@@ -48,7 +48,16 @@ test('the forecast has only this stack, and names each result and cause once', (
 test('the plan has the downtime of a conversion, and the restart that new labels cause', (t) => {
   const Conversions = [{ Name: 'g', Message: 'g on m1', DataBytes: 1e9 }]
   const lines = (Restart: PlanJson['Restart']): string =>
-    planLines({ Takeover: null, Paths: [], Kept: [], Restart, Conversions } as unknown as PlanJson).join()
+    planLines({
+      Takeover: null,
+      Paths: [],
+      Kept: [],
+      Imports: [],
+      CreatedStopped: [],
+      Started: [],
+      Restart,
+      Conversions,
+    } as unknown as PlanJson).join()
   t.regex(lines(null), /^Convert g on m1,.*1GB is copied.*stop for about 4s/)
   t.regex(
     lines({ Services: ['p_app'], Labels: ['shoal.failover.max-loss'] }),

@@ -113,7 +113,10 @@ testOn('m1 m2 m3', '--no-start creates stopped services, and the next deploy sta
   t.deepEqual([...started], ['shop_db', 'shop_migrate', 'shop_web'])
   await sim.until('the services have stopped again', () => running(sim).length === 0, 60_000)
   project.write({ '.env': 'VERSION=1' })
-  t.regex(await project.succeed('deploy'), /^Start shop_db(,| and) shop_web, which --no-start/m)
+  t.regex(
+    await project.succeed('deploy'),
+    /^Start shop_db(,| and) shop_web, which --no-start.*"shoal compose start mail"/ms,
+  )
   t.deepEqual(running(sim), ['shop_db', 'shop_web'])
 
   const { id } = task(sim, 'web')

@@ -42,6 +42,15 @@ testOn('m1', 'a file beside data is replaced or followed by itself, and comes ba
 
   project.write({ '.env': 'VERSION=1', 'data/dags/a.py': 'A' })
   rmSync(`${project.directory}/data/dags/b.py`)
+  t.regex((await project.run('deploy --replace data/ap.ini')).stderr, /does not exist here.*"shoal compose cp"/)
+  t.regex(
+    (await project.run('deploy --replace data/ap.ini --data empty')).stderr,
+    /cannot empty .\/data\/ap.ini: volume/,
+  )
+  t.regex(
+    await project.succeed('protect --dry-run --follow data/ap.ini'),
+    /ap.ini is followed, but the path does not exist/,
+  )
   await project.succeed('protect --follow data/app.ini --follow data/dags')
   const output = await project.succeed('deploy')
   t.regex(output, /^Remove what a container has written to .\/data\/app.ini \(10B\)/m)
