@@ -68,7 +68,7 @@ test.serial('a tag that has moved is deployed, and a bad release is rolled back'
   }),
 )
 
-test.serial('a build gives the same image only on a host with the cache, and other nodes fetch it', (t) =>
+test.serial('an unchanged build keeps its image through any manager, and other nodes fetch it', (t) =>
   simulate({}, async (sim) => {
     const project = shop(sim, {
       image: undefined,
@@ -82,7 +82,7 @@ test.serial('a build gives the same image only on a host with the cache, and oth
     await project.succeed('deploy --build')
     t.is(web(sim), first)
     await project.succeed('deploy --build', { host: 'm2' })
-    t.not(web(sim).imageId, first.imageId)
+    t.is(web(sim), first)
     project.write({ 'src/main.js': 'two' })
     await project.succeed('deploy')
     t.is(web(sim).files.read('/app/main.js'), 'two')

@@ -42,7 +42,7 @@ export function findRemedies(text: string, after: Command, problem?: Problem): R
       // Text such as "restore a backup with `shoal volume restore`" names a command, and leaves the arguments to the reader.
       const isTemplate =
         /\b[A-Z]{2,}\b|\.\.\./.test(line) ||
-        /^(volume (?!ls|prune)|service |stack |node (?!ls))[a-z]+( --\S+)*$/.test(line)
+        /^(volume (?!ls|prune)|service |stack (quota )?|node (?!ls))[a-z]+( --\S+)*$/.test(line)
       return isTemplate ? [] : { line, text: row.trim(), after, ...(problem && { problem }) }
     }),
   )
