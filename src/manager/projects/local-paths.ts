@@ -182,7 +182,7 @@ function noteKeptPath(
 ): void {
   const { Path } = local
   if (absence && !hasParts && !context.kept.some(({ Name }) => Name === Path)) keepPath(context, local, absence)
-  if (!conflict || (hasParts && !(isData && local.HasFileList))) return
+  if (!conflict || (hasParts && isData && !local.HasFileList)) return
   // Without data, the volume has only what other checkouts have sent.
   const Message = isData
     ? conflictWarning(context, local)

@@ -191,9 +191,12 @@ function phasesOf(
   )
   const convert: PhaseName[] = converts ? ['convert'] : []
   const rest: PhaseName[] = imports ? ['import', 'services'] : ['services']
+  // Until the containers of "compose up" are removed, an undo needs their volumes as they are.
+  const hasContainers = takeover?.hosts.some(({ containers }) => containers.length > 0)
+  const afterTakeover: PhaseName[] = hasContainers ? [...rest, 'cleanup', ...convert] : [...convert, ...rest, 'cleanup']
   const update: PhaseName[] =
     takeover?.state === TakeoverState.TAKEOVER_STOPPING
-      ? ['takeover', ...rest, 'cleanup', ...convert]
+      ? ['takeover', ...afterTakeover]
       : [...(takeover ? (['cleanup'] as const) : []), ...convert, ...rest]
   return hasStandby ? [...update, 'standby', 'images'] : update
 }

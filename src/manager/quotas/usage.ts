@@ -96,7 +96,7 @@ function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec
       const remedy = conversionStep(member, hostnameOf(directory.node)).text
       raise(
         unlimited,
-        `volume ${member} has no size: deploy its service with the label ${SIZE_LABEL} and 0 replicas, and ${remedy}`,
+        `volume ${member} has no size: deploy its service with the label ${SIZE_LABEL} and 0 replicas, then ${remedy}`,
         copies,
       )
     } else if (bytes === 0 && (hasLabel || !amounts.has(name)))

@@ -6,12 +6,16 @@ import { type Action, drawFault, type Team } from './team.js'
 
 /** The teams whose copy may exist. */
 const withCopy = new WeakSet<Team>()
+/** Those whose copy exists for certain. Without --copy-of, a deploy under a free name makes an ordinary project. */
+const withCertainCopy = new WeakSet<Team>()
 
 async function copy(team: Team): Promise<boolean> {
   const line = `deploy -p ${copyName(team.name)} --copy-of ${team.name} --data copy`
   const meanwhile = chance(team.rng, 0.25) && { meanwhile: { phase: 'copy', fault: drawFault(team.rng) } }
   const command = await team.shoal(line, { as: undefined, writes: true, ...meanwhile })
   if (command?.status === 0 || command?.isDisturbed) withCopy.add(team)
+  if (command?.status === 0) withCertainCopy.add(team)
+  else withCertainCopy.delete(team)
   return command?.status === 0
 }
 
@@ -25,7 +29,7 @@ export const COPY_ACTIONS: readonly Action[] = [
   { name: 'refresh a copy', weight: (team) => team.hasPoints && withCopy.has(team) && 2, run: copy },
   {
     name: 'change a copy',
-    weight: (team) => withCopy.has(team) && 1,
+    weight: (team) => withCertainCopy.has(team) && 1,
     run: (team) =>
       team.succeeds(pick(team.rng, ['deploy --data copy -p', 'stack rollback']) + ` ${copyName(team.name)}`, {
         as: undefined,
@@ -34,7 +38,11 @@ export const COPY_ACTIONS: readonly Action[] = [
   {
     name: 'remove a copy',
     weight: (team) => withCopy.has(team) && 2,
-    run: async (team) =>
-      (await team.succeeds(`stack rm --volumes ${copyName(team.name)}`, { as: undefined })) && withCopy.delete(team),
+    run: async (team) => {
+      withCertainCopy.delete(team)
+      return (
+        (await team.succeeds(`stack rm --volumes ${copyName(team.name)}`, { as: undefined })) && withCopy.delete(team)
+      )
+    },
   },
 ]

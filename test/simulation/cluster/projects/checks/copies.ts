@@ -97,11 +97,13 @@ export async function checkCopy(
 /** The copy has each row from before the command, and of the later ones exactly those up to some instant. Then it writes one. */
 function* wrongRows(sim: Simulation, stack: StackModel, { command, before, rows }: CopyCommand): Iterable<string> {
   const has = new Map<Row, boolean>()
+  const writes: (() => void)[] = []
   const deployed = stack.current.flatMap(({ service, definition }) => mountsOf(service, definition))
   for (const [service, definition] of Object.entries(command.checkout.project.services))
     for (const { files } of taskContainers(sim, `${copyName(stack.name)}_${service}`).slice(0, 1))
       for (const { source, target, isReadOnly } of mountsOf(service, definition)) {
-        const isData = target.startsWith('/data/') && !isReadOnly && !isAbsolute(source) && !source.includes(':')
+        const isDirectory = target.startsWith('/data/') && !/\.\w+$/.test(target)
+        const isData = isDirectory && !isReadOnly && !isAbsolute(source) && !source.includes(':')
         const isWritten = deployed.some((mount) => mount.source === source && !mount.isReadOnly)
         if (
           !isData ||
@@ -120,8 +122,10 @@ function* wrongRows(sim: Simulation, stack: StackModel, { command, before, rows 
         if (lost && !command.isDisturbed) yield `${service} lacks ${lost}`
         for (const row of rows)
           if (row.path.startsWith(`${source}/${ROW}`)) has.set(row, listed.includes(row.path.slice(source.length + 1)))
-        files.write(`${target}/${ROW}copy-${sim.next('row')}`, `${ROW}copy`)
+        writes.push(() => files.write(`${target}/${ROW}copy-${sim.next('row')}`, `${ROW}copy`))
       }
+  // Services share volumes, so the rows are written after all have been read.
+  for (const write of writes) write()
   const ordered = rows.filter((row) => has.has(row))
   const later = ordered.find((row, i) => has.get(row) && ordered.slice(0, i).some((earlier) => !has.get(earlier)))
   if (later) yield `the copy has ${later.path}, and lacks an earlier row`

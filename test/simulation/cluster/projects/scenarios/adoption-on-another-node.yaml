@@ -1,7 +1,5 @@
-# the adoption of a former copy on another node than the group's home leaves its services running, or refuses
-# Cause: manager/volumes/adopt.ts does not look at the other volumes of the services, which then need two nodes.
-violation: '^running: \w+ has no running task'
-commands: ['\$ shoal volume (move|failover) [^]*\n\$ shoal volume adopt --force --retired LAST']
+# the adoption of one former copy on another node than its group's home is refused
+output: 'whose members change together'
 seed: 1
 hosts: m1 w1
 steps:
