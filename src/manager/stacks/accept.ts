@@ -36,6 +36,7 @@ import { checkQuotas } from '../quotas/index.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { settingsOf } from '../updates/tags.js'
+import { changesFilesOf } from '../volume-model/sources.js'
 import { ServiceBatch } from './apply.js'
 import { auditedUpdate } from './audit.js'
 import type { DeploymentModules, Resource, StackWriter } from './contract.js'
@@ -44,7 +45,7 @@ import { beginDataRestore } from './data-rollback.js'
 import { interrupt } from './end.js'
 import { changedPaths } from './path-versions.js'
 import { historyWarnings, updateWithSpecs } from './revision-specs.js'
-import { record, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
+import { record, revisionsOf, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
 import { changedOutside } from './rollback.js'
 import { nameOf, serviceNamed, servicesOf, stepTo, storeSteps } from './steps.js'
 import { haveSameDefinitions, storedSpec } from './stored-spec.js'
@@ -278,6 +279,7 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
   const names = new Set([...services.map((s) => nameOf(s.spec)), ...retained])
   const pruned = prune ? servicesOf(view, stack).filter((s) => !names.has(nameOf(s.spec))) : []
   const needed = new Set(services.flatMap((s) => s.dependencies.map((d) => d.name)))
+  const revision = revisionsOf(view, stack).find(({ number }) => number === options?.rollbackTo)
   const steps = services.flatMap(({ spec: given, dependencies, isForced, unchangedAt }) => {
     const spec = withPayloadIds(view, given!)
     const service = serviceNamed(view, stack, nameOf(spec))
@@ -293,8 +295,9 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
       dependencies,
       spec: spec.task?.container?.pullOptions?.registryAuth ? spec : null,
     }
-    // A rollback answers only for what has changed, unless it restarts the others on restored data.
-    return options?.rollbackTo && !restorePoint && step.wasStable && !needed.has(step.name) ? [] : step
+    // A rollback answers only for what has changed, and for what it restarts on other files or restored data.
+    const isRestarted = restorePoint || changesFilesOf(view, spec, revision)
+    return options?.rollbackTo && !isRestarted && step.wasStable && !needed.has(step.name) ? [] : step
   })
   return [...pruned.map((service) => stepTo(service, null)), ...(project?.noStart ? steps.map(withoutStart) : steps)]
 }

@@ -10,6 +10,7 @@ import {
 } from '#proto'
 import { activeCutover, equal, hasSucceeded, runsOnce } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { changesFilesOf } from '../volume-model/sources.js'
 import { keepStep } from './convergence.js'
 import { revisionsOf } from './revisions.js'
 import { isApplied, nameOf, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'
@@ -45,7 +46,8 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
       .filter((s) => s.action !== StepAction.STEP_KEEP)
       .map((s) => [s.name, s]),
   )
-  const target = fallbackRevision(view, deployment)?.services ?? [
+  const revision = fallbackRevision(view, deployment)
+  const target = revision?.services ?? [
     ...services.flatMap(({ spec }) => (changes.has(nameOf(spec)) ? [] : spec!)),
     ...[...changes.values()].flatMap((step) => step.previousSpec ?? []),
   ]
@@ -58,7 +60,7 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
     const service = serviceNamed(view, stack, nameOf(spec))
     const change = changes.get(nameOf(spec))
     if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change)))
-      return isStopped && !runsOnce(spec) ? keepStep(view, service) : []
+      return (isStopped || changesFilesOf(view, spec, revision)) && !runsOnce(spec) ? keepStep(view, service) : []
     // What the deploy has started after `--no-start` stops again.
     const stops = change?.starts ?? false
     if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return { ...keepStep(view, service), stops }

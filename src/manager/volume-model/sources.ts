@@ -26,6 +26,15 @@ export const revisionVersions = ({ services, sourceVersions }: StackRevision): V
   ...sourceVersions,
 })
 
+/** Whether a return to the revision changes files that the service mounts, which restarts its tasks. */
+export function changesFilesOf(view: ReadView, spec: ServiceSpec, revision: StackRevision | undefined): boolean {
+  const versions = revision ? revisionVersions(revision) : {}
+  return Object.keys(namedVersions([spec])).some((name) => {
+    const present = volumeObject(view, name)?.source?.version
+    return present !== undefined && (versions[name] ?? present) !== present
+  })
+}
+
 /** Returns the versions that the volumes of these services are to have now. */
 export function wantedVersions(view: ReadView, specs: readonly ServiceSpec[]): Versions {
   const index = new VolumeIndex(view)
