@@ -1,4 +1,4 @@
-# PostgreSQL on three hosts: see docs/manual/postgres.md.
+# PostgreSQL on three hosts: see examples/postgres/README.md.
 x-build: &build
   context: .
   args: { BASE_IMAGE: '${BASE_IMAGE:-debian:12-slim}' }

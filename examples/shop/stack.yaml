@@ -1,4 +1,4 @@
-# A web shop with its database, cache, proxies, etcd and monitoring. docs/manual/shop.md deploys it.
+# A web shop with its database, cache, proxies, etcd and monitoring. examples/shop/README.md deploys it.
 x-build: &build
   context: .
   args: &args { BASE_IMAGE: '${BASE_IMAGE:-debian:12-slim}' }

@@ -2,6 +2,7 @@ import type { Readable } from 'node:stream'
 import type { BackupImage, BackupRepository, BackupSnapshot, DiskStatus, RepositoryFinding } from '#proto'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
+import type { VolumeFileJson } from '../common/api/cluster-volume.js'
 import type { DockerdProject } from '../common/api/compose-host.js'
 import type { PackageJson } from '../common/api/package.js'
 import type { DomainCheckJson } from '../common/api/rehearsal.js'
@@ -133,6 +134,13 @@ export interface BackupBackend {
     signal: AbortSignal,
     onFinding?: (finding: RepositoryFinding) => void,
   ): Promise<{ readonly all: readonly BackupSnapshot[]; readonly snapshot: BackupSnapshot; readonly state: Uint8Array }>
+  /** The entries of a directory in a backup. @throws notFound `noSuchPath` */
+  listFiles(
+    repository: BackupRepository,
+    source: { readonly volume: string; readonly snapshot: BackupSnapshot; readonly path: string },
+    signal: AbortSignal,
+    onFinding?: (finding: RepositoryFinding) => void,
+  ): Promise<VolumeFileJson[]>
   /** A file or directory of a backup, as a tar archive. `name` renames it. @throws notFound `noSuchPath` */
   readArchive(
     repository: BackupRepository,

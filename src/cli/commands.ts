@@ -111,7 +111,14 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
   swarm: { text: 'Manage Swarm', load: swarm },
   system: { text: 'Manage Shoal', load: async () => (await import('./system/index.js')).registerSystem },
   user: { text: 'Manage users and their roles', load: async () => (await import('./access/users.js')).registerUser },
-  volume: { text: 'Manage volumes', load: async () => (await import('./volume/index.js')).registerVolume },
+  volume: {
+    text: 'Manage volumes',
+    load: async () => {
+      const { registerVolume } = await import('./volume/index.js')
+      return (parent, cli) =>
+        registerVolume(parent, cli, async (path) => (await import('./compose/path-volume.js')).volumeOfPath(cli, path))
+    },
+  },
 }
 
 const run = async (): Promise<Register> => (await import('./container/run.js')).registerRun

@@ -5,6 +5,7 @@ import { nearest } from '../common/suggest.js'
 import type { Api } from './api.js'
 import { type Cli, Exit } from './command.js'
 import { NOUNS, WORDS } from './commands.js'
+import { COMMON_COMMANDS, examplesText } from './common-commands.js'
 import { applyConfigDefaults } from './config-defaults.js'
 import { Command, checkArguments, helpText, readFlags, UsageError } from './flags.js'
 import { globalFlags } from './global-flags.js'
@@ -18,8 +19,9 @@ function usage(program: Command): string {
       .filter(([, e]) => !e.hidden)
       .map(([name, e]) => `  ${name.padEnd(12)}${e.text}\n`)
       .join('')
+  const common = COMMON_COMMANDS.map(({ name, summary }) => `  ${name.padEnd(16)}${summary}\n`).join('')
   const options = helpText(program).split('\nOptions:\n')[1] ?? ''
-  return `Usage:  shoal [OPTIONS] COMMAND\n\nContainers on this host, and on a swarm of hosts\n\nCommands:\n${rows(WORDS)}\nManagement Commands:\n${rows(NOUNS)}\nGlobal Options:\n${options}\nRun 'shoal COMMAND --help' for more information on a command.\n`
+  return `Usage:  shoal [OPTIONS] COMMAND\n\nContainers on this host, and on a swarm of hosts\n\nCommon Commands:\n${common}\nCommands:\n${rows(WORDS)}\nManagement Commands:\n${rows(NOUNS)}\nGlobal Options:\n${options}\nRun 'shoal COMMAND --help' for more information on a command.\n`
 }
 
 /** A paragraph that names the command which was probably meant; "" if none is similar. */
@@ -65,7 +67,7 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
       const parent = command
       const inner = readFlags(parent, rest)
       const [verb, ...more] = inner.rest
-      if (verb === undefined || inner.help) return cli.out(helpText(parent))
+      if (verb === undefined || inner.help) return cli.out(helpText(parent) + examplesText(parent.path))
       const found = parent.commands.find((c) => c.name() === verb || c.aliases().includes(verb)) as Command | undefined
       const verbs = (parent.commands as Command[]).filter((c) => !c.isHidden).flatMap((c) => [c.name(), ...c.aliases()])
       if (!found)
@@ -82,7 +84,7 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
     command = program.commands.find((c) => c.name() === word) as Command
   }
   const read = readFlags(command, rest)
-  if (help || read.help) return cli.out(helpText(command))
+  if (help || read.help) return cli.out(helpText(command) + examplesText(command.path))
   if (IS_CLI_ONLY && noun?.needsHost)
     throw new Exit(1, `"${command.path}" is not in the package shoal-cli: run it on a Linux host that has shoald`)
   checkArguments(command, read.rest.length)

@@ -453,6 +453,7 @@ export class Daemon {
       facts,
       backups: {
         readState: (...args) => backups.readState(...args),
+        listFiles: (...args) => backups.listFiles(...args),
         readArchive: (...args) => backups.readArchive(...args),
         restoreImages: (...args) => backups.restoreImages(...args),
       },

@@ -1,7 +1,8 @@
 // A lab for the pages that run an application with a database, with stand-ins for all that is outside of the cluster.
 import assert from 'node:assert/strict'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { parse, stringify } from 'yaml'
 import { requireProgram } from '../support/skip.js'
 import { ManualLab } from './manual-lab.js'
 import { kindOf } from './marks.js'
@@ -15,9 +16,15 @@ const POSTGRES = {
   pg_isready: `test -d ${DATA}`,
   pg_dump: `tar -c -C ${DATA} .`,
   pg_restore: `if [ "$1" = --file ]; then tar -tf "$3"; else tar -x -C ${DATA}; fi`,
-  psql: `cd ${DATA}; set -f; set -- $4; case $1 in CREATE) echo $6 >$3 ;; DROP) rm $3 ;; SELECT) cat $4 ;; *) exit 1 ;; esac`,
+  psql: `cd ${DATA}; set -f; set -- $4; case $1 in CREATE) echo $6 >$3 ;; DROP) rm $3 ;; SELECT) cat $4 ;; COPY) if [ $3 = FROM ]; then cat >$2; else cat $5; fi ;; *) exit 1 ;; esac`,
 }
 const DOCKERFILE = 'FROM nginx:1.28\nCOPY bin /bin\nCMD ["postgres"]\n'
+
+function merged(base: unknown, added: unknown): unknown {
+  if (typeof base !== 'object' || typeof added !== 'object') return added
+  const present = base as Record<string, unknown>
+  return { ...present, ...Object.fromEntries(Object.entries(added!).map(([k, v]) => [k, merged(present[k], v)])) }
+}
 
 /** Runs pages section by section, so that a test can cause failures and check results in between. */
 export class ApplicationLab {
@@ -80,6 +87,14 @@ export class ApplicationLab {
     const text = this.replacements.reduce((all, [from, to]) => all.replaceAll(from, to), block.text)
     const { faults } = await this.manual.runBlocks([{ ...block, text }], this.manual.home)
     if (faults.length > 0) throw new Error(faults.join('\n'))
+  }
+
+  /** Runs a block with the mark `project`, in the directory of the tutorial's project. */
+  async runOnProject(block: Block): Promise<void> {
+    const text = this.replacements.reduce((all, [from, to]) => all.replaceAll(from, to), block.text)
+    if (block.language === 'sh') return void (await this.shell('m1', text))
+    const file = join(this.manual.home, 'compose.shoal.yaml')
+    writeFileSync(file, stringify(merged(parse(readFileSync(file, 'utf8')), parse(text))))
   }
 
   /** The output of a command that has to succeed. */

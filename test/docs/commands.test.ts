@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
+import { COMMON_COMMANDS } from '../../src/cli/common-commands.js'
 import { parseOptions } from '../../src/daemon/options.js'
 import { checkCommand, checkScript, findCommand } from './command-line.js'
 import { fits } from './expected-output.js'
@@ -52,6 +53,13 @@ test('the programs take every command of the manual', async (t) => {
   })
   t.deepEqual(found, [])
   t.true(count > 100, `${count} commands`)
+})
+
+test('the examples of the help are commands, and its guides name them', async (t) => {
+  for (const { name, examples, guide } of COMMON_COMMANDS) {
+    for (const words of examples.flatMap(shellCommands)) await checkCommand(words)
+    t.true(readFileSync(`docs/manual/${guide}`, 'utf8').includes(`shoal ${name}`), `${guide} lacks ${name}`)
+  }
 })
 
 test('the trial on machines types what the manual says', (t) => {

@@ -1,4 +1,4 @@
-// Runs docs/manual/deploy.md, in its variant without a public domain.
+// Runs docs/manual/deploy.md, in its variant without a public domain, and then the other guides' commands on its project.
 
 import { spawn } from 'node:child_process'
 import { join, resolve } from 'node:path'
@@ -8,7 +8,8 @@ import { requireBtrfs } from '../support/btrfs.js'
 import { requireProgram } from '../support/skip.js'
 import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
 import { ApplicationLab } from './application-lab.js'
-import { readPage } from './pages.js'
+import { kindOf } from './marks.js'
+import { manualPages, readPage } from './pages.js'
 
 const SUBNET = '10.109.1'
 /** A webhook receiver that prints its requests. */
@@ -42,7 +43,8 @@ test.serial(
       received += chunk
     })
     app.replacements.push(
-      ['protect --standby', 'protect --standby --size 256M'],
+      ['--size 10G', '--size 256M'],
+      ['--size 20G', '--size 300M'],
       ['curl', `shoal domain ca >root.pem; ${curl(lab.host('m1').address)}`],
       [/(?<=--webhook )https:\/\/[^/]+/g, `http://${SUBNET}.254:8000`],
     )
@@ -72,6 +74,34 @@ test.serial(
     t.deepEqual(app.remainingSections, [])
   },
 )
+
+test.serial("the other guides leave the project's data and protection intact", async (t) => {
+  t.timeout(900_000)
+  const shell = (command: string): Promise<string> => app.shell('m1', command)
+  await shell('shoal exec shop_web.1 sh -c "echo logo >/uploads/logo.png"; shoal backup run shop_data.group')
+  const [backup] = /^\S+(?= +backup )/m.exec(await shell('shoal volume history ./uploads'))!
+  await shell(`shoal exec shop_web.1 rm /uploads/logo.png; shoal exec shop_db.1 psql -U postgres -c 'DROP TABLE trial'`)
+  app.replacements.push(['4f2a91c7', backup], ['orders', 'trial'])
+
+  const blocks = manualPages()
+    .flatMap((page) => readPage(page).blocks)
+    .filter((block) => kindOf(block) === 'project')
+  t.true(blocks.length >= 10, `${blocks.length} blocks`)
+  // The labels come first, so that the guides' own deploys apply them.
+  for (const language of ['yaml', 'sh'])
+    for (const block of blocks) if (block.language === language) await app.runOnProject(block)
+
+  t.notRegex(await shell('shoal deploy --dry-run'), /Remove|Update|Create/)
+  t.is(await shell("shoal exec shop_db.1 psql -U postgres -tAc 'SELECT * FROM trial'"), '42')
+  t.is(await shell('shoal exec shop_web.1 cat /uploads/logo.png'), 'logo')
+  t.regex(await shell("shoal service inspect --format '{{json .Spec.Labels}}' shop_web"), /shoal\.domain\.allow/)
+  t.regex(await shell('shoal service runs shop_vacuum'), /next/)
+  t.regex(await shell('shoal backup runs shop_data.group'), /next/)
+  t.is(await shell(`${curl(app.manual.lab.host('m2').address)} -fsS https://shop.internal/`), 'Welcome')
+  await until('the data is protected', 120, async () =>
+    /^protected/m.test(await shell("shoal volume ls --cluster --filter name=shop_db --format '{{.Protection}}'")),
+  )
+})
 
 test.serial('hooks, links, a fixed address, a shared namespace and a final exit work as in Compose', async (t) => {
   t.timeout(600_000)

@@ -3,8 +3,10 @@ import { dirname, join } from 'node:path'
 import test from 'ava'
 import { allPages, manualPages, readPage } from './pages.js'
 
+const EXAMPLES = ['examples/postgres/README.md', 'examples/shop/README.md']
+
 test('links between pages lead somewhere, with their anchors', (t) => {
-  const files = [...allPages(), 'SECURITY.md', 'certs/README.md', 'packaging/README.md']
+  const files = [...allPages(), 'SECURITY.md', 'certs/README.md', 'packaging/README.md', ...EXAMPLES]
   const broken = files.flatMap((path) =>
     readPage(path).links.flatMap(({ line, target }) => {
       if (/^[a-z]+:/.test(target)) return []

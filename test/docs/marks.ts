@@ -7,6 +7,8 @@
  *     console m1 eventually    repeated until that is printed
  *     console m1 without-m3    while m3 is switched off
  *     sh lab, console lab      on the machine that runs a lab: lab-exercises.test.ts
+ *     sh project               in the directory of the tutorial's project: deploy.test.ts
+ *     yaml project             keys to add to its compose.shoal.yaml
  *     sh check                 needs a real host: only read by the programs' parsers
  *     yaml FILE, json FILE ... a file beside the commands that follow
  *     text                     neither
@@ -18,12 +20,13 @@ export const HOSTS: readonly string[] = ['m1', 'm2', 'm3', 'client']
 /** The mark of a block that shows what happens when a host is lost. */
 export const WITHOUT_M3 = 'without-m3'
 
-export type Kind = 'run' | 'check' | 'lab' | 'file' | 'text'
+export type Kind = 'run' | 'check' | 'lab' | 'project' | 'file' | 'text'
 
 /** Throws for a fence that says none of it. */
 export function kindOf({ language, marks }: Block): Kind {
   const [first = '', ...more] = marks
   const known = { sh: ['fails'], console: ['eventually', 'fails', WITHOUT_M3] }[language]
+  if (first === 'project' && more.length === 0 && ['sh', 'yaml'].includes(language)) return first
   if (known && more.every((m) => known.includes(m))) {
     if (first === 'check' || first === 'lab') return first
     if (HOSTS.includes(first)) return 'run'

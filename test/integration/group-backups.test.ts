@@ -72,6 +72,13 @@ test('a group with a size is restored whole, by member, and from before a member
   t.is(await run(`run --rm -v copy:/copy ${image} cat /copy/f`), 'file1\nfile2')
   await run(`backup cp app_db:f ${join(dir, 'f')}`)
   t.is(readFileSync(join(dir, 'f'), 'utf8'), 'row1\nrow2\n')
+  const [, first] = new RegExp(`^(${before!.slice(0, 8)}) +backup `, 'm').exec(await run('volume history app_db'))!
+  t.regex(await run(`volume files --from ${first} app_db`), /^MODE .*\n-rw-r--r-- +5B +\S+Z +f$/)
+  t.regex(await run(`volume files --from ${first} app_data.group`), /^d.* app_db\nd.* app_files$/m)
+  t.is(await run(`volume files -q --from ${first} app_db:f`), 'f')
+  t.regex((await shoal(m1, ['volume', 'files', '--from', first!, 'app_db:g'])).stderr, /has no "g"/)
+  await run(`volume cp --from ${first} app_db:f ${join(dir, 'f')}`)
+  t.is(readFileSync(join(dir, 'f'), 'utf8'), 'row1\n')
   t.regex(await run('backup verify app_files'), /app_data\.group: Verified/)
   t.regex((await shoal(m1, ['backup', 'runs', 'app_files'])).stdout, /app_data\.group +restore/)
   t.deepEqual(await backupProblems(m1), [])

@@ -73,6 +73,8 @@ test.serial('hosts with two addresses form a swarm, also if a host firewall drop
   t.notRegex(plan, /cannot reach|not tested/)
   t.deepEqual(await addresses(m1), [`${NET}.11`, `${NET}.12`])
   t.like(await call(m1.host.socket, 'GET', '/swarm'), { DataPathMTU: 1450 })
+  for (const line of [`${ADD} --public-network ${CLOUD}`, `${CREATE} --public-network ${M1}`])
+    t.regex(await shoal(t, line, 1), /data path is vxlan, which is not encrypted .* omit --public-network/)
   await m2.exec(REMOVE_FIREWALL)
 })
 
@@ -102,6 +104,8 @@ test.serial('a terminal is offered WireGuard for public addresses, which are giv
   const accept = () => laptop.run('sh', '-c', `echo y | script -qec 'shoal ${CREATE} ${flags} ${M1} ${M2}' /dev/null`)
   for (const host of [m1, m2]) await host.exec(firewall('input', 'udp dport 4790 drop'))
   t.regex((await accept()).stdout, /cannot reach .* on 4790\/udp.*No host was changed/s)
+  t.regex(await shoal(t, `${CREATE} --public-network ${M1} ${M2}`, 1), /on 4790\/udp.*No host was changed/s)
+  t.regex(await shoal(t, `${CREATE} --public-network --data-path vxlan ${M1}`, 1), /omit --data-path vxlan/)
   for (const host of [m1, m2]) await host.exec(REMOVE_FIREWALL)
   const { stdout } = await accept()
   t.regex(stdout, /2001:db8::1 is a public address.*Encrypt it with WireGuard\?.*m2 is a manager/s)

@@ -110,7 +110,7 @@ test('files without a record, as an earlier version leaves them, are data', asyn
   t.is(read(), 'rows')
 })
 
-test('a replacement keeps a former copy, can be rolled back, and replaces data only once', async (t) => {
+test('a replacement keeps a retired copy, can be rolled back, and replaces data only once', async (t) => {
   const { volumes, sources, file, send, read } = await setUp(t)
   await send(1, 'one')
   writeFileSync(file, 'rows')
@@ -141,7 +141,7 @@ test('a rollback brings back large data without a record, until the replacement 
   t.like(await sources.install({ ...version(1), revertedVersion: version(3).id }), { state: 'missing', isData: false })
 })
 
-test('a replacement without space for the former copy is refused, and leaves nothing', async (t) => {
+test('a replacement without space for the retired copy is refused, and leaves nothing', async (t) => {
   const disk = smallDisk(t, 270)
   const { volumes, sources, file, stored, send, read } = await setUp(t, disk.dir)
   const rows = 'r'.repeat(8 * 2 ** 20)
@@ -151,7 +151,7 @@ test('a replacement without space for the former copy is refused, and leaves not
   t.deepEqual([read() === rows, versionsIn(stored), [...volumes.copies.inactive()]], [true, [], []])
 })
 
-test('a disk that fills during the former copy loses nothing, and the tasks can start', async (t) => {
+test('a disk that fills during the retired copy loses nothing, and the tasks can start', async (t) => {
   const disk = smallDisk(t, 270)
   const { volumes, sources, file, stored, send, read } = await setUp(t, disk.dir)
   const rows = 'r'.repeat(2 ** 20)

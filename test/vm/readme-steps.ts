@@ -23,9 +23,8 @@ const HOST_SECONDS = 1800
 /** The start of a request to a host's own daemon. The path follows it. */
 const API = 'curl -fsS --unix-socket /run/shoal/shoal.sock http://localhost'
 
-/** The flags that are added to the README's commands: those for hosts without a private network, and the test's CA. */
+/** The flags that are added to the README's commands, for the test's CA. */
 const ADDED_FLAGS = {
-  'shoal swarm create': '--data-path wireguard --data-path-mtu auto',
   'shoal gateway enable': `--acme https://${SERVICES}:14000/dir --acme-ca ~/../acme.crt`,
 }
 

@@ -111,6 +111,7 @@ const FOR_DEPLOYERS: Rules = {
   'GET /distribution/*': { target: imageInPath },
   // load-stack-images.ts checks the names in the archive.
   'POST /images/load': { owner: 'handler' },
+  'GET /shoal/backups/files': { target: backupInQuery('read the backups of') },
   'GET /shoal/backups/archive': { target: backupInQuery('read the backups of') },
   'POST /shoal/backups/run': { target: backupInQuery('back up') },
   'POST /shoal/backups/restore': { target: backupInQuery('restore') },

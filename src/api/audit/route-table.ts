@@ -124,6 +124,7 @@ export const AUDITED: Readonly<Record<string, AuditRule>> = {
   'POST /shoal/alerts': { action: 'alert create' },
   'DELETE /shoal/alerts/:name': { action: 'alert remove' },
   'POST /shoal/alerts/:name/test': { action: 'alert test' },
+  'GET /shoal/backups/files': { action: 'backup files', objects: volumesInQuery },
   'GET /shoal/backups/archive': { action: 'backup copy-from', objects: volumesInQuery },
   'POST /shoal/backups/cancel': { action: 'backup cancel', objects: volumesInQuery },
   'POST /shoal/backups/pin': { action: 'backup pin', objects: volumesInQuery, flags: queryFlags('snapshot') },

@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type BackupSnapshot, BackupTarget, type RepositoryFinding, StartRestoreRequest } from '#proto'
+import type { VolumeFileJson } from '../../common/api/cluster-volume.js'
 import type { BackupListFields } from '../../common/api/filtered-json.js'
 import { conflict, invalid, isMilliseconds, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
@@ -134,18 +135,31 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
     return [groups[volume], volume].flatMap((name) => shown.filter((job) => volumeOfJob(job.id) === name)).map(jobJson)
   })
 
-  app.get('/shoal/backups/archive', async (request, reply) => {
-    const q = request.query as Query
-    const volume = text(q, 'volume')
-    const closed = new AbortController()
-    reply.raw.once('close', () => closed.abort())
-    const { repository, snapshot } = await manager().locate({
-      volume,
+  const locate = (q: Query): ReturnType<BackupApi['locate']> =>
+    manager().locate({
+      volume: text(q, 'volume'),
       target: text(q, 'target'),
       node: '',
       atMs: atMs(text(q, 'at')),
       snapshot: text(q, 'snapshot'),
     })
+
+  app.get('/shoal/backups/files', async (request, reply): Promise<VolumeFileJson[]> => {
+    const q = request.query as Query
+    const closed = new AbortController()
+    reply.raw.once('close', () => closed.abort())
+    const { repository, snapshot } = await locate(q)
+    const source = { volume: text(q, 'volume'), snapshot, path: text(q, 'path') }
+    const { reportFinding } = manager()
+    return backend.listFiles(repository, source, closed.signal, (found) => void reportFinding(found))
+  })
+
+  app.get('/shoal/backups/archive', async (request, reply) => {
+    const q = request.query as Query
+    const volume = text(q, 'volume')
+    const closed = new AbortController()
+    reply.raw.once('close', () => closed.abort())
+    const { repository, snapshot } = await locate(q)
     const service = text(q, 'dump')
     const dump = dumpIn(snapshot, service)
     if (service !== '' && !dump)

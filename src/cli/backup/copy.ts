@@ -23,18 +23,26 @@ export function registerCopy(parent: Command, cli: Cli): void {
     .option('--snapshot <id>', 'use the backup with this ID')
     .option('--target <name>', "backup target (default: that of the volume's last backup)")
     .action(async (from: string, to: string, f: CopyFlags) => {
-      const { copyArchive, splitReference } = await import('../container/copy.js')
-      const source = splitReference(from)
+      const source = (await import('../container/copy.js')).splitReference(from)
       if (!source) throw new Exit(1, `invalid source "${printable(from)}": give VOLUME:PATH`)
-      if (to === '') throw new Exit(1, 'the destination is empty: give a path, CONTAINER:PATH or "-"')
-      const { container: volume, path } = source
-      const api = await cli.api()
-      const query = { volume, path, at: await parseAt(f.at), snapshot: f.snapshot, target: f.target }
-      const open = (name: string): Promise<Readable> =>
-        waitForTarget(cli, api.stream('GET', '/shoal/backups/archive', { query: { ...query, name } }))
-      await copyArchive(api, { path, open }, to, f).catch((e: NodeJS.ErrnoException) => {
-        if (e.code !== 'ECONNRESET') throw e
-        throw new Exit(1, `the copy is incomplete: try again, or check the backup with "shoal backup verify ${volume}"`)
-      })
+      await copyFromBackup(cli, { volume: source.container, path: source.path, to }, f)
     })
+}
+
+/** Copies a path of a volume's backup to a local path, into a container, or to standard output. */
+export async function copyFromBackup(
+  cli: Cli,
+  { volume, path, to }: { readonly volume: string; readonly path: string; readonly to: string },
+  f: CopyFlags,
+): Promise<void> {
+  if (to === '') throw new Exit(1, 'the destination is empty: give a path, CONTAINER:PATH or "-"')
+  const { copyArchive } = await import('../container/copy.js')
+  const api = await cli.api()
+  const query = { volume, path, at: await parseAt(f.at), snapshot: f.snapshot, target: f.target }
+  const open = (name: string): Promise<Readable> =>
+    waitForTarget(cli, api.stream('GET', '/shoal/backups/archive', { query: { ...query, name } }))
+  await copyArchive(api, { path, open }, to, f).catch((e: NodeJS.ErrnoException) => {
+    if (e.code !== 'ECONNRESET') throw e
+    throw new Exit(1, `the copy is incomplete: try again, or check the backup with "shoal backup verify ${volume}"`)
+  })
 }

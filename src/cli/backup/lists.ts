@@ -68,6 +68,8 @@ const RUN_COLUMNS = {
   Error: 'ERROR',
 }
 
+export const shortBackupId = (id: string): string => id.slice(0, ID_CHARS)
+
 const time = (iso: string | undefined): string => (iso ? rfc3339(Date.parse(iso)) : '')
 
 function plannedRun(job: JobJson): JobJson['Runs'] {
@@ -100,7 +102,7 @@ export function registerLists(parent: Command, cli: Cli): void {
       )
       const rows = Backups.map((b) => ({
         ...b,
-        ID: b.ID.slice(0, ID_CHARS),
+        ID: shortBackupId(b.ID),
         Volume: b.Volume || STATE_NAME,
         Members: b.Members?.join(',') ?? '',
         Dumps: b.Dumps?.map(dumpText).join(',') ?? '',
@@ -141,9 +143,9 @@ export function registerLists(parent: Command, cli: Cli): void {
 
 /** Reports of damage name a dump by its own ID. */
 const dumpText = ({ Service, ID, Size, Status }: DumpJson): string =>
-  `${Service} (${Status === 'damaged' ? ID.slice(0, ID_CHARS) : humanSize(Size, 3)}${Status === 'ok' ? '' : ` ${Status}`})`
+  `${Service} (${Status === 'damaged' ? shortBackupId(ID) : humanSize(Size, 3)}${Status === 'ok' ? '' : ` ${Status}`})`
 
-function retentionOf({ Pinned, ForRepair, Manual }: BackupJson): string {
+export function retentionOf({ Pinned, ForRepair, Manual }: BackupJson): string {
   if (Pinned) return 'pinned'
   if (ForRepair) return 'repair'
   return Manual ? 'manual' : 'scheduled'

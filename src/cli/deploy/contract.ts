@@ -21,7 +21,7 @@ export interface DataFlags extends CopyFlags {
   readonly start?: boolean
   /** Whether a new volume starts as a copy of its local path. If absent, a large copy needs a confirmation. */
   readonly data?: 'copy' | 'empty'
-  /** Local paths that replace the cluster's data, which is kept as a former copy. */
+  /** Local paths that replace the cluster's data, which is kept as a retired copy. */
   readonly replace?: readonly string[]
   /** Paths and volumes whose data in the cluster a takeover may replace with that of the containers. */
   readonly takeOver?: readonly string[]

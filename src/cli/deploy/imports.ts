@@ -3,9 +3,9 @@ import type { CheckoutImport, ImportPlan } from '../../common/api/project-plan.j
 import { HOST_PATH_LABEL } from '../../common/rules/project-labels.js'
 import type { Project } from '../../compose/index.js'
 import { mapServices } from '../../compose/translate/index.js'
+import { stableName } from '../compose/stable-name.js'
 import type { Classification } from './classify-mounts.js'
 import { withPinnedNodes } from './host-paths.js'
-import { stableName } from './local-paths.js'
 
 export const describeImports = ({ project, imports }: Classification): CheckoutImport[] =>
   imports.map((Path) => ({ Path, Volume: project.volumes[stableName(Path)]!.name! }))

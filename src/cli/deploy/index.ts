@@ -23,7 +23,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
   deployFlags(projectFlags(deploy))
     .argument('[service...]', 'deploy only these services and what they depend on')
     .option('--allow-missing <path>', 'deploy without a file or path that the last deploy had', collect)
-    .option('--build', 'also build the images that a registry has')
+    .option('--build', 'build services with a build section even if their image is published')
     .option('--copy-of <stack>', "make the stack a sealed copy, with that stack's present data")
     .option(
       '--data <mode>',
@@ -40,7 +40,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     .option('--rehearse', 'first run the new revision on a copy of the data, and undo a failed update with its data')
     .option(
       '--replace <path>',
-      "replace the cluster's file or directory with this local one, and keep a former copy",
+      "replace the cluster's file or directory with this local one, and keep a retired copy",
       collect,
     )
     .option(

@@ -1,12 +1,10 @@
 // Decides which local paths of a project are volumes, and how each is named. Pure.
 
-import { createHash } from 'node:crypto'
 import { dirname, relative, resolve } from 'node:path'
 import { isWithin, overlap } from '../../common/rules/mount-paths.js'
 import { PATH_LABEL } from '../../common/rules/project-labels.js'
 import type { Project } from '../../compose/index.js'
-
-const SLUG_LENGTH_MAX = 40
+import { stableName } from '../compose/stable-name.js'
 
 /** What the classification knows of the client's machine and the cluster. */
 export interface PathFacts {
@@ -28,16 +26,6 @@ export interface PathVolume {
   readonly isFile: boolean
   /** Whether the cluster has it already. */
   readonly exists: boolean
-}
-
-/**
- * Makes a name such as `data-db-5f1c09aa` from a path. Existing volumes are found by it, so it must never change. The
- * hash separates `./data/db` from `./data-db`, and both from a declared volume.
- */
-export function stableName(text: string): string {
-  const words = text.toLowerCase().match(/[a-z0-9]+/g) ?? ['path']
-  const slug = words.join('-').slice(-SLUG_LENGTH_MAX).replace(/^-/, '')
-  return `${slug}-${createHash('sha256').update(text).digest('hex').slice(0, 8)}`
 }
 
 /** The local paths that a project mounts, and the volumes that have them. */

@@ -1,8 +1,8 @@
 // The services of `shoal deploy SERVICE...`. The whole project is translated first, since a service's form depends on the others. Pure.
 import { type Project, selectServices, withoutUnused } from '../../compose/index.js'
 import { serviceKey } from '../../compose/translate/index.js'
+import { stableName } from '../compose/stable-name.js'
 import type { Classification } from './classify-mounts.js'
-import { stableName } from './local-paths.js'
 import { withUsedFiles } from './secrets-configs.js'
 
 /** Enables the named services and their dependencies, whatever their profiles. @throws for a name that no service has */

@@ -5,7 +5,14 @@ import { type Cli, type Command, collect, Exit } from '../command.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
 import { contextName } from '../host.js'
 import { NOTICE_DELAY_MS } from '../polling.js'
-import { applyAddressChange, type ExistingSwarm, findNode, readSwarm, type SwarmJson } from './existing-swarm.js'
+import {
+  applyAddressChange,
+  type ExistingSwarm,
+  findNode,
+  readSwarm,
+  requireEncryption,
+  type SwarmJson,
+} from './existing-swarm.js'
 import { ADVERTISE_HELP, parseAdvertiseFlags } from './preflight/advertise-flag.js'
 import { advertiseArgument, planWithoutRefused } from './preflight/plan.js'
 import { planText, unencryptedText } from './preflight/plan-text.js'
@@ -24,6 +31,7 @@ interface JoinOptions {
 interface Flags extends Omit<JoinOptions, 'nodeId' | 'advertiseAddr'> {
   advertiseAddr?: string[]
   networkCheck?: boolean
+  publicNetwork?: boolean
   package?: string
   dependencies?: boolean
   sshOption?: string[]
@@ -47,6 +55,10 @@ export function registerAdd(parent: Command, cli: Cli): void {
     .option('--manager <address>', 'address at which the hosts reach this manager')
     .option('--advertise-addr <address>', ADVERTISE_HELP, collect)
     .option('--network-check', NETWORK_CHECK_HELP)
+    .option(
+      '--public-network',
+      'for hosts without a private network: --network-check, and the swarm must use WireGuard',
+    )
     .option('--ssh-option <option>', "option for ssh's -o (repeatable)", collect)
     .action(async (hosts: string[], f: Flags) => {
       if (!['worker', 'manager'].includes(f.role)) throw new Exit(1, `invalid role "${f.role}": use worker or manager`)
@@ -60,6 +72,7 @@ async function addHosts(cli: Cli, names: readonly string[], f: Flags & { context
   const given = parseAdvertiseFlags(f.advertiseAddr ?? [], names)
   const remotes = names.map((name) => new RemoteHost(cli, name, f.sshOption))
   const swarm = await readSwarm(await cli.api(), f.context)
+  if (f.publicNetwork) requireEncryption(swarm)
   // In a context of `swarm create`, later hosts are set up like the first ones.
   const isSwarmContext = swarmContext(f.context, swarm.settings.ID) !== null
   const installsDependencies = f.dependencies ?? isSwarmContext
@@ -75,7 +88,7 @@ async function addHosts(cli: Cli, names: readonly string[], f: Flags & { context
       findNode(state, swarm)
       inspected.push({ remote, state })
     })
-  const { role, manager, networkCheck } = f
+  const { role, manager, networkCheck = f.publicNetwork || undefined } = f
   const found = await preflightCheck(cli, inspected, {
     role,
     manager,

@@ -17,6 +17,7 @@ import {
   findNode,
   isInSwarm,
   readSwarm,
+  requireEncryption,
   type SwarmJson,
 } from './existing-swarm.js'
 import { ADVERTISE_HELP, parseAdvertiseFlags } from './preflight/advertise-flag.js'
@@ -34,6 +35,7 @@ interface Flags {
   readonly dataPath?: string
   readonly dataPathMtu?: string
   readonly networkCheck?: boolean
+  readonly publicNetwork?: boolean
   readonly use?: boolean
 }
 
@@ -62,6 +64,10 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
     .option('--name <context>', 'name of the context', 'swarm')
     .option('--network-check', NETWORK_CHECK_HELP)
     .option('--package <file>', PACKAGE_HELP)
+    .option(
+      '--public-network',
+      'for hosts without a private network: --data-path wireguard --data-path-mtu auto --network-check',
+    )
     .option('--use', 'make the context the current one, for shoal and docker (default true)')
     .action(async (names: string[], f: Flags) => {
       for (const flag of ['host', 'context'])
@@ -69,8 +75,15 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
           throw new Exit(1, `--${flag} does not apply: give the hosts as arguments, and name the context with --name`)
       checkName(f.name)
       if (f.package !== undefined) checkPackage(f.package)
-      await create(cli, names, f)
+      await create(cli, names, f.publicNetwork ? forPublicNetwork(f) : f)
     })
+}
+
+/** Adds the flags that --public-network stands for. An MTU or a --network-check that the user has given stays. */
+function forPublicNetwork(f: Flags): Flags {
+  if (f.dataPath !== undefined && parseDataPathName(f.dataPath) !== 'wireguard')
+    throw new Exit(1, `--public-network encrypts container traffic with WireGuard: omit --data-path ${f.dataPath}`)
+  return { dataPathMtu: 'auto', networkCheck: true, ...f, dataPath: 'wireguard' }
 }
 
 async function create(cli: Cli, names: readonly string[], f: Flags): Promise<void> {
@@ -85,6 +98,7 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
   checkContext(f.name, swarmId, hosts)
   const { api } = first.remote
   const swarm = swarmId ? await readSwarm(api, f.name) : null
+  if (swarm && f.publicNetwork) requireEncryption(swarm)
   if (swarm && dataPath && dataPath !== swarm.dataPath)
     throw new Exit(1, `the swarm's data path is ${swarm.dataPath}, and cannot be changed: omit --data-path ${dataPath}`)
   if (swarm && typeof mtu === 'number' && mtu !== swarm.mtu)

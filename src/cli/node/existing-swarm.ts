@@ -95,3 +95,12 @@ async function waitForAddress(api: Api, address: string): Promise<void> {
   }
   throw new Exit(1, `the manager does not advertise ${address} yet: see shoal status`)
 }
+
+/** The check of --public-network. @throws Exit unless the swarm's data path is encrypted */
+export function requireEncryption({ dataPath }: ExistingSwarm): void {
+  if (dataPath !== 'wireguard')
+    throw new Exit(
+      1,
+      `the swarm's data path is ${dataPath}, which is not encrypted and cannot be changed: connect the hosts by a private network or a VPN, and omit --public-network`,
+    )
+}

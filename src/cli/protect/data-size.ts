@@ -2,9 +2,9 @@
 
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
+import { stableName } from '../compose/stable-name.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
-import { stableName } from '../deploy/local-paths.js'
 import { scanSource } from '../deploy/local-source.js'
 import { activeCopy, fetchProjectVolumes, measureVolumes } from './project-volumes.js'
 

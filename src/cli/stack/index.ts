@@ -43,7 +43,12 @@ const fileFlags = (c: Command): Command =>
 export function registerStack(parent: Command, cli: Cli): void {
   const warn = (text: string): void => cli.err(`WARNING: ${text}\n`)
   deployFlags(
-    fileFlags(parent.command('deploy').alias('up').description('Deploy a new stack or update an existing stack')),
+    fileFlags(
+      parent
+        .command('deploy')
+        .alias('up')
+        .description('Deploy a new stack or update an existing stack; for a Compose project, use "shoal deploy"'),
+    ),
   )
     .argument('[stack]')
     .option('--build', 'build the images of services with a build section, even if they exist')

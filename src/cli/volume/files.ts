@@ -1,26 +1,28 @@
-import type { ClusterVolumeJson, RetiredCopyJson } from '../../common/api/cluster-volume.js'
+import type { ClusterVolumeJson, RetiredCopyJson, VolumeFileJson } from '../../common/api/cluster-volume.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { printable } from '../../common/printable.js'
 import type { Api } from '../api.js'
+import { copyFromBackup } from '../backup/copy.js'
+import { waitForTarget } from '../backup/waiting.js'
 import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
 import { volumePath } from './cluster.js'
+import { type EarlierData, FROM_HELP, findEarlierData, type VolumeNamer } from './history.js'
 import { fetchPoints } from './points.js'
 
 interface SourceFlags {
+  readonly from?: string
   readonly retired?: boolean
   readonly node?: string
   readonly copy?: string
   readonly point?: string
 }
 
-/** `mode` has the bits of Go's os.FileMode. */
-interface FileJson {
+/** A path in a volume. */
+interface Source {
   readonly name: string
-  readonly size: number
-  readonly mode: number
-  readonly mtime: string
-  readonly linkTarget: string
+  readonly path: string
 }
 
 const COLUMNS = { Mode: 'MODE', Size: 'SIZE', Modified: 'MODIFIED', Name: 'NAME', LinkTarget: 'LINK TARGET' }
@@ -29,45 +31,65 @@ const TYPES = { d: 31, l: 27, c: 21, b: 26, p: 25, s: 24 }
 
 const sourceFlags = (command: Command): Command =>
   command
+    .option('--from <id>', FROM_HELP)
     .option('--point <id>', 'read the restore point with this ID, or "latest"')
     .option('--retired', 'read the newest retired copy instead of the current one')
     .option('--node <node>', 'with --retired: only consider the copies on this node')
     .option('--copy <id>', 'read the copy with this ID; a retired one needs --retired')
 
 /** `volume cp` and `volume files`. */
-export function registerFiles(parent: Command, cli: Cli): void {
-  sourceFlags(
-    parent.command('cp').description('Copy a file or directory out of a volume, a restore point or a retired copy'),
-  )
+export function registerFiles(parent: Command, cli: Cli, volumeOf: VolumeNamer): void {
+  const parse = async (text: string, forms: string, isPathOptional: boolean): Promise<Source> => {
+    const [name = '', path = isPathOptional ? '' : undefined] = text.split(/:(.*)/s)
+    if (name === '' || path === undefined) throw new Exit(1, `invalid source "${printable(text)}": give ${forms}`)
+    return { name: await volumeOf(name), path }
+  }
+  sourceFlags(parent.command('cp').description('Copy a file or directory out of a volume or its history'))
     .argument('<source>', "VOLUME:PATH, from the volume's root")
     .argument('<destination>', 'a local path, or "-" for a tar archive on standard output')
     .option('-a, --archive', 'keep the owners of the files')
     .option('-L, --follow-link', 'follow a symbolic link in the source')
-    .action((from: string, to: string, f: SourceFlags & { archive?: boolean; followLink?: boolean }) =>
-      copyFromVolume(cli, from, to, f),
+    .action(async (from: string, to: string, f: SourceFlags & { archive?: boolean; followLink?: boolean }) =>
+      copyFromVolume(cli, await parse(from, 'VOLUME:PATH', false), to, f),
     )
-  sourceFlags(parent.command('files').description('List a directory of a volume, a restore point or a retired copy'))
+  sourceFlags(parent.command('files').description('List a directory of a volume or its history'))
     .argument('<source>', 'VOLUME or VOLUME:PATH')
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .option('-q, --quiet', 'only display names')
-    .action((source: string, f: SourceFlags & ListFlags) => listFiles(cli, source, f))
+    .action(async (source: string, f: SourceFlags & ListFlags) =>
+      listFiles(cli, await parse(source, 'VOLUME or VOLUME:PATH', true), f),
+    )
+}
+
+/** Returns the backup that --from names, or else the flags that name the same restore point or retired copy. */
+async function resolveFrom(
+  cli: Cli,
+  name: string,
+  flags: SourceFlags,
+): Promise<SourceFlags & { backup?: EarlierData }> {
+  const { from, point, retired, node, copy } = flags
+  if (from === undefined) return flags
+  const found = await findEarlierData(cli, name, from, { point, retired, node, copy })
+  if (found.kind === 'backup') return { backup: found }
+  return found.kind === 'restore point' ? { point: found.id } : { retired: true, copy: found.id }
 }
 
 async function copyFromVolume(
   cli: Cli,
-  from: string,
+  { name, path }: Source,
   to: string,
-  flags: SourceFlags & { archive?: boolean; followLink?: boolean },
+  given: SourceFlags & { archive?: boolean; followLink?: boolean },
 ): Promise<void> {
   const { copyOut, splitReference } = await import('../container/copy.js')
-  const source = splitReference(from)
-  if (!source) throw new Exit(1, `invalid source "${printable(from)}": give VOLUME:PATH`)
   if (to === '' || splitReference(to))
     throw new Exit(
       1,
       `invalid destination "${printable(to)}": give a local path, or "-" and pipe it into \`shoal cp - CONTAINER:PATH\``,
     )
-  const { container: name, path } = source
+  const { backup, ...flags } = { ...given, ...(await resolveFrom(cli, name, given)) }
+  if (backup && flags.followLink) throw new Exit(1, "a backup's links cannot be followed: omit --follow-link")
+  if (backup)
+    return copyFromBackup(cli, { volume: name, path, to }, { ...flags, snapshot: backup.id, target: backup.location })
   const api = await cli.api()
   const archive = { url: `${volumePath(name)}/archive`, query: await sourceQuery(cli, api, name, flags) }
   await copyOut(api, { archive, path }, to, flags).catch((caught: NodeJS.ErrnoException) => {
@@ -79,12 +101,19 @@ async function copyFromVolume(
   })
 }
 
-async function listFiles(cli: Cli, source: string, flags: SourceFlags & ListFlags): Promise<void> {
-  const [name = '', path = ''] = source.split(/:(.*)/s)
-  if (name === '') throw new Exit(1, `invalid source "${printable(source)}": give VOLUME or VOLUME:PATH`)
+async function fetchFiles(cli: Cli, { name, path }: Source, given: SourceFlags): Promise<VolumeFileJson[]> {
   const api = await cli.api()
-  const query = await sourceQuery(cli, api, name, flags)
-  const files = await api.get<FileJson[]>(`${volumePath(name)}/files`, { path: path || '/', ...query })
+  const { backup, ...flags } = await resolveFrom(cli, name, given)
+  if (!backup)
+    return api.get(`${volumePath(name)}/files`, { path: path || '/', ...(await sourceQuery(cli, api, name, flags)) })
+  const query = { volume: name, path, snapshot: backup.id, target: backup.location }
+  return waitForTarget(cli, api.get<VolumeFileJson[]>('/shoal/backups/files', query)).catch((caught: unknown) => {
+    throw isUnknownRoute(caught) ? new Exit(1, 'this daemon cannot list the files of a backup: upgrade it') : caught
+  })
+}
+
+async function listFiles(cli: Cli, source: Source, flags: SourceFlags & ListFlags): Promise<void> {
+  const files = await fetchFiles(cli, source, flags)
   const rows = files.map((file) => ({
     Mode: modeText(file.mode),
     Size: humanSize(file.size),

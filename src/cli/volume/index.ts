@@ -21,6 +21,7 @@ import { humanSize } from '../format/units.js'
 import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePath } from './cluster.js'
 import { type FailoverFlags, failOverVolume } from './failover.js'
 import { registerFiles } from './files.js'
+import { registerHistory, type VolumeNamer } from './history.js'
 import { type MoveFlags, moveVolume } from './move.js'
 import { registerPoints } from './points.js'
 import { registerRestore } from './restore.js'
@@ -41,7 +42,10 @@ const COLUMNS = {
   Status: 'STATUS',
 }
 
-export function registerVolume(parent: Command, cli: Cli): void {
+/** @param volumeOfPath finds the volume of a project's path */
+export function registerVolume(parent: Command, cli: Cli, volumeOfPath: VolumeNamer): void {
+  // No volume's name begins like a path.
+  const volumeOf: VolumeNamer = async (argument) => (/^[./]/.test(argument) ? volumeOfPath(argument) : argument)
   const ls = listFlags(parent.command('ls').alias('list').description('List volumes'))
   ls.option('--cluster', 'list the volumes of all nodes, with their homes')
   ls.action(async (f: ListFlags & { cluster?: boolean }) => {
@@ -109,8 +113,9 @@ export function registerVolume(parent: Command, cli: Cli): void {
         f.cluster ? api.get(volumePath(n), { size: true }) : api.get(`/volumes/${encodeURIComponent(n)}`)
       await inspectAll(cli, names, get, f.format)
     })
-  registerRestore(parent, cli)
-  registerFiles(parent, cli)
+  registerHistory(parent, cli, volumeOf)
+  registerRestore(parent, cli, volumeOf)
+  registerFiles(parent, cli, volumeOf)
   registerPoints(parent, cli)
   parent
     .command('rm')
@@ -161,7 +166,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .action((name: string, f: { force?: boolean }) => abandonVolume(cli, name, f))
   parent
     .command('unfence')
-    .description("Let this node's tasks of an armed volume answer clients without a lease")
+    .description("Let this node's tasks answer again after their standby and the managers have failed together")
     .argument('<volume>')
     .option('-f, --force', 'do not prompt for confirmation')
     .action((name: string, f: { force?: boolean }) => unfenceVolume(cli, name, f))

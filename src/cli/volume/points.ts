@@ -37,7 +37,7 @@ const COLUMNS = {
   Revision: 'REVISION',
   Members: 'MEMBERS',
 }
-const REASONS = { periodic: 'periodic', deploy: 'before deploy', restore: 'before restore', copy: 'for a copy' }
+export const REASONS = { periodic: 'periodic', deploy: 'before deploy', restore: 'before restore', copy: 'for a copy' }
 const POLL_MS = 200
 
 export function registerPoints(parent: Command, cli: Cli): void {

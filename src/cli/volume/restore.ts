@@ -6,11 +6,13 @@ import { type Cli, type Command, Exit, readLine } from '../command.js'
 import { rfc3339 } from '../format/units.js'
 import { pollerFor } from '../polling.js'
 import { showProgress } from '../progress.js'
-import { volumePath } from './cluster.js'
+import { adoptVolume, volumePath } from './cluster.js'
+import { type EarlierData, FROM_HELP, findEarlierData, VOLUME_HELP, type VolumeNamer } from './history.js'
 import { restoreFromPoint } from './points.js'
 import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 interface RestoreFlags {
+  readonly from?: string
   readonly at?: string
   readonly point?: string
   readonly snapshot?: string
@@ -37,22 +39,31 @@ interface PlanJson {
 const PATH = '/shoal/backups/restore'
 
 /** `shoal volume restore`. */
-export function registerRestore(parent: Command, cli: Cli): void {
+export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer): void {
   parent
     .command('restore')
-    .description('Restore a volume or a group from a backup or a restore point; its present data is kept')
-    .argument('<volume>')
+    .description(
+      'Restore a volume or a group from its history, by default from the last backup; its present data is kept',
+    )
+    .argument('<volume>', VOLUME_HELP)
     .option('--as <name>', 'restore into a new volume of this name')
     .option('--at <time>', AT_HELP)
     .option('--create', 'with --into: create that group and its members, if their stack is not deployed yet')
     .option('-d, --detach', 'do not wait for the restore')
     .option('-f, --force', "do not prompt for confirmation, even if the volume's node is down")
+    .option('--from <id>', FROM_HELP)
     .option('--into <volume>', 'replace the data of this other volume or group, such as that of a staging stack')
     .option('--node <node>', "node to restore on (default: the volume's own)")
     .option('--point <id>', 'use the restore point with this ID, or "latest", instead of a backup')
     .option('--snapshot <id>', 'use the backup with this ID')
     .option('--target <name>', "backup target (default: that of the volume's last backup)")
-    .action(async (source: string, { into, point, ...f }: RestoreFlags) => {
+    .action(async (argument: string, { from, ...given }: RestoreFlags) => {
+      const source = await volumeOf(argument)
+      const { at, snapshot, target } = given
+      const others = { at, point: given.point, snapshot, target }
+      const earlier = from === undefined ? undefined : await findEarlierData(cli, source, from, others)
+      if (earlier?.kind === 'retired copy') return restoreRetiredCopy(cli, source, earlier, given)
+      const { into, point, ...f } = { ...given, ...(earlier && flagsFor(earlier)) }
       if (into === '') throw new Exit(1, '--into needs the name of a volume')
       if (into && f.as !== undefined)
         throw new Exit(1, 'give either --as for a new volume, or --into for one that exists')
@@ -83,6 +94,25 @@ export function registerRestore(parent: Command, cli: Cli): void {
       const undo = `go back to the former data with \`shoal volume adopt --retired ${Group ?? volume} NODE\`, which lacks the later writes${Group ? ' to all members' : ''}`
       await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
     })
+}
+
+const flagsFor = ({ kind, id, location }: EarlierData): RestoreFlags =>
+  kind === 'backup' ? { snapshot: id, target: location } : { point: id }
+
+/** Adopts the copy, which makes its node the volume's home. */
+async function restoreRetiredCopy(cli: Cli, name: string, copy: EarlierData, flags: RestoreFlags): Promise<void> {
+  const other = (['as', 'into', 'create', 'node'] as const).find((flag) => flags[flag] !== undefined)
+  if (other)
+    throw new Exit(
+      1,
+      `a retired copy is restored in place, on its node: omit --${other}, or read it with \`shoal volume cp --from\``,
+    )
+  const poller = pollerFor(await cli.api(), cli)
+  const replicas = flags.detach ? [] : await runningReplicas(poller, name)
+  await adoptVolume(cli, name, copy.nodeId!, { force: flags.force ?? false, retired: true, copy: copy.id })
+  const { Home } = await poller.get<ClusterVolumeJson>(volumePath(name))
+  const undo = `go back to the data that it has replaced, which \`shoal volume history ${name}\` lists`
+  if (Home) await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
 }
 
 /** Unlike a prune, a restore that was declined is a failure: a script must not go on without its data. */

@@ -81,3 +81,13 @@ export interface RetiredCopyJson extends NodeNameJson {
   /** The group that it is a copy of, or "". */
   readonly Group?: string
 }
+
+/** An entry of a directory in a volume, a restore point or a backup. */
+export interface VolumeFileJson {
+  readonly name: string
+  readonly size: number
+  /** With the bits of Go's os.FileMode. */
+  readonly mode: number
+  readonly mtime: string
+  readonly linkTarget: string
+}

@@ -23,7 +23,7 @@ export interface VersionInfo {
   readonly Permissions: string
   /** The contents are data, and no longer follow the project. */
   readonly IsData: boolean
-  /** The version also replaces data, which is kept as a former copy. */
+  /** The version also replaces data, which is kept as a retired copy. */
   readonly Replaces: boolean
 }
 

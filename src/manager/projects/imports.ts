@@ -134,7 +134,7 @@ export function planImport(
   const services = specs.filter((spec) => binds(spec, Path)).map(nameOf)
   const fileName = Kind === 'file' ? basename(Path) : ''
   const stop = services.length > 0 ? `stop ${listOf(services)}, and ` : ''
-  const former = hasData ? ", and keep the volume's earlier files as a former copy" : ''
+  const former = hasData ? ", and keep the volume's earlier files as a retired copy" : ''
   return planned(
     fileName,
     `${stop}copy ${humanSize(SizeBytes, 3)} from ${hostname}, whose own files stay as they are${former}`,

@@ -121,7 +121,7 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
   const { Contents: contents, Hostname } = status
   const { Path, NewVersion, FileName } = local
   const hasFiles = (contents?.State ?? 'empty') !== 'empty'
-  const former = hasFiles ? ", and keep the cluster's files as a former copy" : ''
+  const former = hasFiles ? ", and keep the cluster's files as a retired copy" : ''
   if (from && local.Parts.some(({ Reason }) => Reason === 'replace'))
     throw refusal(`the takeover copies all of ${from.description}: deploy first, and then replace a part of ${Path}`)
   if (from)
@@ -154,7 +154,7 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
       context.removals.push({
         ID: `data/${local.Volume}/all`,
         Kind: 'data',
-        Message: `all data of ${Path} on ${Hostname}${replaced}, of which a former copy is kept`,
+        Message: `all data of ${Path} on ${Hostname}${replaced}, of which a retired copy is kept`,
       })
     const start = decision.action === 'empty' ? 'starts empty' : `copy ${size}`
     const Message =

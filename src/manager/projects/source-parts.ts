@@ -88,7 +88,7 @@ export function planParts(
     context.removals.push({
       ID: `data/${local.Volume}/parts`,
       Kind: 'data',
-      Message: `what a container has written to ${namesText(local, written)} (${humanSize(bytes, 3)}), of which a former copy is kept. To merge it into yours first: shoal volume cp ${shellWord(`${local.Volume}:/${written[0]!.Name}`)} DIRECTORY`,
+      Message: `what a container has written to ${namesText(local, written)} (${humanSize(bytes, 3)}), of which a retired copy is kept. To merge it into yours first: shoal volume cp ${shellWord(`${local.Volume}:/${written[0]!.Name}`)} DIRECTORY`,
     })
   }
   const sent = parts.filter((part) => !isEmptied(context, part))

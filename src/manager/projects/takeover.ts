@@ -202,7 +202,7 @@ export class TakeoverAttempt {
         .filter(({ info, isDone }) => isDone && (JSON.parse(info) as VersionInfo).Replaces)
         .map(
           ({ volume }) =>
-            `\nThe data that volume ${volume} had before is a former copy: shoal volume cp --retired ${volume}:/ DIRECTORY`,
+            `\nThe data that volume ${volume} had before is a retired copy: shoal volume cp --retired ${volume}:/ DIRECTORY`,
         )
       const earlier = phase === 'undo' ? tx.get('projectRecord', this.stack)!.staleVersions : []
       updateRecord(tx, this.stack, { staleVersions: [...earlier, ...stale.map(({ version }) => version)] })

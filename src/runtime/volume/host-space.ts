@@ -39,7 +39,7 @@ export function uncommittedBytes(path: string): number {
 
 /** A copy that is about to be written to the data root, outside any sized volume. */
 export interface PlannedCopy {
-  /** For the message: "the former copy of volume db". */
+  /** For the message: "the retired copy of volume db". */
   readonly what: string
   readonly bytes: number
   readonly freeBytes: number

@@ -123,11 +123,11 @@ export class SourceDirectory {
     return (await this.#list()).flatMap(({ path, version }) => (version ? { path, version } : []))
   }
 
-  /** Records that the volume's files have a former copy, and are about to be replaced by the stored version. */
+  /** Records that the volume's files have a retired copy, and are about to be replaced by the stored version. */
   async prepareReplacement({ path, version }: StoredVersion, isData: boolean): Promise<void> {
     await this.writeRecord(path, { ...version, HasFormerCopy: true })
     if (!isData) return
-    // No rollback may return to data from before an earlier replacement, which has its own former copy.
+    // No rollback may return to data from before an earlier replacement, which has its own retired copy.
     for (const other of await this.stored())
       if (other.version.IsData && other.path !== path) await this.remove(other.path)
     const outgoing = (await this.installed()) ?? UNRECORDED
@@ -153,7 +153,7 @@ export class SourceDirectory {
     }
   }
 
-  /** Deletes replaced data unless it is small. Its former copy remains. */
+  /** Deletes replaced data unless it is small. Its retired copy remains. */
   async releaseReplacedData(): Promise<void> {
     for (const { path, version } of await this.stored())
       if (version.ReplacedBy && (await this.tool.usage(path)) > SMALL_SOURCE_BYTES) await this.remove(path)

@@ -38,7 +38,7 @@ import { SourceParts, type StoredParts, withContents } from './source-parts.js'
 export interface VersionReference {
   readonly name: string
   readonly id: string
-  /** The swarm's object for the volume, to which a former copy belongs. */
+  /** The swarm's object for the volume, to which a retired copy belongs. */
   readonly owner: Omit<CopyIdentity, 'copyId'>
 }
 

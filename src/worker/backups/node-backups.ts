@@ -13,6 +13,7 @@ import {
   type RepositoryFinding,
   type VerifyOperation,
 } from '#proto'
+import type { VolumeFileJson } from '../../common/api/cluster-volume.js'
 import { readMessages, writeMessage } from '../../common/grpc/messages.js'
 import { conflict, Limiter, ShoalError, unavailable, unimplemented, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -27,7 +28,7 @@ import { applyRetention, retentionOf } from './commit-backup.js'
 import { type ImageArchiveModules, ImageArchives } from './image-archives.js'
 import { findDirectory, isLocalDirectory } from './local-directory.js'
 import { OUTPUT_BYTES_MAX, PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
-import { type ArchiveSource, readArchive } from './read-archive.js'
+import { type ArchiveSource, type BackupPath, listFiles, readArchive } from './read-archive.js'
 import { repairRepository } from './repair-repository.js'
 import { Repository } from './repository.js'
 import type { ResticHost } from './restic.js'
@@ -163,6 +164,16 @@ export class NodeBackups {
     const both = AbortSignal.any([lookup.signal, this.#stopping.signal])
     const repository = new Repository(this.#host, location, both, onFinding)
     return readArchive(repository, source).finally(() => listener[Symbol.dispose]())
+  }
+
+  listFiles(
+    location: BackupRepository,
+    source: BackupPath,
+    signal: AbortSignal,
+    onFinding?: OnFinding,
+  ): Promise<VolumeFileJson[]> {
+    const both = AbortSignal.any([signal, this.#stopping.signal])
+    return listFiles(new Repository(this.#host, location, both, onFinding), source)
   }
 
   /** Loads the images that have a backup, on a host that is in no swarm yet. */

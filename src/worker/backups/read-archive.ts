@@ -3,6 +3,7 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { Header, Pack } from 'tar-stream'
 import type { BackupSnapshot } from '#proto'
+import type { VolumeFileJson } from '../../common/api/cluster-volume.js'
 import { invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { memberIn } from '../../common/rules/backup-members.js'
@@ -10,11 +11,14 @@ import { DATA_DIR, DUMP_FILE } from './backup-volume.js'
 import type { Repository, SnapshotFile } from './repository.js'
 
 /** A file or directory in a backup. */
-export interface ArchiveSource {
+export interface BackupPath {
   readonly volume: string
   readonly snapshot: BackupSnapshot
   /** From the volume's root. */
   readonly path: string
+}
+
+export interface ArchiveSource extends BackupPath {
   /** Its name in the archive; "" for its own. */
   readonly name: string
 }
@@ -58,13 +62,48 @@ export async function readArchive(repository: Repository, source: ArchiveSource)
   return output
 }
 
-async function find(repository: Repository, { volume, snapshot, path }: ArchiveSource): Promise<Found> {
-  const shown = printable(path, 200)
+/** Lists a directory of a backup by name, or one file. @throws notFound `noSuchPath`; invalid `badPath` */
+export async function listFiles(repository: Repository, source: BackupPath): Promise<VolumeFileJson[]> {
+  const wanted = pathInSnapshot(source)
+  const files: SnapshotFile[] = []
+  await repository.walk(source.snapshot.id, wanted, (file) => files.push(file), false)
+  const root = files.find(({ path }) => path === wanted)
+  if (!root) throw noSuchPath(source)
+  return (root.type === 'dir' ? files.filter((file) => file !== root) : [root]).map(
+    ({ path, size = 0, mode = 0, mtime }) => ({
+      name: posix.basename(path),
+      size,
+      mode,
+      mtime: new Date(mtime).toISOString(),
+      linkTarget: '',
+    }),
+  )
+}
+
+function pathInSnapshot({ volume, snapshot, path }: BackupPath): string {
   if (path.includes('\0') || path.split('/').includes('..'))
-    throw invalid('badPath', `invalid path "${shown}": give a path from the root of the volume, without ".."`)
-  const isDump = snapshot.mode === 'command'
+    throw invalid(
+      'badPath',
+      `invalid path "${printable(path, 200)}": give a path from the root of the volume, without ".."`,
+    )
   const relative = posix.resolve('/', path).slice(1)
-  const wanted = isDump ? `/${relative || DUMP_FILE}` : posix.join('/', DATA_DIR, memberIn(snapshot, volume), relative)
+  if (snapshot.mode === 'command') return `/${relative || DUMP_FILE}`
+  return posix.join('/', DATA_DIR, memberIn(snapshot, volume), relative)
+}
+
+function noSuchPath({ volume, snapshot, path }: BackupPath): Error {
+  const remedy =
+    snapshot.mode === 'command'
+      ? `it is the output of a command, in the file ${DUMP_FILE}`
+      : 'give a path from the root of the volume, or choose another backup'
+  const backup = `the backup of ${volume} of ${timeText(snapshot.timeMs)}`
+  return notFound('noSuchPath', `${backup} has no "${printable(path, 200)}": ${remedy}`)
+}
+
+async function find(repository: Repository, source: BackupPath): Promise<Found> {
+  const { volume, snapshot, path } = source
+  const shown = printable(path, 200)
+  const wanted = pathInSnapshot(source)
   let root: SnapshotFile | undefined
   const omitted = new Set<string>()
   await repository.walk(snapshot.id, wanted, (file) => {
@@ -76,15 +115,10 @@ async function find(repository: Repository, { volume, snapshot, path }: ArchiveS
     if (file.path === wanted) root = file
     else if (!['file', 'dir', 'symlink'].includes(file.type)) omitted.add(file.path)
   })
-  if (!root) {
-    const remedy = isDump
-      ? `it is the output of a command, in the file ${DUMP_FILE}`
-      : 'give a path from the root of the volume, or choose another backup with --at'
-    throw notFound('noSuchPath', `the backup of ${volume} of ${timeText(snapshot.timeMs)} has no "${shown}": ${remedy}`)
-  }
+  if (!root) throw noSuchPath(source)
   if (root.type !== 'file' && root.type !== 'dir')
     throw invalid('badPath', `"${shown}" is a ${root.type}: copy a regular file or a directory`)
-  if (root.type === 'file' && relative !== '' && /\/\.?$/.test(path))
+  if (root.type === 'file' && posix.resolve('/', path) !== '/' && /\/\.?$/.test(path))
     throw invalid('badPath', `"${shown}" is not a directory`)
   return { root, omitted }
 }

@@ -353,7 +353,7 @@ export class Repository {
   }
 
   /** Visits `path` and all that is below it. */
-  async walk(id: string, path: string, visit: (file: SnapshotFile) => void): Promise<void> {
+  async walk(id: string, path: string, visit: (file: SnapshotFile) => void, isRecursive = true): Promise<void> {
     const read = async (stdout: Readable, resetTimeout: () => void): Promise<void> => {
       for await (const line of createInterface({ input: stdout })) {
         resetTimeout()
@@ -362,7 +362,7 @@ export class Repository {
       }
     }
     await this.#read(id, {
-      args: ['ls', '--json', '--no-lock', '--recursive', id, path],
+      args: ['ls', '--json', '--no-lock', ...(isRecursive ? ['--recursive'] : []), id, path],
       read,
       timeoutMs: STALL_TIMEOUT_MS,
     })

@@ -143,6 +143,7 @@ test.serial("backups and restores need the grant, and the user's own volumes", a
     t.regex(await backup(query), message, query)
   t.is(await refusal('GET', '/shoal/backups/archive?volume=shop_db&path=/a&name=b'), '')
   t.regex(await refusal('GET', '/shoal/backups/archive?volume=bank_db&path=/a'), /does not belong/)
+  t.regex(await refusal('GET', '/shoal/backups/files?volume=bank_db&path=/a'), /does not belong/)
   t.is(await refusal('DELETE', '/shoal/volumes/shop_copy'), '')
   t.regex(await refusal('DELETE', '/shoal/volumes/shop_taken'), /does not belong/)
   t.regex(await refusal('DELETE', '/shoal/stacks/bank/volumes'), /does not belong/)

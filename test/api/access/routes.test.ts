@@ -32,12 +32,15 @@ const FOR_VIEWERS = [
     /shoal/volumes/:name /shoal/backups /shoal/backups/runs /shoal/domains /shoal/domains/:name/explain
     /shoal/stacks/:name/logs /shoal/stacks/:name/revisions /shoal/stacks/:name/volumes /shoal/stacks/:name/grants
     /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/:id /shoal/stacks/:name/capabilities /shoal/quotas
-    /shoal/check /shoal/forecast /shoal/logs /shoal/status /shoal/changes /shoal/stats /shoal/usage /shoal/timeline`,
+    /shoal/stacks/:name/deployed /shoal/check /shoal/forecast /shoal/logs /shoal/status /shoal/changes /shoal/stats /shoal/usage /shoal/timeline`,
   ),
 ]
 const FOR_DEPLOYERS = [
   ...FOR_VIEWERS,
   ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
+  'GET /shoal/backups/files',
+  'GET /shoal/stacks/:name/project',
+  'DELETE /shoal/stacks/:name/copy',
   ...withMethod('GET', '/shoal/stacks/:name/image/user'),
   ...withMethod('GET', '/shoal/stacks/:name/image/volumes /shoal/stacks/:name/nodes /shoal/stacks/:name/files'),
   'POST /shoal/stacks/:name/files',

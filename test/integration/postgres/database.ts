@@ -20,7 +20,7 @@ interface Service {
   readonly Condition: { readonly Reason: string; readonly Stable: number }
 }
 
-/** examples/postgres as the stack db, operated as docs/manual/postgres.md describes. */
+/** examples/postgres as the stack db, operated as examples/postgres/README.md describes. */
 export class Database extends Example {
   release = 1
 

@@ -8,7 +8,7 @@ const REPLICAS = { db: 1, cache: 1, app: 3, web: 2, proxy: 1, etcd: 3, prometheu
 
 export const fetchPackages = (): string => fetchPackagesOf('shop')
 
-/** examples/shop on a lab, operated from m1 as docs/manual/shop.md describes. The database is on m3. */
+/** examples/shop on a lab, operated from m1 as examples/shop/README.md describes. The database is on m3. */
 export class Shop extends Example {
   async prepare(packages: string): Promise<void> {
     await this.prepareBaseImages(packages)

@@ -1,4 +1,4 @@
-// docs/reference/failover.md, "Protection", and docs/reference/volumes.md, "Former copies".
+// docs/reference/failover.md, "Protection", and docs/reference/volumes.md, "Retired copies in `inspect`".
 import test, { type ExecutionContext } from 'ava'
 import { AlertFormat, AlertReceiver, FormerCopyReason, MoveVolumeRequest, NodeAvailability } from '#proto'
 import { protectionJson } from '../../../src/api/convert/volume-protection.js'

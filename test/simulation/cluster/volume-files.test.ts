@@ -72,7 +72,7 @@ async function upload(sim: Simulation, version: number, files: Files, info: Part
   await sources.commit(referenceTo(sim, version), { ...INFO, Digest: await treeDigest({ path }), ...info })
 }
 
-/** Reads a file of each former copy on a host, as `volume cp --retired` does. */
+/** Reads a file of each retired copy on a host, as `volume cp --retired` does. */
 function formerCopies({ daemon, disk }: Host, path: string, member = ''): Promise<string[]> {
   const { retired } = daemon!.storage.volumes.copies
   const ids = [...disk.inactive.values()].flatMap(({ id, state }) => (state === 'retired' ? id : []))
@@ -92,7 +92,7 @@ const ONE = { 'app.conf': 'one', 'pages/index.html': 'hello' }
 const runsOn = (sim: Simulation, host: Host) =>
   sim.until(`it runs on ${host.name}`, () => sim.containers(SERVICE)[0]?.host === host && !group(sim).move, 120_000)
 
-test.serial('a volume follows its source until it has data, which only a replacement moves to a former copy', (t) =>
+test.serial('a volume follows its source until it has data, which only a replacement moves to a retired copy', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     const state = async () => (await home(sim).daemon!.storage.volumes.sources.inspect(NAME)).State
     await setUp(sim)

@@ -21,7 +21,7 @@ const anyVolume = ({ rng }: Team, { group, volumes }: StackModel): string =>
 const anyPoint = (team: Team, volume: string): string =>
   chance(team.rng, 0.6) ? 'latest' : `POINT:${intBetween(team.rng, 1, 3)}:${volume}`
 
-/** The host and the volume of a former copy that a deploy has named, unless it may have been pruned or adopted since. */
+/** The host and the volume of a retired copy that a deploy has named, unless it may have been pruned or adopted since. */
 const formerCopy = ({ cluster, name }: Team): RegExpExecArray | null =>
   /kept on (\w+): .*--retired (\S+):(?![\s\S]*\n\$ shoal volume (prune|adopt))/.exec(
     cluster.operator.transcript.textOf(name),
@@ -183,6 +183,17 @@ export const VOLUME_ACTIONS: readonly Action[] = [
     name: 'read a volume',
     weight: (team) => hasVolumes(team) && 1,
     run: (team) => team.succeeds(readCommand(team, team.stack, pick(team.rng, ['present', 'retired']))),
+  },
+  {
+    name: 'read the history',
+    weight: (team) => hasVolumes(team) && 1,
+    async run(team) {
+      const volume = anyVolume(team, team.stack)
+      const listed = await team.shoal(`volume history ${volume}`)
+      // The simulated managers cannot read a backup's files.
+      const ids = [...(listed?.stdout ?? '').matchAll(/^(\S+) +(?:restore point|retired copy)/gm)].map(([, id]) => id!)
+      return ids.length > 0 && team.succeeds(`volume files -q --from ${pick(team.rng, ids)} ${volume}`)
+    },
   },
   {
     name: 'prune volumes',

@@ -1,4 +1,4 @@
-# the adoption of one former copy on another node than its group's home is refused
+# the adoption of one retired copy on another node than its group's home is refused
 output: 'whose members change together'
 seed: 1
 hosts: m1 w1
