@@ -202,6 +202,7 @@ const open = (): Promise<RouteProbe> =>
       mounts: [],
     },
     'cluster.attachments': null,
+    'cluster.control.get': { object: { service: { id: 'x', spec: null } } },
     'clock.now': 0,
   })
 

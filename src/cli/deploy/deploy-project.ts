@@ -123,7 +123,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const AcceptedRemovals = plan.Removals.map(({ ID }) => ID)
   if (copiesDataFirst(flags, layout)) {
     await abortOnInterrupt(interrupt, async () => {
-      await confirmRemovals(deploy, plan)
+      await confirmPlan(deploy, plan)
       await confirmCopies(deploy, plan)
     })
     await copyData(
@@ -135,7 +135,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     return deployProject(context, { ...flags, copyOf: undefined, point: undefined, data: 'copy' }, progress)
   }
   const Sources = await abortOnInterrupt(interrupt, async () => {
-    await confirmRemovals(deploy, plan)
+    await confirmPlan(deploy, plan)
     await confirmCopies(deploy, plan)
     const files = await sendProjectFiles(deploy, name, mounts.files, layout)
     const sources = await sendSources(deploy, withPlan(mounts, layout), mounts.sources, layout)
@@ -223,10 +223,16 @@ async function planServices(run: StackDeploy, project: Project): Promise<Planned
   )
 }
 
-/** On a terminal, asks before a deploy that removes something. */
-async function confirmRemovals(deploy: DeployContext, { Removals }: PlanJson): Promise<void> {
-  if (Removals.length === 0 || deploy.flags.yes || !isInteractive()) return
-  if (!(await confirm(deploy, 'Deploy with these removals?'))) throw new Exit(1, 'nothing was deployed')
+/** On a terminal, asks before a deploy that removes something, and before a rehearsed one that could not restore the data. */
+async function confirmPlan(deploy: DeployContext, { Removals, Warnings }: PlanJson): Promise<void> {
+  if (deploy.flags.yes || !isInteractive()) return
+  const questions = [
+    Removals.length > 0 && 'Deploy with these removals?',
+    Warnings.some(({ Code }) => Code === 'restore_unavailable') &&
+      'Deploy although a failure would not undo its writes?',
+  ]
+  for (const question of questions)
+    if (question && !(await confirm(deploy, question))) throw new Exit(1, 'nothing was deployed')
 }
 
 /** The output of `--dry-run --json`: the plan, with the changes of each service, and the command's own warnings. */

@@ -6,7 +6,7 @@ import { systemClock } from '../../common/clock.js'
 import { Exit } from '../command.js'
 import { followOperation } from '../operation-wait.js'
 import { Poller } from '../polling.js'
-import { cancelOnInterrupt } from '../stack/cancel.js'
+import { cancelOnInterrupt, noteOnInterrupt } from '../stack/cancel.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
 import { type PlannedStack, reportResources, type StackDeploy } from '../stack/deploy.js'
 import { isInProgress, startDeployment } from '../stack/deployment.js'
@@ -99,7 +99,10 @@ export async function submitAndFollow(run: StackDeploy, { planned, request, plan
     if (undo?.Message) context.cli.err(`${undo.Message}\n`)
   }
   try {
-    await (cancels ? cancelOnInterrupt({ cli: context.cli, api, progress }, target, deploy, awaitUndo) : deploy())
+    const client = { cli: context.cli, api, progress }
+    await (cancels
+      ? cancelOnInterrupt(client, target, deploy, awaitUndo)
+      : noteOnInterrupt(client, target.stack, deploy))
   } catch (error) {
     if (!(error instanceof RolledBack) || !before) throw error
     const after = await fetchDeployedStack(api, target.stack).catch(() => before)

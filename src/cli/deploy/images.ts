@@ -1,27 +1,28 @@
 // Builds and resolves the images of a project, by its `build` sections and `pull_policy`.
-import type { ProjectImageJson } from '../../common/api/project.js'
+import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
 import { stackOfImage } from '../../common/rules/stack-image.js'
 import { findImage } from '../../compose/executor/engine.js'
 import { imageOf, type Project } from '../../compose/index.js'
-import { type Existing, STACK } from '../../compose/stack/index.js'
+import { type Existing, type Service, STACK } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { inBuildOrder } from '../compose/images.js'
-import type { StackDeploy } from '../stack/deploy.js'
+import { fetchExisting, type StackDeploy } from '../stack/deploy.js'
 import { projectUpdates } from './image-updates.js'
 import { ProjectBuilds } from './project-builds.js'
 
 /**
  * Builds the project's own images, and looks up the others. A dry run builds none. Returns the lines for the plan, and the
- * images for the project's record. `recorded`: those that it has now.
+ * images for the project's record. `record` is the present one.
  */
 export async function prepareImages(
   run: StackDeploy,
   p: Project,
   existing: Existing,
-  recorded: readonly ProjectImageJson[] = [],
+  record: ProjectRecordJson | null,
 ): Promise<{ readonly lines: string[]; readonly builtImages: ProjectImageJson[] }> {
   const { images, flags } = run
+  const recorded = record?.Manifest.Images ?? []
   const named = Object.entries(p.services).filter(([, s]) => s.image)
   await images.resolveAll({ ...p, services: Object.fromEntries(named) }, existing.services)
   const buildable = Object.keys(p.services).filter((name) => p.services[name]!.build && flags.build !== false)
@@ -33,7 +34,18 @@ export async function prepareImages(
       : `Image ${imageOf(p, name)}: exists, and is built only with --build`
     if (line) lines.push(line)
   }
-  for (const [name] of named) await applyPullPolicy(run, p, name, existing)
+  // A copy with the source's data gets the source's images too.
+  const stack = flags.copyOf ?? ((existing.services.length === 0 && record?.Copy?.Source) || p.name)
+  const deployed = stack === p.name ? existing.services : (await fetchExisting(run.api, stack)).services
+  for (const [name] of named) {
+    const serviceName = swarmServiceName({ ...p, name: stack }, name)
+    await applyPullPolicy(
+      run,
+      p,
+      name,
+      deployed.find(({ Spec }) => Spec.Name === serviceName),
+    )
+  }
   // An earlier build stays valid for its inputs, also after --no-build or without the service's profile.
   const skipped = recorded.filter(
     ({ Service }) =>
@@ -53,14 +65,19 @@ async function needsBuild({ images, flags }: StackDeploy, p: Project, name: stri
 }
 
 /** With `missing`, `never` or the setting `updates`, a deployed service does not follow its tag in the registry. */
-async function applyPullPolicy(run: StackDeploy, p: Project, name: string, { services }: Existing): Promise<void> {
+async function applyPullPolicy(
+  run: StackDeploy,
+  p: Project,
+  name: string,
+  deployed: Service | undefined,
+): Promise<void> {
   const { api, images, flags } = run
   const { image = '', pull_policy: policy } = p.services[name]!
   if ((policy !== 'missing' && policy !== 'never' && !projectUpdates(p)) || images.lookupOf(image)?.isBuilt) return
   if (Object.values(p.services).some((s) => s.build && s.image === image)) return
-  const serviceName = swarmServiceName(p, name)
-  if (services.some(({ Spec }) => Spec.Name === serviceName && Spec.Labels[STACK.image] === image)) {
-    if (!flags.requiresDigests || (flags.pull && policy === 'never')) images.keepsImage.add(serviceName)
+  if (deployed?.Spec.Labels[STACK.image] === image) {
+    if (!flags.requiresDigests || (flags.pull && policy === 'never'))
+      images.keepsImage.set(swarmServiceName(p, name), deployed)
   } else if (policy === 'never' && !images.lookupOf(image)?.isCached && !(await findImage(api, image))) {
     const why = `the manager does not have ${image}: build, load or pull it there first`
     throw new Exit(1, p.withLocation(['services', name, 'pull_policy'], why))

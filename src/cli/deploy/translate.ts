@@ -32,7 +32,7 @@ export async function buildAndTranslate(
   const checked = select(translateProject(input, swarm).project)
   const names = Object.keys(declared.services).filter((name) => serviceKey(declared, name) in checked.services)
   const own = selectServices(declared, names, false)
-  const { lines: imageLines, builtImages } = await prepareImages(run, own, existing, record?.Manifest.Images)
+  const { lines: imageLines, builtImages } = await prepareImages(run, own, existing, record)
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked, flags.pull ? '--pull' : undefined)
   const imageVolumes = await inheritedVolumes(run, selectServices(declared, names), volumesFromSources(declared))

@@ -73,6 +73,20 @@ export async function requireCancelById(api: Api, stack: string): Promise<void> 
   )
 }
 
+/** If Ctrl-C ends the process during `work`, says first that the leader goes on with the deployment. */
+export async function noteOnInterrupt(
+  { cli, progress }: { readonly cli: Cli; readonly progress: Progress },
+  stack: string,
+  work: () => Promise<void>,
+): Promise<void> {
+  await withSignals(['SIGINT'], work, async () => {
+    progress.close()
+    cli.err(
+      `\nThe cluster goes on with a deploy that it has accepted. To follow it: shoal stack wait ${stack}\nTo cancel it: shoal stack cancel ${stack}\n`,
+    )
+  })
+}
+
 /** If a signal arrives during `work`, cancels the deployment, and then ends the process by that signal. */
 export async function cancelOnInterrupt(
   { cli, api, progress }: { readonly cli: Cli; readonly api: Api; readonly progress: Progress },
@@ -80,18 +94,7 @@ export async function cancelOnInterrupt(
   work: () => Promise<void>,
   afterCancel?: () => Promise<void>,
 ): Promise<void> {
-  let onSignal: (signal: NodeJS.Signals) => void = () => {}
-  const interrupted = new Promise<NodeJS.Signals>((resolve) => {
-    onSignal = resolve
-  })
-  // The terminal or the reader of a pipe may end before this process gets its signal.
-  process.stderr.on('error', () => {})
-  // Further signals are ignored: shells and CI runners often send several.
-  for (const name of SIGNALS) process.on(name, onSignal)
-  let signal: NodeJS.Signals | null
-  try {
-    signal = await Promise.race([interrupted, work().then(() => null)])
-    if (signal === null) return
+  await withSignals(SIGNALS, work, async () => {
     progress.close()
     const poller = new Poller({ get: (path) => api.post(path) }, (line) => progress.warn(line))
     const text = await poller
@@ -100,9 +103,31 @@ export async function cancelOnInterrupt(
       .catch((e: Error) => `${e.message}\nThe deploy may continue. To cancel it: shoal stack cancel ${stack}\n`)
     cli.err(text)
     await afterCancel?.()
+  })
+}
+
+/** If one of the signals arrives during `work`, runs `handle`, and then ends the process by that signal. */
+async function withSignals(
+  names: readonly NodeJS.Signals[],
+  work: () => Promise<void>,
+  handle: () => Promise<void>,
+): Promise<void> {
+  let onSignal: (signal: NodeJS.Signals) => void = () => {}
+  const interrupted = new Promise<NodeJS.Signals>((resolve) => {
+    onSignal = resolve
+  })
+  // The terminal or the reader of a pipe may end before this process gets its signal.
+  process.stderr.on('error', () => {})
+  // Further signals are ignored: shells and CI runners often send several.
+  for (const name of names) process.on(name, onSignal)
+  let signal: NodeJS.Signals | null
+  try {
+    signal = await Promise.race([interrupted, work().then(() => null)])
+    if (signal === null) return
+    await handle()
     await new Promise((resolve) => process.stderr.write('', resolve))
   } finally {
-    for (const name of SIGNALS) process.off(name, onSignal)
+    for (const name of names) process.off(name, onSignal)
   }
   process.kill(process.pid, signal)
   // The first process of a container is not ended by that.

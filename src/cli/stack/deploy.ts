@@ -37,6 +37,8 @@ import { followDeployment } from './wait.js'
 export interface DeployFlags {
   readonly build?: boolean
   readonly cancelOnInterrupt?: boolean
+  /** Of `shoal deploy`: the stack whose data the deploy copies. */
+  readonly copyOf?: string | undefined
   readonly detach?: boolean
   readonly dryRun?: boolean
   readonly prune?: boolean

@@ -29,8 +29,8 @@ export class ImageResolver {
   readonly #kept = new Set<string>()
   /** Ids of the images that were built here, by name. */
   readonly built = new Map<string, string>()
-  /** The names of the services that keep their digest for as long as their image has the same name. */
-  readonly keepsImage = new Set<string>()
+  /** By name, the services that do not follow their tag, and the deployed service whose digest each gets. */
+  readonly keepsImage = new Map<string, Service>()
 
   constructor(
     readonly api: Api,
@@ -181,8 +181,8 @@ export class ImageResolver {
     })
     const before = old?.Spec
     const isSame = before?.Labels?.[STACK.image] === image
-    if (before && isSame && this.keepsImage.has(spec.Name))
-      return withImage(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)
+    const kept = this.keepsImage.get(spec.Name)?.Spec.TaskTemplate
+    if (kept) return withImage(kept.ContainerSpec.Image, kept.Placement?.Platforms)
     if (found?.warning) this.warn(found.warning)
     if (before && isSame && found && mayBeOlder(found, old)) {
       this.warn(

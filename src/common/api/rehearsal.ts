@@ -42,3 +42,9 @@ export interface DomainCheckResult {
   /** Whether the container has accepted no connection. */
   readonly IsClosed: boolean
 }
+
+/** The name of the copy on which a stack is rehearsed. `hash` has four hexadecimal digits. */
+export const rehearsalCopyName = (stack: string, hash: string): string => `${stack}-rehearsal-${hash}`
+
+/** Returns the stack that a copy with this name rehearses, or else the name. */
+export const rehearsedStackOf = (name: string): string => name.replace(/-rehearsal-[0-9a-f]{4}$/, '')

@@ -1,5 +1,5 @@
 // Whether a replacement could get its image.
-import type { LocateImageRequest, NodeAnswer, Task } from '#proto'
+import type { LocateImageRequest, NodeAnswer, Task, Volume } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
 import { splitDomain } from '../../common/image-reference.js'
 import { isProjectFiles } from '../../common/rules/project-files.js'
@@ -49,8 +49,12 @@ export const imageReasons = (failure: Failure, images: ImageLocations, task: Tas
 export const PULL_MS = 180_000
 
 /** The images of a replacement that its node should have as a standby, and lacks so far. */
-export function unpulledImageReasons({ view }: Failure, images: ImageLocations, task: Task): Reason[] {
-  const wanted = view.list('volume').flatMap(({ standby }) => (standby?.nodeId === task.nodeId ? standby.images : []))
+export function unpulledImageReasons(
+  { view, images }: Pick<Failure, 'view'> & { readonly images: ImageLocations },
+  task: Task,
+  volumes: readonly Volume[],
+): Reason[] {
+  const wanted = volumes.flatMap(({ standby }) => (standby?.nodeId === task.nodeId ? standby.images : []))
   return imagesOfTask(task.spec)
     .filter(
       (reference) => wanted.includes(reference) && !images.get(reference)?.some(({ nodeId }) => nodeId === task.nodeId),

@@ -181,7 +181,7 @@ function* verdictOf(
         'publish them in ingress mode, or let clients try all hosts',
       ),
     )
-  const pulls = state.volumes.length > 0 && first ? unpulledImageReasons(context, context.images, first) : []
+  const pulls = first ? unpulledImageReasons(context, first, state.volumes) : []
   const downtimeMs = waitMs + startMs(ready) + (pulls.length > 0 ? PULL_MS : 0)
   return { outcome: 'returns', reasons: [...reasons, ...pulls], downtimeMs }
 }

@@ -8,6 +8,7 @@ import {
   type ServiceSpec,
   StepAction,
 } from '#proto'
+import { rehearsalCopyName } from '../../common/api/rehearsal.js'
 import { matchesStack } from '../../common/index.js'
 import { sealedRequest } from '../copies/sealed-request.js'
 import { runsOnce } from '../objects/index.js'
@@ -32,7 +33,7 @@ export function copyIdentity(
   revision: Revision,
 ): Record<'id' | 'stack', string> {
   const hash = createHash('sha256').update(`${id}/${revision}`).digest('hex')
-  return { id: hash.slice(0, 32), stack: `${stack}-rehearsal-${hash.slice(0, 4)}` }
+  return { id: hash.slice(0, 32), stack: rehearsalCopyName(stack, hash.slice(0, 4)) }
 }
 
 /** The specifications of a revision that would run in production: not those of stopped services, or of jobs that have run. */

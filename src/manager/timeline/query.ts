@@ -1,4 +1,5 @@
 import { TimelineEntry } from '#proto'
+import { rehearsedStackOf } from '../../common/api/rehearsal.js'
 import { TIMELINE_SEVERITIES, type TimelineSeverity } from '../../common/api/timeline.js'
 import { matchesStack } from '../../common/index.js'
 import { type SegmentStore, TIMELINE } from '../history/index.js'
@@ -61,7 +62,9 @@ function matcher(filter: TimelineFilter): (entry: TimelineEntry) => boolean {
     severities.includes(e.severity) &&
     any(kinds, (kind) => e.kind === kind || (kind === 'node' && e.problem?.kind === 'node_down')) &&
     any(stacks, (stack) =>
-      (e.incident?.stacks ?? [e.stack]).some((name) => name !== '' && matchesStack(stack, name)),
+      (e.incident?.stacks ?? [e.stack, rehearsedStackOf(e.stack)]).some(
+        (name) => name !== '' && matchesStack(stack, name),
+      ),
     ) &&
     any(
       services,

@@ -23,7 +23,7 @@ const about = (
   cause: string,
 ): Pick<PastProblem, 'subject' | 'cause' | 'sinceMs'> => ({
   subject: { type: 'stack', name: stack },
-  cause: truncated(cause.replaceAll('\n', '; '), CAUSE_LENGTH_MAX),
+  cause: truncated(cause.replace(/\.?\n/g, '; '), CAUSE_LENGTH_MAX),
   sinceMs,
 })
 

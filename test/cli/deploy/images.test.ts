@@ -23,7 +23,12 @@ async function dryRun(keys: string, { isDeployed = true, build = undefined as bo
   const old = { Spec: { ...spec, TaskTemplate: { ContainerSpec: { Image: 'old' } } } } as Service
   const images = new ImageResolver(api, 'always', () => {})
   const run = { api, images, flags: { dryRun: true, build } } as StackDeploy
-  const { lines } = await prepareImages(run, project, { services: isDeployed ? [old] : [], networks: [], tasks: [] })
+  const { lines } = await prepareImages(
+    run,
+    project,
+    { services: isDeployed ? [old] : [], networks: [], tasks: [] },
+    null,
+  )
   return { plan: lines.join(), image: images.pin(spec, old).TaskTemplate.ContainerSpec.Image }
 }
 

@@ -3,7 +3,7 @@ import test from 'ava'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import { publishImages } from './containers.js'
-import { composeFile, type Project } from './project.js'
+import { BROKEN, composeFile, type Project } from './project.js'
 import { runScript } from './run.js'
 import type { RehearsalStep } from './steps.js'
 
@@ -87,6 +87,21 @@ test.serial('the plan refuses what no copy can tell, and says when a failure wou
       /rolls back only the services, since shop_web publishes port 8080/,
     )
     t.is(sim.containers('shop_db')[0]!.id, id)
+  }),
+)
+
+test.serial("a server that exits on the copy fails soon, and the stack's timeline has its task", (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    publishImages(sim)
+    const compose = composeFile({ name: 'shop', services: { db: { mounts: ['db:/db'] }, web: { env: true } } })
+    const project = new Checkout(sim, 'shop', { 'compose.yaml': compose, '.env': 'VERSION=1' })
+    await project.succeed('protect --size 512M')
+    await project.succeed('deploy')
+    project.write({ '.env': `VERSION=${BROKEN}` })
+    const startMs = sim.clock.now()
+    t.regex((await project.run('deploy --rehearse')).stderr, /has failed on a copy/)
+    t.true(sim.clock.now() - startMs < 120_000)
+    t.regex(await project.succeed('timeline --kind task --stack shop'), /shop-rehearsal-\w{4}_web/)
   }),
 )
 

@@ -63,6 +63,10 @@ test.serial('with notify, an image changes only with --pull, and a newer one is 
       `image_available: has a newer image in its registry: ${IMAGE} (${digest.slice(7, 19)})`,
     ])
 
+    await project.succeed('deploy -p staging --copy-of shop')
+    t.is(releaseOf(sim, 'staging'), 'b')
+    await project.succeed('stack rm --volumes staging')
+
     sim.registry.failure = unavailable('tooManyRequests', 'toomanyrequests: rate limit')
     t.regex((await project.run('deploy --pull')).stderr, /rate limit.*Nothing was deployed; try again, or omit --pull/s)
     sim.registry.failure = null

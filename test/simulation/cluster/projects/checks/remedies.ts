@@ -70,7 +70,9 @@ export function checkRemedyRuns(remedy: Remedy, { line, status, output, checkout
   const reportsFailure = /^(status|stack wait|service explain|node what-if)/.test(line)
   // A refusal with a remedy of its own is a further step.
   const hasNext = findRemedies(output, remedy.after).some((next) => next.line !== remedy.line && changesState(next))
-  if (!mayFail && !reportsFailure && !hasNext) throw fail('fails')
+  // Compose's commands need all files of the checkout.
+  const lacksFile = line.startsWith('compose ') && output.includes('bind source path does not exist')
+  if (!mayFail && !reportsFailure && !hasNext && !lacksFile) throw fail('fails')
 }
 
 export const isSameProblem = (a: Problem, b: Problem): boolean => a.Kind === b.Kind && a.Subject.Name === b.Subject.Name
