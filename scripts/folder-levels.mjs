@@ -6,8 +6,6 @@ const ASSEMBLY = 'the assembly'
 function folderOf(path) {
   const [, name, first, rest] = path.split('/')
   if (rest === undefined) return name === 'manager' && !first.startsWith('contract.') ? ASSEMBLY : null
-  // The helpers for objects take the store's views, and its indexes use them.
-  if (name === 'manager' && first === 'objects') return 'manager/store'
   // A project's deployment is that of a stack, with further phases. Copies and scheduled updates are such deployments.
   return name === 'manager' && ['projects', 'copies', 'updates'].includes(first) ? 'manager/stacks' : `${name}/${first}`
 }

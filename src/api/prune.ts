@@ -1,4 +1,5 @@
 import { invalid, isKind, isMilliseconds, parseNonNegativeDuration, ShoalError } from '../common/index.js'
+import { someOf } from '../common/list-of.js'
 import type { EngineEvent } from '../engine/index.js'
 import { type Filters, timestamp } from './query.js'
 
@@ -26,9 +27,6 @@ export const unlessGoneOrInUse = <T>(removal: Promise<T>): Promise<T | null> =>
 /** How many objects an error names. */
 const NAMED_MAX = 20
 
-const someOf = (all: readonly string[], separator: string): string =>
-  all.slice(0, NAMED_MAX).join(separator) + (all.length > NAMED_MAX ? ` and ${all.length - NAMED_MAX} more` : '')
-
 /** The removals of one prune. An object that cannot be removed does not keep the others from being removed. */
 export class Removals {
   readonly removed: string[] = []
@@ -51,7 +49,7 @@ export class Removals {
     const cause = this.#failures[0]?.error
     if (!cause) return
     const failures = this.#failures.map(({ name, error }) => `${name}: ${error.message}`)
-    const message = `the prune has failed for ${someOf(failures, '; ')}; it has removed ${someOf(this.removed, ', ') || 'nothing else'}`
+    const message = `the prune has failed for ${someOf(failures, NAMED_MAX, '; ')}; it has removed ${someOf(this.removed, NAMED_MAX, ', ') || 'nothing else'}`
     throw new ShoalError(cause.kind, 'pruneIncomplete', message, {}, { cause })
   }
 }

@@ -5,6 +5,7 @@ import type { NodeJson } from '../common/api/node.js'
 import { type Clock, systemClock } from '../common/clock.js'
 import { goDuration } from '../common/duration.js'
 import { Exit } from '../common/exit.js'
+import { someOf } from '../common/list-of.js'
 import { printable } from '../common/printable.js'
 
 /** How long the managers may be unavailable, as in an election or a restart, before a command stops waiting, in ms. */
@@ -23,8 +24,7 @@ export const isDown = (node: NodeJson): boolean => node.Status?.State === 'down'
 export const hostnameOf = (node: NodeJson): string => printable(node.Description?.Hostname || node.ID)
 
 /** "a, b, c, d, e and 2 more". */
-export const nameList = (names: readonly string[]): string =>
-  names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '')
+export const nameList = (names: readonly string[]): string => someOf(names, NAMES_MAX)
 
 /** A time that a command has waited, in whole seconds: "2m0s". */
 export const elapsedText = (ms: number): string => goDuration(Math.round(ms / 1000) * 1e9)

@@ -4,6 +4,7 @@ import { dirname, join, relative } from 'node:path'
 import { promisify } from 'node:util'
 import { replaceFile, syncDirectory } from './durable-file.js'
 import { internal, type ShoalError } from './errors.js'
+import { someLines } from './list-of.js'
 
 /** Something on disk that is not as it was written. */
 export interface Damage {
@@ -21,8 +22,10 @@ const LISTED_MAX = 10
 
 /** The error for damage that prevents a store from being opened. */
 export function damagedError(damage: readonly Damage[]): ShoalError {
-  const lines = damage.slice(0, LISTED_MAX).map(({ file, detail }) => `${file} is damaged: ${detail}`)
-  if (damage.length > LISTED_MAX) lines.push(`and ${damage.length - LISTED_MAX} more`)
+  const lines = someLines(
+    damage.map(({ file, detail }) => `${file} is damaged: ${detail}`),
+    LISTED_MAX,
+  )
   return internal('damaged', `${lines.join('; ')}; nothing was removed; ${REPAIR_REMEDY}`, { damage })
 }
 

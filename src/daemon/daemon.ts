@@ -1,115 +1,40 @@
-import { mkdir } from 'node:fs/promises'
-import { join } from 'node:path'
-import { type Alert, TunnelEndpoint } from '#proto'
-import { type Api, createApi, isTaskContainer, type SystemInfo } from '../api/index.js'
+import type { Api, SystemInfo } from '../api/index.js'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
-import { type Clock, DOCKER_VERSION, Quarantine, systemClock, systemRng, unavailable } from '../common/index.js'
+import { type Clock, unavailable } from '../common/index.js'
 import type { Logger, RootLogger } from '../common/log.js'
-import { isGatewayContainer } from '../common/rules/gateway.js'
-import {
-  createEngine,
-  createPlugins,
-  type Engine,
-  type EngineOptions,
-  type PluginService,
-  runtimeProgram,
-} from '../engine/index.js'
-import { createCaClient, createManager } from '../manager/index.js'
-import { findDockerdProject } from '../migrate/docker/compose-project.js'
-import { ClusterNode, NetworkAttacher, warnWhenFull } from '../node/index.js'
-import { createNetworkService } from '../overlay/index.js'
-import {
-  createImageService,
-  createSnapshotService,
-  createVolumeService,
-  DEFAULT_PLUGIN_DIRS,
-  type Digest,
-  LayerTool,
-  type LocalImageService,
-  native,
-  PluginDistribution,
-  Plugins,
-  parseMirror,
-  removeEmptyCgroup,
-} from '../runtime/index.js'
-import {
-  ContainerMonitor,
-  containerFences,
-  createAgent,
-  createExecutor,
-  createFailoverAgent,
-  createGateway,
-  createVolumeAgent,
+import type { Engine, EngineOptions, PluginService } from '../engine/index.js'
+import type { ClusterNode } from '../node/index.js'
+import { type Digest, type LocalImageService, parseMirror, removeEmptyCgroup } from '../runtime/index.js'
+import type {
   DiskMonitor,
-  type FailoverAgent,
-  findConsumers,
-  type GatewaySupervisor,
+  FailoverAgent,
+  GatewaySupervisor,
   ImageDistribution,
-  isInitContainer,
-  listServiceImages,
-  type MaintenanceAgent,
-  managerSecretFetcher,
+  MaintenanceAgent,
   NodeBackups,
   NodeLogs,
-  nodeMemoryCgroup,
-  nodePids,
-  nodeResources,
-  PressureMonitor,
-  readFileSystems,
-  removeVolumeHome,
-  type VolumeAgent,
-  VolumeState,
-  withDiskStatus,
-  withFailingContainers,
-  withFailover,
-  withMaintenance,
-  withPressure,
-  withVolumes,
+  VolumeAgent,
 } from '../worker/index.js'
-import { Authorizers } from './authorizers.js'
-import { deprioritizeBackgroundPrograms } from './background-programs.js'
+import type { Authorizers } from './authorizers.js'
 import { startBuilders } from './builders.js'
-import { claimCgroups } from './cgroup-parent.js'
-import { backgroundGroup, reserveForSystem } from './cgroup-reservation.js'
-import { type CgroupPaths, containersGroup, isHostShuttingDown, moveShimsOutOfUnit, openCgroups } from './cgroups.js'
-import { checkThisHost } from './check-host.js'
-import {
-  addressPools,
-  cdiSpecDirs,
-  containerDefaults,
-  engineOptionsOf,
-  imageSettings,
-  labelMap,
-  networkOptions,
-  parseGenericResource,
-} from './component-options.js'
+import { backgroundGroup } from './cgroup-reservation.js'
+import { type CgroupPaths, isHostShuttingDown, moveShimsOutOfUnit } from './cgroups.js'
+import { cdiSpecDirs, containerDefaults, imageSettings, labelMap } from './component-options.js'
 import { ImageGc, usedPercentAt } from './image-gc.js'
-import { checkInherited, discoveryDir, listenAll, listenDiscovery } from './listen.js'
-import { createMaintenanceAgent, createPackageUploads } from './maintenance.js'
-import { Metrics } from './metrics.js'
+import { listenAll, listenDiscovery } from './listen.js'
+import type { Metrics } from './metrics.js'
 import type { DaemonOptions } from './options.js'
-import { checkMappedMounts, checkOverlay } from './overlayfs-probe.js'
 import { ProjectFilesReplicator } from './project-files-replicator.js'
-import { effectiveProxies, useProxies } from './proxies.js'
 import { planReload } from './reload.js'
-import { checkDataRoot } from './repair/index.js'
-import { secretDriver } from './secret-driver.js'
-import { serviceImages } from './service-images.js'
 import { takeShutdownPolicy } from './shutdown-policy.js'
-import { networkNameOf, stateDirOf } from './state-dir.js'
-import { systemInfo } from './system-info.js'
-import { systemPrune } from './system-prune.js'
-import { userMapsOf } from './user-remap.js'
-import { metricsAddress } from './validate-options.js'
-
-/** Swarm stores and shows ticks of one second. Ours are shorter, so that a lost leader is noticed sooner. */
-const RAFT_TICK_MS = 100
-/** Where registries' certificates are, as HOST/{*.crt,*.cert,*.key}: Shoal's own directory first, then docker's. */
-const REGISTRY_CERTS_DIRS = ['/etc/shoal/certs.d', '/etc/docker/certs.d']
+import { createDaemonApi, startMetrics } from './start-api.js'
+import { type EngineParts, startEngine } from './start-engine.js'
+import { type Host, type Mutable, type NodeLink, prepareHost } from './start-host.js'
+import { createNode, type NodeParts } from './start-node.js'
 
 /**
- * The whole system: every package is built here, each after those that it needs, and they are stopped in the reverse
+ * The whole system: the files `start-*.ts` build each package after those that it needs, and they are stopped in the reverse
  * order.
  *
  *     images, snapshots, volumes ─┐
@@ -131,386 +56,43 @@ export class Daemon {
   ) {}
 
   static async start(o: DaemonOptions, top: string, logger: RootLogger): Promise<Daemon> {
-    checkInherited(o)
-    const clock = systemClock
-    const rng = systemRng
-    const proxies = effectiveProxies(o.proxies, process.env)
-    useProxies(proxies, process.env)
-    const pools = addressPools(o)
-    const nativeDir = join(top, 'build/native')
-    const damageWarnings = await checkDataRoot(o.dataRoot, logger)
-    const users = await userMapsOf(o.usernsRemap, logger)
-    await checkOverlay(o.dataRoot, join(nativeDir, 'shoal-layer'))
-    if (users) await checkMappedMounts(o.dataRoot, join(nativeDir, 'shoal-layer'), users)
-    const confinement = () => engine.confinement()
-    const facts: Mutable<SystemInfo> = await systemInfo(o, top, clock.now(), pools, confinement, users !== null)
-    const { host } = facts
-    facts.host = () => host().then((found) => ({ ...found, warnings: [...damageWarnings, ...found.warnings] }))
-    const modules = (component: string) => ({ clock, rng, logger: logger.child({ component }) })
-    const execRoot = await stateDirOf(o.execRoot, { path: o.dataRoot, id: facts.id }, logger)
-    const cgroups = await claimCgroups(openCgroups(o, nativeDir, logger), { ...o, stateDir: execRoot }, clock)
-    facts.resources = await nodeResources(cgroups.parent)
-    facts.memoryCgroup = await nodeMemoryCgroup(cgroups.parent, facts.resources.memoryBytes)
-    const cpus = facts.resources.nanoCpus / 1e9
-    const capacity = { memoryBytes: facts.resources.memoryBytes, pids: await nodePids(cgroups.parent) }
-    const allocatable = await reserveForSystem(
-      { ...o, cgroupParent: cgroups.parent, stateDir: execRoot, capacity, cpus },
-      logger,
-    )
-    await deprioritizeBackgroundPrograms(allocatable && backgroundGroup(cgroups.parent), clock, logger)
-
-    const images = createImageService(
-      {
-        root: join(o.dataRoot, 'image'),
-        scratchDir: execRoot,
-        certsDirs: REGISTRY_CERTS_DIRS,
-        ...imageSettings(o),
-        proxies,
-        layerTool: join(nativeDir, 'shoal-layer'),
-      },
-      { ...modules('image'), quarantine: new Quarantine(o.dataRoot, clock.now()) },
-    )
-    const snapshots = createSnapshotService({ images })
-    const pluginDirs = [...new Set([execRoot, o.execRoot])].map((dir) => join(dir, 'plugins'))
-    const plugins = new Plugins(
-      {
-        sockets: [...pluginDirs, ...DEFAULT_PLUGIN_DIRS.sockets],
-        specs: [...pluginDirs, ...DEFAULT_PLUGIN_DIRS.specs],
-      },
-      modules('plugin'),
-    )
-    const volumes = createVolumeService({ root: join(o.dataRoot, 'volumes') }, { ...modules('volume'), plugins })
-    await warnWhenFull(o.dataRoot, logger)
-    await images.start()
-    await volumes.start()
-    await volumes.copies.monitor.start()
-    const hostNetworks = createNetworkService(
-      networkOptions(o, { execRoot, nativeDir, dataRootId: facts.id }, await networkNameOf(execRoot)),
-      { ...modules('overlay'), plugins },
-    )
-    // The engine starts before the node rejoins its swarm. Until then no manager is available.
-    let attachments: ClusterNode['attachments'] = () => null
-    let isNodeStarted = false
+    const host: Host = await prepareHost(o, top, logger, () => parts.engine.confinement())
+    const { modules, nativeDir, facts, cgroups } = host
+    const link: NodeLink = { cluster: null, isStarted: false }
     const stopping = new AbortController()
-    const networks = NetworkAttacher.wrap(join(o.dataRoot, 'network'), hostNetworks, {
-      ...modules('networks'),
-      stopping: stopping.signal,
-      managers: () => attachments(),
-      mayBeInSwarm: () => !isNodeStarted || cluster.state().localNodeState !== 'inactive',
-      container: (id) => {
-        const c = engine.containers.list().find((x) => x.id === id)
-        return c
-          ? {
-              name: c.name,
-              hostname: c.config.Hostname ?? '',
-              isTask: isTaskContainer(c) || isInitContainer(c) || isGatewayContainer(c),
-            }
-          : null
-      },
-    })
-    const engineOptions: Mutable<EngineOptions> = engineOptionsOf(
-      o,
-      { execRoot, nativeDir, dataRootId: facts.id },
-      containersGroup(cgroups.parent),
-      users,
-    )
-    if (allocatable)
-      engineOptions.reservation = { systemCgroupParent: cgroups.parent, pidsLimit: allocatable.pidsPerContainer }
-    const engine: Engine = createEngine(engineOptions, {
-      ...modules('engine'),
-      images,
-      snapshots,
-      volumes,
-      networks,
-      plugins,
-      fences: containerFences(() => failover),
-      clusterVolumeLabels: (name) => volumeState.byName(name)?.spec?.annotations?.labels,
-    })
-    // Containers that start with the daemon need their fences, before the node knows its swarm.
-    const volumeState: VolumeState = new VolumeState(() => cluster.membership()?.nodeId ?? '')
-    const failover: FailoverAgent = createFailoverAgent(
-      { dataRoot: o.dataRoot, execRoot, nativeDir },
-      { ...modules('failover'), engine, state: volumeState },
-    )
-    await failover.load()
-    const managed = createPlugins(
-      {
-        dataRoot: o.dataRoot,
-        dataRootId: facts.id,
-        execRoot,
-        nativeDir,
-        cgroupParent: cgroups.parent,
-        runtime: () => runtimeProgram(engineOptions.defaultRuntime, engineOptions),
-        liveRestore: () => engineOptions.liveRestore,
-      },
-      {
-        ...modules('plugins'),
-        distribution: new PluginDistribution(images.store),
-        plugins,
-        driversInUse: () => {
-          const ofNetworks = networks.networks().flatMap((n) => [n.driver, n.ipam.driver])
-          const ofLogs = engine.containers
-            .list()
-            .flatMap((c) => (c.state.pid > 0 && c.hostConfig.LogConfig?.Type) || [])
-          return new Set([
-            ...volumes.driversInUse(),
-            ...[...ofNetworks, ...ofLogs].map((name) => plugins.canonical(name)),
-          ])
-        },
-        publish: (event) => engine.events.publish(event),
-      },
-    )
-    // Containers that start with the daemon may need plugins.
-    await managed.start()
-    const authorizers = new Authorizers(o.authorizationPlugins, managed, plugins)
-    await authorizers.check()
-    // Containers that start with the daemon may mount it.
-    await mkdir(discoveryDir(o), { recursive: true })
-    await engine.start()
-    failover.start()
+    const parts: EngineParts = await startEngine(host, link, stopping.signal)
+    const { engine, images, snapshots, volumes, failover, managed, engineOptions, authorizers } = parts
     const { builder, buildkit } = await startBuilders(
       { options: () => running.o, nativeDir, version: facts.version, dataRoot: o.dataRoot },
       { modules, engine, images, snapshots },
     )
-    const executorOptions = {
-      // Tools read the first version; the second one shows how far an upgrade of the cluster has come.
-      engineVersion: `${DOCKER_VERSION}+shoal${facts.version}`,
-      labels: labelMap(o.labels),
-      resources: facts.resources,
-      genericResources: o.genericResources.map(parseGenericResource),
-      filesDir: join(execRoot, 'tasks'),
-      users,
-      preferLocalImages: process.env.DOCKER_SERVICE_PREFER_OFFLINE_IMAGE === '1',
-    }
-    const nodeImages = new ImageDistribution({ ...modules('images'), images, swarm: () => cluster.place() })
-    const gateway = createGateway(
-      { dir: join(execRoot, 'gateway'), path: process.env.PATH ?? '' },
-      {
-        ...modules('gateway'),
-        engine,
-        mounts: native(),
-        hasManager: (): boolean => cluster.state().localNodeState === 'active' && !cluster.state().isDisconnected,
-      },
-    )
-    const volumeAgent: VolumeAgent = createVolumeAgent({
-      ...modules('volume'),
-      engine,
-      tool: new LayerTool(join(nativeDir, 'shoal-layer')),
-      server: nodeImages,
-      state: volumeState,
-      nodeId: () => cluster.membership()?.nodeId ?? '',
-      swarm: () => cluster.place(),
-    })
-    const backups = new NodeBackups(
-      {
-        cacheDir: join(o.dataRoot, 'backup-cache'),
-        scratchDir: join(o.dataRoot, 'backup-scratch'),
-        stateDir: join(execRoot, 'backups'),
-        env: process.env,
-      },
-      { ...modules('backups'), engine, volumes: volumeAgent, images, distribution: nodeImages },
-    )
-    await backups.start()
-    const logs = new NodeLogs(
-      { program: join(nativeDir, 'shoal-logs'), dir: join(o.dataRoot, 'kept-logs') },
-      { ...modules('logs'), containers: engine.containers, events: engine.events },
-    )
-    await logs.start()
-    const diskOptions = { warningThreshold: o.diskWarningThreshold }
-    const disk = new DiskMonitor({
-      ...modules('disk'),
-      read: () => readFileSystems(o.dataRoot, process.env.SHOAL_SHARED_DISKS?.split(':')),
-      threshold: () => diskOptions.warningThreshold,
-      findConsumers: (fs, signal) =>
-        findConsumers(
-          {
-            dataRoot: o.dataRoot,
-            layerTool: join(nativeDir, 'shoal-layer'),
-            engine,
-            buildCache: () => buildkit.usage(),
-            serviceImages: protectedImages,
-          },
-          fs,
-          signal,
-        ),
-    })
-    await disk.start()
-    const containerMonitor = new ContainerMonitor({
-      clock,
-      containers: engine.containers,
-      isPausedForBackup: (id) => backups.suspensions.isPaused(id),
-    })
-    const pressure = new PressureMonitor(
-      {
-        cgroupParent: engineOptions.cgroupParent,
-        limits: { ...(allocatable ?? capacity), cpus },
-        reservedMemoryBytes: capacity.memoryBytes - (allocatable ?? capacity).memoryBytes,
-      },
-      { ...modules('pressure'), containers: engine.containers },
-    )
-    const packageUploads = createPackageUploads(o.dataRoot, clock)
-    const maintenance = createMaintenanceAgent(
-      { top, version: facts.version, dataRoot: o.dataRoot, execRoot: o.execRoot, stateDir: execRoot },
-      { ...modules('maintenance'), gateway, uploads: packageUploads, cluster: () => cluster },
-    )
-    // It outlives a manager that stops on a full disk, where it cannot be saved.
-    const announcedAlerts = new Map<string, Alert>()
-    const cluster: ClusterNode = new ClusterNode(
-      {
-        dir: join(o.dataRoot, 'swarm'),
-        scratchDir: execRoot,
-        defaultAdvertiseAddr: o.defaultAdvertiseAddr,
-        tickMs: RAFT_TICK_MS,
-      },
-      {
-        ...modules('cluster'),
-        networks,
-        disconnect: () =>
-          Promise.all([gateway.leave(), maintenance.leave(), logs.leave()]).then(() =>
-            disconnectFromSwarm(engine, logger),
-          ),
-        executor: withFailover(
-          withVolumes(
-            withMaintenance(
-              withFailingContainers(
-                withDiskStatus(
-                  withPressure(
-                    createExecutor(executorOptions, {
-                      engine,
-                      gateway,
-                      mounts: native(),
-                      clock,
-                      logger: logger.child({ component: 'executor' }),
-                      cleanUp: (wanted) => systemPrune(api, wanted),
-                      cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
-                      images: nodeImages,
-                      fetchSecret: managerSecretFetcher(() => cluster.place()),
-                      stoppedForBackup: backups.suspensions,
-                      membership: () => cluster.membership(),
-                      networkStatus: () => cluster.networkStatus(),
-                    }),
-                    pressure,
-                  ),
-                  disk,
-                ),
-                containerMonitor,
-              ),
-              maintenance,
-            ),
-            volumeAgent,
-          ),
-          failover,
-        ),
-        images: nodeImages,
-        endpoints: {
-          accept: (endpoint, connection, callerId) => {
-            if (endpoint === TunnelEndpoint.ENDPOINT_IMAGES) return nodeImages.accept(connection, callerId)
-            if (endpoint === TunnelEndpoint.ENDPOINT_BACKUPS) return backups.accept(connection)
-            if (endpoint === TunnelEndpoint.ENDPOINT_LOGS) return logs.accept(connection)
-            return api.serveTunnel(connection)
-          },
-          image: (query) => nodeImages.handleQuery(query),
-        },
-        publish: (event) => engine.events.publish(event),
-        secretDriver: secretDriver(plugins),
-        ca: createCaClient({ clock }),
-        createManager: (options, managerModules) =>
-          createManager(options, { ...managerModules, announcedAlerts, accept: (fd) => native().accept(fd) }),
-        createAgent,
-      },
-    )
-    attachments = () => cluster.attachments()
-    const protectedImages = (): Promise<ReadonlySet<Digest>> =>
-      serviceImages({
-        logger,
-        images,
-        isInSwarm: () => cluster.state().localNodeState !== 'inactive',
-        references: () => listServiceImages(cluster.place()),
-      })
-    const api: Api = await createApi({
-      serviceImages: protectedImages,
-      isStoppedForBackup: (id) => backups.suspensions.isStopped(id),
-      findDockerdProject,
-      packageUploads,
-      defaultLogRetentionSeconds: o.logRetentionSeconds,
-      checkLogPattern: (pattern) => logs.checkPattern(pattern),
-      volumeHomes: {
-        isDefault: o.volumeHomes,
-        hasHome: (name) => volumeAgent.hasHome(name),
-        isProtected: (name) => volumeAgent.isProtected(name),
-        removeHome: (name) => removeVolumeHome(cluster.place(), name),
-        unfence: (name) => failover.unfence(name),
-        unusedCopies: () => volumeAgent.unusedCopies(),
-        standbyAges: volumeAgent.standbyAges,
-        transfers: () => volumeAgent.transfers(),
-      },
-      engine,
-      builder,
-      buildkit,
-      authorizers: () => authorizers.chain(),
-      plugins: managed,
-      cluster,
-      facts,
-      backups: {
-        readState: (...args) => backups.readState(...args),
-        listFiles: (...args) => backups.listFiles(...args),
-        readArchive: (...args) => backups.readArchive(...args),
-        restoreImages: (...args) => backups.restoreImages(...args),
-      },
-      diskStatus: () => disk.status,
-      checkHost: () => checkThisHost(o, top, engine.containers.list()),
-      clock,
-      rng,
-      logger: logger.child({ component: 'api' }),
-      unreadBytes: (fd) => native().unreadBytes(fd),
-    })
+    const node: NodeParts = await createNode(host, { ...parts, buildkit }, () => api)
+    const { cluster, maintenance, gateway, volumeAgent, logs, protectedImages } = node
+    link.cluster = cluster
+    const all = { ...parts, ...node, builder, buildkit }
+    const api: Api = await createDaemonApi(host, all)
     await maintenance.start()
     await cluster.start()
-    isNodeStarted = true
+    link.isStarted = true
     gateway.start()
     if (cluster.state().localNodeState === 'inactive')
       await volumeAgent.leave().then(() => Promise.all([failover.leave(), logs.leave()]))
-    const metrics =
-      o.metricsAddr === ''
-        ? null
-        : await Metrics.start(metricsAddress(o.metricsAddr), {
-            gateway,
-            engine,
-            facts,
-            isManager: () => cluster.state().controlAvailable,
-            node: {
-              hostname: facts.name,
-              containers: engine.containers,
-              cluster,
-              standbyAges: volumeAgent.standbyAges,
-              volumeSizes: volumes.copies.sizes,
-              disk,
-            },
-          })
-    if (metrics) logger.info('metrics API listening', { address: metrics.address })
+    const metrics = await startMetrics(host, all)
     await listenDiscovery(api, o, logger)
     await listenAll(api, o, logger)
     api.serveUsers()
     const imageGc = startImageGc(() => running.o, o.dataRoot, { ...modules('image'), engine, images, protectedImages })
     const running: RunningState = {
+      ...node,
       o,
-      backups,
-      logs,
       metrics,
       imageGc,
       projectFiles: new ProjectFilesReplicator({ ...modules('image'), cluster }),
-      disk,
-      diskOptions,
-      maintenance,
-      nodeImages,
-      gateway,
       volumeMonitor: volumes.copies.monitor,
-      volumeAgent,
       failover,
       logger,
       facts,
       engineOptions,
-      executorOptions,
       authorizers,
       stopping,
       cgroups,
@@ -604,8 +186,6 @@ export class Daemon {
   }
 }
 
-type Mutable<T> = { -readonly [K in keyof T]: T[K] }
-
 /** The options and components of the running daemon. A reload changes some of them. */
 interface RunningState {
   readonly gateway: GatewaySupervisor
@@ -660,16 +240,4 @@ function startImageGc(
     },
     remove: (name) => images.remove(name, { force: false, prune: true, inUse }),
   })
-}
-
-async function disconnectFromSwarm({ containers, networks }: Engine, logger: Logger): Promise<void> {
-  for (const n of networks.networks().filter((x) => x.scope === 'swarm'))
-    for (const c of containers.list().filter((x) => x.state.status === 'running' && x.endpoints.has(n.name)))
-      await containers.disconnect(c.id, n.id, true).catch((e: unknown) => {
-        logger.warn('failed to disconnect container from swarm network', {
-          container: c.id,
-          network: n.name,
-          error: String(e),
-        })
-      })
 }

@@ -202,7 +202,7 @@ const open = (): Promise<RouteProbe> =>
       mounts: [],
     },
     'cluster.attachments': null,
-    'cluster.control.get': { object: { service: { id: 'x', spec: null } } },
+    'cluster.control.get': { object: { service: { id: 'x', spec: null }, task: Task.create({ id: 'x' }) } },
     'clock.now': 0,
   })
 

@@ -52,7 +52,7 @@ test.serial(
     for (const host of lab.plan.hosts) await presetElectionTimeout(join(host.dataRoot, 'swarm'), TEST_TIMEOUTS)
     await app.shell('m1', `shoal swarm init --advertise-addr ${lab.host('m1').address}`)
     await app.shell('m1', `shoal swarm update --dispatcher-heartbeat ${TEST_TIMEOUTS.dispatcherHeartbeatPeriod}ns`)
-    await app.run('Deploy', 'Add HTTPS and backups', 'Test a restore')
+    await app.run('Deploy', 'Add HTTPS and backups', 'Test a restore', 'Use your Compose commands')
 
     await until('the receiver listens', 60, async () => received.includes('listening'))
     await app.run('Add an alert')

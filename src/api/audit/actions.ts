@@ -1,7 +1,8 @@
 // Which requests are audited, and under which action.
 
 import type { FastifyRequest } from 'fastify'
-import { AUDITED, type AuditRule, NOT_AUDITED } from './route-table.js'
+import { ROUTE_TABLE } from '../route-table.js'
+import type { AuditRule } from './rule.js'
 
 /** What a request does. */
 export interface Action extends Pick<AuditRule, 'objects' | 'flags'> {
@@ -15,14 +16,23 @@ export interface Action extends Pick<AuditRule, 'objects' | 'flags'> {
   readonly isStream: boolean
 }
 
+/** The audit rules by "METHOD PATH". A path with a final "*" has its verb appended. */
+const RULES: ReadonlyMap<string, AuditRule> = new Map(
+  [...ROUTE_TABLE].flatMap(([route, { audit, auditByVerb = {} }]): [string, AuditRule][] =>
+    audit ? [[route, audit]] : Object.entries(auditByVerb).map(([verb, rule]) => [`${route}/${verb}`, rule]),
+  ),
+)
+
 /** Returns the action of a request, or null if it is not audited. A change that the table lacks is audited too. */
 export function auditedAction(request: FastifyRequest): Action | null {
   const route = routeOf(request)
   if (route === null) return null
-  const rule = AUDITED[route.key]
+  const rule = RULES.get(route.key)
   if (rule) return rule.isDryRun?.(request) ? null : actionOf(request)
   const isRead = request.method === 'GET' || request.method === 'HEAD'
-  return isRead || NOT_AUDITED.has(`${request.method} ${request.routeOptions.url}`) ? null : actionOf(request)
+  return isRead || ROUTE_TABLE.get(`${request.method} ${request.routeOptions.url}`)?.audit === null
+    ? null
+    : actionOf(request)
 }
 
 /** Whether it reads the join tokens. Clients poll that route, so not every request is recorded. */
@@ -32,7 +42,7 @@ export const isPolledRead = ({ method, routeOptions }: FastifyRequest): boolean 
 /** The action of any request, for one that was refused. */
 export function actionOf(request: FastifyRequest): Action {
   const { key, reference } = routeOf(request) ?? { key: `${request.method} /unknown`, reference: '' }
-  const rule = AUDITED[key]
+  const rule = RULES.get(key)
   const name = rule?.variant?.(request) || rule?.action || nameFromRoute(key)
   return { ...rule, name, noun: name.split(' ')[0]!, reference, isStream: rule?.isStream ?? false }
 }

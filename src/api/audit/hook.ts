@@ -10,7 +10,7 @@ import { hasFailedInStream } from '../progress.js'
 import { type Action, actionOf, auditedAction, isPolledRead } from './actions.js'
 import { entryObjects } from './entry-objects.js'
 import { beginReport, reportedFlags, reportedObjects } from './report.js'
-import { SECRET_COMPARE } from './route-table.js'
+import { SECRET_COMPARE } from './rule.js'
 import { clientOf, describeAll, isUnchanged, objectsOf } from './subject.js'
 
 const DETAILS_LENGTH_MAX = 8192

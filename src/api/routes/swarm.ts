@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify'
 import { AnySpec, type Cluster, NodeAvailability, ObjectKind } from '#proto'
 import type { DataPathJson } from '../../common/api/node.js'
 import { invalid, unavailable } from '../../common/index.js'
+import { someOf } from '../../common/list-of.js'
 import { isPublicAddress } from '../../common/rules/data-path.js'
 import { warnOfForeignAddress } from '../address-warning.js'
 import { object, type ShapeOf } from '../body.js'
@@ -218,9 +219,8 @@ const clearTextWarning = (address: string): string =>
 const HOMES_SHOWN_MAX = 10
 
 function homeWarning(names: readonly string[]): string {
-  const more = names.length > HOMES_SHOWN_MAX ? ` and ${names.length - HOMES_SHOWN_MAX} more` : ''
   return (
-    `this node was the home of volume ${names.slice(0, HOMES_SHOWN_MAX).join(', ')}${more}: the data stays on this host, ` +
+    `this node was the home of volume ${someOf(names, HOMES_SHOWN_MAX)}: the data stays on this host, ` +
     'and the tasks that use it wait. To move it, join the swarm again and run `shoal volume move`'
   )
 }

@@ -4,7 +4,9 @@ import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from 
 import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import {
   checkMaxIntervalLabel,
+  checkStandbyLabels,
   FAILOVER_AFTER_LABEL,
+  failoverMaxLossMs,
   MAX_INTERVAL_LABEL,
   MAX_LOSS_LABEL,
   STANDBY_LABEL,
@@ -26,6 +28,7 @@ export interface ProtectFlags {
   readonly minAge?: string
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
+  readonly failoverAfter?: string
   readonly size?: string
   readonly restorePoints?: string
   readonly replaceUnhealthy?: readonly string[]
@@ -68,6 +71,7 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
     delete labels[MAX_INTERVAL_LABEL]
   }
   if (flags.standbyMaxInterval !== undefined) setMaxInterval(labels, flags.standbyMaxInterval)
+  if (flags.failoverAfter !== undefined) setFailoverAfter(labels, flags.failoverAfter)
   if (flags.restorePoints !== undefined) {
     labels[RESTORE_POINTS_LABEL] = flags.restorePoints.trim()
     if (pointRetentionMs(labels) === null)
@@ -93,6 +97,18 @@ function setMaxInterval(labels: Record<string, string>, text: string): void {
   if (!standbyIntervalMs(labels)) throw new Exit(1, '--standby-max-interval needs a standby: use it with --standby')
   labels[MAX_INTERVAL_LABEL] = text.trim()
   checkFlag('--standby-max-interval', text, () => checkMaxIntervalLabel(labels))
+}
+
+function setFailoverAfter(labels: Record<string, string>, text: string): void {
+  if (isNone(text)) {
+    delete labels[FAILOVER_AFTER_LABEL]
+    return
+  }
+  if (!failoverMaxLossMs(labels))
+    throw new Exit(1, '--failover-after needs a standby that takes over by itself: use it with --standby')
+  labels[FAILOVER_AFTER_LABEL] = text.trim()
+  // A new standby gets its size later.
+  checkFlag('--failover-after', text, () => checkStandbyLabels({ ...labels, [SIZE_LABEL]: '1G' }))
 }
 
 export const lacksSize = (labels: Labels): boolean =>

@@ -33,6 +33,10 @@ export function registerProtect(parent: Command, cli: Cli): void {
     .option('--standby', 'keep a copy of the data on a second host, which takes over by itself')
     .option('--no-standby', 'remove the standby')
     .option(
+      '--failover-after <duration>',
+      'how long the standby waits for a silent host, from 20s to 1m, or "none" (default 1m)',
+    )
+    .option(
       '--standby-max-interval <duration>',
       'under heavy writes, lengthen the interval of snapshots up to this, or "none"',
     )

@@ -96,9 +96,19 @@ const hasSettings = ({
   restorePoints,
   ...flags
 }: ProtectFlags): boolean =>
-  [domain, hold, backup, standby, standbyMaxInterval, size, restorePoints, flags.updates, flags.minAge].some(
-    (value) => value !== undefined,
-  ) || Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
+  [
+    domain,
+    hold,
+    backup,
+    standby,
+    standbyMaxInterval,
+    size,
+    restorePoints,
+    flags.failoverAfter,
+    flags.updates,
+    flags.minAge,
+  ].some((value) => value !== undefined) ||
+  Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

@@ -5,6 +5,8 @@ import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/resto
 import { fenceObstacle } from '../../common/rules/volume-failover.js'
 import { labelledSizeBytes } from '../../common/rules/volume-size.js'
 import {
+  FAILOVER_AFTER_LABEL,
+  failoverAfterMs,
   failoverMaxLossMs,
   MAX_INTERVAL_LABEL,
   MAX_LOSS_LABEL,
@@ -52,8 +54,9 @@ export function summaryLines({ project, mounts }: Classification, { labels, rout
       /^(VOLUME|anonymous)$/.test(shownSource) ? `${service}:${mount.target}` : shownSource,
     )
   const sizeBytes = labelledSizeBytes(labels)
+  const wait = failoverAfterMs(labels) ? ` after ${labels[FAILOVER_AFTER_LABEL]}` : ''
   const failover = failoverMaxLossMs(labels)
-    ? `takes over by itself if at most ${labels[MAX_LOSS_LABEL]} of writes are lost`
+    ? `takes over by itself${wait} if at most ${labels[MAX_LOSS_LABEL]} of writes are lost`
     : 'takes over with `shoal volume failover`'
   const longer = standbyMaxIntervalMs(labels) ? `, or up to ${labels[MAX_INTERVAL_LABEL]} under heavy writes` : ''
   const backups = `"${labels[BACKUP_LABEL]}" ${labels[TIME_ZONE_LABEL] ?? 'UTC'}, keeping ${labels[KEEP_LABEL] || 'all'}`

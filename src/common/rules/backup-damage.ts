@@ -1,5 +1,6 @@
 // What is known of damage to a repository. Managers and nodes both use this. Pure.
 import { BackupDamage, type BackupSnapshot } from '#proto'
+import { someOf } from '../list-of.js'
 
 /** The form of the IDs in `BackupDamage`, and in restic's messages. */
 export const shortSnapshotId = (id: string): string => id.slice(0, 8)
@@ -26,7 +27,6 @@ const IDS_SHOWN = 5
 /** For messages: "backups 1a2b3c4d, 5e6f7a8b cannot be restored". */
 export function damageText({ backupIds: ids, needsCheck }: BackupDamage): string {
   if (ids.length === 0) return 'it is not known yet which backups are affected'
-  const more = ids.length > IDS_SHOWN ? ` and ${ids.length - IDS_SHOWN} more` : ''
   const others = needsCheck ? ', and others may be affected' : ''
-  return `backup${ids.length > 1 ? 's' : ''} ${ids.slice(0, IDS_SHOWN).join(', ')}${more} cannot be restored${others}`
+  return `backup${ids.length > 1 ? 's' : ''} ${someOf(ids, IDS_SHOWN)} cannot be restored${others}`
 }

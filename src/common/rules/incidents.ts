@@ -1,4 +1,6 @@
 // How the problems of an incident are ordered and summarized, for `shoal status`, alerts and the dashboard alike.
+
+import { listOf } from '../list-of.js'
 import { PROBLEMS, type ProblemDefinition, type Severity } from './problem-kinds.js'
 
 /** How many subjects a summary names as down. */
@@ -145,10 +147,7 @@ const reasonKey = ({ key, subject, cause }: IncidentItem): string =>
 export const isPast = ({ kind }: Pick<IncidentItem, 'kind'>): boolean => DEFINITIONS[kind]?.isPast === true
 
 /** "a, b, c and 2 more". */
-export function listText(all: readonly string[]): string {
-  const names = all.length > NAMES_MAX ? [...all.slice(0, NAMES_MAX), `${all.length - NAMES_MAX} more`] : all
-  return [names.slice(0, -1).join(', '), names.at(-1)].filter(Boolean).join(' and ')
-}
+export const listText = (all: readonly string[]): string => listOf(all, NAMES_MAX, NAMES_MAX)
 
 /** Among warnings, the root cause is the one to act on. */
 function rank({ key, incidentKey, severity, subject }: IncidentItem): number {

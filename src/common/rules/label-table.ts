@@ -1,7 +1,6 @@
 // All `shoal.*` labels. Validation reads this table, and docs/reference/labels.md is generated from it.
 import { parseNonNegativeDuration } from '../duration.js'
 import { parseSize } from '../size.js'
-import { isGroupValue } from './volume-group.js'
 
 /** What can have labels. `container` stands for the containers of a service. */
 export type LabelPlace = 'service' | 'container' | 'volume' | 'network' | 'secret' | 'config' | 'node'
@@ -23,6 +22,10 @@ export interface LabelDefinition {
   readonly appliesLive?: true
   /** A volume loses it when an update removes it from the mount. So it does with all labels of backups. */
   readonly isRemovable?: true
+  /** All members of a group have it together. */
+  readonly isShared?: true
+  /** What it configures, if that needs further hosts. A project's deploy leaves it out until the swarm has those. */
+  readonly needs?: 'standby' | 'failover'
   /** Another name that works too. */
   readonly alias?: string
 }
@@ -32,6 +35,9 @@ interface LabelSyntax {
   readonly matches: (value: string) => boolean
   readonly remedy: string
 }
+
+/** Whether a value of shoal.group is `none` or the name of a group. It must be trimmed and in lower case. */
+export const isGroupValue = (value: string): boolean => /^[a-z0-9][a-z0-9_.-]{0,62}$/.test(value)
 
 const durationSyntax = (example: string): LabelSyntax => ({
   matches: (value) => value === 'none' || parseNonNegativeDuration(value) !== null,
@@ -69,48 +75,56 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'deployer',
     meaning: 'The schedule of backups, as in crontab. The volume also gets a home',
     usage: { default: 'none', example: '0 3 * * *' },
+    isShared: true,
   },
   'shoal.backup.timezone': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'The time zone of the schedules of backups and verifications',
     usage: { default: '`UTC`', example: 'Europe/Berlin' },
+    isShared: true,
   },
   'shoal.backup.target': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'The backup target',
     usage: { default: 'the first that was added', example: 'main' },
+    isShared: true,
   },
   'shoal.backup.mode': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'What happens to containers during a backup: `pause`, `stop`, `live` or `command`',
     usage: { default: '`pause`', example: 'stop' },
+    isShared: true,
   },
   'shoal.backup.replicas': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'With a volume for each replica: back up `all`, one at a time, or only that of `one` healthy replica',
     usage: { default: '`all`', example: 'one' },
+    isShared: true,
   },
   'shoal.backup.keep': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'How many backups to keep: `last`, `hourly`, `daily`, `weekly`, `monthly`, `yearly` and `manual`',
     usage: { default: 'all', example: 'daily=7,weekly=4' },
+    isShared: true,
   },
   'shoal.backup.prune': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'When the space of expired backups is [freed](backups.md#checks): `always` or `daily`',
     usage: { default: '`always`', example: 'daily' },
+    isShared: true,
   },
   'shoal.backup.command': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'The command whose output is saved. It implies the mode `command`',
     usage: { default: 'none', example: 'pg_dump -U postgres postgres' },
+    isShared: true,
   },
   'shoal.backup.restore-command': {
     places: ['volume'],
@@ -123,18 +137,21 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'deployer',
     meaning: 'How long containers stay paused or stopped, at most `1h`',
     usage: { default: '`60s`', example: '5m' },
+    isShared: true,
   },
   'shoal.backup.max-shrink': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'By how much a backup may be smaller than the one before it. `100%` turns the check off',
     usage: { default: '`50%`', example: '80%' },
+    isShared: true,
   },
   'shoal.backup.verify': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'The schedule on which the latest backup is verified',
     usage: { default: 'none', example: '0 5 * * 0' },
+    isShared: true,
   },
   'shoal.backup.verify-command': {
     places: ['volume'],
@@ -234,6 +251,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'How long its standby waits before it takes over: `20s` to `1m`. It needs `shoal.failover.max-loss`',
     usage: { default: '`1m`', example: '20s' },
     syntax: durationSyntax('30s'),
+    isShared: true,
+    needs: 'failover',
   },
   'shoal.failover.max-loss': {
     places: ['volume'],
@@ -242,6 +261,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'Its standby takes over unattended if the writes of at most this long are lost: at least `1m`, or `none`',
     usage: { default: 'only `shoal volume failover`', example: '2m' },
     syntax: durationSyntax('2m'),
+    isShared: true,
+    needs: 'failover',
   },
   'shoal.gateway': {
     places: ['network'],
@@ -407,6 +428,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
       'Its [size](volumes.md#sized-volumes), which is reserved on the host, or `none`. The volume also gets a home',
     usage: { default: 'no limit', example: '40G' },
     syntax: { matches: (value) => value === 'none' || parseSize(value) !== null, remedy: 'give a size such as 40G' },
+    isShared: true,
   },
   'shoal.source': {
     places: ['volume'],
@@ -422,6 +444,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
       'For how long it keeps snapshots from before each deploy, and periodic ones: `1m` to `30d`, or `none`. It needs `shoal.size`',
     usage: { default: '`none`', example: '1d' },
     syntax: durationSyntax('1d'),
+    isShared: true,
   },
   'shoal.standby': {
     places: ['volume'],
@@ -431,6 +454,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'How often a second node receives a snapshot of it: `1s` to `1h`, or `none`. It needs `shoal.size`',
     usage: { default: '`none`', example: '10s' },
     syntax: durationSyntax('10s'),
+    isShared: true,
+    needs: 'standby',
   },
   'shoal.standby.max-interval': {
     places: ['volume'],
@@ -441,6 +466,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
       'The longest interval of its snapshots under [heavy writes](standby.md#heavy-writes), or `none` for a fixed one',
     usage: { default: '`none`', example: '1m' },
     syntax: durationSyntax('1m'),
+    isShared: true,
+    needs: 'standby',
   },
   'shoal.survive': {
     places: ['service'],
@@ -479,3 +506,7 @@ export const findLabel = (key: string): LabelDefinition | undefined =>
 /** A label and those below it, without aliases: `shoal.backup`, `shoal.backup.keep` and so on. */
 export const labelGroup = (base: string): string[] =>
   Object.keys(LABELS).filter((key) => key === base || key.startsWith(`${base}.`))
+
+/** The labels that configure a standby, or its automatic failover. */
+export const labelsNeeding = (what: NonNullable<LabelDefinition['needs']>): string[] =>
+  Object.keys(LABELS).filter((key) => LABELS[key]!.needs === what)

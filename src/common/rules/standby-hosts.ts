@@ -1,19 +1,14 @@
 // Whether the swarm has the hosts for a project's standby and automatic failover. The leader and `shoal protect` ask this.
-import {
-  FAILOVER_AFTER_LABEL,
-  failoverMaxLossMs,
-  MAX_INTERVAL_LABEL,
-  MAX_LOSS_LABEL,
-  STANDBY_LABEL,
-  standbyIntervalMs,
-} from './volume-standby.js'
+
+import { labelsNeeding } from './label-table.js'
+import { failoverMaxLossMs, standbyIntervalMs } from './volume-standby.js'
 
 type Labels = Readonly<Record<string, string>>
 
 /** The fewest managers that keep their quorum without one of them. */
 const MANAGERS_MIN = 3
 /** A task has to be created with these, so adding them restarts it. */
-export const FAILOVER_LABELS: readonly string[] = [MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL]
+export const FAILOVER_LABELS: readonly string[] = labelsNeeding('failover')
 
 export interface StandbyHosts {
   readonly managers: number
@@ -44,7 +39,7 @@ export function standbyShortage(hosts: StandbyHosts, wanted: Labels, addCommand:
   if (managers + workerIds.length < 2 && !standbyIntervalMs(labels))
     return {
       code: 'standby_pending',
-      labels: given([STANDBY_LABEL, MAX_INTERVAL_LABEL, ...FAILOVER_LABELS]),
+      labels: given([...labelsNeeding('standby'), ...FAILOVER_LABELS]),
       message: `there is no standby yet, since the swarm has one host: add two more with \`${addCommand}\`. The standby begins when they join${failoverMaxLossMs(wanted) ? ', and takes over by itself after the next `shoal deploy`' : ''}`,
     }
   if (!failoverMaxLossMs(wanted) || failoverMaxLossMs(labels) || managers >= MANAGERS_MIN) return null

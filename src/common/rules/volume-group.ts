@@ -1,4 +1,5 @@
 // The label shoal.group (docs/internals/volume-groups.md).
+import { isGroupValue, LABELS } from './label-table.js'
 import { STACK_LABEL } from './stack-label.js'
 
 /** The label that gives several volumes one home, standby and backup. */
@@ -9,13 +10,6 @@ export const VOLUME_GROUPS = 'volume-groups'
 type Labels = Readonly<Record<string, string>>
 
 const SUFFIX = '.group'
-const NAME = /^[a-z0-9][a-z0-9_.-]{0,62}$/
-const SHARED_KEY = /^shoal\.(size$|standby(\.max-interval)?$|restore-points$|failover\.|backup($|\.))/
-/** Their commands work on one volume's data, in the image of its service. */
-const MEMBER_KEY = /^shoal\.backup\.(restore|verify)-command$/
-
-/** Whether the label's value is `none` or the name of a group. It must be trimmed and in lower case. */
-export const isGroupValue = (value: string): boolean => NAME.test(value)
 
 /**
  * The name of the group that a volume's labels ask for: `STACK_NAME.group`, or `NAME.group` outside a stack. "" for `none`,
@@ -28,7 +22,7 @@ export function labelledGroup(labels: Labels, stack: string = labels[STACK_LABEL
 }
 
 /** Whether all members of a group share this label. */
-export const isSharedLabel = (key: string): boolean => SHARED_KEY.test(key) && !MEMBER_KEY.test(key)
+export const isSharedLabel = (key: string): boolean => LABELS[key]?.isShared === true
 
 /** Those of a member's labels that its group has. */
 export const groupLabels = (labels: Labels): Record<string, string> =>

@@ -1,4 +1,5 @@
 import type { MountJson } from '../../common/api/service-spec.js'
+import { someOf } from '../../common/list-of.js'
 import { ignoredLabels } from '../../common/rules/known-labels.js'
 import { findLabel } from '../../common/rules/label-table.js'
 import { type ExistingVolume, labelChanges, matches, networkChanges, volumeChanges } from '../drift.js'
@@ -48,10 +49,9 @@ export function findConflicts(p: Project, networks: Existing['networks'], volume
     const own = volumes.filter((v) => v.Name === wanted.name || (!names.has(v.Name) && matches(wanted.name, v.Name)))
     const changed = own.filter((v) => volumeChanges(wanted, v).length + fixedLabelChanges(wanted, v).length > 0)
     const hosts = [...new Set(changed.map((v) => v.Hostname).filter(Boolean))].sort()
-    const more = hosts.length > MAX_NODES_SHOWN ? ` and ${hosts.length - MAX_NODES_SHOWN} more` : ''
     report(
       ['volumes', key],
-      `volume ${wanted.name}${hosts.length > 0 ? ` on ${hosts.slice(0, MAX_NODES_SHOWN).join(', ')}${more}` : ''}`,
+      `volume ${wanted.name}${hosts.length > 0 ? ` on ${someOf(hosts, MAX_NODES_SHOWN)}` : ''}`,
       changed.flatMap((v) => volumeChanges(wanted, v)),
       changed.flatMap((v) => fixedLabelChanges(wanted, v)),
       'give it a new "name:", so that the services get a new volume without its data, or remove the services and then the volume on each node ("shoal volume rm" deletes the data of a local volume)',

@@ -18,7 +18,7 @@ import {
   writePendingReason,
   writePlanned,
 } from '../objects/index.js'
-import type { Commit, Kind, ReadView, Store, StoreEvent, Tables } from '../store/contract.js'
+import type { Commit, Kind, ReadView, Store, StoreEvent, Tables } from '../objects/store-contract.js'
 import { AllocationState, addressesOf, type Outcome } from './allocation-state.js'
 import { planAttachments, planEndpoint, taskEndpoint } from './plan.js'
 import { SlotAddresses } from './slot-addresses.js'

@@ -9,7 +9,7 @@ import {
   stateOf,
   wasAssigned,
 } from '../objects/index.js'
-import type { Commit, ReadView, StoreEvent } from '../store/contract.js'
+import type { Commit, ReadView, StoreEvent } from '../objects/store-contract.js'
 import { type AllocationState, addressesOf, type Outcome } from './allocation-state.js'
 
 /**

@@ -1,5 +1,6 @@
 import { NodeState, type ServiceSpec } from '#proto'
 import { conflict } from '../../common/index.js'
+import { someOf } from '../../common/list-of.js'
 import {
   AUTOSCALE_LABEL,
   type AutoscalePolicy,
@@ -10,9 +11,7 @@ import { versionNeededFor } from '../../common/rules/features.js'
 import { WRITERS_LABEL, writersOf } from '../../common/rules/volume-writers.js'
 import { badSpec, hasFeature, hostnameOf, requireManagers, reservedCpus } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { HOME_LABEL } from '../volume-model/contract.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
+import { findVolume, HOME_LABEL, sampleTask, volumeUses } from '../volume-model/index.js'
 import { TOLERANCE } from './options.js'
 
 const FEATURE = 'autoscale'
@@ -60,10 +59,9 @@ export function requireNodesForAutoscale(view: ReadView): void {
     .filter((n) => n.status?.state === NodeState.NODE_READY && n.description !== null && !hasFeature(n, FEATURE))
     .map(hostnameOf)
   if (old.length === 0) return
-  const more = old.length > NAMES_MAX ? ` and ${old.length - NAMES_MAX} more` : ''
   throw conflict(
     'nodesTooOld',
-    `autoscaling needs ${versionNeededFor(FEATURE)} on all nodes, since they report the usage: upgrade ${old.slice(0, NAMES_MAX).join(', ')}${more}`,
+    `autoscaling needs ${versionNeededFor(FEATURE)} on all nodes, since they report the usage: upgrade ${someOf(old, NAMES_MAX)}`,
   )
 }
 

@@ -13,10 +13,7 @@ import {
   specPolicy,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { HomePolicy } from '../volume-model/policy.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
-import { declaredWriters } from '../volume-model/writers.js'
+import { declaredWriters, HomePolicy, sampleTask, VolumeIndex, volumeUses } from '../volume-model/index.js'
 
 const invalidLabel = (key: string, value: string, reason: string): Error =>
   invalid('invalidLabel', `invalid label ${key}=${JSON.stringify(value)}: ${reason}`)

@@ -12,7 +12,7 @@ import {
 } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { dependencyOutage, serviceFailure, serviceOutage } from '../problems/problem-key.js'
-import { volumeName } from '../volume-model/lookup.js'
+import { volumeName } from '../volume-model/index.js'
 
 const subjectOf = ({ spec }: Service): Subject => ({ type: 'service', name: spec?.annotations?.name ?? '' })
 

@@ -7,7 +7,7 @@ import { hasMinAvailable, hostnameOf, managersSupport, millis, stopRefusal, volu
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { serviceFailure } from '../problems/problem-key.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { findVolume } from '../volume-model/lookup.js'
+import { findVolume } from '../volume-model/index.js'
 import { activeRun, endRun, isRestoreSource, updateRun, volumeOfJob } from './jobs.js'
 import { BLOCKED_MS } from './options.js'
 import { REPLICA_BACKUPS, VolumeCatalog } from './volume-catalog.js'

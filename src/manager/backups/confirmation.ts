@@ -8,10 +8,16 @@ import { isGroup } from '../../common/rules/volume-kind.js'
 import { equal, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { BACKUP_LABEL, backupLabels, isBackupLabel } from '../volume-model/contract.js'
-import { mountLabels, saveVolume } from '../volume-model/homes.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  BACKUP_LABEL,
+  backupLabels,
+  findVolume,
+  isBackupLabel,
+  mountLabels,
+  type NodeCopy,
+  saveVolume,
+  VolumeIndex,
+} from '../volume-model/index.js'
 import { jobOf, saveJob } from './jobs.js'
 import { isVolumeName } from './targets.js'
 

@@ -10,10 +10,15 @@ import { isJob, millis, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { serviceFailure } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
-import { BACKUP_LABEL, type VolumeUse } from '../volume-model/contract.js'
-import { memberNames, volumeObject } from '../volume-model/lookup.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  BACKUP_LABEL,
+  memberNames,
+  sampleTask,
+  VolumeIndex,
+  type VolumeUse,
+  volumeObject,
+  volumeUses,
+} from '../volume-model/index.js'
 import { volumeOfJob } from './jobs.js'
 import { FAILURE_SHOWN_MS } from './options.js'
 

@@ -11,9 +11,15 @@ import { listOf } from '../../common/list-of.js'
 import { groupOf, isGroup } from '../../common/rules/volume-kind.js'
 import { afterMaintenance, lastBackupOf, restorableBackupOf, stackOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { hasGroupData } from '../volume-model/availability.js'
-import { memberNames, volumeObject } from '../volume-model/lookup.js'
-import { groupInOtherStack, kindMismatch, type MemberMapping, mapMembers } from '../volume-model/member-mapping.js'
+import {
+  groupInOtherStack,
+  hasGroupData,
+  kindMismatch,
+  type MemberMapping,
+  mapMembers,
+  memberNames,
+  volumeObject,
+} from '../volume-model/index.js'
 import { RESTORE_COMMAND_LABEL } from './command-service.js'
 import { isPartlyLoaded } from './failed-restores.js'
 import type { BackupLister } from './group-backups.js'

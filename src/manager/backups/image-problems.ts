@@ -1,3 +1,4 @@
+import { someLines } from '../../common/list-of.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { millis } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
@@ -9,13 +10,12 @@ export const imageBackupProblems: ProblemRule = (view) =>
   view.list('backupJob').flatMap(({ lastBackup }): Problem[] => {
     if (!lastBackup?.imageErrors.length) return []
     const { imageErrors, target, ended } = lastBackup
-    const more = imageErrors.length > ERRORS_SHOWN ? [`and ${imageErrors.length - ERRORS_SHOWN} more`] : []
     return [
       {
         kind: 'image_backup_failed',
         subject: { type: 'swarm', name: '', id: target },
         sinceMs: millis(ended),
-        cause: `has images that are not backed up to ${target}: ${[...imageErrors.slice(0, ERRORS_SHOWN), ...more].join('; ')}`,
+        cause: `has images that are not backed up to ${target}: ${someLines(imageErrors, ERRORS_SHOWN).join('; ')}`,
         ...remedy('fix the cause', step`then: shoal backup run --target ${target}`),
       },
     ]

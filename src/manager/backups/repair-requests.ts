@@ -2,7 +2,7 @@ import { type BackupJob, BackupRepair, StartedRuns, type StartRepairRequest } fr
 import { notFound } from '../../common/index.js'
 import { requireManagers, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { homeName } from '../volume-model/lookup.js'
+import { homeName } from '../volume-model/index.js'
 import { BACKUP_REPAIR } from './damage.js'
 import { groupsOf } from './group-backups.js'
 import { activeRun, jobOf, saveJob, stateJobId, volumeOfJob, withRun } from './jobs.js'

@@ -10,8 +10,8 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
-import type { VolumeIndex } from '../volume-model/volume-index.js'
+import type { VolumeIndex } from '../volume-model/index.js'
+import { sampleTask, volumeUses } from '../volume-model/index.js'
 import { isPartlyLoaded } from './failed-restores.js'
 import { jobOf } from './jobs.js'
 import type { VolumeCatalog } from './volume-catalog.js'

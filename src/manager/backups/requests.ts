@@ -30,10 +30,16 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { requireGroupNode } from '../volume-model/groups.js'
-import { requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volume-model/homes.js'
-import { findVolume, homeName, volumeObject } from '../volume-model/lookup.js'
-import { requireSizeSupport } from '../volume-model/sizes.js'
+import {
+  findVolume,
+  homeName,
+  requireGroupNode,
+  requireHomeAllowed,
+  requireNoMove,
+  requireSizeSupport,
+  requireVolumeNode,
+  volumeObject,
+} from '../volume-model/index.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { damageOf } from './damage.js'

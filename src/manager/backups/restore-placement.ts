@@ -2,10 +2,7 @@ import { type Node, NodeAvailability } from '#proto'
 import { conflict } from '../../common/index.js'
 import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { HomePolicy } from '../volume-model/policy.js'
-import { homeUses, isSoleUser } from '../volume-model/uses.js'
-import { isPerNode, type ServiceUse } from '../volume-model/volume-index.js'
+import { findVolume, HomePolicy, homeUses, isPerNode, isSoleUser, type ServiceUse } from '../volume-model/index.js'
 import type { VolumeCatalog } from './volume-catalog.js'
 
 /**

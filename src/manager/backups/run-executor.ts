@@ -29,10 +29,14 @@ import { isGroup } from '../../common/rules/volume-kind.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
 import { endReason, hasFeature, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { requireGroupNode } from '../volume-model/groups.js'
-import { switchToStagedCopy } from '../volume-model/homes.js'
-import { findVolume, homeName, volumeObject } from '../volume-model/lookup.js'
-import { copyIdFor } from '../volume-model/volume-index.js'
+import {
+  copyIdFor,
+  findVolume,
+  homeName,
+  requireGroupNode,
+  switchToStagedCopy,
+  volumeObject,
+} from '../volume-model/index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
 import { requireSafeBackup } from './damage.js'
 import { runDumps } from './dump-run.js'

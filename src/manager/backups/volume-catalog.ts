@@ -28,13 +28,24 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { BACKUP_LABEL, backupLabels } from '../volume-model/contract.js'
-import { groupObstacle } from '../volume-model/groups.js'
-import { labelsOf, mountLabels } from '../volume-model/homes.js'
-import { findVolume, homeName, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { sizeObstacle } from '../volume-model/sizes.js'
-import { homeUses, sampleTask, volumeUses } from '../volume-model/uses.js'
-import { type ServiceUse, VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  BACKUP_LABEL,
+  backupLabels,
+  findVolume,
+  groupObstacle,
+  homeName,
+  homeUses,
+  labelsOf,
+  memberNames,
+  mountLabels,
+  type ServiceUse,
+  sampleTask,
+  sizeObstacle,
+  VolumeIndex,
+  volumeName,
+  volumeObject,
+  volumeUses,
+} from '../volume-model/index.js'
 import { activeRun, jobOf } from './jobs.js'
 import { checkGroupLabels, type Policy, parsePolicy } from './policy.js'
 

@@ -6,7 +6,7 @@ import { type DirectoryReports, targetDirectory } from '../backups/target-direct
 import { isDirectory } from '../backups/targets.js'
 import { unreachableManagers } from '../failover/quorum.js'
 import type { ReadView } from '../store/index.js'
-import { hostnames } from '../volume-model/homes.js'
+import { hostnames } from '../volume-model/index.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 
 const MANAGERS_MIN = 3

@@ -12,10 +12,7 @@ import { serviceName } from '../placement/placement-labels.js'
 import { inProject, isProjectData, volumeText } from '../problems/projects.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import type { ReadView } from '../store/index.js'
-import { BACKUP_LABEL, HOME_LABEL } from '../volume-model/contract.js'
-import { listVolumes } from '../volume-model/listing.js'
-import { wantsStandby } from '../volume-model/standby-state.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import { BACKUP_LABEL, HOME_LABEL, listVolumes, VolumeIndex, wantsStandby } from '../volume-model/index.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 
 /** Returns the groups, and the volumes outside of groups, with their objects if they have a home. Caches are left out. */

@@ -13,6 +13,7 @@ import {
   type UpdateRequest,
 } from '#proto'
 import { conflict, forbidden, newObjectId } from '../../common/index.js'
+import { someOf } from '../../common/list-of.js'
 import { overlaps, parseCidr } from '../ipam/cidr.js'
 import { parseRoutes, routedBy } from '../ipam/host-routes.js'
 import { resizeIngress, suggestion } from '../ipam/ingress-resize.js'
@@ -174,7 +175,7 @@ function unableToEncrypt(view: ReadView): string[] {
     .list('node')
     .filter((n) => n.status?.state === NodeState.NODE_READY && !n.description?.dataPathKeys.length)
     .map((n) => n.description?.hostname || n.id)
-  const which = `${names.slice(0, 5).join(', ')}${names.length > 5 ? ` and ${names.length - 5} more` : ''}`
+  const which = someOf(names, 5)
   return names.length === 0
     ? []
     : [

@@ -12,13 +12,20 @@ import { isRestricted, requireOwnVolume, requireStack } from '../stack-policy/in
 import { nameOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
-import { isHomeWorking } from '../volume-model/availability.js'
-import { newVolume } from '../volume-model/homes.js'
-import { memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { findPoint, stackVolumes } from '../volume-model/restore-points.js'
-import { currentCopy, wantedSizeBytes } from '../volume-model/sizes.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  currentCopy,
+  findPoint,
+  isHomeWorking,
+  memberNames,
+  newVolume,
+  sampleTask,
+  stackVolumes,
+  VolumeIndex,
+  volumeName,
+  volumeObject,
+  volumeUses,
+  wantedSizeBytes,
+} from '../volume-model/index.js'
 import { homeObstacle } from '../volumes/prepare-groups.js'
 import { MemoryEstimate } from './memory.js'
 import { dataOfStack } from './record.js'

@@ -7,7 +7,7 @@ import { reservationsOf, totalsOf } from '../placement/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
-import { sampleTask } from '../volume-model/uses.js'
+import { sampleTask } from '../volume-model/index.js'
 
 /** A task counts with its reservation, or with the most that a task of its service has used in the last hour if that is more. */
 export class MemoryEstimate {

@@ -18,7 +18,7 @@ import { isLostNode, stackOf } from '../objects/index.js'
 import { updateRecord } from '../projects/record.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
+import { type NodeCopy, VolumeIndex } from '../volume-model/index.js'
 
 const { PROJECT_COPY_CLEARING, PROJECT_COPY_REMOVING } = ProjectCopyState
 

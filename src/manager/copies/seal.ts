@@ -10,6 +10,7 @@ import {
   type ServiceSpec,
 } from '#proto'
 import { conflict, type ShoalError, STACK_LABEL } from '../../common/index.js'
+import { someLines } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { shortCapability } from '../../common/rules/capabilities.js'
 import { labelClaims } from '../../common/rules/domain-claims.js'
@@ -67,7 +68,7 @@ export function requireData(stack: string, copy: ProjectCopy): void {
 }
 
 export const listReasons = (reasons: readonly string[]): string =>
-  [...reasons.slice(0, LISTED_MAX), ...(reasons.length > LISTED_MAX ? [`and ${reasons.length - LISTED_MAX} more`] : [])]
+  someLines(reasons, LISTED_MAX)
     .map((reason) => `\n  ${printable(reason, 500)}`)
     .join('')
 

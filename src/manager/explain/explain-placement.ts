@@ -1,10 +1,10 @@
 import { type Service, type Task, TaskMoveState } from '#proto'
 import { hasUnfinishedMove, holdsNode, isWanted } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { AffinityGraph } from '../placement/affinity-graph.js'
 import { AVOID_LABEL, STRATEGY_LABEL, serviceName, WITH_LABEL } from '../placement/placement-labels.js'
 import { PlacementPolicies, type PlacementPolicy } from '../placement/placement-policies.js'
 import { whyNotMovable } from '../rebalance/movable.js'
-import type { ReadView } from '../store/contract.js'
 
 /** The parts of `service explain` about a service's placement labels and the moves of its tasks. */
 export class PlacementExplainer {

@@ -19,13 +19,12 @@ import {
   stateOf,
   usesIngress,
 } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { Explanation, filtersFor } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import { chooseNode } from '../scheduler/volume-constraints.js'
-import type { ReadView } from '../store/contract.js'
-import { type VolumeConstraint, VolumePlacement } from '../volume-model/placement.js'
-import { StackAffinity } from '../volume-model/stack-affinity.js'
+import { StackAffinity, type VolumeConstraint, VolumePlacement } from '../volume-model/index.js'
 import { earlierExits } from './earlier-exits.js'
 import { PlacementExplainer } from './explain-placement.js'
 import { type ExplainedSlots, explainedSlots } from './explained-slots.js'

@@ -2,7 +2,7 @@ import type { Service, Task } from '#proto'
 import { TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
 import { isGlobal, isOfEarlierRun, isWanted, stateOf } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 
 /** `service explain` shows at most this many slots of a replicated service or job. */
 export const EXPLAINED_SLOTS_MAX = 1000

@@ -1,6 +1,6 @@
 import type { Admission } from '../feature/index.js'
 import { badSpec } from '../objects/index.js'
-import { fenceConflict, requestedFenceConflict } from '../volume-model/fence-checks.js'
+import { fenceConflict, requestedFenceConflict } from '../volume-model/index.js'
 
 /** Refuses automatic failover for a volume of which some service could not be fenced. */
 export const admission: Admission = {

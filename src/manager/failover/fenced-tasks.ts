@@ -1,8 +1,8 @@
 // The tasks that an automatic failover has left on the former home.
 import type { Task } from '#proto'
 import { isLostNode } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { VolumeIndex } from '../volume-model/index.js'
 
 /** Those whose node is not down yet. They answer no client and have another copy, so their successors need not wait for them. */
 export function fencedTasks(view: ReadView): Task[] {

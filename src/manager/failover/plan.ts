@@ -2,10 +2,8 @@
 
 import { FailoverRequest, type GrantReport, type Volume, type VolumeFailover, VolumeLease } from '#proto'
 import { dataPathAddressOf, equal, hostnameOf, isLostNode, managersSupport } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { standbyObstacle } from '../volume-model/standby-placement.js'
-import { standbyStatus } from '../volume-model/standby-state.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { standbyObstacle, standbyStatus, VolumeIndex } from '../volume-model/index.js'
 import { armingObstacle, VOLUME_FAILOVER, wantsFailover } from './obstacles.js'
 import { fenceReport, grantReport, reportedText } from './reports.js'
 

@@ -1,10 +1,10 @@
 // Whether the managers that remain after a failure could react to it. Arming, protection and the forecast ask this. Pure.
 import { type Node, Reachability, type Volume } from '#proto'
 import { hasFullDisk } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { problemKey } from '../problems/problem-key.js'
-import type { ReadView } from '../store/contract.js'
 import { admitsClasses, type ChangeClass } from '../store/disk-pressure.js'
-import { hostnames } from '../volume-model/homes.js'
+import { hostnames } from '../volume-model/index.js'
 
 /** The leader's reactions to a failure, with the class that the store gives their writes. A failover replaces tasks too. */
 const REACTIONS = {

@@ -1,8 +1,8 @@
 // What a volume's home and standby have last reported. No other node's report counts.
 import type { FenceReport, GrantReport, Volume } from '#proto'
 import { printable } from '../../common/printable.js'
-import type { ReadView } from '../store/contract.js'
-import { fencesByVolumeId, grantsByVolumeId } from '../volume-model/node-reports.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { fencesByVolumeId, grantsByVolumeId } from '../volume-model/index.js'
 
 const TEXT_LENGTH_MAX = 300
 

@@ -13,10 +13,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { mustRun } from '../volume-model/required-tasks.js'
-import { homeUses, sampleTask } from '../volume-model/uses.js'
-import { isPerNode, VolumeIndex } from '../volume-model/volume-index.js'
+import { findVolume, homeUses, isPerNode, mustRun, sampleTask, VolumeIndex } from '../volume-model/index.js'
 
 export interface Baseline {
   readonly view: ReadView

@@ -19,11 +19,15 @@ import { hostnameOf, isRunning, lastBackupMs, stackOf } from '../objects/index.j
 import { Explanation } from '../placement/filters.js'
 import { isProjectData, volumeText } from '../problems/projects.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
-import { HOME_LABEL } from '../volume-model/contract.js'
-import { hostnames } from '../volume-model/homes.js'
-import { findVolume, volumeName } from '../volume-model/lookup.js'
-import { wantsStandby } from '../volume-model/standby-state.js'
-import { hasLocalData, volumeUseOf } from '../volume-model/uses.js'
+import {
+  findVolume,
+  HOME_LABEL,
+  hasLocalData,
+  hostnames,
+  volumeName,
+  volumeUseOf,
+  wantsStandby,
+} from '../volume-model/index.js'
 import { reason } from './baseline.js'
 import type { DryRun } from './dry-run.js'
 import { type Failure, failoverWaitMs } from './failure.js'

@@ -5,7 +5,7 @@ import { millis } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
-import { homeUses, sampleTask } from '../volume-model/uses.js'
+import { homeUses, sampleTask } from '../volume-model/index.js'
 import { isSilent } from './baseline.js'
 
 export const mustSurvive = ({ spec, pendingDelete }: Service): boolean =>

@@ -21,8 +21,7 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
-import { volumeName } from '../volume-model/lookup.js'
-import { sampleTask } from '../volume-model/uses.js'
+import { sampleTask, volumeName } from '../volume-model/index.js'
 import { reason, type ServiceState, volumesOf } from './baseline.js'
 import { dataLeftBehind, failoverReason, missingSources, volumeReason } from './data-reasons.js'
 import type { DryRun } from './dry-run.js'

@@ -5,7 +5,7 @@ import { type DirectoryReports, targetDirectory } from '../backups/target-direct
 import { isDirectory } from '../backups/targets.js'
 import { fullQuorumText } from '../failover/quorum.js'
 import { isServing } from '../gateway/gateway-nodes.js'
-import { hostnames } from '../volume-model/homes.js'
+import { hostnames } from '../volume-model/index.js'
 import { reason } from './baseline.js'
 import { quorumRemedy } from './data-reasons.js'
 import type { Failure } from './failure.js'

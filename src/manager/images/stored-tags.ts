@@ -12,6 +12,8 @@ export const IMAGE_TAGS = 'image-tags'
 
 const PROJECT_LENGTH_MAX = 255
 
+type Answer = NonNullable<NodeAnswer['answer']>
+
 /** The name in a reference, in full and without a digest. */
 export function fullTag(reference: string): string {
   const { repository, tag } = splitTag(reference.split('@')[0]!)
@@ -25,14 +27,43 @@ export function fullTag(reference: string): string {
  */
 export function tagOfAbsentNode(view: ReadView, reference: string, answers: readonly NodeAnswer[]): ImageTag | null {
   const tag = view.get('imageTag', fullTag(reference))
-  if (!tag || answers.some(({ nodeId, answer }) => nodeId === tag.nodeId && answer)) return null
-  const trusted = present(answers.filter(({ nodeId }) => isTrusted(view.get('node', nodeId))))
-  if (!tag.isTrusted && (trusted.length > 0 || view.list('node').some(hasLabel))) return null
-  const isReplaced = (tag.isTrusted ? trusted : present(answers)).some((answer) => {
-    if (answer.digest === tag.digest) return answer.isPublished
-    return Math.max(namedMs(answer), answer.isCopy ? 0 : answer.arrivedMs) > tag.namedMs
-  })
-  return isReplaced ? null : tag
+  if (!tag || ownAnswer(tag, answers)) return null
+  const ofTrustedNodes = present(answers.filter(({ nodeId }) => isTrusted(view.get('node', nodeId))))
+  // Another node's image is only a fallback, and none at all once nodes are labelled as the sources of images.
+  const allowsFallback = ofTrustedNodes.length === 0 && !view.list('node').some(hasLabel)
+  if (!tag.isTrusted && !allowsFallback) return null
+  const rivals = tag.isTrusted ? ofTrustedNodes : present(answers)
+  return rivals.some((answer) => replaces(answer, tag)) ? null : tag
+}
+
+/** What the tag's own node says; null if it has not answered. */
+const ownAnswer = (tag: ImageTag, answers: readonly NodeAnswer[]): Answer | null =>
+  answers.find(({ nodeId, answer }) => nodeId === tag.nodeId && answer)?.answer ?? null
+
+/** Whether a registry has the tag's image by now, or a node has given the name to another image since. */
+function replaces(answer: Answer, tag: ImageTag): boolean {
+  if (answer.digest === tag.digest) return answer.isPublished
+  // A copy from another node arrives without anybody naming it.
+  const gotNameMs = Math.max(namedMs(answer), answer.isCopy ? 0 : answer.arrivedMs)
+  return gotNameMs > tag.namedMs
+}
+
+/** Whether a trusted tag's node still has its image. A manager is demoted before it is removed, which does not make its builds a worker's. */
+function isStillTrusted(tag: ImageTag, answers: readonly NodeAnswer[]): boolean {
+  const own = ownAnswer(tag, answers)
+  return tag.isTrusted && own?.digest === tag.digest && !own.isPublished
+}
+
+/** Of the nodes that have the image and no registry for it, the one that has named it last. */
+function ownerOf(
+  view: ReadView,
+  { digest, isFallback }: { readonly digest: string; readonly isFallback: boolean },
+  answers: readonly NodeAnswer[],
+): NodeAnswer | undefined {
+  return answers
+    .filter(({ answer }) => answer?.digest === digest && !answer.isPublished)
+    .filter(({ nodeId }) => isFallback || isTrusted(view.get('node', nodeId)))
+    .sort((a, b) => namedMs(b.answer!) - namedMs(a.answer!) || a.nodeId.localeCompare(b.nodeId))[0]
 }
 
 /** What the store should have for a name after these answers: the stored object itself if nothing changes. */
@@ -42,14 +73,9 @@ export function wantedTag(view: ReadView, reference: string, answers: readonly N
   if (!isImageReference(reference) || !managersSupport(view, IMAGE_TAGS) || tagOfAbsentNode(view, reference, answers))
     return stored
   const resolved = resolveTag(view, { nodeId: '' }, answers)
-  const [owner] = answers
-    .filter(({ answer }) => answer && answer.digest === resolved?.digest && !answer.isPublished)
-    .filter(({ nodeId }) => resolved!.isFallback || isTrusted(view.get('node', nodeId)))
-    .sort((a, b) => namedMs(b.answer!) - namedMs(a.answer!) || a.nodeId.localeCompare(b.nodeId))
-  // A manager is demoted before it is removed, which does not make its earlier builds a worker's.
-  const own = answers.find(({ nodeId, answer }) => nodeId === stored?.nodeId && answer)?.answer
-  const isUnchanged = stored?.isTrusted && own?.digest === stored.digest && !own.isPublished
-  if (isUnchanged && (!resolved || resolved.isFallback)) return stored
+  const hasTrustedImage = resolved && !resolved.isFallback
+  if (stored && !hasTrustedImage && isStillTrusted(stored, answers)) return stored
+  const owner = resolved && ownerOf(view, resolved, answers)
   if (!resolved || !owner) return null
   const wanted = ImageTag.create({
     id,

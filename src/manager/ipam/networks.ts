@@ -1,7 +1,7 @@
 import type { Network, VirtualIP } from '#proto'
 import { Annotations, NetworkSpec, Network as NetworkType } from '#proto'
 import { isNodeLocalNetwork } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { type Cidr, parseCidr } from './cidr.js'
 
 /** The VXLAN ids of overlay networks: from Swarm's lowest to the highest that 24 bits hold. */

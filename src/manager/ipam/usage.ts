@@ -1,6 +1,6 @@
 import type { Network } from '#proto'
 import { keepsAddresses } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { AddressPool } from './address-pool.js'
 import { formatCidr, parseCidr } from './cidr.js'
 import { addressesOfVip, isOverlay } from './networks.js'

@@ -1,6 +1,7 @@
 // The admission checks that derive from the table of label gates.
 import type { Service, ServiceSpec } from '#proto'
 import { conflict } from '../../common/index.js'
+import { someOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { addedUses, LABEL_GATES } from '../../common/rules/label-gates.js'
 import {
@@ -53,11 +54,10 @@ export function requireNodesForLabels(view: ReadView, service: Service, stored: 
       .filter((node) => node.description && !hasFeature(node, gate.feature) && matchesConstraints(constraints, node))
     if (older.length === 0) continue
     const where = gate.nodes === 'all' ? 'all nodes' : 'all nodes that can run the service'
-    const names = older.slice(0, NAMES_MAX).map(hostnameOf).join(', ')
-    const more = older.length > NAMES_MAX ? ` and ${older.length - NAMES_MAX} more` : ''
+    const names = someOf(older.map(hostnameOf), NAMES_MAX)
     throw conflict(
       'nodesTooOld',
-      `${use.what} needs ${versionNeededFor(gate.feature)} on ${where}: upgrade ${names}${more}, or ${gate.alternative ?? 'remove the label'}`,
+      `${use.what} needs ${versionNeededFor(gate.feature)} on ${where}: upgrade ${names}, or ${gate.alternative ?? 'remove the label'}`,
     )
   }
 }

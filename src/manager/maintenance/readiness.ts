@@ -11,6 +11,7 @@ import {
   StepPhase,
 } from '#proto'
 import { runAtOnce } from '../../common/index.js'
+import { someLines } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import { isShoalVersion } from '../../common/shoal-version.js'
@@ -43,9 +44,7 @@ export const nodeText = (text: string): string => printable(text, NODE_TEXT_MAX)
 
 /** "a; b; and 2 more". */
 export const summary = (texts: readonly string[], separator = '; '): string =>
-  [...texts.slice(0, NAMES_MAX), ...(texts.length > NAMES_MAX ? [`and ${texts.length - NAMES_MAX} more`] : [])].join(
-    separator,
-  )
+  someLines(texts, NAMES_MAX).join(separator)
 
 /** Null if the node is ready and, as a manager, takes part in Raft. */
 export function whyNotReady(node: Node): string | null {

@@ -26,11 +26,15 @@ import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/index.js'
-import { HOME_LABEL } from '../volume-model/contract.js'
-import { memberNames, volumeName } from '../volume-model/lookup.js'
-import { isStandbyReady } from '../volume-model/standby-placement.js'
-import { hasLocalData, volumeUseOf } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  HOME_LABEL,
+  hasLocalData,
+  isStandbyReady,
+  memberNames,
+  VolumeIndex,
+  volumeName,
+  volumeUseOf,
+} from '../volume-model/index.js'
 
 /** What the reboot of one node means for the cluster. */
 export interface RebootImpact {

@@ -13,7 +13,7 @@ import {
   stackOf,
   stopRefusal,
 } from '../objects/index.js'
-import { volumeName } from '../volume-model/lookup.js'
+import { volumeName } from '../volume-model/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { PHASE_TIMEOUT_MS } from './options.js'
 import { assessReboot } from './plan.js'

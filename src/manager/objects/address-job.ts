@@ -1,7 +1,7 @@
 import { Halt, type Service, type ServiceSpec } from '#proto'
 import { addressTtlMs } from '../../common/rules/address-job.js'
 import { isRunOnceJob } from '../../common/rules/runs-once.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from './store-contract.js'
 
 /** Whether the service is a job that publishes the gateways' addresses. `gateway/address-plan.ts` begins its runs. */
 export const isAddressJob = ({ spec }: Pick<Service, 'spec'>): boolean =>

@@ -1,6 +1,6 @@
 // Whether the author of a service was an admin, also after that user was removed or became a viewer.
 import { type AccessState, UserRole } from '#proto'
-import type { ReadView } from '../store/index.js'
+import type { ReadView } from './store-contract.js'
 
 /** Returns the names of the present and former admins. */
 export function adminNames(view: Pick<ReadView, 'cluster'>): Set<string> {

@@ -1,7 +1,7 @@
 import { type BackupJob, type BackupRun, JobResult, RestorableBackup, type VolumeCopy } from '#proto'
 import { millisOf } from '../../common/index.js'
 import { backupStatus } from '../../common/rules/backup-damage.js'
-import type { ReadView } from '../store/index.js'
+import type { ReadView } from './store-contract.js'
 
 export const VOLUME_JOB = 'volume/'
 

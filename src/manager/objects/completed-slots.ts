@@ -1,5 +1,5 @@
 import { type Service, type Task, TaskState } from '#proto'
-import type { ReadView } from '../store/index.js'
+import type { ReadView } from './store-contract.js'
 import { byCreation, stateOf } from './task.js'
 
 /** The number of slots whose newest task has exited with 0, for a Compose service that may complete. For any other it is 0. */

@@ -1,6 +1,6 @@
 // Secrets with the credentials that the cluster itself uses. Messages quote nothing of them.
 import { fileText, invalid, type ShoalError } from '../../common/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from './store-contract.js'
 
 /** A line of NAME=VALUE. If it has another form, `name` is "". */
 export interface CredentialLine {

@@ -1,7 +1,7 @@
 // The deployments that have closed their stack to clients (docs/internals/rehearsals.md). Pure.
 import { type Cutover, CutoverState, type Deployment } from '#proto'
-import type { ReadView } from '../store/contract.js'
 import { isDeploying } from './stack.js'
+import type { ReadView } from './store-contract.js'
 
 /** Returns the deployment's cutover while its stack is closed. So nothing stays closed or stopped after a deployment's end. */
 export function activeCutover(deployment: Deployment | null | undefined): Cutover | null {

@@ -1,8 +1,8 @@
 // Which exits a deploy tolerates, because a database is being set up (docs/reference/projects.md, "Starts and exits"). Pure.
 import { type Deployment, DeploymentState, type Service, StepAction, type Task, TaskEndReason, TaskState } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
-import type { ReadView } from '../store/contract.js'
 import { stackOf } from './stack.js'
+import type { ReadView } from './store-contract.js'
 import { createdMs, isJob, isTerminal, stateOf, statusMs } from './task.js'
 import { endReason, hasEndedByItself, isRunning } from './task-health.js'
 

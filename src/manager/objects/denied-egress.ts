@@ -4,8 +4,8 @@ import { conflict, invalid } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { parseAddressRange, RANGE_REMEDY } from '../../common/rules/address-ranges.js'
 import { versionNeededFor } from '../../common/rules/features.js'
-import type { ReadView } from '../store/index.js'
 import { requireManagers } from './nodes.js'
+import type { ReadView } from './store-contract.js'
 
 const FEATURE = 'deny-egress'
 const RANGES_MAX = 256

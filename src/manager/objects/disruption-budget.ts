@@ -12,9 +12,9 @@ import {
   type Timestamp,
   UpdateOrder,
 } from '#proto'
-import type { ReadView, StoreEvent } from '../store/index.js'
 import { matchingNodes } from './constraints.js'
 import { desiredReplicas } from './replicas.js'
+import type { ReadView, StoreEvent } from './store-contract.js'
 import { isGlobal, isHalted, isJob, isLostNode } from './task.js'
 import { isFromEarlierBoot, isReady, isRunning, isStable } from './task-health.js'
 

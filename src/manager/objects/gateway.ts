@@ -1,6 +1,6 @@
 import type { Annotations, Network, Service, Task, TaskSpec } from '#proto'
 import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from './store-contract.js'
 
 const hasLabel = (annotations: Annotations | null | undefined, task: TaskSpec | null | undefined): boolean =>
   (annotations?.labels[DOMAIN_LABEL] ?? task?.container?.labels[DOMAIN_LABEL] ?? '').trim() !== ''

@@ -1,6 +1,6 @@
 import { invalid } from '../../common/index.js'
-import type { Kind, ReadView, Tables } from '../store/index.js'
 import { objectNotFound } from './errors.js'
+import type { Kind, ReadView, Tables } from './store-contract.js'
 import { resolveVersion } from './version-names.js'
 
 /** Whether the object was removed and only waits for its tasks to end. Users do not see it any more. */

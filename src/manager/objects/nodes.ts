@@ -2,7 +2,7 @@ import { MaintenanceAction, type Node, NodeRole, NodeState } from '#proto'
 import { conflict } from '../../common/index.js'
 import type { FeatureName } from '../../common/rules/features.js'
 import { versionNeededFor } from '../../common/rules/features.js'
-import type { ReadView } from '../store/index.js'
+import type { ReadView } from './store-contract.js'
 
 /** Whether the node's daemon has reported the feature (`common/rules/features.ts`). */
 export const hasFeature = (node: Node, feature: FeatureName): boolean =>

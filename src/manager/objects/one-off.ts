@@ -2,7 +2,7 @@ import { type Service, ServiceSpec, type Task } from '#proto'
 import { COMPOSE_LABELS } from '../../common/api/compose-host.js'
 import { STACK_LABEL } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
-import { ONE_OFF_TASKS, type ReadView } from '../store/contract.js'
+import { ONE_OFF_TASKS, type ReadView } from './store-contract.js'
 
 /** Returns the tasks of `service run`, of all services. */
 export const oneOffTasks = (view: Pick<ReadView, 'tasksOfService'>): readonly Task[] =>

@@ -17,11 +17,11 @@ import {
 } from '#proto'
 import { conflict } from '../../common/index.js'
 import { isRestore } from '../../common/rules/move-kind.js'
-import type { ReadView } from '../store/index.js'
 import { VOLUME_JOB } from './backup-jobs.js'
 import { activeCutover } from './cutover.js'
 import { hostnameOf } from './nodes.js'
 import { isDeploying } from './stack.js'
+import type { ReadView } from './store-contract.js'
 
 export type OperationKind = 'deploy' | 'move' | 'restore' | 'rebalance' | 'reboot' | 'upgrade'
 

@@ -1,8 +1,8 @@
 // The versions of secrets and configs, and how specifications refer to them (docs/internals/secrets.md).
 import type { Config, Secret, ServiceSpec } from '#proto'
 import { versionLabel } from '../../common/rules/domain-labels.js'
-import type { ReadView } from '../store/index.js'
 import { stackOf } from './stack.js'
+import type { ReadView } from './store-contract.js'
 
 /** Kinds that have versions. */
 export type PayloadKind = 'secret' | 'config'

@@ -1,5 +1,5 @@
 import type { TaskState } from '#proto'
-import type { Store, Transaction } from '../store/contract.js'
+import type { Store, Transaction } from './store-contract.js'
 import { stateOf } from './task.js'
 import { throwUnavailable } from './work-loop.js'
 

@@ -1,10 +1,10 @@
 // Which services have their requests held, and for which restarts (docs/internals/gateway.md, "Holds"). Pure.
 import type { Service } from '#proto'
 import { HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
-import type { ReadView } from '../store/contract.js'
 import { usesGateway } from './gateway.js'
 import { desiredReplicas } from './replicas.js'
 import { stackOf } from './stack.js'
+import type { ReadView } from './store-contract.js'
 import { isJob } from './task.js'
 
 /** The value of the service's label `shoal.domain.hold`. */

@@ -1,6 +1,6 @@
 import type { ServiceSpec, StackRevision } from '#proto'
-import type { ReadView } from '../store/index.js'
 import { hasSucceeded, rollbackRevision, stackRevisions } from './stack.js'
+import type { ReadView } from './store-contract.js'
 
 /**
  * The specifications that services have, are about to get, or would be rolled back to. What they refer to must be kept.

@@ -13,7 +13,6 @@ import {
   type ServiceCondition,
   stateOfReason,
 } from '../../common/rules/service-condition.js'
-import type { ReadView } from '../store/index.js'
 import { awaitsAddresses, isAddressJob } from './address-job.js'
 import { effectiveConstraints, matchesConstraints } from './constraints.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
@@ -23,6 +22,7 @@ import { isDirty } from './outdated-task.js'
 import { desiredReplicas } from './replicas.js'
 import { closedDomainPort, serves } from './serving.js'
 import { isUpdating } from './stable-spec.js'
+import type { ReadView } from './store-contract.js'
 import {
   byCreation,
   isGlobal,

@@ -1,10 +1,10 @@
 import { NodeState, type Service, ServiceStatus, TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
-import type { ReadView } from '../store/index.js'
 import { completedSlots } from './completed-slots.js'
 import { desiredReplicas } from './replicas.js'
 import { activeRun } from './schedule.js'
 import { type ConditionScope, serviceCondition } from './service-condition.js'
+import type { ReadView } from './store-contract.js'
 import { TaskCounts } from './task-counts.js'
 import { isRunning } from './task-health.js'
 

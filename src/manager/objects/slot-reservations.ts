@@ -1,5 +1,5 @@
 import { type Task, TaskState } from '#proto'
-import type { Commit, ReadView } from '../store/index.js'
+import type { Commit, ReadView } from './store-contract.js'
 import { isGlobal, isHalted, isTerminal, isWanted, stateOf } from './task.js'
 
 /** The tasks of a task's slot. The slots of a global service are its nodes. */

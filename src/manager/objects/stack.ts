@@ -7,7 +7,7 @@ import {
   type StoreSnapshot,
 } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
-import type { ReadView } from '../store/index.js'
+import type { ReadView } from './store-contract.js'
 
 /** The specification of a service, network, secret or config. */
 interface LabelledSpec {

@@ -9,12 +9,12 @@ import { HEARTBEAT_PERIODS } from '../../common/rules/heartbeat.js'
 import { LABEL_GATES } from '../../common/rules/label-gates.js'
 import { isRestorePending } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import type { ReadView } from '../store/index.js'
 import { activeBackupRun } from './backup-jobs.js'
 import { oneOffTasks } from './one-off.js'
 import { ROOT_KEY_TYPES, usesRootKeyTypes } from './root-key-types.js'
 import { serviceLabelsOf } from './service-labels.js'
 import { isDeploying } from './stack.js'
+import type { ReadView } from './store-contract.js'
 
 interface StoredFeature {
   readonly feature: FeatureName

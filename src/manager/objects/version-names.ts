@@ -1,6 +1,5 @@
 // What the names NAME@N and NAME.vN of secrets and configs mean (docs/internals/secrets.md).
 import { invalid } from '../../common/index.js'
-import type { ReadView } from '../store/index.js'
 import {
   type Payload,
   type PayloadKind,
@@ -12,6 +11,7 @@ import {
   versionsOf,
 } from './payloads.js'
 import { stackOf } from './stack.js'
+import type { ReadView } from './store-contract.js'
 
 export const FILE_NUMBERS = 'file-numbers'
 

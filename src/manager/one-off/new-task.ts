@@ -18,7 +18,7 @@ import { invalid } from '../../common/index.js'
 import { secretVariables } from '../../common/rules/secret-env.js'
 import { byCreation, desiredReplicas, isRunning, isWanted, networksOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { hasLocalData } from '../volume-model/uses.js'
+import { hasLocalData } from '../volume-model/index.js'
 
 /**
  * Makes a one-off task from the service's present specification. It has none of the service's ports, domains and DNS

@@ -1,7 +1,7 @@
 // Why a move or restore makes no progress. The other kinds say that in their messages. Pure.
 import { activeBackupRun, moveWaitReason, type Operation, restoreBlocker, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume } from '../volume-model/lookup.js'
+import { findVolume } from '../volume-model/index.js'
 
 export interface OperationStatus extends Operation {
   /** The reason, with the remedy if the operator has to act; "" if it does not wait. */

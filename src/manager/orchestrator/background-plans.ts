@@ -2,7 +2,7 @@ import type { Service } from '#proto'
 import { type Clock, InvariantError, isKind, Mutex, runInSlices, ShoalError, type Steps } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { BATCH_TASKS, throwUnavailable } from '../objects/index.js'
-import type { ReadView, Store } from '../store/contract.js'
+import type { ReadView, Store } from '../objects/store-contract.js'
 import type { Unit } from './service-draft.js'
 
 /** After a plan, the next one of the service waits this long for each of its tasks, in ms: 1 s for 100,000 tasks. */

@@ -9,6 +9,7 @@ import {
   isWanted,
   replacementOrder,
 } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import {
   fits,
   matchesConstraints,
@@ -18,7 +19,6 @@ import {
   subtractResources,
   totalsOf,
 } from '../placement/index.js'
-import type { ReadView } from '../store/contract.js'
 import type { Unit } from './service-draft.js'
 
 const REASON = 'assigned node no longer meets constraints'

@@ -3,7 +3,7 @@
 import { type Service, type Task, TaskState } from '#proto'
 import { type Steps, someInSteps } from '../../common/index.js'
 import { isLostNode, isReady, isWanted, servicesHeldFor } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 
 const NONE: ReadonlySet<string> = new Set()
 

@@ -23,8 +23,8 @@ import {
   throwUnavailable,
   WorkLoop,
 } from '../objects/index.js'
-import type { Commit, ReadView, Store, StoreEvent } from '../store/contract.js'
-import { isLeased } from '../volume-model/policy.js'
+import type { Commit, ReadView, Store, StoreEvent } from '../objects/store-contract.js'
+import { isLeased } from '../volume-model/index.js'
 import { BackgroundPlans, type ServicePlan } from './background-plans.js'
 import { orphan, reject, unfitTasks } from './constraint-enforcer.js'
 import { replaceUnstartedTasks } from './full-disk.js'

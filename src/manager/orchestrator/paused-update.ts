@@ -2,7 +2,7 @@
 import { type Service, ServiceSpec, type Task, UpdateState } from '#proto'
 import { resolveNetwork } from '../ipam/networks.js'
 import { isPaused, isRunning, isStable, isWanted, networksOf } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { endedWithoutShutdown } from './restart-history.js'
 
 /** Whether a resumed update replaces the task: it is from before, and is not running stably. */

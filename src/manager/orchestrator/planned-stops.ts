@@ -8,7 +8,7 @@ import {
   type StopRefusal,
   stopRefusal,
 } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 
 /** The tasks that one plan stops by choice, and those that the service's minimum keeps running. */
 export class PlannedStops {

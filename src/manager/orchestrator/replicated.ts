@@ -3,7 +3,7 @@ import { TaskState } from '#proto'
 import { forEachInSteps, mapInSteps, type Steps } from '../../common/index.js'
 import { desiredReplicas, isReady, REPLICAS_MAX } from '../objects/index.js'
 import { importedSlots, preferenceValue } from '../placement/index.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
+import { sampleTask, volumeUses } from '../volume-model/index.js'
 import { restartsExhausted } from './restart.js'
 import { currentTasks, NEW_SLOTS_PER_PLAN, type PlanView, type ServiceDraft } from './service-draft.js'
 

@@ -45,14 +45,19 @@ import {
   stateOf,
   type UpdateRules,
 } from '../objects/index.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { matchesConstraints } from '../placement/index.js'
 import { type ErrorLimitResult, errorLimitResult } from '../releases/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { hasBindData } from '../volume-model/bind-data.js'
-import { fenceConflict } from '../volume-model/fence-checks.js'
-import { hasLease, inheritedLocation, usesAtHome } from '../volume-model/policy.js'
-import { mountsNamedVolume } from '../volume-model/uses.js'
-import { isSharedInUpdate, isSoleWriter } from '../volume-model/writers.js'
+import {
+  fenceConflict,
+  hasBindData,
+  hasLease,
+  inheritedLocation,
+  isSharedInUpdate,
+  isSoleWriter,
+  mountsNamedVolume,
+  usesAtHome,
+} from '../volume-model/index.js'
 import { holdRequest, tasksToHold } from './held-stops.js'
 import { asOfTask, newTask, withRecoveryOf } from './new-task.js'
 import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'

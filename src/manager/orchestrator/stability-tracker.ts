@@ -19,7 +19,7 @@ import {
   throwUnavailable,
   WorkLoop,
 } from '../objects/index.js'
-import type { ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
+import type { ReadView, Store, StoreEvent, Transaction } from '../objects/store-contract.js'
 
 /** How long an agent's report may be overdue, in ms. It is lost if an older manager has handled it. */
 const REPORT_TIMEOUT_MS = 60_000

@@ -3,7 +3,7 @@ import { STACK_LABEL } from '../../common/index.js'
 import { labelGroup } from '../../common/rules/label-table.js'
 import { WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
 import { badSpec, requireManagers } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { AffinityGraph, candidateNames, type Member } from './affinity-graph.js'
 import {
   AVOID_LABEL,

@@ -1,6 +1,6 @@
 import type { Service } from '#proto'
 import { holdsNode, isGlobal } from '../objects/index.js'
-import type { ReadView, StoreEvent } from '../store/contract.js'
+import type { ReadView, StoreEvent } from '../objects/store-contract.js'
 import { admits, affinityFilter, antiAffinityFilter } from './affinity-filters.js'
 import { AffinityGraph, candidateNames, type Member } from './affinity-graph.js'
 import type { Filter } from './filters.js'

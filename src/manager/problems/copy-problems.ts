@@ -1,8 +1,8 @@
 // Finds the problems of sealed copies, which only their own status shows. Pure.
 import { labelClaims } from '../../common/rules/domain-claims.js'
 import { stackOf } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { volumeObject } from '../volume-model/lookup.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { volumeObject } from '../volume-model/index.js'
 import type { Problem } from './contract.js'
 
 /** Returns the copy whose deploy, service, volume, network or domain a problem is about; "" for any other problem. */

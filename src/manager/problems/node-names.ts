@@ -1,4 +1,5 @@
 import type { Node } from '#proto'
+import { someOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { nodeName } from './node-rules.js'
 
@@ -7,6 +8,5 @@ const NAMES_SHOWN = 3
 /** "w1, w2, w3 and 4 more". */
 export function nodeNames(nodes: readonly Node[]): string {
   const names = nodes.map((node) => printable(nodeName(node), 64)).sort()
-  const more = names.length - NAMES_SHOWN
-  return `${names.slice(0, NAMES_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+  return someOf(names, NAMES_SHOWN)
 }

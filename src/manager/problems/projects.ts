@@ -5,8 +5,8 @@ import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'
 import { type Remedy, remedy, type SafeStep, step } from '../../common/rules/remedy.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { stackOf } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { memberNames, volumeObject } from '../volume-model/lookup.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { memberNames, volumeObject } from '../volume-model/index.js'
 
 const mountsOf = ({ spec }: Service): readonly Mount[] => spec?.task?.container?.mounts ?? []
 

@@ -1,4 +1,5 @@
 import { type Node, NodeState, PortProtocol, type Service } from '#proto'
+import { someOf } from '../../common/list-of.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { ingressPortsOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -28,13 +29,12 @@ export const publishedPortProblems: ProblemRule = (view) => {
     }
   }
   return [...affected].map(([service, { ports, nodes }]) => {
-    const shown = [...ports].slice(0, PORTS_SHOWN).join(', ')
-    const more = ports.size > PORTS_SHOWN ? ` and ${ports.size - PORTS_SHOWN} more` : ''
+    const shown = someOf([...ports].map(String), PORTS_SHOWN)
     return {
       kind: 'published_port_in_use',
       subject: { type: 'service', name: service.spec?.annotations?.name ?? service.id },
       reportedBy: [...nodes][0]!.id,
-      cause: `is not reachable on ${ports.size > 1 ? 'ports' : 'port'} ${shown}${more} of ${nodeNames([...nodes])}: in use by another program or container`,
+      cause: `is not reachable on ${ports.size > 1 ? 'ports' : 'port'} ${shown} of ${nodeNames([...nodes])}: in use by another program or container`,
       ...remedy(
         step`\`shoal network doctor\` names it`,
         'stop it, publish another port, or publish with mode=host on other nodes',

@@ -29,9 +29,7 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { standbyStatus } from '../volume-model/standby-state.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
+import { findVolume, sampleTask, standbyStatus, volumeName, volumeObject, volumeUses } from '../volume-model/index.js'
 import type { Work } from './contract.js'
 import type { Present } from './incident-state.js'
 import { nodeName } from './node-rules.js'

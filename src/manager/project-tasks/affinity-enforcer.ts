@@ -13,12 +13,12 @@ import {
   stackOf,
   WorkLoop,
 } from '../objects/index.js'
+import type { Commit, ReadView } from '../objects/store-contract.js'
 import { Explanation } from '../placement/filters.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import { projectNodes, RETRY_FAILED_MS } from '../rebalance/candidates.js'
-import type { Commit, ReadView } from '../store/contract.js'
-import { StackAffinity, WatcherIndex } from '../volume-model/stack-affinity.js'
+import { StackAffinity, WatcherIndex } from '../volume-model/index.js'
 import { type MisplacedTasks, misplacedTasks } from './misplaced-tasks.js'
 
 /** How often the affinity sets are checked while there is one, in ms. */

@@ -2,7 +2,7 @@ import type { Service } from '#proto'
 import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, CONSTANT_HOSTNAMES, constantHostname, managersSupport } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 
 /**
  * Stores a service's constant host name. The initial one of a takeover is moved out of the specification, so that later

@@ -1,7 +1,7 @@
 import type { Node, Service, Task } from '#proto'
 import { holdsNode, isJob, isWanted } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import type { AffinitySet, StackAffinity } from '../volume-model/stack-affinity.js'
+import type { ReadView } from '../objects/store-contract.js'
+import type { AffinitySet, StackAffinity } from '../volume-model/index.js'
 
 /** The tasks of a service that are not on the node of its affinity set. */
 export interface MisplacedTasks {

@@ -3,8 +3,7 @@ import { WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
 import { hostnameOf, isInvalidNode } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
-import { volumeName } from '../volume-model/lookup.js'
-import { StackAffinity } from '../volume-model/stack-affinity.js'
+import { StackAffinity, volumeName } from '../volume-model/index.js'
 import { type MisplacedTasks, misplacedTasks } from './misplaced-tasks.js'
 
 const OPT_OUT = `or give it the label ${WITH_STACK_LABEL}=false if it need not run there`

@@ -8,10 +8,15 @@ import { GROUP_LABEL, isSharedLabel } from '../../common/rules/volume-group.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import { hostnameOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, volumeObject } from '../volume-model/lookup.js'
-import { needsConversion } from '../volume-model/sizes.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
-import { type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  findVolume,
+  type NodeCopy,
+  needsConversion,
+  sampleTask,
+  VolumeIndex,
+  volumeObject,
+  volumeUses,
+} from '../volume-model/index.js'
 import { mountsOf } from './record.js'
 
 /** One move that converts a group, or a volume outside all groups. */

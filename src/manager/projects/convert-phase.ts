@@ -17,10 +17,14 @@ import { isRestricted } from '../stack-policy/index.js'
 import { authorizeConversion } from '../stack-policy/volume-copies.js'
 import { nameOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { groupChange } from '../volume-model/groups.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { currentCopy, needsConversion, wantedSizeBytes } from '../volume-model/sizes.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  currentCopy,
+  findVolume,
+  groupChange,
+  needsConversion,
+  VolumeIndex,
+  wantedSizeBytes,
+} from '../volume-model/index.js'
 import { beginMove } from '../volumes/begin-move.js'
 import { cancelMove } from '../volumes/commands.js'
 import { conversionText } from './conversions.js'

@@ -2,7 +2,7 @@
 import type { Cutover, CutoverState, Deployment, Volume, VolumeCutover } from '#proto'
 import { equal } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { findVolume } from '../volume-model/lookup.js'
+import { findVolume } from '../volume-model/index.js'
 import { withRehearsal } from './rehearsal-result.js'
 
 /** Returns the deployment with a changed cutover. */

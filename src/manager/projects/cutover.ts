@@ -41,12 +41,16 @@ import {
 import { revisionsOf } from '../stacks/revisions.js'
 import { stepsOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { isHomeWorking } from '../volume-model/availability.js'
-import { hasSameCopies } from '../volume-model/cutover-waits.js'
-import { memberNames, volumeName } from '../volume-model/lookup.js'
-import { pointReport, pointsOf } from '../volume-model/restore-points.js'
-import { standbyStatus } from '../volume-model/standby-state.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  hasSameCopies,
+  isHomeWorking,
+  memberNames,
+  pointReport,
+  pointsOf,
+  standbyStatus,
+  VolumeIndex,
+  volumeName,
+} from '../volume-model/index.js'
 import { requireRestorable } from '../volumes/begin-point-restore.js'
 import { advanceRestore, beginRestore } from './cutover-restore.js'
 import { markVolumes, volumesOf, withCutover, withState } from './cutover-state.js'

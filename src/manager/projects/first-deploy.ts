@@ -1,8 +1,7 @@
 // The refusals that keep a new stack from starting without data that a host may have. Pure.
 import type { ComposeHost } from '../../common/api/compose-host.js'
 import { ShoalError } from '../../common/index.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import { findVolume, VolumeIndex } from '../volume-model/index.js'
 import { type PlanContext, refusal } from './contract.js'
 
 /** Checks a deploy of a stack without services for data that no takeover reaches. @throws conflict */

@@ -10,7 +10,7 @@ import { isRestricted } from '../stack-policy/index.js'
 import { ownVolumeFilter } from '../stack-policy/volumes.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume } from '../volume-model/lookup.js'
+import { findVolume } from '../volume-model/index.js'
 import { type PlanContext, refusal } from './contract.js'
 import { hostPathsOf, nodeNamed, pinnedName } from './record.js'
 

@@ -7,7 +7,7 @@ import { GROUP_LABEL, labelledGroup } from '../../common/rules/volume-group.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { runningDeployment, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { volumeObject } from '../volume-model/lookup.js'
+import { volumeObject } from '../volume-model/index.js'
 import { eligibleNodes } from './host-paths.js'
 import { isDataMount, mountsOf } from './record.js'
 

@@ -9,6 +9,7 @@ import {
   type Rehearsal,
   RehearsalResult,
   StepState,
+  type Task,
   TaskState,
 } from '#proto'
 import { isKind, ShoalError, secondsText } from '../../common/index.js'
@@ -58,11 +59,13 @@ export function removeEndedCopies({ store }: ProjectModules, isInUse: (id: strin
 const hasNotRun = (view: ReadView, deployment: Deployment): boolean =>
   stepsOf(view, deployment)
     .filter(({ state }) => state === StepState.STEP_FAILED)
-    .some(({ name }) =>
-      view
-        .tasksOfService(view.byName('service', name)?.id ?? '')
-        .every((task) => stateOf(task) < TaskState.TASK_STARTING || stateOf(task) === TaskState.TASK_REJECTED),
-    )
+    .some(({ name }) => {
+      const tasks = view.tasksOfService(view.byName('service', name)?.id ?? '')
+      const isRejected = (task: Task): boolean => stateOf(task) === TaskState.TASK_REJECTED
+      // A short task history may have only the replacement of a task that has run.
+      const isKnown = tasks.some(isRejected) || tasks.every(({ earlierFailures }) => earlierFailures === 0)
+      return isKnown && tasks.every((task) => stateOf(task) < TaskState.TASK_STARTING || isRejected(task))
+    })
 
 /** One leader's attempt at the phase. After an error it can be repeated. */
 export class RehearsalAttempt {

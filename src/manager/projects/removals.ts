@@ -12,8 +12,7 @@ import { labelledGroup } from '../../common/rules/volume-group.js'
 import { runsOnce, stackOf } from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { bindDataPaths } from '../volume-model/bind-data.js'
-import { BACKUP_LABEL } from '../volume-model/contract.js'
+import { BACKUP_LABEL, bindDataPaths } from '../volume-model/index.js'
 import { hostPathsOf, mountsOf, pinnedName } from './record.js'
 
 type Labels = Readonly<Record<string, string>>

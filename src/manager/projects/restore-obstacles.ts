@@ -4,8 +4,7 @@ import { closureObstacle } from '../gateway/closures.js'
 import { hostnameOf, isTerminal, networksOf, stackOf, usesGateway } from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { homeUses, sampleTask } from '../volume-model/uses.js'
+import { findVolume, homeUses, sampleTask } from '../volume-model/index.js'
 
 /** The stack's specifications before and after a deployment. */
 const allSpecs = (view: ReadView, stack: string, next: readonly ServiceSpec[]): ServiceSpec[] => [

@@ -15,7 +15,7 @@ import { isGroup } from '../../common/rules/volume-kind.js'
 import type { SourceStatus, VersionInfo } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
 import { isRestricted } from '../stack-policy/index.js'
-import { findVolume } from '../volume-model/lookup.js'
+import { findVolume } from '../volume-model/index.js'
 import { type PlanContext, refusal } from './contract.js'
 import { type HostCopy, matchMounts } from './takeover-mounts.js'
 

@@ -11,12 +11,17 @@ import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, managersSupport } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { isHomeWorking, newerCopyNode, unavailability } from '../volume-model/availability.js'
-import { volumeName } from '../volume-model/lookup.js'
-import { standbyObstacle } from '../volume-model/standby-placement.js'
-import { standbyStatus, wantsStandby } from '../volume-model/standby-state.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView } from '../objects/store-contract.js'
+import {
+  isHomeWorking,
+  newerCopyNode,
+  standbyObstacle,
+  standbyStatus,
+  unavailability,
+  VolumeIndex,
+  volumeName,
+  wantsStandby,
+} from '../volume-model/index.js'
 import { standbyProblem } from '../volumes/standby-problems.js'
 
 /** The name in `common/rules/features.ts`. */

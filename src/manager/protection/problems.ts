@@ -4,8 +4,7 @@ import { unreachableManagers } from '../failover/quorum.js'
 import { millis, timestamp } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
-import { listHomed, volumeName } from '../volume-model/lookup.js'
-import { wantsStandby } from '../volume-model/standby-state.js'
+import { listHomed, volumeName, wantsStandby } from '../volume-model/index.js'
 import { protectionContext, protectionOf } from './condition.js'
 
 const CONSEQUENCES: Partial<Record<ProtectionState, string>> = {

@@ -2,8 +2,8 @@ import type { Volume } from '#proto'
 import { mapInSteps, runInSlices, type Timer } from '../../common/index.js'
 import type { LoopModules } from '../feature/index.js'
 import { equal, throwUnavailable, WorkLoop } from '../objects/index.js'
-import type { Commit, StoreEvent, Transaction } from '../store/contract.js'
-import { remainingFormerCopies } from '../volume-model/former-copies.js'
+import type { Commit, StoreEvent, Transaction } from '../objects/store-contract.js'
+import { remainingFormerCopies } from '../volume-model/index.js'
 import { protectionContext, protectionToStore } from './condition.js'
 
 /** Whether a standby could run the tasks depends on all other tasks, and some conditions on the time. In ms. */

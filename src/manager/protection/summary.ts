@@ -1,9 +1,8 @@
 import type { Timestamp, VolumeProtection } from '#proto'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { stackOf } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { serviceNames } from '../volume-model/listing.js'
-import { listHomed, memberNames, volumeName } from '../volume-model/lookup.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { listHomed, memberNames, serviceNames, volumeName } from '../volume-model/index.js'
 import { protectionContext, protectionOf } from './condition.js'
 
 /** A group, or a volume that has a home and is in none. */

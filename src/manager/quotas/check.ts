@@ -1,5 +1,6 @@
 import { type ServiceSpec, type StackQuota, StepState } from '#proto'
 import { forbidden } from '../../common/index.js'
+import { someLines } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { QUOTA_RESOURCES } from '../../common/rules/quota.js'
 import { binarySize } from '../../common/size.js'
@@ -47,8 +48,7 @@ export function checkQuotas(view: ReadView, changes: readonly SpecChange[], { is
   if (reasons.length === 0) return
   const lines = [
     `stack ${stack} would exceed its quota:`,
-    ...reasons.slice(0, LISTED_MAX).map((reason) => `  ${reason}`),
-    ...(reasons.length > LISTED_MAX ? [`  and ${reasons.length - LISTED_MAX} more`] : []),
+    ...someLines(reasons, LISTED_MAX).map((reason) => `  ${reason}`),
     'Change the services, or ask an admin to change the quota with `shoal stack quota set`.',
   ]
   throw forbidden('quotaExceeded', lines.map((line) => printable(line, 500)).join('\n'))

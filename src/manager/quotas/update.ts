@@ -14,9 +14,7 @@ import {
   stackOf,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { HOME_LABEL } from '../volume-model/contract.js'
-import { volumeUses } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import { HOME_LABEL, VolumeIndex, volumeUses } from '../volume-model/index.js'
 import { hasNoAllowedNode, isInStacks } from './nodes.js'
 import { nameOf, storedSpecs, usageOf } from './usage.js'
 

@@ -17,8 +17,8 @@ import {
 } from '../objects/index.js'
 import { VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
-import type { VolumeUse } from '../volume-model/contract.js'
-import { isLocalVolume, sampleTask, wantedHomeUses } from '../volume-model/uses.js'
+import type { VolumeUse } from '../volume-model/index.js'
+import { isLocalVolume, sampleTask, wantedHomeUses } from '../volume-model/index.js'
 import { allowedNodes, isInStacks } from './nodes.js'
 
 /** The volumes of later slots are counted together, without expanding their names. */

@@ -1,9 +1,9 @@
 import type { Task } from '#proto'
 import { type Steps, someInSteps } from '../../common/index.js'
 import { holdsNode, isWanted } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { placeGroup } from '../placement/placement.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
-import type { ReadView } from '../store/contract.js'
 import { candidatesOf, describeMove, type ProjectedNodes, projectMove, projectNodes } from './candidates.js'
 import { MOVES_MAX, type PlannedMove } from './contract.js'
 

@@ -9,10 +9,10 @@ import {
   isReady,
   isWanted,
 } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { serviceName } from '../placement/placement-labels.js'
 import type { PlacementPolicies } from '../placement/placement-policies.js'
-import type { ReadView } from '../store/contract.js'
 import type { PlannedMove, SkippedService } from './contract.js'
 import { UPDATING, whyNotMovable } from './movable.js'
 

@@ -2,9 +2,9 @@ import type { Task } from '#proto'
 import type { Clock, Steps, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { clusterMs, hasUnfinishedMove, throwUnavailable, WorkLoop } from '../objects/index.js'
+import type { Commit, ReadView, Store, Transaction } from '../objects/store-contract.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
-import type { Commit, ReadView, Store, Transaction } from '../store/contract.js'
 import { planMoveStep } from './move-steps.js'
 
 /** The longest timer, in ms. The wall clock may be set while a timer runs. */

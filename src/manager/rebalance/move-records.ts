@@ -9,7 +9,7 @@ import {
   stopRefusal,
   throwUnavailable,
 } from '../objects/index.js'
-import type { ReadView, Store, Transaction } from '../store/contract.js'
+import type { ReadView, Store, Transaction } from '../objects/store-contract.js'
 import { describeMove, specIndex } from './candidates.js'
 import type { MoveStatus } from './contract.js'
 

@@ -15,9 +15,9 @@ import {
   stopRefusal,
   updateRules,
 } from '../objects/index.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { newTask } from '../orchestrator/new-task.js'
 import { restartHistory } from '../orchestrator/restart-history.js'
-import type { ReadView, Transaction } from '../store/contract.js'
 import { specIndex } from './candidates.js'
 import { UPDATING, whyNotMovable } from './movable.js'
 import { type Ending, endMove, successorOf } from './move-records.js'

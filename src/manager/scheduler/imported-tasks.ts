@@ -1,14 +1,14 @@
 // The scheduler's part of `migrate swarm`: each task starts on the node where it ran in Docker.
 import { type Node, NodeAvailability, Service, type ServiceSpec, type Task, TaskState, TaskStatus } from '#proto'
 import { hostnameOf } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { Explanation } from '../placement/filters.js'
 import { importedSlots } from '../placement/imported-slots.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
-import type { ReadView } from '../store/contract.js'
-import type { VolumePlacement } from '../volume-model/placement.js'
-import { sampleTask } from '../volume-model/uses.js'
+import type { VolumePlacement } from '../volume-model/index.js'
+import { sampleTask } from '../volume-model/index.js'
 import { type Choice, chooseNode, type SchedulingState } from './volume-constraints.js'
 
 const UNTIL = 'until `shoal migrate swarm switch` has finished'

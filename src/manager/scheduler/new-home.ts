@@ -3,10 +3,8 @@ import type { GenericResource, Task } from '#proto'
 import { FILTERS } from '../placement/filters.js'
 import type { NodeInfo } from '../placement/node-info.js'
 import { fits, type Reservation, reservationsOf } from '../placement/resources.js'
-import type { ColocatedTasks } from '../volume-model/colocation.js'
-import { lackOfSpace } from '../volume-model/free-space.js'
-import type { NewHomeConstraint } from '../volume-model/placement.js'
-import { sizeObstacle } from '../volume-model/sizes.js'
+import type { ColocatedTasks, NewHomeConstraint } from '../volume-model/index.js'
+import { lackOfSpace, sizeObstacle } from '../volume-model/index.js'
 
 /**
  * Yields sets of nodes, the most suitable first. The last has all, so no task waits for the needs of another.

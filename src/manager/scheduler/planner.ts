@@ -14,16 +14,21 @@ import {
   TaskQueue,
   writePendingReason,
 } from '../objects/index.js'
+import type { Commit, ReadView, StoreEvent, Transaction } from '../objects/store-contract.js'
 import { Explanation } from '../placement/filters.js'
 import { hostPortsOf, NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { placeGroup } from '../placement/placement.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import { claimGeneric, fits, isEmptyReservation, reservationsOf } from '../placement/resources.js'
-import type { Commit, ReadView, StoreEvent, Transaction } from '../store/contract.js'
-import { concernsCutover } from '../volume-model/cutover-waits.js'
-import { type VolumeAssignment, VolumePlacement } from '../volume-model/placement.js'
-import { StackAffinity, WatcherIndex } from '../volume-model/stack-affinity.js'
-import { mountsNamedVolume, volumeUses } from '../volume-model/uses.js'
+import {
+  concernsCutover,
+  mountsNamedVolume,
+  StackAffinity,
+  type VolumeAssignment,
+  VolumePlacement,
+  volumeUses,
+  WatcherIndex,
+} from '../volume-model/index.js'
 import { importedPlacement } from './imported-tasks.js'
 import { type Choice, chooseNode, type SchedulingState } from './volume-constraints.js'
 

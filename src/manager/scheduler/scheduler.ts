@@ -1,7 +1,7 @@
 import { type Clock, newObjectId, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { WorkLoop, writePlanned } from '../objects/index.js'
-import type { Commit, ReadView, Store } from '../store/contract.js'
+import type { Commit, ReadView, Store } from '../objects/store-contract.js'
 import { Planner } from './planner.js'
 
 /**

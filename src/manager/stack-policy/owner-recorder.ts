@@ -3,7 +3,7 @@ import { runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Loop, LoopModules } from '../feature/index.js'
 import { managersSupport, WorkLoop } from '../objects/index.js'
 import type { ReadView, StoreEvent, Transaction } from '../store/index.js'
-import { mountsNamedVolume } from '../volume-model/uses.js'
+import { mountsNamedVolume } from '../volume-model/index.js'
 import { VOLUME_OWNERS, VolumeOwners } from './volume-owners.js'
 
 /** How long changes are collected before all volumes are read, in ms. */

@@ -12,7 +12,7 @@ import {
   stackOf,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
+import { sampleTask, volumeUses } from '../volume-model/index.js'
 import { isRestricted } from './caller.js'
 import { namesOn, publicNames, shortName } from './dns-names.js'
 import { unlabelledOwnVolumes } from './mounts.js'

@@ -2,6 +2,7 @@
 
 import type { Annotations, Caller, ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '#proto'
 import { forbidden } from '../../common/index.js'
+import { someLines } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { rootGrantWarning } from '../../common/rules/root-grants.js'
 import { stackOf, supersededBy } from '../objects/index.js'
@@ -98,8 +99,7 @@ export function refuse(
   violations: readonly ObjectViolation[],
 ): void {
   if (violations.length === 0) return
-  const lines = [...new Set(violations.map((v) => `  ${v.object}: ${printable(v.field)}: ${v.reason}`))]
-  const more = lines.length > LISTED_MAX ? [`  and ${lines.length - LISTED_MAX} more`] : []
+  const lines = [...new Set(violations.map((v) => `${v.object}: ${printable(v.field)}: ${v.reason}`))]
   const grants = violations.flatMap((v) => v.grant ?? [])
   const remedies = [
     ...(grants.length < violations.length
@@ -123,6 +123,10 @@ export function refuse(
         ]
       : []),
   ]
-  const message = [`user ${caller.user} may not ${what}:`, ...lines.slice(0, LISTED_MAX), ...more, ...remedies]
+  const message = [
+    `user ${caller.user} may not ${what}:`,
+    ...someLines(lines, LISTED_MAX).map((line) => `  ${line}`),
+    ...remedies,
+  ]
   throw forbidden('forbiddenSetting', message.join('\n'))
 }

@@ -3,9 +3,15 @@ import { type Caller, CopyState, type VolumeCopy } from '#proto'
 import { forbidden, labelledSizeBytes, matchesStack, newObjectId } from '../../common/index.js'
 import { lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, homeName, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { homeUses } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  findVolume,
+  homeName,
+  homeUses,
+  memberNames,
+  VolumeIndex,
+  volumeName,
+  volumeObject,
+} from '../volume-model/index.js'
 import { conversionOf } from '../volumes/conversion.js'
 import { mayDeploy, requireAdmin } from './caller.js'
 import { shown } from './scope.js'

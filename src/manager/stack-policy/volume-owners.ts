@@ -3,9 +3,14 @@ import { CopyState } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { clusterMs, mayHaveBackup, stackOf, VOLUME_JOB, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { volumeUseOf } from '../volume-model/uses.js'
-import { type ServiceUse, VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  findVolume,
+  type ServiceUse,
+  VolumeIndex,
+  volumeName,
+  volumeObject,
+  volumeUseOf,
+} from '../volume-model/index.js'
 import { isNameGranted } from './grants.js'
 import { listStacks, reservingStack } from './stack-names.js'
 

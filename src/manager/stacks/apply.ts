@@ -12,7 +12,7 @@ import {
 import { incrementUint64, ShoalError } from '../../common/index.js'
 import type { PlannedSpecs } from '../feature/index.js'
 import { isGlobal } from '../objects/index.js'
-import type { Kind, Transaction } from '../store/index.js'
+import type { Transaction } from '../store/index.js'
 import { type AuditedChange, changesOf } from './audit.js'
 import type { StackWriter } from './contract.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
@@ -23,6 +23,25 @@ export interface WriteContext {
   readonly writer: StackWriter
   readonly stack: string
   readonly caller: Caller | null
+}
+
+/**
+ * Returns the transaction with fewer services in its lists. Lookups by id or name still find each, and writes go to `tx`.
+ * `isListed` is asked at each read.
+ */
+function withServices(tx: Transaction, isListed: (service: Service) => boolean): Transaction {
+  const lists: Pick<Transaction, 'list' | 'servicesPublishing' | 'servicesUsingVolumes'> = {
+    list: (kind) => (kind === 'service' ? tx.list(kind).filter((s) => isListed(s as Service)) : tx.list(kind)),
+    servicesPublishing: (...port) => tx.servicesPublishing(...port).filter(isListed),
+    servicesUsingVolumes: (names) => tx.servicesUsingVolumes(names).filter(isListed),
+  }
+  // A transaction has private fields, so its other methods have to be called on the object itself.
+  return new Proxy(tx, {
+    get(_, key): unknown {
+      const member: unknown = Reflect.get(Object.hasOwn(lists, key) ? lists : tx, key)
+      return typeof member === 'function' ? member.bind(tx) : member
+    },
+  })
 }
 
 /**
@@ -42,19 +61,7 @@ export class ServiceBatch {
     const isChange = (step: DeploymentStep): boolean => step.action !== StepAction.STEP_KEEP
     this.#unwritten = new Set(written.filter(isChange).map((step) => step.name))
     this.#planned = { specs: new Map(all.filter(isChange).map((step) => [step.name, step.spec])), isNewFile }
-    const isVisible = (service: Service): boolean => !this.#unwritten.has(nameOf(service.spec))
-    const overrides = {
-      list: (kind: Kind) => (kind === 'service' ? tx.list(kind).filter(isVisible) : tx.list(kind)),
-      servicesPublishing: (...port: Parameters<Transaction['servicesPublishing']>) =>
-        tx.servicesPublishing(...port).filter(isVisible),
-      servicesUsingVolumes: (names: readonly string[]) => tx.servicesUsingVolumes(names).filter(isVisible),
-    }
-    this.#tx = new Proxy(tx, {
-      get(_, key): unknown {
-        const member: unknown = Reflect.get(Object.hasOwn(overrides, key) ? overrides : tx, key)
-        return typeof member === 'function' ? member.bind(tx) : member
-      },
-    })
+    this.#tx = withServices(tx, (service) => !this.#unwritten.has(nameOf(service.spec)))
   }
 
   /** Returns warnings. @throws the control API's refusal, with the step's name in the field `step` */

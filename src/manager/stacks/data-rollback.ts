@@ -19,18 +19,19 @@ import {
 import { hasSucceeded, millis, ranUntilReplaced, requireManagers, rollbackRevision } from '../objects/index.js'
 import { authorizePointRestore, isRestricted } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { bindDataPaths } from '../volume-model/bind-data.js'
-import { volumeName } from '../volume-model/lookup.js'
 import {
+  bindDataPaths,
+  homeUses,
   pointJson,
   pointObstacle,
   pointsOf,
+  sampleTask,
   stackVolumes,
   undoWarnings,
+  VolumeIndex,
+  volumeName,
   wantsPoints,
-} from '../volume-model/restore-points.js'
-import { homeUses, sampleTask } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+} from '../volume-model/index.js'
 import { beginInPlace, requireRestorable, restoredMembers, type VolumePoint } from '../volumes/begin-point-restore.js'
 import { revisionsOf } from './revisions.js'
 import { currentDeployment, servicesOf } from './steps.js'

@@ -6,8 +6,7 @@ import { PATH_LABEL } from '../../common/rules/project-labels.js'
 import { formerFilesName, NO_VERSION, SOURCE_REPORTS } from '../../common/rules/source-label.js'
 import { hasFeature, isLostNode, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { homedObject, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { sourceReport } from '../volume-model/sources.js'
+import { homedObject, sourceReport, volumeName, volumeObject } from '../volume-model/index.js'
 import { hasRollback, targetVersions } from './path-versions.js'
 
 const { PATH_PENDING, PATH_INSTALLED, PATH_UNCHANGED, PATH_NOT_ROLLED_BACK, PATH_FAILED, PATH_UNKNOWN } = PathResult

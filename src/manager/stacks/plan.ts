@@ -13,6 +13,7 @@ import {
   TaskState,
 } from '#proto'
 import { BLOCKED_TIMEOUT_MS } from '../../common/api/deployment.js'
+import { someOf } from '../../common/list-of.js'
 import { awaitsPort, isOfProject } from '../../common/rules/listening.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
@@ -27,7 +28,7 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { isScheduled } from '../volume-model/cutover-waits.js'
+import { isScheduled } from '../volume-model/index.js'
 import { type Conditions, judged } from './convergence.js'
 import { hasFailed, isApplied, isWaiting, serviceNamed } from './steps.js'
 import { EndpointClaims } from './transfers.js'
@@ -201,6 +202,5 @@ function downNodesText(view: ReadView): string {
     .filter((node) => node.status?.state === NodeState.NODE_DOWN)
     .map(hostnameOf)
   if (names.length <= 1) return names.map((name) => `; node ${name} is down`).join()
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
-  return `; nodes ${names.slice(0, NAMES_MAX).join(', ')}${more} are down`
+  return `; nodes ${someOf(names, NAMES_MAX)} are down`
 }

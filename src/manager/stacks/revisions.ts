@@ -20,7 +20,7 @@ import {
   stackRevisions,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { wantedVersions } from '../volume-model/sources.js'
+import { wantedVersions } from '../volume-model/index.js'
 import { hasFailedSince, isRunningWithoutFailure, outcomeOf } from './convergence.js'
 import { historyLimit, storedRevision, storeSpecs } from './revision-specs.js'
 import { nameOf, servicesOf, specNamed } from './steps.js'

@@ -10,7 +10,7 @@ import {
 } from '#proto'
 import { activeCutover, equal, hasSucceeded, runsOnce } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { changesFilesOf } from '../volume-model/sources.js'
+import { changesFilesOf } from '../volume-model/index.js'
 import { keepStep } from './convergence.js'
 import { revisionsOf } from './revisions.js'
 import { isApplied, nameOf, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'

@@ -1,7 +1,7 @@
 // What one committed action does to the state. Each function adds its event to `events`.
 import { Meta, type Task, type TaskChange, Version } from '#proto'
+import type { StoreEvent } from '../objects/store-contract.js'
 import type { Edit } from './btree.js'
-import type { StoreEvent } from './contract.js'
 import { withSharedParts } from './shared-parts.js'
 import type { State } from './state.js'
 import { type Change, freeze, withMeta } from './tables.js'

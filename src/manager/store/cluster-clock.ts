@@ -1,8 +1,8 @@
 import type { Task, Timestamp } from '#proto'
 import type { Clock } from '../../common/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { createdMs, statusMs } from '../objects/task.js'
 import { clusterMs, millis, timestamp } from '../objects/time.js'
-import type { ReadView } from './contract.js'
 
 /**
  * The cluster time on one manager (docs/internals/cluster-time.md). The leader advances it by its monotonic clock, and

@@ -13,7 +13,7 @@ import {
 import { type ShoalError, unavailable } from '../../common/index.js'
 import type { DiskPressure } from '../../raft/index.js'
 import { equal } from '../objects/equal.js'
-import type { Kind, ReadView, Tables } from './contract.js'
+import type { Kind, ReadView, Tables } from '../objects/store-contract.js'
 import type { Change } from './tables.js'
 
 /**

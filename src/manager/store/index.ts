@@ -1,4 +1,4 @@
-export * from './contract.js'
+export * from '../objects/store-contract.js'
 export * from './options.js'
 export { viewOfSnapshot } from './snapshot.js'
 export { createStore, type ReplicatedStore } from './store.js'

@@ -1,6 +1,6 @@
 // The format of a manager's Raft directory, by which an older version refuses it (docs/formats.md, "Downgrades").
 import { hasFeature, isManager, managersOf, managersSupport } from '../objects/nodes.js'
-import type { ReadView } from './contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 
 const FEATURE = 'raft-format-2'
 

@@ -1,9 +1,6 @@
 import type { Version } from '#proto'
 import { equal } from '../objects/equal.js'
-import type { StoreEvent, Tables } from './contract.js'
-
-/** Kinds whose objects hold, beside the spec that clients write, status that managers write. */
-export type Specified = 'cluster' | 'node' | 'service'
+import type { Specified, StoreEvent, Tables } from '../objects/store-contract.js'
 
 interface Versioned {
   readonly id: string

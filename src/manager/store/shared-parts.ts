@@ -1,6 +1,6 @@
 import { NetworkAttachment, Task, TaskStatus } from '#proto'
 import { equal } from '../objects/equal.js'
-import type { ReadView } from './contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 
 /**
  * The task, with each large part replaced by an equal one that is in memory already. A decoded task has its own copy

@@ -1,6 +1,6 @@
 import { StoreChain, StoreSnapshot, type Task } from '#proto'
 import { invalid } from '../../common/index.js'
-import type { Kind, ReadView, Tables } from './contract.js'
+import type { Kind, ReadView, Tables } from '../objects/store-contract.js'
 import { withSharedParts } from './shared-parts.js'
 import { State } from './state.js'
 import { freeze, KINDS } from './tables.js'

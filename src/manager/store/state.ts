@@ -1,7 +1,7 @@
 import type { Cluster, PortProtocol, Service, Task, Volume } from '#proto'
 import { REPLICAS_MAX, requestedTasks } from '../objects/limits.js'
+import type { Kind, ReadView, Tables } from '../objects/store-contract.js'
 import { type Edit, Tree } from './btree.js'
-import type { Kind, ReadView, Tables } from './contract.js'
 import { KINDS, key, TABLES } from './tables.js'
 
 interface Row<T> {

@@ -34,10 +34,10 @@ import {
 import { groupOf } from '../../common/rules/volume-kind.js'
 import { equal } from '../objects/equal.js'
 import { desiredReplicas } from '../objects/replicas.js'
+import type { Kind, Tables } from '../objects/store-contract.js'
+import { ONE_OFF_TASKS } from '../objects/store-contract.js'
 import { keepsAddresses } from '../objects/task.js'
 import { sampleTasksByVolume, volumeUses } from '../objects/volume-uses.js'
-import type { Kind, Tables } from './contract.js'
-import { ONE_OFF_TASKS } from './contract.js'
 
 /** The schema of one kind: its codec, unique name and index keys. */
 export interface Table<T> {

@@ -2,7 +2,7 @@
 import { type Cluster, Meta, type Node, NodeRole, Task, type TaskChange } from '#proto'
 import { equal } from '../objects/equal.js'
 import { hasFeature, managersOf, managersSupport } from '../objects/nodes.js'
-import type { ReadView } from './contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { withSharedStatusParts } from './shared-parts.js'
 
 const FEATURE = 'task-changes'

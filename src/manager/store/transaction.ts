@@ -9,8 +9,7 @@ import {
   type Volume,
 } from '#proto'
 import { conflict, notFound } from '../../common/index.js'
-import type { Kind, ReadView, Tables, Transaction } from './contract.js'
-import type { Specified } from './read-versions.js'
+import type { Kind, ReadView, Specified, Tables, Transaction } from '../objects/store-contract.js'
 import type { State } from './state.js'
 import { type Change, TABLES, withMeta } from './tables.js'
 

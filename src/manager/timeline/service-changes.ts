@@ -24,8 +24,7 @@ import {
 } from '../objects/index.js'
 import { isRevised } from '../stacks/index.js'
 import type { ReadView } from '../store/index.js'
-import { bindDataPaths } from '../volume-model/bind-data.js'
-import { hasRun } from '../volume-model/policy.js'
+import { bindDataPaths, hasRun } from '../volume-model/index.js'
 import { type Change, namedNode, serviceSubject } from './occurrence.js'
 
 const DEPLOYMENT_STATES: Readonly<Record<DeploymentState, readonly [string, TimelineSeverity]>> = {

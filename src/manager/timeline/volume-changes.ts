@@ -6,7 +6,7 @@ import { moveType, replacesData } from '../../common/rules/move-kind.js'
 import { groupOf, isMember } from '../../common/rules/volume-kind.js'
 import { equal, stackOf, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { failoverText } from '../volume-model/standby-state.js'
+import { failoverText } from '../volume-model/index.js'
 import { type Change, durationText, namedNode, type Subject, SWARM } from './occurrence.js'
 
 export const volumeSubject = (view: ReadView, name: string): Subject => ({

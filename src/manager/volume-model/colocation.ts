@@ -1,7 +1,7 @@
 // Which tasks and volumes have to be on one node, because tasks mount the volumes together. Pure.
 import { Service, StepState, type Task } from '#proto'
 import { desiredReplicas } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import type { VolumeUse } from './contract.js'
 import { findVolume } from './lookup.js'
 import type { HomePolicy } from './policy.js'

@@ -2,7 +2,7 @@
 import { type Cutover, CutoverState, type Deployment, type Service, StepState, type Task } from '#proto'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import { activeCutover, isDirty } from '../objects/index.js'
-import type { ReadView, StoreEvent } from '../store/contract.js'
+import type { ReadView, StoreEvent } from '../objects/store-contract.js'
 import { findVolume } from './lookup.js'
 import { homeUses } from './uses.js'
 

@@ -1,6 +1,6 @@
 import { StepState } from '#proto'
 import { effectiveConstraints, matchesConstraints } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { sampleTask, volumeUses } from './uses.js'
 import type { VolumeIndex } from './volume-index.js'
 

@@ -11,7 +11,7 @@ import {
   restoreBlocker,
   volumeJobId,
 } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { hasCurrentCopy, isHomeWorking, newerCopyNode, unavailability } from './availability.js'
 import { formerCopies, type ReportedFormerCopy } from './former-copies.js'
 import { mountLabels } from './homes.js'

@@ -1,7 +1,7 @@
 // Finds Volume objects by name, and resolves the members of groups.
 import type { Volume } from '#proto'
 import { groupOf, isMember, volumeKind } from '../../common/rules/volume-kind.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 
 type VolumeView = Pick<ReadView, 'byName' | 'list'>
 

@@ -2,7 +2,7 @@ import { MovePhase, type Node, type Service, type Task, TaskState, type Volume, 
 import { labelledSizeBytes } from '../../common/index.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
 import { bindDataPaths, hasBindData } from './bind-data.js'
 import { type ColocatedTasks, Colocation } from './colocation.js'

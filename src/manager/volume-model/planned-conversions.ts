@@ -1,7 +1,7 @@
 // The conversions of deployments in progress, which come before the services have their new mounts. Pure.
 import { type Deployment, DeploymentState, PhaseState, type PlannedConversion } from '#proto'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 
 type View = Pick<ReadView, 'list'>
 

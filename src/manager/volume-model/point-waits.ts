@@ -3,7 +3,7 @@
 import { type Deployment, DeploymentState, PhaseState, type Service, StepAction, StepState, type Task } from '#proto'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import { isDeploying, isDirty } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { cutoverWaits } from './cutover-waits.js'
 import { findVolume, volumeName } from './lookup.js'
 import { convertingDeployments } from './planned-conversions.js'

@@ -1,7 +1,7 @@
 // Which tasks have to run on a volume's next home. Pure.
 import type { Service, Task } from '#proto'
 import { completedSlots, isGlobal, isHalted, isJob, isTerminal, isWanted, replicaCount } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { isPerNode, type VolumeIndex } from './volume-index.js'
 
 /** Why a volume gets another home. */

@@ -15,7 +15,7 @@ import {
   type RestorePointJson,
 } from '../../common/rules/restore-points.js'
 import { badSpec, hasFeature, hostnameOf, isLostNode, stackOf } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { noSuchVolume } from './homes.js'
 import { findVolume, listHomed, volumeName } from './lookup.js'
 import { currentCopy } from './sizes.js'

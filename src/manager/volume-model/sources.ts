@@ -2,7 +2,7 @@
 import { type ServiceSpec, type SourceReport, SourceState, type StackRevision, type Volume, VolumeSource } from '#proto'
 import { labelledVersion, SOURCE_LABEL } from '../../common/rules/source-label.js'
 import { equal, runsOnce, stackOf, stackRevisions } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { restartUsers } from './homes.js'
 import { homedObject, volumeName, volumeObject } from './lookup.js'
 import { sourcesByVolumeId } from './node-reports.js'

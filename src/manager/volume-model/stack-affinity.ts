@@ -16,8 +16,8 @@ import {
   stackOf,
   taskConstraints,
 } from '../objects/index.js'
+import type { ReadView, StoreEvent } from '../objects/store-contract.js'
 import { labelOf, REBALANCE_LABEL, serviceName } from '../placement/placement-labels.js'
-import type { ReadView, StoreEvent } from '../store/contract.js'
 import { hasBindData } from './bind-data.js'
 import { HOME_LABEL } from './contract.js'
 import { findVolume } from './lookup.js'

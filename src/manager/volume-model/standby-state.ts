@@ -2,7 +2,7 @@
 import type { StandbyStatus, Volume, VolumeFailover } from '#proto'
 import { type StandbyState, secondsText, standbyIntervalMs } from '../../common/index.js'
 import { isLostNode } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { standbysByCopyId } from './node-reports.js'
 
 type View = Pick<ReadView, 'get'>

@@ -11,7 +11,7 @@ import {
   oneOffTasks,
   volumeJobId,
 } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { backupLabels, HOME_LABEL, isBackupLabel, VOLUME_HOMES, type VolumeUse } from './contract.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { homeUses, mountsNamedVolume, sampleTasksByVolume, volumeUses } from './uses.js'

@@ -15,26 +15,38 @@ import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { groupOf, isGroup, withKind } from '../../common/rules/volume-kind.js'
 import { hostnameOf, isIncompleteCopy, lookUp } from '../objects/index.js'
-import type { Transaction } from '../store/contract.js'
-import { hasCurrentCopy, isHomeWorking, newerCopyNode } from '../volume-model/availability.js'
-import { type Replacement, withFormerMembership } from '../volume-model/former-copies.js'
-import { requireSpaceToAdopt } from '../volume-model/free-space.js'
-import { asGroup, asMember, requireGroupNode } from '../volume-model/groups.js'
+import type { Transaction } from '../objects/store-contract.js'
 import {
+  adoptStep,
+  asGroup,
+  asMember,
+  findVolume,
+  groupFromCopy,
+  hasCurrentCopy,
+  haveAllMembersLeft,
+  isCurrentCopy,
+  isHomeWorking,
+  isUnplaced,
   labelsOf,
+  memberNames,
+  type NodeCopy,
+  newerCopyNode,
   newVolume,
+  nodesWithLaterCopy,
+  type Replacement,
+  requireGroupNode,
   requireHomeAllowed,
   requireNoMove,
+  requireSpaceToAdopt,
   requireVolumeNode,
   saveVolume,
+  standbyStatus,
+  VolumeIndex,
+  volumeName,
+  volumeObject,
+  withFormerMembership,
   withNewCopy,
-} from '../volume-model/homes.js'
-import { findVolume, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { adoptStep, haveAllMembersLeft } from '../volume-model/remedies.js'
-import { isCurrentCopy, nodesWithLaterCopy } from '../volume-model/reported-copies.js'
-import { standbyStatus } from '../volume-model/standby-state.js'
-import { groupFromCopy, isUnplaced } from '../volume-model/unknown-copies.js'
-import { type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
+} from '../volume-model/index.js'
 
 /**
  * Makes a node's copy the volume's data. The reconciler replaces the tasks on other copies. A member that adopts a copy from

@@ -30,29 +30,36 @@ import {
   requireManagers,
   restoreOf,
 } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { isMissing, newerCopyNode, unavailability } from '../volume-model/availability.js'
-import { VOLUME_HOMES } from '../volume-model/contract.js'
-import { lackOfSpace } from '../volume-model/free-space.js'
-import { requireGroupNode } from '../volume-model/groups.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
+  canTakeMove,
+  currentCopy,
+  findVolume,
+  HomePolicy,
+  homeUses,
+  isMissing,
+  isSoleUser,
   labelsOf,
+  lackOfSpace,
+  needsConversion,
+  newerCopyNode,
   newVolume,
+  objectionTo,
+  requireGroupNode,
   requireNoExternalVolume,
   requireNoMove,
+  requireSizeSupport,
   requireVolumeNode,
   saveVolume,
+  tasksOf,
+  unavailability,
+  VOLUME_HOMES,
+  VolumeIndex,
+  volumeName,
   volumeWithHome,
+  wantedSizeBytes,
   withNewCopy,
-} from '../volume-model/homes.js'
-import { findVolume, volumeName } from '../volume-model/lookup.js'
-import { HomePolicy } from '../volume-model/policy.js'
-import { tasksOf } from '../volume-model/required-tasks.js'
-import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from '../volume-model/sizes.js'
-import { canTakeMove } from '../volume-model/standby-placement.js'
-import { objectionTo } from '../volume-model/target-checks.js'
-import { homeUses, isSoleUser } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+} from '../volume-model/index.js'
 import { conversionOf, type MovePart, moveSource } from './conversion.js'
 
 /**

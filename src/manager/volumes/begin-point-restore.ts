@@ -13,23 +13,35 @@ import { isRestorePending, type MoveKind, moveFields } from '../../common/rules/
 import { RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { hostnameOf, lookUp, requireManagers, requireUnclaimed, stackOf } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { isHomeWorking, newerCopyNode } from '../volume-model/availability.js'
-import { lackOfSpace } from '../volume-model/free-space.js'
-import { asGroup, asMember } from '../volume-model/groups.js'
-import { labelsOf, newVolume, requireNoExternalVolume, saveVolume, volumeWithHome } from '../volume-model/homes.js'
-import { findVolume, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
+  asGroup,
+  asMember,
+  findPoint,
+  findVolume,
   type GroupMembers,
   groupInOtherStack,
+  isHomeWorking,
   kindMismatch,
+  labelsOf,
+  lackOfSpace,
   type MemberMapping,
   mapMembers,
-} from '../volume-model/member-mapping.js'
-import { findPoint, requirePointNode, undoWarnings } from '../volume-model/restore-points.js'
-import { requireSizeSupport, wantedSizeBytes } from '../volume-model/sizes.js'
-import { objectionTo } from '../volume-model/target-checks.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+  memberNames,
+  newerCopyNode,
+  newVolume,
+  objectionTo,
+  requireNoExternalVolume,
+  requirePointNode,
+  requireSizeSupport,
+  saveVolume,
+  undoWarnings,
+  VolumeIndex,
+  volumeName,
+  volumeObject,
+  volumeWithHome,
+  wantedSizeBytes,
+} from '../volume-model/index.js'
 
 /** A volume or group, and one of its points. */
 export interface VolumePoint {

@@ -4,24 +4,30 @@ import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { hasFeature, hostnameOf, isLostNode, refused } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { isMissing, lostHomeRemedy } from '../volume-model/availability.js'
-import { VOLUME_HOMES } from '../volume-model/contract.js'
-import { formerHome } from '../volume-model/former-copies.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
+  findVolume,
+  formerHome,
+  isMissing,
+  isPerNode,
+  isUnplaced,
   labelsOf,
+  lostHomeRemedy,
+  memberNames,
   newVolume,
   noSuchVolume,
+  registerGroup,
   requireHomeAllowed,
   requireNoMove,
   restartUsers,
   saveVolume,
+  standbyStatus,
+  VOLUME_HOMES,
+  VolumeIndex,
+  volumeName,
+  volumeObject,
   withNewCopy,
-} from '../volume-model/homes.js'
-import { findVolume, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { standbyStatus } from '../volume-model/standby-state.js'
-import { isUnplaced, registerGroup } from '../volume-model/unknown-copies.js'
-import { isPerNode, VolumeIndex } from '../volume-model/volume-index.js'
+} from '../volume-model/index.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
 

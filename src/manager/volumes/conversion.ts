@@ -5,11 +5,22 @@ import { listOf } from '../../common/list-of.js'
 import { type MoveKind, moveKind, readsSource } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { asGroup, type GroupChange, groupChange, groupChanges, hasNoData, withLabels } from '../volume-model/groups.js'
-import { newVolume, volumeWithHome } from '../volume-model/homes.js'
-import { homedObject, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
-import type { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView } from '../objects/store-contract.js'
+import type { VolumeIndex } from '../volume-model/index.js'
+import {
+  asGroup,
+  type GroupChange,
+  groupChange,
+  groupChanges,
+  hasNoData,
+  homedObject,
+  memberNames,
+  newVolume,
+  volumeName,
+  volumeObject,
+  volumeWithHome,
+  withLabels,
+} from '../volume-model/index.js'
 import { labelDisagreement } from './group-checks.js'
 
 /** A volume in a move, with its part in a conversion. */

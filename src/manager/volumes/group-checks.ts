@@ -9,22 +9,28 @@ import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/rules/vo
 import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, effectiveConstraints, hostnameOf, isGlobal, matchesConstraints, stackOf } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
 import { conversionRemedy } from '../problems/projects.js'
-import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
 import {
+  findVolume,
   type GroupChange,
   groupChange,
   groupChanges,
   groupNameConflict,
   groupObstacle,
+  HOME_LABEL,
   hasNoData,
-} from '../volume-model/groups.js'
-import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { isConversionPlanned } from '../volume-model/planned-conversions.js'
-import { sampleTask, volumeUseOf, volumeUses } from '../volume-model/uses.js'
-import { type ServiceUse, VolumeIndex } from '../volume-model/volume-index.js'
+  isConversionPlanned,
+  type ServiceUse,
+  sampleTask,
+  VolumeIndex,
+  type VolumeUse,
+  volumeName,
+  volumeObject,
+  volumeUseOf,
+  volumeUses,
+} from '../volume-model/index.js'
 
 type Mounter = Pick<ServiceUse, 'service' | 'use'>
 type Labelled = Pick<VolumeUse, 'name' | 'labels'>

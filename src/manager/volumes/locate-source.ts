@@ -4,11 +4,8 @@ import { conflict } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { hasFeature, hostnameOf, isLostNode, requireManagers } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { unavailability } from '../volume-model/availability.js'
-import { ambiguousMessage } from '../volume-model/homes.js'
-import { findVolume, volumeObject } from '../volume-model/lookup.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { ambiguousMessage, findVolume, unavailability, VolumeIndex, volumeObject } from '../volume-model/index.js'
 
 /** A volume's own object, and the node with its data. Either is null if it does not exist yet. */
 export interface SourceLocation {

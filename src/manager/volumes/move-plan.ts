@@ -25,14 +25,19 @@ import {
   stopRefusal,
   timestamp,
 } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { hasGroupData } from '../volume-model/availability.js'
-import { asMember } from '../volume-model/groups.js'
-import { replaceTask, restartUsers, withNewCopy } from '../volume-model/homes.js'
-import { memberNames, volumeName } from '../volume-model/lookup.js'
-import { standbyStatus } from '../volume-model/standby-state.js'
-import { objectionTo } from '../volume-model/target-checks.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
+import {
+  asMember,
+  hasGroupData,
+  memberNames,
+  objectionTo,
+  replaceTask,
+  restartUsers,
+  standbyStatus,
+  VolumeIndex,
+  volumeName,
+  withNewCopy,
+} from '../volume-model/index.js'
 import { matchMembers } from './adopt.js'
 import { moveSource } from './conversion.js'
 

@@ -2,19 +2,28 @@ import { type Task, type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { moveType } from '../../common/rules/move-kind.js'
 import { isMember } from '../../common/rules/volume-kind.js'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { hasCurrentCopy, isOutdated } from '../volume-model/availability.js'
-import { HOME_LABEL } from '../volume-model/contract.js'
-import { effectiveLabels } from '../volume-model/effective-labels.js'
-import { formerHome } from '../volume-model/former-copies.js'
-import { planGroups } from '../volume-model/groups.js'
-import { labelsOf, newVolume, orphanTask, replaceTask, withNewCopy } from '../volume-model/homes.js'
-import { findVolume, volumeName } from '../volume-model/lookup.js'
-import { HomePolicy } from '../volume-model/policy.js'
-import { rejoinedHome } from '../volume-model/reported-copies.js'
-import { planSources } from '../volume-model/sources.js'
-import { planUnknownCopies } from '../volume-model/unknown-copies.js'
-import { copyIdFor, VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
+import {
+  copyIdFor,
+  effectiveLabels,
+  findVolume,
+  formerHome,
+  HOME_LABEL,
+  HomePolicy,
+  hasCurrentCopy,
+  isOutdated,
+  labelsOf,
+  newVolume,
+  orphanTask,
+  planGroups,
+  planSources,
+  planUnknownCopies,
+  rejoinedHome,
+  replaceTask,
+  VolumeIndex,
+  volumeName,
+  withNewCopy,
+} from '../volume-model/index.js'
 import { planMove } from './move-plan.js'
 import { planPointRestore, reportedPointRestore } from './point-restore-plan.js'
 import { planQueuedMoves } from './queued-moves.js'

@@ -9,11 +9,18 @@ import type { Problem, ProblemRule } from '../problems/contract.js'
 import { problemKey } from '../problems/problem-key.js'
 import { inProject, isProjectData, volumeText } from '../problems/projects.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, listHomed, volumeName } from '../volume-model/lookup.js'
-import { pointReport, pointsOf, wantsPoints } from '../volume-model/restore-points.js'
-import { currentCopy } from '../volume-model/sizes.js'
-import { homeUses, sampleTask } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  currentCopy,
+  findVolume,
+  homeUses,
+  listHomed,
+  pointReport,
+  pointsOf,
+  sampleTask,
+  VolumeIndex,
+  volumeName,
+  wantsPoints,
+} from '../volume-model/index.js'
 
 const ERROR_LENGTH_MAX = 300
 

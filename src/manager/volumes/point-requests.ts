@@ -11,14 +11,20 @@ import {
 import { pointRetentionMs, RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { clusterMs, equal, hasFeature, isDeploying, managersSupport } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { isHomeWorking } from '../volume-model/availability.js'
-import type { VolumeUse } from '../volume-model/contract.js'
-import { memberNames, volumeName } from '../volume-model/lookup.js'
-import { pointReport, stackVolumes, wantsPoints } from '../volume-model/restore-points.js'
-import { currentCopy } from '../volume-model/sizes.js'
-import { homeUses, sampleTask } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
+import type { VolumeUse } from '../volume-model/index.js'
+import {
+  currentCopy,
+  homeUses,
+  isHomeWorking,
+  memberNames,
+  pointReport,
+  sampleTask,
+  stackVolumes,
+  VolumeIndex,
+  volumeName,
+  wantsPoints,
+} from '../volume-model/index.js'
 
 /** How long tasks wait for a point, in ms. The deploy then goes on without one. */
 const REQUEST_TIMEOUT_MS = 25_000

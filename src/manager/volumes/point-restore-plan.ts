@@ -11,12 +11,9 @@ import {
   moveWaitReason,
   oneOffTasks,
 } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { isMissing } from '../volume-model/availability.js'
-import { replaceTask } from '../volume-model/homes.js'
-import { changedServices } from '../volume-model/point-waits.js'
-import { pointReport } from '../volume-model/restore-points.js'
-import type { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
+import type { VolumeIndex } from '../volume-model/index.js'
+import { changedServices, isMissing, pointReport, replaceTask } from '../volume-model/index.js'
 import { transferOf, withMoveEnded } from './move-plan.js'
 
 type Write = (tx: Transaction) => void

@@ -14,25 +14,35 @@ import { versionNeededFor } from '../../common/rules/features.js'
 import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { hasFeature, hostnameOf, isWanted, requireManagers, stackOf } from '../objects/index.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import type { VolumeUse } from '../volume-model/contract.js'
-import { lackOfSpace } from '../volume-model/free-space.js'
-import { asGroup, asMember, groupNameConflict } from '../volume-model/groups.js'
-import { ambiguousMessage, newVolume, requireNoMove, saveVolume, withNewCopy } from '../volume-model/homes.js'
-import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { sizeObstacle, wantedSizeBytes } from '../volume-model/sizes.js'
-import { StackAffinity } from '../volume-model/stack-affinity.js'
+import type { VolumeUse } from '../volume-model/index.js'
 import {
+  ambiguousMessage,
+  asGroup,
+  asMember,
+  findVolume,
+  groupNameConflict,
   isUnplaced,
+  lackOfSpace,
+  newVolume,
   orphanedStandby,
   registerGroup,
   registrationObstacle,
+  requireNoMove,
+  StackAffinity,
+  sampleTask,
+  saveVolume,
+  sizeObstacle,
   unknownCopyObstacle,
   unreportedNode,
-} from '../volume-model/unknown-copies.js'
-import { sampleTask, volumeUses } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+  VolumeIndex,
+  volumeName,
+  volumeObject,
+  volumeUses,
+  wantedSizeBytes,
+  withNewCopy,
+} from '../volume-model/index.js'
 
 /** Gives the services' groups a home, and adds the members that have no data anywhere. Idempotent. */
 export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, newId: () => string): void {

@@ -3,17 +3,26 @@ import { failoverAfterMs, secondsText, timeText } from '../../common/index.js'
 import { malformedLabels } from '../../common/rules/known-labels.js'
 import { discarding, onHost, remedy, step } from '../../common/rules/remedy.js'
 import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
-import type { ReadView } from '../store/contract.js'
-import { isHomeWorking, newerCopyNode, type Unavailability, unavailability } from '../volume-model/availability.js'
-import { HOME_LABEL } from '../volume-model/contract.js'
-import { mountLabels } from '../volume-model/homes.js'
-import { listHomed, volumeName } from '../volume-model/lookup.js'
-import { HomePolicy, isLeased } from '../volume-model/policy.js'
-import { failoverStep, useCopyStep } from '../volume-model/remedies.js'
-import { nodesWithLaterCopy, unknownCopies } from '../volume-model/reported-copies.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  failoverStep,
+  HOME_LABEL,
+  HomePolicy,
+  isHomeWorking,
+  isLeased,
+  listHomed,
+  mountLabels,
+  newerCopyNode,
+  nodesWithLaterCopy,
+  type Unavailability,
+  unavailability,
+  unknownCopies,
+  useCopyStep,
+  VolumeIndex,
+  volumeName,
+} from '../volume-model/index.js'
 
 /** Volumes that services wait for, that lack the home that a label asks for, and tasks that run without their data. */
 export const volumeProblems: ProblemRule = (view) => {

@@ -9,12 +9,18 @@ import {
 } from '#proto'
 import { conflict, STANDBY_LABEL } from '../../common/index.js'
 import { hostnameOf, isLostNode, millis } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { isHomeWorking } from '../volume-model/availability.js'
-import { noSuchVolume, restartUsers, saveVolume, withNewCopy } from '../volume-model/homes.js'
-import { findVolume, volumeName } from '../volume-model/lookup.js'
-import { standbyStatus } from '../volume-model/standby-state.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
+import {
+  findVolume,
+  isHomeWorking,
+  noSuchVolume,
+  restartUsers,
+  saveVolume,
+  standbyStatus,
+  VolumeIndex,
+  volumeName,
+  withNewCopy,
+} from '../volume-model/index.js'
 import { withMoveEnded } from './move-plan.js'
 
 /** Automatic failovers are about half a minute apart at least, and each is a problem for 15 minutes. */

@@ -3,9 +3,8 @@
 import { MoveVolumeRequest, type QueuedMove } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { queuedMoveBlocker, timestamp } from '../objects/index.js'
-import type { ReadView, Transaction } from '../store/contract.js'
-import { saveVolume } from '../volume-model/homes.js'
-import { volumeName } from '../volume-model/lookup.js'
+import type { ReadView, Transaction } from '../objects/store-contract.js'
+import { saveVolume, volumeName } from '../volume-model/index.js'
 import { beginMove } from './begin-move.js'
 
 /** Begins those that need not wait any longer. */

@@ -3,14 +3,21 @@ import { STACK_LABEL } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { WRITERS_LABEL } from '../../common/rules/volume-writers.js'
 import { badSpec, equal, matchesConstraints, matchesPlatforms, serviceConstraints } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
-import { hostnames } from '../volume-model/homes.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { HomePolicy } from '../volume-model/policy.js'
-import { homeUses, isSoleUser, sampleTask, volumeUses } from '../volume-model/uses.js'
-import { isPerNode, VolumeIndex } from '../volume-model/volume-index.js'
-import { declaredWriters } from '../volume-model/writers.js'
+import type { ReadView } from '../objects/store-contract.js'
+import {
+  declaredWriters,
+  findVolume,
+  HOME_LABEL,
+  HomePolicy,
+  homeUses,
+  hostnames,
+  isPerNode,
+  isSoleUser,
+  sampleTask,
+  VolumeIndex,
+  type VolumeUse,
+  volumeUses,
+} from '../volume-model/index.js'
 
 /** @throws invalid `badSpec` for a mount that cannot be honoured */
 export function checkVolumeMounts(spec: ServiceSpec): void {

@@ -19,24 +19,31 @@ import { discarding, remedy, step } from '../../common/rules/remedy.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, desiredReplicas, hostnameOf, isLostNode, matchingNodes } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
 import { volumeOutage } from '../problems/problem-key.js'
 import { conversionRemedy, inProject, isProjectData } from '../problems/projects.js'
-import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
-import { lackOfSpace } from '../volume-model/free-space.js'
-import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
-import { isConversionPlanned } from '../volume-model/planned-conversions.js'
 import {
   currentCopy,
+  findVolume,
+  HOME_LABEL,
+  isConversionPlanned,
+  isPerNode,
+  lackOfSpace,
+  type NodeCopy,
   needsConversion,
   requireSizeSupport,
+  sampleTask,
   sizeObstacle,
+  standbyStatus,
+  VolumeIndex,
+  type VolumeUse,
+  volumeName,
+  volumeObject,
+  volumeUses,
+  wantedHomeUses,
   wantedSizeBytes,
-} from '../volume-model/sizes.js'
-import { standbyStatus } from '../volume-model/standby-state.js'
-import { sampleTask, volumeUses, wantedHomeUses } from '../volume-model/uses.js'
-import { isPerNode, type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
+} from '../volume-model/index.js'
 
 const CRITICAL_PERCENT = 95
 /** How many slots' volumes a deploy checks. Problems cover the others. */

@@ -2,8 +2,7 @@
 import { remedy, step } from '../../common/rules/remedy.js'
 import { isDeploying, stackOf } from '../objects/index.js'
 import type { ProblemRule } from '../problems/contract.js'
-import { volumeName } from '../volume-model/lookup.js'
-import { lacksWantedVersion } from '../volume-model/sources.js'
+import { lacksWantedVersion, volumeName } from '../volume-model/index.js'
 
 export const sourceProblems: ProblemRule = (view) =>
   view.list('volume').flatMap((volume) => {

@@ -13,15 +13,21 @@ import {
 import { printable } from '../../common/printable.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { badSpec, matchesConstraints, serviceConstraints } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
-import { effectiveLabels } from '../volume-model/effective-labels.js'
-import { lackOfSpace } from '../volume-model/free-space.js'
-import { mountLabels } from '../volume-model/homes.js'
-import { findVolume, volumeName } from '../volume-model/lookup.js'
-import { secondVolume, standbySupportObstacle } from '../volume-model/standby-placement.js'
-import { sampleTask, wantedHomeUses } from '../volume-model/uses.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView } from '../objects/store-contract.js'
+import {
+  effectiveLabels,
+  findVolume,
+  HOME_LABEL,
+  lackOfSpace,
+  mountLabels,
+  sampleTask,
+  secondVolume,
+  standbySupportObstacle,
+  VolumeIndex,
+  type VolumeUse,
+  volumeName,
+  wantedHomeUses,
+} from '../volume-model/index.js'
 
 /** @throws invalid `badSpec`; conflict `standbyUnsupported` */
 export function checkStandbyMounts(view: ReadView, service: Service, old: Service | null): void {

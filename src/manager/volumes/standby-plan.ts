@@ -13,14 +13,22 @@ import {
   managersSupport,
   millis,
 } from '../objects/index.js'
-import type { ReadView } from '../store/contract.js'
-import { isHomeWorking, newerCopyNode } from '../volume-model/availability.js'
-import { VOLUME_STANDBY } from '../volume-model/contract.js'
-import { volumeName } from '../volume-model/lookup.js'
-import { requiredTasks, tasksOf } from '../volume-model/required-tasks.js'
-import { chooseStandby, isStandbyReady, nodeObstacle } from '../volume-model/standby-placement.js'
-import { standbyStatus, wantsStandby, withoutStandby } from '../volume-model/standby-state.js'
-import type { VolumeIndex } from '../volume-model/volume-index.js'
+import type { ReadView } from '../objects/store-contract.js'
+import type { VolumeIndex } from '../volume-model/index.js'
+import {
+  chooseStandby,
+  isHomeWorking,
+  isStandbyReady,
+  newerCopyNode,
+  nodeObstacle,
+  requiredTasks,
+  standbyStatus,
+  tasksOf,
+  VOLUME_STANDBY,
+  volumeName,
+  wantsStandby,
+  withoutStandby,
+} from '../volume-model/index.js'
 import type { VolumeWrite } from './plan.js'
 
 /** How long a standby may fail before another node gets a full copy, in ms. */

@@ -22,18 +22,26 @@ import {
   millis,
   volumeJobId,
 } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
 import { conversionRemedy, isProjectData } from '../problems/projects.js'
-import type { ReadView } from '../store/contract.js'
-import { isHomeWorking } from '../volume-model/availability.js'
-import { VOLUME_STANDBY } from '../volume-model/contract.js'
-import { formerCopies } from '../volume-model/former-copies.js'
-import { hostnames } from '../volume-model/homes.js'
-import { listHomed, memberNames, volumeName } from '../volume-model/lookup.js'
-import { chooseStandby, type StandbyChoice, standbyObstacle } from '../volume-model/standby-placement.js'
-import { failoverText, standbyStatus, wantsStandby } from '../volume-model/standby-state.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  chooseStandby,
+  failoverText,
+  formerCopies,
+  hostnames,
+  isHomeWorking,
+  listHomed,
+  memberNames,
+  type StandbyChoice,
+  standbyObstacle,
+  standbyStatus,
+  VOLUME_STANDBY,
+  VolumeIndex,
+  volumeName,
+  wantsStandby,
+} from '../volume-model/index.js'
 import { STANDBY_REPLACE_MS } from './standby-plan.js'
 
 /** How long a failover is a problem, so that it is alerted also after a receiver's outage, in ms. */

@@ -23,11 +23,18 @@ import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
-import { ADOPT_COPY, VOLUME_HOMES, VOLUME_STANDBY } from '../volume-model/contract.js'
-import { type ClusterVolume, listVolumes } from '../volume-model/listing.js'
-import { findVolume } from '../volume-model/lookup.js'
-import { findPoint, listPoints, pointJson } from '../volume-model/restore-points.js'
-import { VolumeIndex } from '../volume-model/volume-index.js'
+import {
+  ADOPT_COPY,
+  type ClusterVolume,
+  findPoint,
+  findVolume,
+  listPoints,
+  listVolumes,
+  pointJson,
+  VOLUME_HOMES,
+  VOLUME_STANDBY,
+  VolumeIndex,
+} from '../volume-model/index.js'
 import { adoptVolume } from './adopt.js'
 import { beginMove } from './begin-move.js'
 import { beginPointRestore } from './begin-point-restore.js'

@@ -1,3 +1,4 @@
+import { listOf } from '../../common/list-of.js'
 import type { NetworkProblem } from '../contract.js'
 
 /** The remedy for problems that the node can repair itself. */
@@ -8,8 +9,4 @@ export const problem = (
 ): NetworkProblem => ({ network: '', peer: '', ...f })
 
 /** "a, b and 3 more". */
-export function summarizeNames(names: readonly string[]): string {
-  const shown = names.slice(0, 2)
-  const more = names.length - shown.length
-  return more > 0 ? `${shown.join(', ')} and ${more} more` : shown.join(' and ')
-}
+export const summarizeNames = (names: readonly string[]): string => listOf(names, 2, 2)

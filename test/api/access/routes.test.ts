@@ -2,8 +2,7 @@
 import test from 'ava'
 import { UserRole } from '#proto'
 import { DISCOVERY_ROUTES } from '../../../src/api/access/discovery.js'
-import { ROUTE_TABLE } from '../../../src/api/access/route-table.js'
-import { AUDITED, NOT_AUDITED } from '../../../src/api/audit/route-table.js'
+import { ROUTE_TABLE } from '../../../src/api/route-table.js'
 import { ManagerLab } from '../../manager/lab.js'
 import { RouteProbe } from '../../support/route-probe.js'
 import { type Client, ManagerApi } from './kit.js'
@@ -100,14 +99,15 @@ test('every registered route is in the table', (t) => {
   t.deepEqual(
     routes.filter((route) => !ROUTE_TABLE.has(route)),
     [],
-    'add them to src/api/access/route-table.ts',
+    'add them to src/api/route-table.ts',
   )
 })
 
-test('every registered route declares its audit entry, or that it has none', (t) => {
-  const declared = new Set([...Object.keys(AUDITED), ...NOT_AUDITED].map((route) => route.replace(/\*\/\w+$/, '*')))
-  t.deepEqual([...declared].sort(), [...new Set(routes)].sort(), 'see src/api/audit/route-table.ts')
-  t.false(Object.keys(AUDITED).some((route) => NOT_AUDITED.has(route)))
+test('every route that is no read declares its audit entry, or that it has none', (t) => {
+  const undeclared = [...ROUTE_TABLE].flatMap(([route, { audit, auditByVerb }]) =>
+    audit === undefined && !auditByVerb && !/^(GET|HEAD) /.test(route) ? route : [],
+  )
+  t.deepEqual(undeclared, [], 'see src/api/route-table.ts')
 })
 
 test('every route in the table is registered', (t) => {
@@ -128,7 +128,7 @@ test('every route for viewers or deployers says how the owner of its objects is 
   const missing = [...ROUTE_TABLE]
     .filter(([, { role, target, filter, owner }]) => role !== UserRole.ADMIN && !target && !filter && !owner)
     .map(([route]) => route)
-  t.deepEqual(missing, [], 'give them a target, a filter or an owner in src/api/access/route-table.ts')
+  t.deepEqual(missing, [], 'give them a target, a filter or an owner in src/api/route-table.ts')
 })
 
 /** The routes that the client's role is not refused on. */

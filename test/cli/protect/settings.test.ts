@@ -69,6 +69,18 @@ test('a maximum interval needs a standby, and ends with it', (t) => {
   })
 })
 
+test('the wait before a failover needs a standby, has limits, and ends with it', (t) => {
+  const label = 'shoal.failover.after'
+  const labels = changedVolumeLabels({}, { standby: true, failoverAfter: '30s' })
+  t.is(labels[label], '30s')
+  for (const flags of [{ standby: false }, { failoverAfter: 'none' }])
+    t.false(label in changedVolumeLabels(labels, flags))
+  t.throws(() => changedVolumeLabels({}, { failoverAfter: '30s' }), { message: /use it with --standby/ })
+  t.throws(() => changedVolumeLabels(labels, { failoverAfter: '5s' }), {
+    message: /^invalid --failover-after "5s": .*from 20s to 1m/,
+  })
+})
+
 test('a bad answer is asked for again, and the end of the input changes nothing', async (t) => {
   let shown = ''
   const cli = {

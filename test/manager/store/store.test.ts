@@ -19,7 +19,7 @@ import {
   systemClock,
 } from '../../../src/common/index.js'
 import { type Commit, createStore, type ReadView, type ReplicatedStore } from '../../../src/manager/index.js'
-import type { Transaction } from '../../../src/manager/store/contract.js'
+import type { Transaction } from '../../../src/manager/objects/store-contract.js'
 import { MemoryLog } from '../memory-log.js'
 
 const service = (name: string, fields: Partial<Service> = {}): Service =>

@@ -36,7 +36,7 @@ import {
 } from '#proto'
 import { FEATURES } from '../../../src/common/rules/features.js'
 import { addMs, timestamp } from '../../../src/manager/objects/index.js'
-import type { Kind, Tables, Transaction } from '../../../src/manager/store/contract.js'
+import type { Kind, Tables, Transaction } from '../../../src/manager/objects/store-contract.js'
 import { type ServiceOptions, serviceSpec } from './service-spec.js'
 
 export type Change = (tx: Transaction) => unknown

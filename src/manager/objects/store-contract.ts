@@ -29,7 +29,6 @@ import type {
   VolumeOwner,
 } from '#proto'
 import type { DiskPressure, ProposalOptions, ProposalOutcome } from '../../raft/index.js'
-import type { Specified } from './read-versions.js'
 
 /** The types of the store's tables. Each object is plain and frozen; to change one, it is replaced. */
 export interface Tables {
@@ -60,6 +59,9 @@ export interface Tables {
 }
 /** The name of a table. */
 export type Kind = keyof Tables
+
+/** Kinds whose objects hold, beside the spec that clients write, status that managers write. */
+export type Specified = 'cluster' | 'node' | 'service'
 
 /** A consistent snapshot. Lists are in order of creation (version index, then id) unless stated. */
 export interface ReadView {
