@@ -74,7 +74,7 @@ test('a group with a size is restored whole, by member, and from before a member
   t.is(readFileSync(join(dir, 'f'), 'utf8'), 'row1\nrow2\n')
   const [, first] = new RegExp(`^(${before!.slice(0, 8)}) +backup `, 'm').exec(await run('volume history app_db'))!
   t.regex(await run(`volume files --from ${first} app_db`), /^MODE .*\n-rw-r--r-- +5B +\S+Z +f$/)
-  t.regex(await run(`volume files --from ${first} app_data.group`), /^d.* app_db\nd.* app_files$/m)
+  t.regex(await run(`volume files --from ${after!.slice(0, 8)} app_data.group`), /^d.* app_db\nd.* app_files$/m)
   t.is(await run(`volume files -q --from ${first} app_db:f`), 'f')
   t.regex((await shoal(m1, ['volume', 'files', '--from', first!, 'app_db:g'])).stderr, /has no "g"/)
   await run(`volume cp --from ${first} app_db:f ${join(dir, 'f')}`)

@@ -6,8 +6,9 @@ import { invalid } from '../errors.js'
 const PIECE_BYTES = 256 * 1024
 const LENGTH_BYTES = 4
 
-/** Writes a message to a tunnel, after its length (4 bytes, big-endian). */
+/** Writes a message to a tunnel, after its length (4 bytes, big-endian). A tunnel that has closed gets nothing. */
 export function writeMessage<T>(stream: Writable, codec: Codec<T>, message: T): void {
+  if (!stream.writable) return
   const body = codec.encode(message)
   const bytes = Buffer.concat([Buffer.alloc(LENGTH_BYTES), body])
   bytes.writeUInt32BE(body.length)

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { LogCall, LogReply, TunnelEndpoint } from '#proto'
-import { readDelimited, writeDelimited } from '../../common/delimited-messages.js'
+import { readMessages, writeMessage } from '../../common/grpc/messages.js'
 import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_MS, REPLY_BYTES_MAX } from './options.js'
@@ -40,7 +40,7 @@ export class NodeClient {
         this.#pending.set(id, resolve)
         // The time is set last, since connecting may have taken seconds.
         const deletions = call.deletions ? { ...call.deletions, nowMs: this.modules.clock.now() } : null
-        writeDelimited(connection, LogCall.encode(LogCall.create({ ...call, deletions, id })))
+        writeMessage(connection, LogCall, LogCall.create({ ...call, deletions, id }))
       })
       if (result instanceof ShoalError) throw result
       if (result.error !== '') throw unavailable(result.errorCode, result.error)
@@ -82,8 +82,7 @@ export class NodeClient {
     this.#closed.signal.addEventListener('abort', () => connection.destroy())
     const pings = clock.every(PING_INTERVAL_MS, () => this.ping())
     try {
-      for await (const message of readDelimited(connection, REPLY_BYTES_MAX)) {
-        const reply = LogReply.decode(message)
+      for await (const reply of readMessages(connection, LogReply, REPLY_BYTES_MAX)) {
         this.#pending.get(reply.id)?.(reply)
       }
     } catch {

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { LogCall, type LogDeletions, type LogListRequest, type LogPolicy, LogReply, type LogSegment } from '#proto'
-import { readDelimited, writeDelimited } from '../../common/delimited-messages.js'
+import { readMessages, writeMessage } from '../../common/grpc/messages.js'
 import { invalid, Mutex, ShoalError, unavailable } from '../../common/index.js'
 import { NodeSearch, type SearchModules } from './node-search.js'
 import { CALL_BYTES_MAX, CONNECTION_IDLE_MS, SCANS_MAX, WATCH_SEGMENTS_MAX } from './options.js'
@@ -46,9 +46,9 @@ export class LogSession {
       isIdle = true
     })
     try {
-      for await (const message of readDelimited(this.connection, CALL_BYTES_MAX)) {
+      for await (const call of readMessages(this.connection, LogCall, CALL_BYTES_MAX)) {
         isIdle = false
-        void this.#answer(LogCall.decode(message))
+        void this.#answer(call)
       }
     } catch {
       // The manager has closed the connection, or will open a new one.
@@ -68,7 +68,7 @@ export class LogSession {
       const { code, message } = ShoalError.from(caught)
       return { errorCode: code, error: message }
     })
-    writeDelimited(this.connection, LogReply.encode(LogReply.create({ ...reply, id: call.id })))
+    writeMessage(this.connection, LogReply, LogReply.create({ ...reply, id: call.id }))
   }
 
   async #handle(call: LogCall): Promise<Partial<LogReply>> {

@@ -2,7 +2,7 @@
 // test/manager/log-retention tests the real one, with its files and shoal-logs.
 import type { Duplex } from 'node:stream'
 import { LogCall, LogListing, LogOrigin, LogReply, LogSegment, LogService } from '#proto'
-import { readDelimited, writeDelimited } from '../../../../src/common/delimited-messages.js'
+import { readMessages, writeMessage } from '../../../../src/common/grpc/messages.js'
 import { Emitter, newObjectId } from '../../../../src/common/index.js'
 
 const LINE_BYTES = 4
@@ -71,10 +71,9 @@ export class LogNode {
       session.wake()
     })
     try {
-      for await (const message of readDelimited(connection, 2 ** 20)) {
-        const call = LogCall.decode(message)
+      for await (const call of readMessages(connection, LogCall, 2 ** 20)) {
         void this.#handle(call, session).then((reply) =>
-          writeDelimited(connection, LogReply.encode(LogReply.create({ ...reply, id: call.id }))),
+          writeMessage(connection, LogReply, LogReply.create({ ...reply, id: call.id })),
         )
       }
     } catch {
