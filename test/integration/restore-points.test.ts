@@ -68,8 +68,7 @@ test.serial("a sealed copy has production's data, and reaches nothing that produ
   const [tcpPort] = await once(lines, 'line')
   const heard: string[] = []
   lines.on('line', (line) => heard.push(line))
-  const serve =
-    'echo probe 192.0.2.1 >/dnsd.conf; busybox dnsd -c /dnsd.conf -p 5353 & exec busybox httpd -f -p 80 -h /db'
+  const serve = 'exec busybox httpd -f -p 80 -h /db'
   const app = { image, entrypoint: ['sh', '-c', serve], stop_signal: 'KILL', restart: 'always', volumes: ['db:/db'] }
   const file = JSON.stringify({
     services: {
@@ -93,11 +92,13 @@ test.serial("a sealed copy has production's data, and reaches nothing that produ
   t.is(await inTask(host, 'staging_app', 'cat /db/rows; echo test >/db/rows'), 'order')
   t.is(await inTask(host, 'store_app', 'cat /db/rows'), 'order')
 
+  // Nothing listens on the published UDP port, so the kernel counts what arrives there.
+  const datagrams = (): Promise<string> =>
+    inTask(host, 'store_app', "busybox awk '/^Udp: [0-9]/ { print $3 }' /proc/net/snmp")
   const reached = async (stack: string): Promise<string[]> => {
     const probes = {
       host: `busybox nc ${host.address} 2377 -e /bin/true`,
       'published-tcp': `busybox wget -qO- http://${host.address}:8080/rows`,
-      'published-udp': `busybox nslookup -type=a probe ${host.address}:5353 | busybox grep 192.0.2.1`,
       production: `busybox wget -qO- http://${address}/rows`,
       itself: 'busybox wget -qO- http://app/rows',
     }
@@ -106,10 +107,13 @@ test.serial("a sealed copy has production's data, and reaches nothing that produ
         ([name, probe]) => `(busybox timeout 10 sh -c '${probe}' >/dev/null 2>&1 && echo ${name}) &`,
       ),
       `echo tcp-${stack} | busybox timeout 10 busybox nc ${outside} ${tcpPort} >/dev/null 2>&1 &`,
+      `busybox timeout 2 busybox nslookup -type=a probe. ${host.address}:5353 >/dev/null 2>&1 &`,
       `busybox nslookup -type=a udp-${stack}.test ${outside} >/dev/null 2>&1 &`,
       `busybox nslookup -type=a dns-${stack}.test >/dev/null 2>&1; wait`,
     ]
+    const before = await datagrams()
     const answered = (await inTask(host, `${stack}_app`, script.join('\n'))).split('\n')
+    if ((await datagrams()) !== before) answered.push('published-udp')
     return [...new Set([...answered, ...heard.splice(0).map((text) => text.replace(`-${stack}`, ''))])].sort()
   }
   t.deepEqual(await reached('store'), [
