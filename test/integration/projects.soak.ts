@@ -121,6 +121,8 @@ async function soak(name: string, images: { image: string; databaseImage: string
     output(await shoal(name, ['protect', ...flags, '-f', 'stand-ins.yaml', ...settings]))
   const imports = [...first.stdout.matchAll(/"shoal protect --import (\S+)"/g)].map(([, path]) => path!)
   const outermost = new Set(imports.filter((path) => !imports.some((other) => path.startsWith(`${other}/`))))
+  for (const [key, { external }] of Object.entries(project.volumes ?? {}))
+    if (external && first.stdout.includes(` ${key}:`)) outermost.add(key)
   await protect('--standby', '--size', '512M', ...[...outermost].flatMap((path) => ['--import', path]))
   const forecast = output(await deploy(2)).match(/^If .* fails: .*(\n {2}.*)*/gm) ?? []
   await check('the standby')

@@ -13,7 +13,11 @@ export function registerProtect(parent: Command, cli: Cli): void {
     .option('--dump <command>', "add a database's dump to each backup: SERVICE=COMMAND, or SERVICE=none", collect)
     .option('--follow <path>', 'send a file or directory inside writable data whenever it changes, or "none"', collect)
     .option('--hold <duration>', 'let requests wait for up to this long while the application restarts, or "none"')
-    .option('--import <path>', 'copy an absolute path of a host into the project\'s data, or "none"', collect)
+    .option(
+      '--import <path>',
+      'add an absolute path of a host or an external volume to the project\'s data, or "none"',
+      collect,
+    )
     .option(
       '--keep-unhealthy <service>',
       'leave unhealthy tasks of a service running, as Compose does (default)',

@@ -1,9 +1,10 @@
-// Translates `shoal protect --follow` and `--import` into the lists of x-shoal.
+// Translates `shoal protect --follow` and `--import` into the lists of x-shoal, and into overrides of external volumes.
 import { resolve } from 'node:path'
 import { isWithin } from '../../common/rules/mount-paths.js'
 import type { Project } from '../../compose/index.js'
 import { checkFlag } from '../deploy/check-flag.js'
-import type { Classification } from '../deploy/classify-mounts.js'
+import { type Classification, HOME_LABEL } from '../deploy/classify-mounts.js'
+import { isProjectData } from '../deploy/data-group.js'
 import { resolveSource } from '../deploy/local-source.js'
 import {
   EXTENSION,
@@ -19,12 +20,14 @@ import type { LabelEdit } from './shoal-file.js'
 
 type Key = typeof FOLLOW_PATHS | typeof IMPORT_PATHS
 
-/** The edits of the file, the lines of the summary, and the extension with the new lists. */
+/** The edits of the file, the lines of the summary, and the project's keys after the edits. */
 export interface PathChanges {
   readonly edits: readonly LabelEdit[]
   readonly lines: readonly string[]
   readonly warnings: readonly string[]
   readonly extensions: Project['extensions']
+  /** The keys of the external volumes that become the project's own. */
+  readonly importedVolumes: readonly string[]
 }
 
 /** Each flag adds a path, and `none` removes all earlier ones. @throws Exit for a path that the project does not mount */
@@ -49,9 +52,17 @@ export function pathChanges(classified: Classification, flags: Pick<ProtectFlags
     return all
   }
   const followed = change(FOLLOW_PATHS, '--follow', flags.follow ?? [], (given) => followedPath(classified, given))
-  const imported = change(IMPORT_PATHS, '--import', flags.import ?? [], (given, all) =>
-    importedPath(classified, given, all),
+  const keyOf = (given: string): string | undefined => (given === 'none' ? undefined : volumeKey(classified, given))
+  const paths = (flags.import ?? []).filter((given) => keyOf(given) === undefined)
+  const imported = change(IMPORT_PATHS, '--import', paths, (given, all) => importedPath(classified, given, all))
+  const importedVolumes = [...new Set(flags.import?.flatMap((given) => keyOf(given) ?? []))].filter(
+    (key) => project.volumes[key]!.external,
   )
+  for (const key of importedVolumes)
+    edits.push(
+      { path: ['volumes', key], label: 'external', value: 'false' },
+      { path: ['volumes', key], label: 'name', value: project.volumes[key]!.name! },
+    )
   const settings = { ...(project.extensions[EXTENSION] as object), [FOLLOW_PATHS]: followed, [IMPORT_PATHS]: imported }
   return {
     edits,
@@ -60,6 +71,7 @@ export function pathChanges(classified: Classification, flags: Pick<ProtectFlags
         (path) => `Follow:   ${path} is sent when it has changed here, even if a container has changed it`,
       ),
       ...imported.map((path) => `Import:   ${path} is a volume, which starts as a copy of the host's path`),
+      ...importedVolumes.map((key) => `Import:   volume ${key} is no longer external, and joins the project's data`),
     ],
     warnings: followed.flatMap((path) => {
       const part = findPart(classified.sources, path, [project.directory])
@@ -67,8 +79,17 @@ export function pathChanges(classified: Classification, flags: Pick<ProtectFlags
       return isMissing ? `${path} is followed, but ${MISSING_PART}` : []
     }),
     extensions: { ...project.extensions, [EXTENSION]: settings },
+    importedVolumes,
   }
 }
+
+/** Finds a mounted volume by its key or its name. One with a plugin or driver options has no home, and is not found. */
+const volumeKey = ({ project, mounts }: Classification, given: string): string | undefined =>
+  mounts.find(({ kind, mount }) => {
+    const volume = kind === 'volume' ? project.volumes[mount.source!] : undefined
+    const hasHome = volume && (isProjectData(volume) || (volume.external && mount.volume?.labels?.[HOME_LABEL]))
+    return hasHome && [mount.source, volume.name].includes(given)
+  })?.mount.source
 
 function followedPath({ project, sources }: Classification, given: string): string {
   const part = findPart(sources, given, [resolve(), project.directory])
@@ -79,6 +100,7 @@ function followedPath({ project, sources }: Classification, given: string): stri
 }
 
 function importedPath({ mounts, imports }: Classification, given: string, others: readonly string[]): string {
+  if (!given.startsWith('/')) throw new Error('give an absolute path of a node, or an external volume that exists')
   const obstacle = importObstacle(given, others)
   if (obstacle) throw new Error(obstacle)
   const path = resolve(given)

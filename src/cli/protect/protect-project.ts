@@ -46,8 +46,10 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const translated = translateProject(withStorableFiles(withSeccompProfiles(declared))).project
   const present = await classifyProject(api, translated)
   const paths = pathChanges(present, flags)
+  const volumes = { ...translated.volumes }
+  for (const key of paths.importedVolumes) volumes[key] = { ...volumes[key], external: false }
   const classified = flags.import
-    ? await classifyProject(api, { ...translated, extensions: paths.extensions })
+    ? await classifyProject(api, { ...translated, volumes, extensions: paths.extensions })
     : present
   const dumps = dumpChanges(declared, classified.project, flags.dump)
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>

@@ -16,7 +16,7 @@ import {
 } from '../../common/rules/volume-standby.js'
 import { binarySize } from '../../common/size.js'
 import type { Port, Project } from '../../compose/index.js'
-import type { Classification } from '../deploy/classify-mounts.js'
+import { type Classification, HOME_LABEL } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { containerPorts } from '../deploy/domain-flags.js'
 import { SHOAL_FILE } from '../deploy/load.js'
@@ -127,7 +127,9 @@ function unprotectedData({ project, mounts }: Classification): string[] {
     if (mount.read_only) return []
     if (kind === 'host') return `${shownSource} is a path of one host, and is not protected${importRemedy(shownSource)}`
     if (kind !== 'volume' || isProjectData(project.volumes[mount.source!] ?? {})) return []
-    return `these settings do not apply to volume ${shownSource}, which is outside the project's group: only its own labels count`
+    const isImportable = project.volumes[mount.source!]?.external && mount.volume?.labels?.[HOME_LABEL]
+    const remedy = isImportable ? `. Unless another project uses it, run "shoal protect --import ${shownSource}"` : ''
+    return `these settings do not apply to volume ${shownSource}, which is outside the project's group: only its own labels count${remedy}`
   })
   return [...new Set(warnings)]
 }

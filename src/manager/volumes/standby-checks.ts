@@ -11,6 +11,7 @@ import {
   standbyIntervalMs,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { isOfProject } from '../../common/rules/listening.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { badSpec, matchesConstraints, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
@@ -43,7 +44,7 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
   const other = secondVolume(view, index, wantedHomeUses(view, sampleTask(service)), use.name)
   if (other)
     throw badSpec(
-      `volume ${use.name} has the label ${STANDBY_LABEL}, but the task also mounts volume ${other.name}, and two volumes cannot fail over to the same moment: give both the same label ${GROUP_LABEL}, or give a cache the label ${HOME_LABEL}=none`,
+      `volume ${use.name} has the label ${STANDBY_LABEL}, but the task also mounts volume ${other.name}, and two volumes cannot fail over to the same moment: give both the same label ${GROUP_LABEL}, or give a cache the label ${HOME_LABEL}=none${isOfProject(service.spec?.task) ? `. For an external volume, run \`shoal protect --import ${other.name}\`` : ''}`,
     )
   // Later deploys must work while a node is missing.
   if (standbyUse(view, old)?.name === use.name || findVolume(view, use.name)?.standby) return

@@ -25,6 +25,27 @@ function testOn(hosts: string, title: string, script: (t: ExecutionContext, sim:
   )
 }
 
+testOn('m1 w1', 'an external volume joins the group with its data, and gets the standby', async (t, sim) => {
+  const services = { app: { mounts: ['db:/db', 'queue:/queue'] } }
+  const file = composeFile({ name: 'shop', services, volumes: { queue: { name: 'jobs', external: true } } })
+  const project = new Checkout(sim, 'shop', { 'compose.yaml': file })
+  await project.succeed('volume create jobs')
+  await sim.clock.sleep(10_000)
+  await project.succeed('deploy')
+  task(sim).files.write('/queue/job', 'job')
+  t.regex(await project.succeed('protect --standby --size 512M'), /outside the project's group.*--import queue"/)
+  t.regex((await project.run('deploy')).stderr, /cannot fail over to the same moment.*shoal protect --import jobs`/)
+  t.regex((await project.run('protect --import jbos')).stderr, /or an external volume that exists/)
+  t.regex(await project.succeed('protect --import jobs'), /volume queue is no longer external/)
+  t.regex(await project.succeed('protect --import queue'), /No change/)
+  await project.succeed('deploy')
+  t.is(read(sim, '/queue/job'), 'job')
+  t.like(JSON.parse(await project.succeed('volume inspect --cluster jobs'))[0], {
+    Group: 'shop_data.group',
+    Standby: { Hostname: 'w1' },
+  })
+})
+
 testOn('m1', 'a file beside data is replaced or followed by itself, and comes back in a rollback', async (t, sim) => {
   const files = { 'data/app.ini': 'one', 'data/dags/a.py': 'a', 'data/dags/b.py': 'b' }
   const project = checkout(sim, { app: { env: true, mounts: ['./data:/data'] } }, files)
