@@ -78,7 +78,9 @@ test.serial(
 test.serial("the other guides leave the project's data and protection intact", async (t) => {
   t.timeout(900_000)
   const shell = (command: string): Promise<string> => app.shell('m1', command)
-  await shell('shoal exec shop_web.1 sh -c "echo logo >/uploads/logo.png"; shoal backup run shop_data.group')
+  await shell(
+    'shoal exec shop_web.1 sh -c "echo logo >/uploads/logo.png; busybox chown 1000 /uploads/logo.png"; shoal backup run shop_data.group',
+  )
   const [backup] = /^\S+(?= +backup )/m.exec(await shell('shoal volume history ./uploads'))!
   await shell(`shoal exec shop_web.1 rm /uploads/logo.png; shoal exec shop_db.1 psql -U postgres -c 'DROP TABLE trial'`)
   app.replacements.push(['4f2a91c7', backup], ['orders', 'trial'])
@@ -94,6 +96,7 @@ test.serial("the other guides leave the project's data and protection intact", a
   t.notRegex(await shell('shoal deploy --dry-run'), /Remove|Update|Create/)
   t.is(await shell("shoal exec shop_db.1 psql -U postgres -tAc 'SELECT * FROM trial'"), '42')
   t.is(await shell('shoal exec shop_web.1 cat /uploads/logo.png'), 'logo')
+  t.is(await shell('shoal exec shop_web.1 busybox stat -c %u /uploads/logo.png'), '1000')
   t.regex(await shell("shoal service inspect --format '{{json .Spec.Labels}}' shop_web"), /shoal\.domain\.allow/)
   t.regex(await shell('shoal service runs shop_vacuum'), /next/)
   t.regex(await shell('shoal backup runs shop_data.group'), /next/)

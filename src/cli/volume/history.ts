@@ -111,7 +111,7 @@ async function pointsOf(cli: Cli, name: string): Promise<Listing> {
     id: ID,
     shortId: shortPointId(ID),
     timeMs: Date.parse(CreatedAt),
-    location: 'home',
+    location: "the volume's node",
     details: REASONS[Reason] + (Revision ? `, data of revision ${Revision}` : ''),
   })
   return (await cli.api())

@@ -81,13 +81,15 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       let query = { ...f, ...(into && { as: into, replace: true }), volume: source, at: await parseAt(f.at) }
       if (!f.force && !f.as) {
         const plan = await waitForTarget(cli, api.post<PlanJson>(PATH, { query: { ...query, dryRun: true } }))
-        if (process.stdin.isTTY || plan.DownNode) await confirmRestore(cli, volume, plan)
+        // Scripts from before --from restore without --force.
+        if (process.stdin.isTTY || plan.DownNode || (earlier && !into)) await confirmRestore(cli, volume, plan)
         const backup = plan.Combined ? {} : { at: undefined, snapshot: plan.Snapshot.ID }
         query = { ...query, ...backup, target: plan.Target, force: plan.DownNode !== '' }
       }
       const poller = pollerFor(api, cli)
       const replicas = f.detach || f.as ? [] : await runningReplicas(poller, volume)
       await showProgress(cli, await waitForTarget(cli, api.stream('POST', PATH, { query })), { quiet: false })
+      if (earlier && !f.as && !f.detach) cli.out(undoText(volume))
       if (replicas.length === 0) return
       const { Home, Group } = await poller.get<ClusterVolumeJson>(volumePath(volume))
       if (Home === null) return
@@ -95,6 +97,9 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
     })
 }
+
+const undoText = (name: string): string =>
+  `The replaced data of ${name} is kept as a retired copy. To go back, take its ID from \`shoal volume history ${name}\`\n`
 
 const flagsFor = ({ kind, id, location }: EarlierData): RestoreFlags =>
   kind === 'backup' ? { snapshot: id, target: location } : { point: id }
@@ -110,6 +115,7 @@ async function restoreRetiredCopy(cli: Cli, name: string, copy: EarlierData, fla
   const poller = pollerFor(await cli.api(), cli)
   const replicas = flags.detach ? [] : await runningReplicas(poller, name)
   await adoptVolume(cli, name, copy.nodeId!, { force: flags.force ?? false, retired: true, copy: copy.id })
+  cli.out(undoText(name))
   const { Home } = await poller.get<ClusterVolumeJson>(volumePath(name))
   const undo = `go back to the data that it has replaced, which \`shoal volume history ${name}\` lists`
   if (Home) await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
