@@ -90,10 +90,7 @@ test.serial("a takeover gets the host's data, is undone after a failure, and has
 
   write('laptop/wiki', { 'compose.yaml': file() })
   await succeeds(m1, ['deploy', ...onLaptop])
-  t.is(
-    await succeeds(w1, ['ps', '-aq', '--filter', 'label=com.docker.compose.project=wiki', '--filter', 'name=wiki-']),
-    '',
-  )
+  t.is(await succeeds(w1, ['compose', ...onHost, 'ps', '-aq']), '')
   t.is(await inside('wiki_app.1', 'cat /app.conf /uploads/f /db/f /cache/f'), 'one a b a b a b')
 
   await inside('wiki_app.1', append('c'))

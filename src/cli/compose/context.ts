@@ -222,12 +222,20 @@ export class Context {
 
   /**
    * Whether the verb applies to the project's stack: the project is deployed, and has no containers here. If it has both,
-   * this warns once. With `oneOff`, the containers of `compose run` count too. The first call decides.
+   * this warns once. With `oneOff`, the containers of `compose run` count too. With `isListing`, a worker warns and lists its
+   * own containers, since it cannot reach the stack. The first call decides.
    */
-  usesStack({ oneOff = false } = {}): Promise<boolean> {
+  usesStack({ oneOff = false, isListing = false } = {}): Promise<boolean> {
     const decide = async (): Promise<boolean> => {
       const { name } = this.projectOrName()
-      if (!(await this.deployed()).IsDeployed) return false
+      const { IsDeployed, IsManager } = await this.deployed()
+      if (!IsDeployed) return false
+      if (isListing && !IsManager) {
+        this.warn(
+          `project ${name} is also deployed as a stack, which this node cannot list: run the command on a manager`,
+        )
+        return false
+      }
       if ((await this.containers(name, { oneOff })).length === 0) return true
       this.warn(
         `project ${name} is also deployed as a stack. This command acts only on its containers on this host: to reach the stack, remove them with "shoal compose down"`,

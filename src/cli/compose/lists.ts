@@ -86,6 +86,7 @@ export function registerLists(parent: Command, context: Context): void {
     .argument('[services...]')
     .action(async (services: string[]) => {
       const api = await context.api()
+      await context.usesStack({ isListing: true })
       const { containers } = await context.selectContainers(services, { all: false, oneOff: true, orphans: true })
       const all = await Promise.all(
         containers.map(async (c) => ({
@@ -100,6 +101,7 @@ export function registerLists(parent: Command, context: Context): void {
 
 async function ps(context: Context, services: readonly string[], f: PsFlags): Promise<void> {
   const states = [...(f.status ?? []), ...(filters(f.filter)?.status ?? [])]
+  await context.usesStack({ isListing: true })
   const { containers } = await context.selectContainers(services, {
     all: f.all || states.length > 0,
     oneOff: f.all ?? false,

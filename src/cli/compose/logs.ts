@@ -88,6 +88,7 @@ async function logs(context: Context, services: readonly string[], f: LogFlags):
   const api = await context.api()
   const isColoured = f.color && hasColour(process.stdout, context.flags().ansi)
   const printer = new LogPrinter({ hasPrefix: f.logPrefix, hasColour: isColoured })
+  await context.usesStack({ isListing: true })
   const stack = await context.stack()
   if (stack) return (await import('./stack-logs.js')).printServiceLogs(stack, services, f, printer)
   const { name, containers } = await context.selectContainers(services)

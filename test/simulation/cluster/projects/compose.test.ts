@@ -72,6 +72,11 @@ testOn('m1 w1', 'stop, start, restart and ps act on the stack in the order of de
     t.is(status, 1, line)
     t.regex(stderr, message)
   }
+  for (const line of ['ps -aq', 'top', 'logs']) {
+    const { status, stdout, stderr } = await project.run(`compose ${line}`, { host: 'w1' })
+    t.deepEqual([status, stdout], [0, ''], line)
+    t.regex(stderr, /this node cannot list/)
+  }
   t.regex((await project.run('compose ls')).stderr, /Deployed as stacks.*: shop/)
   t.deepEqual([sim.containers().length, sim.standaloneContainers()], [2, []])
 })
