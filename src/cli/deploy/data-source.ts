@@ -24,7 +24,7 @@ export interface LocalData extends LocalSource, CheckoutOrigin {
   has(path: string): boolean
 }
 
-/** A writable path, and what the leader is told about it. */
+/** A writable path, and its description for the leader. */
 export interface ScannedSource {
   readonly source: DataSource
   /** Null if the path cannot be read. */

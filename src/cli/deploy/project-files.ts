@@ -22,7 +22,7 @@ const BYTES_MAX = 256e6
 const ENTRIES_MAX = 100_000
 const LIMIT_REMEDY = 'mount a smaller directory, build the files into the image, or remove :ro to make it a volume'
 
-/** A read-only path, and what the leader is told about it. */
+/** A read-only path, and its description for the leader. */
 export interface ScannedFiles {
   readonly source: FilesSource
   readonly local: LocalSource

@@ -18,7 +18,7 @@ import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { readError, resolveSource } from './local-source.js'
 
-/** How many changed files the leader is told about for its warning. */
+/** How many changed files are sent to the leader for its warning. */
 const CHANGES_MAX = 100
 
 export const MISSING_PART =

@@ -35,7 +35,7 @@ const PASS_INTERVAL_MS = 15_000
 const CHECK_INTERVAL_MS = 6 * HOUR_MS
 const RETRY_INTERVAL_MS = HOUR_MS
 const CHECK_TIMEOUT_MS = 30_000
-/** After this many failed checks in a row, which take about a day, the receivers are told. */
+/** After this many failed checks in a row, which take about a day, the receivers are notified. */
 const FAILURES_ANNOUNCED = 24
 /** How long after its time an update may still begin, as after those of other stacks. */
 const WINDOW_MS = 3 * HOUR_MS
