@@ -23,6 +23,7 @@ import { checkOtherData } from './first-deploy.js'
 import { planHostPaths, storedHostPaths } from './host-paths.js'
 import { planImport } from './imports.js'
 import { planFiles, planSource } from './local-paths.js'
+import { checkOneNode } from './one-node.js'
 import { checkPartialTakeover, checkUnaffected, withOtherServices } from './partial.js'
 import { dataGroupName, shortageOf } from './pending-protection.js'
 import { mountsOf } from './record.js'
@@ -67,9 +68,16 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
   const specs = request.services.map(({ spec }) => spec!)
   const conversions = neededConversions(view, { specs, nodeId: takeover.host?.NodeID })
   checkUnaffected(context, { steps, paths: paths.map(({ plan }) => plan), conversions })
+  checkOneNode(view, steps, conversions)
+  // An upload is done by the time of the last plan.
+  const sent = [
+    ...paths.flatMap(({ plan, upload }) => (upload ? plan.Source : [])),
+    ...checkout.Sources.flatMap(({ Volume, IsSent }) => (IsSent ? Volume : [])),
+  ]
   const phases = phasesOf(request, {
     takeover: takeover.stored,
     converts: conversions.length > 0,
+    convertsLast: conversions.some(({ regrouped }) => regrouped.some((name) => sent.includes(name))),
     imports: copies.length > 0,
   })
   // The services of an inactive profile keep their paths.
@@ -126,6 +134,7 @@ export function planWithoutCheckout(
 ): ProjectPlan {
   const { request } = input
   const manifest = request.project?.manifest
+  if (request.options?.rollbackTo) checkOneNode(input.view, steps)
   const phases = manifest ? phasesOf(request, { takeover: null, converts: false }) : (['services'] as const)
   return {
     json: { ...planOfServices(steps, plannedRemovals(input, steps)), Phases: phases },
@@ -174,18 +183,19 @@ function pendingLabelsOf({ view, stack, checkout, warnings }: PlanContext): read
   return shortage?.labels ?? []
 }
 
+interface PhaseNeeds {
+  readonly takeover: Takeover | null
+  readonly converts: boolean
+  /** A volume that joins a group gets new files. It takes only the installed version along. */
+  readonly convertsLast?: boolean
+  readonly imports?: boolean
+}
+
 /**
- * Data is converted before the services are updated, so that they stop once. Only a takeover converts afterwards: until it has
+ * Data is converted before the services are updated, so that they stop once. A takeover converts afterwards: until it has
  * succeeded, its containers must be able to start again on their volumes.
  */
-function phasesOf(
-  { services }: DeployRequest,
-  {
-    takeover,
-    converts,
-    imports,
-  }: { readonly takeover: Takeover | null; readonly converts: boolean; readonly imports?: boolean },
-): PhaseName[] {
+function phasesOf({ services }: DeployRequest, { takeover, converts, convertsLast, imports }: PhaseNeeds): PhaseName[] {
   const hasStandby = services.some(({ spec }) =>
     mountsOf(spec).some((mount) => standbyIntervalMs(mount.volumeLabels) > 0),
   )
@@ -193,11 +203,12 @@ function phasesOf(
   const rest: PhaseName[] = imports ? ['import', 'services'] : ['services']
   // Until the containers of "compose up" are removed, an undo needs their volumes as they are.
   const hasContainers = takeover?.hosts.some(({ containers }) => containers.length > 0)
-  const afterTakeover: PhaseName[] = hasContainers ? [...rest, 'cleanup', ...convert] : [...convert, ...rest, 'cleanup']
+  const converted: PhaseName[] = convertsLast ? [...rest, ...convert] : [...convert, ...rest]
+  const afterTakeover: PhaseName[] = hasContainers ? [...rest, 'cleanup', ...convert] : [...converted, 'cleanup']
   const update: PhaseName[] =
     takeover?.state === TakeoverState.TAKEOVER_STOPPING
       ? ['takeover', ...afterTakeover]
-      : [...(takeover ? (['cleanup'] as const) : []), ...convert, ...rest]
+      : [...(takeover ? (['cleanup'] as const) : []), ...converted]
   return hasStandby ? [...update, 'standby', 'images'] : update
 }
 

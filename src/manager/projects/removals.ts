@@ -12,7 +12,7 @@ import { labelledGroup } from '../../common/rules/volume-group.js'
 import { runsOnce, stackOf } from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { BACKUP_LABEL, bindDataPaths } from '../volume-model/index.js'
+import { BACKUP_LABEL, bindDataPaths, decidingMounts } from '../volume-model/index.js'
 import { hostPathsOf, mountsOf, pinnedName } from './record.js'
 
 type Labels = Readonly<Record<string, string>>
@@ -78,13 +78,36 @@ function volumeMounts(specs: Specs): Map<string, { labels: Labels; target: strin
   return mounts
 }
 
+/** The mounts whose labels count, by volume. */
+function protectingMounts(specs: Specs): Map<string, { labels: Labels; group: string }[]> {
+  const all = [...volumeMounts(specs)].flatMap(([name, mounts]) =>
+    mounts.map(({ labels, spec }) => ({
+      name,
+      labels,
+      group: labelledGroup(labels, stackOf(spec)) ?? '',
+      service: { spec },
+    })),
+  )
+  const groups = [...new Set(all.map(({ group }) => group))]
+  const byVolume = new Map<string, typeof all>()
+  for (const name of groups) {
+    const mounts = all.filter(({ group }) => group === name)
+    for (const mount of name === '' ? mounts : decidingMounts(mounts))
+      byVolume.set(mount.name, [...(byVolume.get(mount.name) ?? []), mount])
+  }
+  return byVolume
+}
+
 function protectionRemovals({ before, after }: StackChange): Removal[] {
-  const next = volumeMounts(after)
-  return [...volumeMounts(before)].flatMap(([name, mounts]) =>
+  const next = protectingMounts(after)
+  return [...protectingMounts(before)].flatMap(([name, mounts]) =>
     PROTECTIONS.flatMap(([kind, what, has]) => {
       const had = mounts.find(({ labels }) => has(labels))
-      if (!had || (next.get(name)?.some(({ labels }) => has(labels)) ?? true)) return []
-      const subject = labelledGroup(had.labels, stackOf(had.spec)) || name
+      if (!had) return []
+      // A group that keeps other members has their labels.
+      const remaining = next.get(name) ?? [...next.values()].flat().filter(({ group }) => group && group === had.group)
+      if (remaining.length === 0 || remaining.some(({ labels }) => has(labels))) return []
+      const subject = had.group || name
       return removal(kind, subject, `${what} of ${subject}`)
     }),
   )
@@ -129,22 +152,21 @@ function volumeRemovals({ before, after }: StackChange, recorded: readonly Proje
       `${what}, whose data stays in volume ${name}: to keep using it, declare a volume with "name: ${name}"`,
     )
   return [
-    ...[...volumeMounts(before)].flatMap(([name, mounts]) =>
-      mounts.flatMap(({ labels, target, spec }) => {
+    ...[...volumeMounts(before)].flatMap(([name, mounts]) => {
+      const imported = mounts.find(({ spec }) => !runsOnce(spec))?.labels[HOST_PATH_LABEL]?.replace(/\/$/, '')
+      if (
+        imported &&
+        (next.get(name) ?? []).every((use) => runsOnce(use.spec)) &&
+        after.flatMap(hostPathsOf).some((path) => overlap(path, imported))
+      )
+        return removal(
+          'data',
+          name,
+          `the import of ${imported}: the services get the host's path again, without what they have written since. That stays in volume ${name}`,
+        )
+      return mounts.flatMap(({ labels, target, spec }) => {
         const service = nameOf(spec)
         const what = `the mount ${labels[PATH_LABEL] ? `of ${labels[PATH_LABEL]} ` : ''}at ${target} of ${service}`
-        const imported = labels[HOST_PATH_LABEL]?.replace(/\/$/, '')
-        if (
-          imported &&
-          !runsOnce(spec) &&
-          (next.get(name) ?? []).every((use) => runsOnce(use.spec)) &&
-          after.flatMap(hostPathsOf).some((path) => overlap(path, imported))
-        )
-          return removal(
-            'data',
-            name,
-            `the import of ${imported}: the services get the host's path again, without what they have written since. That stays in volume ${name}`,
-          )
         if (!next.has(name)) return unmounted(name, what)
         const other = mountsOf(byName.get(service) ?? null).find((mount) => mount.target === target)
         if (!other || other.source === name) return []
@@ -153,8 +175,8 @@ function volumeRemovals({ before, after }: StackChange, recorded: readonly Proje
           `${name}/${service}`,
           `${what}, which gets ${other.source || other.target} in place of volume ${name}`,
         )
-      }),
-    ),
+      })
+    }),
     ...recorded.flatMap(({ kind, path, source }) =>
       kind === 'volume' && !next.has(source) ? unmounted(source, `the mount of ${path}`) : [],
     ),

@@ -38,7 +38,7 @@ export function planTakeover(context: PlanContext, newVersion: () => string): Pl
   const found = facts.composeHosts.filter(({ Containers }) => Containers.length > 0)
   if (found.length > 1)
     throw refusal(
-      `project ${stack} has containers on ${found.map(({ Hostname }) => Hostname).join(' and ')}: run "shoal compose -p ${stack} down" on each host whose data you do not want`,
+      `project ${stack} has containers on ${found.map(({ Hostname }) => Hostname).join(' and ')}: run "shoal compose -p ${stack} ${downCommand(context, found)}" on each host whose data you do not want`,
     )
   const [host] = found
   const affected = [...found, ...facts.composeHosts.filter((other) => other !== host && other.Networks.length > 0)]
@@ -74,20 +74,30 @@ export function planTakeover(context: PlanContext, newVersion: () => string): Pl
 }
 
 /** Beside a stack, only the stopped containers of an earlier takeover are removed. They have no networks. */
-function planCleanup({ stack, request, facts, warnings }: PlanContext): PlannedTakeover {
+function planCleanup(context: PlanContext): PlannedTakeover {
+  const { stack, request, facts, warnings } = context
   const found = facts.composeHosts.filter(({ Containers }) => Containers.length > 0)
   const left = found.filter(({ Networks, Containers }) => Networks.length === 0 && !Containers.some((c) => c.IsRunning))
-  for (const { Hostname } of found.filter((host) => !left.includes(host)))
+  for (const host of found.filter((other) => !left.includes(other)))
     warnings.push({
       Code: 'compose_containers',
-      Message: `${Hostname} also has containers of "compose up" for ${stack}, and the stack does not get their directories: remove them with "shoal compose down"`,
+      Message: `${host.Hostname} also has containers of "compose up" for ${stack}, and the stack does not get their directories: remove them with "shoal compose ${downCommand(context, [host])}"`,
     })
   if (left.length === 0 || isRestricted(request.caller)) return NONE
   const state = TakeoverState.TAKEOVER_REMOVING
   return { ...NONE, stored: Takeover.create({ deploymentId: request.id, state, hosts: left.map(storedHost) }) }
 }
 
-function checkHost({ stack, checkout, request }: PlanContext, host: ComposeHost): void {
+/** The subcommand of `compose` that removes all containers of these hosts. A plain `down` leaves those of `run` and of other files. */
+function downCommand({ checkout }: PlanContext, hosts: readonly ComposeHost[]): string {
+  const isOrphan = ({ Labels }: ComposeContainer): boolean =>
+    Labels[COMPOSE_LABELS.isOneOff] === 'True' ||
+    !checkout.Services.some(({ Name }) => Name === Labels[COMPOSE_LABELS.service])
+  return hosts.some(({ Containers }) => Containers.some(isOrphan)) ? 'down --remove-orphans' : 'down'
+}
+
+function checkHost(context: PlanContext, host: ComposeHost): void {
+  const { stack, checkout, request } = context
   const refuse = (why: string): Error =>
     refusal(`cannot take over project ${stack} from "compose up" on ${host.Hostname}: ${why}`)
   if (isRestricted(request.caller)) throw refuse('only an admin may. Ask one to run the first deploy')
@@ -97,7 +107,9 @@ function checkHost({ stack, checkout, request }: PlanContext, host: ComposeHost)
         `container ${OtherContainers[0]} also uses its network. Run "shoal network disconnect ${Name} ${OtherContainers[0]}" there`,
       )
   if (host.Containers.length > 0 && checkout.Data === 'empty')
-    throw refuse('a takeover keeps the data. Leave out --data empty, or run "shoal compose down --volumes" there')
+    throw refuse(
+      `a takeover keeps the data. Leave out --data empty, or run "shoal compose ${downCommand(context, [host])} --volumes" there`,
+    )
   for (const { Name, Labels } of host.Containers.filter(({ IsRunning }) => IsRunning)) {
     if (Labels[COMPOSE_LABELS.isOneOff] === 'True')
       throw refuse(`${Name} of "compose run" is running. Wait for it, or stop it`)
@@ -135,7 +147,7 @@ function isCopied(context: PlanContext, host: ComposeHost, { volume, mount, desc
       `${name} has data both in the cluster and in the containers of "compose up" on ${host.Hostname}:`,
       `  the cluster: volume ${volume} on ${Hostname}, which an earlier stack has written to`,
       `  the containers: ${description}${contentsText(mount)}`,
-      `To keep the cluster's data, run "shoal compose -p ${stack} down" on ${host.Hostname}, and deploy again. To replace it with that of the containers, add --take-over ${name}`,
+      `To keep the cluster's data, run "shoal compose -p ${stack} ${downCommand(context, [host])}" on ${host.Hostname}, and deploy again. To replace it with that of the containers, add --take-over ${name}`,
     ].join('\n'),
   )
 }
@@ -145,15 +157,16 @@ const contentsText = ({ SizeBytes }: ComposeMount): string =>
 
 /** Checks a volume whose home is another node than that of the containers. */
 function checkOtherHome(
-  { view, stack }: PlanContext,
+  context: PlanContext,
   host: ComposeHost,
   { name, copies }: { readonly name: string; readonly copies: readonly HostCopy[] },
 ): void {
+  const { view, stack } = context
   const { homeHostname } = findVolume(view, name)!
   const mount = host.Containers.flatMap(({ Mounts }) => Mounts).find(({ Volume }) => Volume === name)
   if (mount?.IsWritable && !mount.IsEmpty)
     throw refusal(
-      `volume ${name} of an earlier stack is on ${homeHostname}, and the containers of "compose up" on ${host.Hostname} have another one${contentsText(mount)}. To keep the stack's, run "shoal compose -p ${stack} down" on ${host.Hostname}, and deploy again. To use theirs, first run \`shoal volume adopt ${name} ${host.Hostname}\``,
+      `volume ${name} of an earlier stack is on ${homeHostname}, and the containers of "compose up" on ${host.Hostname} have another one${contentsText(mount)}. To keep the stack's, run "shoal compose -p ${stack} ${downCommand(context, [host])}" on ${host.Hostname}, and deploy again. To use theirs, first run \`shoal volume adopt ${name} ${host.Hostname}\``,
     )
   if (copies.length > 0 && isGroup(findVolume(view, name)))
     throw refusal(

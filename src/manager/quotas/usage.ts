@@ -18,7 +18,7 @@ import {
 import { VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import type { VolumeUse } from '../volume-model/index.js'
-import { isLocalVolume, sampleTask, wantedHomeUses } from '../volume-model/index.js'
+import { findVolume, isLocalVolume, sampleTask, wantedHomeUses } from '../volume-model/index.js'
 import { allowedNodes, isInStacks } from './nodes.js'
 
 /** The volumes of later slots are counted together, without expanding their names. */
@@ -89,9 +89,11 @@ function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec
   mergeJoiningVolumes(amounts, volumes)
   for (const { name, bytes, copies } of volumes) raise(amounts, name, bytes * copies)
   const unlimited = new Map<string, number>()
-  for (const { name, member = name, bytes, copies, hasLabel, hasTasks } of volumes) {
+  for (const { name, member = name, bytes, copies, hasLabel, hasTasks, home } of volumes) {
     // A label does not limit existing data until that is converted, which needs a service with the label.
-    const directory = owners.index.dataCopies(member).find(({ copy }) => limitOf(copy) === 0)
+    const directory = owners.index
+      .dataCopies(member)
+      .find(({ node, copy }) => limitOf(copy) === 0 && [node.id, ''].includes(home))
     if (directory && (hasTasks || bytes === 0)) {
       const remedy = conversionStep(member, hostnameOf(directory.node)).text
       raise(
@@ -158,6 +160,8 @@ interface MountedVolume {
   readonly name: string
   /** The mounted volume, if `name` is that of its group. */
   readonly member?: string | undefined
+  /** The only node on which the service mounts it; "" if that may be any. */
+  readonly home: string
   readonly hasTasks: boolean
   readonly bytes: number
   readonly hasLabel: boolean
@@ -172,7 +176,7 @@ function volumesOf(view: ReadView, owners: VolumeOwners, spec: ServiceSpec, moun
   const use = useIn(1)
   const labels = use?.labels ?? mount.volumeLabels
   const tasks = requestedTasks(spec) || tasksOf(view, spec)
-  const size = { bytes: sizeOf(labels), hasLabel: SIZE_LABEL in labels, hasTasks: tasks > 0 }
+  const size = { bytes: sizeOf(labels), hasLabel: SIZE_LABEL in labels, hasTasks: tasks > 0, home: '' }
   const unnamed = `at ${mount.target} of service ${nameOf(spec)}`
   if (!use) return [{ ...size, name: unnamed, copies: tasks }]
   const stack = stackOf(spec)
@@ -180,7 +184,12 @@ function volumesOf(view: ReadView, owners: VolumeOwners, spec: ServiceSpec, moun
   const isOwn = owner === null ? use.name.startsWith(`${stack}_`) : owner === stack
   if (!isOwn && labels[STACK_LABEL] !== stack) return []
   // A volume with a size has a home, and so one copy.
-  if (!use.isPerSlot) return [{ ...size, name: use.name, member: use.members?.[0], copies: 1 }]
+  if (!use.isPerSlot) {
+    const [member] = use.members ?? []
+    const isGlobal = spec.mode?.global || spec.mode?.globalJob
+    const home = isGlobal ? '' : (findVolume(view, member ?? use.name)?.home ?? '')
+    return [{ ...size, name: use.name, member, home, copies: 1 }]
+  }
   const named = Array.from({ length: Math.min(tasks, NAMED_SLOTS_MAX) }, (_, i) => ({
     ...size,
     name: useIn(i + 1)?.name ?? unnamed,

@@ -1,17 +1,17 @@
 // Which group a volume is to be in, and the members that need no conversion (docs/internals/volume-groups.md). Pure.
 
-import { CopyState, type Node, type Volume, VolumeOrigin } from '#proto'
+import { CopyState, type Node, type Service, type Volume, VolumeOrigin } from '#proto'
 import { conflict, labelledSizeBytes, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { moveType } from '../../common/rules/move-kind.js'
 import { groupLabels, labelledGroup, memberLabels, VOLUME_GROUPS } from '../../common/rules/volume-group.js'
 import { groupOf, isGroup, withKind } from '../../common/rules/volume-kind.js'
-import { hasFeature, hostnameOf, managersSupport, matchesConstraints, stackOf } from '../objects/index.js'
+import { hasFeature, hostnameOf, managersSupport, matchesConstraints, runsOnce, stackOf } from '../objects/index.js'
 import type { Transaction } from '../objects/store-contract.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { plannedLabels, plannedMembers } from './planned-conversions.js'
 import { isCurrentCopy } from './reported-copies.js'
-import { isPerNode, type NodeCopy, VolumeIndex } from './volume-index.js'
+import { isPerNode, type NodeCopy, type ServiceUse, VolumeIndex } from './volume-index.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -151,18 +151,29 @@ const isObsolete = (index: VolumeIndex, group: Volume): boolean =>
   memberNames(index.view, group).length === 0 &&
   !index.copies(volumeName(group), CopyState.COPY_ACTIVE).some(({ copy }) => copy.volumeId === group.id)
 
+/** The mounts of one group whose labels count. A rollback leaves a job that runs once as it is, so other services come first. */
+export function decidingMounts<M extends { readonly service: Pick<Service, 'spec'> }>(
+  mounts: readonly M[],
+): readonly M[] {
+  const lasting = mounts.filter(({ service }) => !runsOnce(service.spec!))
+  return lasting.length > 0 ? lasting : mounts
+}
+
 /**
  * The labels of a group, from the mounts that name it; null if there are none. A deploy changes one service after the other,
  * so a label keeps its stored value until all agree. Only the size rises at once, since a full volume can hold up the deploy.
  */
 export function agreedLabels(index: VolumeIndex, group: Volume): Record<string, string> | null {
   const name = volumeName(group)
-  const mounts = index.memberServices(group).flatMap(({ use }) => (use.group === name ? [groupLabels(use.labels)] : []))
-  if (mounts.length === 0) return null
+  const users = index.memberServices(group).filter(({ use }) => use.group === name)
+  if (users.length === 0) return null
+  const labelsOf = ({ use }: ServiceUse): Labels => groupLabels(use.labels)
+  const [mounts, deciding] = [users.map(labelsOf), decidingMounts(users).map(labelsOf)]
   const stored = group.spec?.annotations?.labels ?? {}
   const value = (key: string): string | undefined => {
     if (key === STACK_LABEL) return stored[key]
-    if (mounts.every((labels) => labels[key] === mounts[0]![key])) return mounts[0]![key]
+    const all = key === SIZE_LABEL ? mounts : deciding
+    if (all.every((labels) => labels[key] === all[0]![key])) return all[0]![key]
     if (key !== SIZE_LABEL) return stored[key]
     return [stored, ...mounts].reduce((a, b) => ((labelledSizeBytes(b) ?? 0) > (labelledSizeBytes(a) ?? 0) ? b : a))[
       key

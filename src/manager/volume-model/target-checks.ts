@@ -36,7 +36,7 @@ export function objectionTo(
     if (name !== undefined)
       return {
         cause: `${host} has another volume named ${name}`,
-        remedy: 'remove it there, or use --force to keep it as a retired copy',
+        remedy: `remove it there, or keep it as a retired copy with \`shoal volume move --force ${volumeName(volume)} ${host}\``,
       }
   }
   if (node.spec?.availability !== NodeAvailability.ACTIVE)

@@ -13,6 +13,7 @@ import type { ReadView } from '../objects/store-contract.js'
 import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
 import { conversionRemedy } from '../problems/projects.js'
 import {
+  decidingMounts,
   findVolume,
   type GroupChange,
   groupChange,
@@ -158,7 +159,7 @@ export function groupWarnings(view: ReadView, service: Service): string[] {
 }
 
 const memberDisagreement = (index: VolumeIndex, group: Volume): string | null =>
-  disagreement(index.memberServices(group).filter(({ use }) => use.group === volumeName(group)))
+  disagreement(decidingMounts(index.memberServices(group).filter(({ use }) => use.group === volumeName(group))))
 
 function groupSuggestion(index: VolumeIndex, service: Service): string[] {
   const stack = stackOf(service.spec)

@@ -23,6 +23,7 @@ import {
   asMember,
   findVolume,
   groupNameConflict,
+  HOME_LABEL,
   isUnplaced,
   lackOfSpace,
   newVolume,
@@ -72,7 +73,9 @@ export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, ne
     const users = tasks.filter((task) => volumeUses(task).some((use) => use.group === name))
     const affinity = new StackAffinity(tx, request.services)
     const set = affinity.setOf(...users.map((task) => task.serviceId))
-    const node = chooseHome(tx, group, { users, nodeId: request.nodeId, preferred: set ? affinity.bestNodes(set) : [] })
+    const withData = nodesOfOtherVolumes(index, users)
+    const preferred = withData.length > 0 ? withData : set ? affinity.bestNodes(set) : []
+    const node = chooseHome(tx, group, { users, nodeId: request.nodeId, preferred })
     saveVolume(tx, withNewCopy(index, group, { node, origin: group.origin, copyId: newId() }))
   }
 }
@@ -156,6 +159,15 @@ function chooseHome(
   const reasons = ranked.slice(0, 3).map(({ node }) => homeObstacle(tx, group, users, node))
   const subject = required ? `${hostnameOf(required)} has the project's data, but cannot` : 'no node can'
   throw conflict('noHome', `${subject} be the home of ${name}: ${reasons.join('; ')}`)
+}
+
+/** The nodes with the volumes outside groups that the tasks mount too. */
+function nodesOfOtherVolumes(index: VolumeIndex, users: readonly Task[]): Node[] {
+  return users
+    .flatMap(volumeUses)
+    .filter((use) => !use.group && !use.isPerSlot && use.labels[HOME_LABEL] !== 'none')
+    .flatMap(({ name }) => findVolume(index.view, name)?.home ?? index.dataNodes(name))
+    .flatMap((id) => index.view.get('node', id) ?? [])
 }
 
 function nodeWithData(tx: Transaction, users: readonly Task[]): Node | null {

@@ -78,6 +78,8 @@ function drawService(
     ...(!base.kind && chance(rng, 0.15) && { replicas: 2 }),
     ...(Object.keys(more).length > 0 && { more }),
   }
+  // Only `pull_policy: build` builds an image that the registry has.
+  if (service.build === 'published' && 'pull_policy' in more) Object.assign(more, { pull_policy: 'build' })
   return mounts.filter(() => chance(rng, 0.85)).reduce(withMount, service)
 }
 

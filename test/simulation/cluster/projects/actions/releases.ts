@@ -68,11 +68,11 @@ export async function deploy(team: Team, flags = '', options?: Partial<CommandSt
   const line = ['deploy', flags, ...more].filter(Boolean).join(' ')
   const command = await team.shoal(line, options)
   if (command?.stderr.includes('only an admin may')) return team.shoal(line, { ...options, as: undefined })
-  if (
-    command?.stderr.includes(`compose -p ${team.name} down" on`) &&
-    /To keep the (cluster's data|stack's)/.test(command.stderr)
-  ) {
-    await team.admin('compose down', { on: team.composeHost })
+  const down = /To keep the (?:cluster's data|stack's), run "shoal compose -p \S+ (down[^"]*)"/.exec(
+    command?.stderr ?? '',
+  )
+  if (down) {
+    await team.admin(`compose ${down[1]}`, { on: team.composeHost })
     return team.shoal(line)
   }
   return command?.stderr.includes('use --data copy')
@@ -238,13 +238,16 @@ export const RELEASE_ACTIONS: readonly Action[] = [
     name: 'update by an older client',
     weight: (team) => isDeployed(team) && 1,
     run(team) {
-      const service = `${team.name}_${pick(team.rng, team.servers)}`
+      const name = pick(team.rng, team.servers)
+      const service = `${team.name}_${name}`
       const line = pick(team.rng, [
         `service scale ${service}=2`,
         `service update --label-add team=a ${service}`,
         `service update --force ${service}`,
       ])
-      return team.succeeds(line, { api: '1.41' })
+      // Such a client does not see that a service is stopped, and would wait for its tasks.
+      const isStopped = team.stack.stopped.has(name) || team.stack.unstarted.has(name)
+      return team.succeeds(isStopped ? line.replace(/^service \w+/, '$& --detach') : line, { api: '1.41' })
     },
   },
   {

@@ -69,7 +69,7 @@ export function checkRepeatedDeploy({ line, host, checkout }: Command, before: S
 export function checkListing(stack: StackModel, { line, args, status, stdout }: Command): void {
   const source = stack.volumes.get(args.at(-1)!)
   if (!line.startsWith('volume files -q') || status !== 0 || source === undefined) return
-  const isPresent = !/--(point|retired)/.test(line)
+  const isPresent = !/--(point|retired|from)/.test(line)
   const data = isPresent ? stack.data : stack.dataBetween(0, Infinity)
   const listed = stdout.split('\n').filter((name) => name.startsWith('row-'))
   const expected = data.paths((path) => path.startsWith(`${source}/row-`))

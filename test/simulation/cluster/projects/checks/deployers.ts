@@ -11,6 +11,9 @@ export const deployerOf = (stack: string): string => `ci-${stack.replace('_', '-
 /** Where `volume cp` puts its files, in a checkout. */
 export const DOWNLOADS = './downloads'
 
+/** Above what the generated rows add to a retired copy, and below the smallest step between two generated sizes. */
+const RETIRED_BYTES_MAX = 40e6
+
 /** Fails if a deployer has got the names or texts of another stack's rows, or has changed another stack. */
 export function checkIsolation(model: Model, command: Command): void {
   const { user, line, args, status, checkout } = command
@@ -71,8 +74,10 @@ export function checkQuota({ line, status, user, checkout, output }: Command, be
     throw fail(`has ${replicas} of ${replicasMax} replicas`)
   if (before.bytes[0] <= before.bytes[1]) {
     const isCopy = after.retiredCopies > before.retiredCopies || line.startsWith('volume')
-    // An earlier retired copy counts from when its node has measured it, which may be during a command that is then refused.
-    const isMeasured = before.retiredCopies > 0 && output.includes('is above its quota of volumes')
+    // An earlier retired copy counts from when its node has measured it, which may be during any command.
+    const isMeasured =
+      before.retiredCopies > 0 &&
+      (output.includes('is above its quota of volumes') || bytes - before.bytes[0] < RETIRED_BYTES_MAX)
     if (bytes > bytesMax && !isCopy && !isMeasured)
       throw fail(`has raised the size of the volumes to ${bytes} of ${bytesMax} bytes`)
   } else if (before.retiredCopies > 0 && after.retiredCopies > before.retiredCopies) {

@@ -122,6 +122,8 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     stack.data = Contents.anyOf([stack.data, before, data])
     stack.promisedSpecs = new Map()
   }
+  if (!stderr.includes('the deploy failed and was rolled back'))
+    for (const path of valuesOf(command, '--replace')) stack.replacedPaths.set(path, before)
   if (isPartial) stack.data = stack.data.with(before, (file) => volumePathOf(file, volumePaths) === undefined)
   // A write may have come before the new files, and has then kept them out.
   if (command.rows > 0)
@@ -237,6 +239,10 @@ export function afterRollback(stack: StackModel, command: Command): void {
   if (!revision) return
   const { services, data } = stack
   returnTo(stack, revision, args.includes('--with-data') ? anyOf(services, new Map()) : services)
+  for (const [path, replaced] of stack.replacedPaths) {
+    const where = (file: string): boolean => isWithin(file, path)
+    if (isWritten(data, where) !== 'yes') stack.data = stack.data.or(replaced, where)
+  }
   if (command.rows > 0) stack.data = stack.data.or(data)
   if (status === 0 && !args.includes('--detach')) return
   Object.assign(stack, {

@@ -53,6 +53,8 @@ export class StackModel {
   readonly stopped = new Set<string>()
   /** The files, subdirectories and named volumes that `--replace` has named. */
   readonly replacedParts = new Set<string>()
+  /** What the writable paths had before `--replace` named them as a whole. A rollback can bring that back. */
+  readonly replacedPaths = new Map<string, Contents>()
   /** Once an absolute path may have been imported: the files of the host's path and of the volume when each was last left. */
   imported: Partial<Record<'host' | 'volume', Contents>> | null = null
   hasQuota = false

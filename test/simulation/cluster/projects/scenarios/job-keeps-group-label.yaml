@@ -1,7 +1,5 @@
 # a rollback removes a group's label that its revision lacks, although a job that runs once still has it
-# Cause: a rollback leaves such a job as it is, and agreedLabels in manager/volume-model keeps the stored value while mounts disagree.
-violation: '^protection: \S+ has shoal\.\S+, not ""'
-commands: ['\$ shoal stack rollback [^]*of service \w+_migrate, and not set on']
+output: 'stack rollback shop[^]*Remove the restore points of shop_data.group'
 seed: 1
 hosts: m1
 steps:
