@@ -1,4 +1,4 @@
-// Translates each mount of a Compose project into its form in the cluster (docs/reference/project-mounts.md). Pure.
+// Translates each mount of a Compose project into its form in the cluster (docs/reference/projects.md, "Mounts"). Pure.
 
 import { basename, join, relative, resolve } from 'node:path'
 import type { MountPoint } from '../../common/directory-tree.js'

@@ -1,5 +1,5 @@
 // The owners of the files that a deploy sends, and whether the services can use them
-// (docs/reference/project-mounts.md, "Owners").
+// (docs/reference/projects.md, "Owners").
 
 import type { Stats } from 'node:fs'
 import { join, relative } from 'node:path'

@@ -1,4 +1,4 @@
-// Describes a project's mounts for the leader's plan, and applies that plan to them (docs/reference/project-mounts.md).
+// Describes a project's mounts for the leader's plan, and applies that plan to them (docs/reference/projects.md, "Mounts").
 
 import { statSync } from 'node:fs'
 import { homedir } from 'node:os'

@@ -1,4 +1,4 @@
-// Finds the files and subdirectories of a writable path that a deploy sends by themselves (docs/reference/project-data.md).
+// Finds the files and subdirectories of a writable path that a deploy sends by themselves (docs/reference/projects.md, "Data").
 
 import { lstatSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'

@@ -433,7 +433,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.source': {
     places: ['volume'],
     role: 'deployer',
-    meaning: "Set by `shoal deploy`: the version of a [project's path](project-data.md) that the volume follows",
+    meaning: "Set by `shoal deploy`: the version of a [project's path](projects.md#data) that the volume follows",
   },
   'shoal.restore-points': {
     places: ['volume'],
@@ -480,14 +480,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.host-path': {
     places: ['volume'],
     role: 'deployer',
-    meaning:
-      'The [imported path](project-mounts.md#importing-a-path) that the volume stands for. `shoal deploy` sets it',
+    meaning: 'The [imported path](projects.md#importing-a-path) that the volume stands for. `shoal deploy` sets it',
   },
   'shoal.path': {
     places: ['volume'],
     role: 'deployer',
-    meaning:
-      'The [path in the project](project-mounts.md#writable-paths) that the volume stands for. `shoal deploy` sets it',
+    meaning: 'The [path in the project](projects.md#writable-paths) that the volume stands for. `shoal deploy` sets it',
   },
   'shoal.writers': {
     places: ['volume'],

@@ -1,4 +1,4 @@
-// The volume labels that `shoal deploy` sets for a project (docs/reference/project-mounts.md).
+// The volume labels that `shoal deploy` sets for a project (docs/reference/projects.md, "Mounts").
 
 /** The volume label with the local path, such as `./app.conf`. That of a directory ends with a slash. */
 export const PATH_LABEL = 'shoal.path'

@@ -1,4 +1,4 @@
-// Plans the import of absolute paths into the project's group (docs/reference/project-mounts.md, "Importing a path"). Pure.
+// Plans the import of absolute paths into the project's group (docs/reference/projects.md, "Importing a path"). Pure.
 import { basename } from 'node:path'
 import { type Caller, type DeploymentStep, type Node, PlannedImport, ProjectPath, type ServiceSpec } from '#proto'
 import type { ComposeHost } from '../../common/api/compose-host.js'

@@ -1,4 +1,4 @@
-// The plan of `shoal deploy SERVICE...` and of `--no-start` (docs/reference/project-parts.md). Pure.
+// The plan of `shoal deploy SERVICE...` and of `--no-start` (docs/reference/projects.md, "Some services"). Pure.
 import { type DeploymentStep, type Mount, type ProjectManifest, type Service, StepAction } from '#proto'
 import type { PathPlan } from '../../common/api/project-plan.js'
 import { listOf } from '../../common/list-of.js'

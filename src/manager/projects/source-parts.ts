@@ -1,4 +1,4 @@
-// Plans which files and subdirectories of a writable path a deploy replaces (docs/reference/project-data.md, "Settings beside data"). Pure.
+// Plans which files and subdirectories of a writable path a deploy replaces (docs/reference/projects.md, "Settings beside data"). Pure.
 
 import type { CheckoutPart, CheckoutSource, PartPlan } from '../../common/api/project-plan.js'
 import { listOf } from '../../common/list-of.js'

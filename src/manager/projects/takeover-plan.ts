@@ -1,5 +1,5 @@
 // Plans the takeover of a project from `compose up`, and the rule "data is replaced only by a flag that names it"
-// (docs/reference/project-data.md, "Takeover"). Pure.
+// (docs/reference/projects.md, "Takeover"). Pure.
 
 import { Takeover, TakeoverCopy, type TakeoverHost, TakeoverState } from '#proto'
 import {

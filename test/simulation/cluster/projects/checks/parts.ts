@@ -1,4 +1,4 @@
-// What a deploy of some services, and one with `--no-start`, must leave alone (docs/reference/project-parts.md).
+// What a deploy of some services, and one with `--no-start`, must leave alone (docs/reference/projects.md, "Some services").
 import type { Simulation } from '../../simulation.js'
 import { taskContainers } from '../containers.js'
 import { namedServices, selectedServices } from '../model/parts.js'

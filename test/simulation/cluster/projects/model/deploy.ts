@@ -1,4 +1,4 @@
-// What `shoal deploy` and `stack rollback` promise (docs/reference/project-data.md, project-mounts.md and stacks.md).
+// What `shoal deploy` and `stack rollback` promise (docs/reference/projects.md and stacks.md).
 
 import type { Checkout } from '../checkout.js'
 import { isRelative, isWithin, mountsOf } from '../project.js'

@@ -1,4 +1,4 @@
-// What commands promise for an imported absolute path (docs/reference/project-mounts.md, "Importing a path").
+// What commands promise for an imported absolute path (docs/reference/projects.md, "Importing a path").
 import { isAbsolute, mountsOf } from '../project.js'
 import type { Command } from '../terminal.js'
 import type { Contents } from './contents.js'

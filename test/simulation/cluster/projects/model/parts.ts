@@ -1,4 +1,4 @@
-// What `shoal deploy SERVICE...` and `--no-start` promise (docs/reference/project-parts.md).
+// What `shoal deploy SERVICE...` and `--no-start` promise (docs/reference/projects.md, "Some services").
 import type { Command } from '../terminal.js'
 import type { Services, StackModel } from './stack.js'
 

@@ -1,4 +1,4 @@
-// What deploys and rollbacks promise for files inside writable paths (docs/reference/project-data.md, "Settings beside data").
+// What deploys and rollbacks promise for files inside writable paths (docs/reference/projects.md, "Settings beside data").
 import { isRelative, isWithin } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
