@@ -1,4 +1,4 @@
-// The request and the stream of `shoal service run` (docs/reference/service-access.md, "API").
+// The request and the stream of `shoal service run` (docs/api.md, "Port forwarding and one-off containers").
 import { invalid } from '../errors.js'
 
 /** The body of `POST /shoal/services/ID/run`. */

@@ -621,7 +621,7 @@ const DEFINITIONS = {
     meaning:
       'Its home or its standby has not reserved its `shoal.size`, so a full disk there would cause I/O errors in it',
     remedy:
-      'Free space on that host. A copy-on-write file on btrfs has to be [converted](upgrade-notes.md#convert-sized-volumes-on-btrfs)',
+      'Free space on that host. A copy-on-write file on btrfs has to be [converted](volumes.md#convert-sized-volumes-on-btrfs)',
   },
   volume_mount_failed: {
     subjects: ['volume'],

@@ -1,4 +1,4 @@
-// Where the loader differs from Docker Compose 5.5.1 on purpose. docs/compose.md lists those that change a container.
+// Where the loader differs from Docker Compose 5.5.1 on purpose. docs/reference/compose.md lists those that change a container.
 import type { Case } from '../cases.js'
 
 /** Two values at the same path of the normal forms, such as /services/app/ports/0. */
