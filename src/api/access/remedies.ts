@@ -27,14 +27,20 @@ export function withAdminNote(text: string): string {
   return `${text} (ask an admin for ${[...commands].map((command) => `\`${command}\``).join(', ')})`
 }
 
-/** Returns a copy of a response with that note in each field `Remedy`. */
+/** Returns a copy of a response with that note in each field `Remedy`, and in each of its `Warnings`. */
 export function withAdminNotes<T>(json: T): T {
   if (Array.isArray(json)) return json.map(withAdminNotes) as T
   if (json === null || typeof json !== 'object' || Object.getPrototypeOf(json) !== Object.prototype) return json
   const entries = Object.entries(json).map(([key, value]) => {
     if (key === 'Remedy' && typeof value === 'string') return [key, withAdminNote(value)]
+    if (key === 'Warnings' && Array.isArray(value)) return [key, value.map(noteInWarning)]
     // These have only what users have written.
     return [key, key === 'Spec' || key === 'Labels' ? value : withAdminNotes(value)]
   })
   return Object.fromEntries(entries) as T
+}
+
+/** A warning is a text, or an object with a `Message`. */
+function noteInWarning(warning: string | { readonly Message: string }): typeof warning {
+  return typeof warning === 'string' ? withAdminNote(warning) : { ...warning, Message: withAdminNote(warning.Message) }
 }

@@ -175,6 +175,12 @@ test('a remedy says which of its commands need an admin', (t) => {
     noted('`shoal volume restore a`, or `shoal volume failover a`'),
     /\(ask an admin for `shoal volume failover`\)$/,
   )
+  const warning = 'run `shoal volume abandon a`'
+  const withNote = `${warning} (ask an admin for \`shoal volume abandon\`)`
+  t.deepEqual(withAdminNotes({ Warnings: [warning], Plan: { Warnings: [{ Code: 'service', Message: warning }] } }), {
+    Warnings: [withNote],
+    Plan: { Warnings: [{ Code: 'service', Message: withNote }] },
+  })
 })
 
 test("a deployer sees the failure of its domain's wildcard certificate, and no paused service of another stack", async (t) => {
