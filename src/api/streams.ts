@@ -3,19 +3,13 @@ import { type Duplex, PassThrough, type Readable, type Writable } from 'node:str
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { createWebSocketStream, WebSocket, WebSocketServer } from 'ws'
 import { atLeast } from '../common/api/api-version.js'
+import { FRAME_FORMAT } from '../common/frame-formats.js'
 import { invalid } from '../common/index.js'
 import type { Attachment, OutputChunk } from '../engine/index.js'
 import type { ApiModules } from './contract.js'
 
 /** Docker's frame: stream number, three zeros, big-endian length, then the bytes. */
-export function frame(chunk: OutputChunk): Buffer {
-  const out = Buffer.allocUnsafe(8 + chunk.data.length)
-  out[0] = chunk.stream === 'stdout' ? 1 : 2
-  out[1] = out[2] = out[3] = 0
-  out.writeUInt32BE(chunk.data.length, 4)
-  out.set(chunk.data, 8)
-  return out
-}
+export const frame = ({ stream, data }: OutputChunk): Buffer => FRAME_FORMAT.encode(stream === 'stdout' ? 1 : 2, data)
 
 /** The media type of streams in which each piece says whether it is stdout or stderr. */
 export const MULTIPLEXED = 'application/vnd.docker.multiplexed-stream'

@@ -3,7 +3,6 @@ import test from 'ava'
 import { CreateOneOffRequest } from '#proto'
 import { serveOneOffContainer } from '../../src/api/one-off/serve-container.js'
 import { parsePortPair } from '../../src/cli/service/forward.js'
-import { RUN_SILENCE_MAX_MS, RunFrame, runFrame } from '../../src/common/api/run-stream.js'
 import { newObjectId, nullLogger } from '../../src/common/index.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 import { until } from '../support/until.js'
@@ -75,7 +74,7 @@ test('a node removes the container of a client that has fallen silent', async (t
     stop: async () => calls.push('stop'),
     remove: async () => calls.push('remove'),
   }
-  const socket = new PassThrough()
+  const [socket, heartbeat, timeoutMs] = [new PassThrough(), Buffer.from('0700000000000000', 'hex'), 60_000]
   const attachment = {
     tty: false,
     stdin: null,
@@ -87,12 +86,28 @@ test('a node removes the container of a client that has fallen silent', async (t
     { engine: { containers } as never, clock, logger: nullLogger },
     { id: 'c', attachment, socket },
   )
-  await clock.advance(RUN_SILENCE_MAX_MS - 1)
-  socket.write(runFrame(RunFrame.heartbeat))
+  await clock.advance(timeoutMs - 1)
+  socket.write(heartbeat)
   await new Promise(setImmediate)
-  await clock.advance(RUN_SILENCE_MAX_MS - 1)
+  await clock.advance(timeoutMs - 1)
   t.is(calls.length, 0)
   await clock.advance(1)
   await served
   t.deepEqual(calls, ['stop', 'remove'])
+})
+
+test('after its client has gone, the output of a command is still read until the command has stopped', async (t) => {
+  const clock = new FakeClock()
+  const [socket, output] = [new PassThrough(), new PassThrough({ objectMode: true })]
+  const containers = { wait: () => new Promise(() => {}), stop: () => new Promise(() => {}) }
+  const attachment = { tty: false, stdin: null, output, detached: Promise.resolve(false), close: () => {} }
+  void serveOneOffContainer(
+    { engine: { containers } as never, clock, logger: nullLogger },
+    { id: 'c', attachment, socket },
+  )
+  socket.destroy()
+  await clock.settle()
+  for (const text of ['stopping', 'stopped']) output.write({ stream: 'stdout', data: Buffer.from(text) })
+  await clock.settle()
+  t.deepEqual([output.readableLength, output.destroyed], [0, false])
 })

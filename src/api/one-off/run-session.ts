@@ -1,12 +1,12 @@
 import type { Duplex } from 'node:stream'
 import { type Task, TaskEndReason, TaskState } from '#proto'
-import { RUN_FAILED, RunFrame, type RunResult, readRunFrames, runFrame } from '../../common/api/run-stream.js'
+import { RUN_FAILED, RunFrame, type RunResult } from '../../common/api/run-stream.js'
+import { FrameStream } from '../../common/frame-stream.js'
 import { ShoalError, unlessAborted } from '../../common/index.js'
 import { taskName } from '../../common/rules/task-template.js'
 import { type FeatureApis, type NodeProxy, stopReason } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { openNodeStream } from '../node-proxy/node-request.js'
-import { writeChunk } from '../streams.js'
 
 /** How long a task may wait for an address or a node. */
 const SCHEDULE_TIMEOUT_MS = 10_000
@@ -23,13 +23,15 @@ export class RunSession {
   readonly #ended = new AbortController()
   readonly #tasks: FeatureApis['oneOff']
   readonly #proxy: NodeProxy
-  #node: Duplex | null = null
+  readonly #client: FrameStream
+  #node: FrameStream | null = null
 
   constructor(
     private readonly m: ApiModules,
     private readonly taskId: string,
-    private readonly client: Duplex,
+    private readonly socket: Duplex,
   ) {
+    this.#client = new FrameStream(socket, { clock: m.clock, side: 'runManager' })
     this.#tasks = m.cluster.features().oneOff
     this.#proxy = m.cluster.nodeProxy()!
   }
@@ -40,9 +42,9 @@ export class RunSession {
       (caught: unknown) => failure(ShoalError.from(caught).message),
     )
     this.#ended.abort()
-    this.#node?.destroy()
     await this.#remove()
-    if (!this.client.destroyed) this.client.end(runFrame(RunFrame.result, JSON.stringify(result)))
+    this.#client.send(RunFrame.result, JSON.stringify(result))
+    this.socket.end()
   }
 
   async #execute(): Promise<RunResult> {
@@ -53,25 +55,28 @@ export class RunSession {
       return failure(`the container cannot be scheduled: ${task.status?.err || 'timed out'}`)
     }
     const task = await this.#untilState(TaskState.TASK_READY, signal)
-    const node = await openNodeStream(this.m, task.nodeId, `/shoal/node/containers/${taskName(task)}/run`, signal)
+    const connection = await openNodeStream(this.m, task.nodeId, `/shoal/node/containers/${taskName(task)}/run`, signal)
+    const node = new FrameStream(connection, { clock: this.m.clock, side: 'runManager', signal })
     this.#node = node
     await this.#tasks.start(this.taskId)
-    this.client.write(runFrame(RunFrame.started))
+    this.#client.send(RunFrame.started)
     try {
-      for await (const { type, data } of readRunFrames(node)) {
-        if (type === RunFrame.result) return JSON.parse(data.toString()) as RunResult
-        await writeChunk(this.client, runFrame(type, data))
+      for (;;) {
+        const { type, payload } = await node.read()
+        if (type === RunFrame.result) return JSON.parse(payload.toString()) as RunResult
+        await this.#client.write(type, payload)
       }
     } catch {
-      // A broken connection has the same result as one that ends early.
+      return failure(
+        "the connection to the container's node was lost: the command is stopped, and may not have finished",
+      )
     }
-    return failure("the connection to the container's node was lost: the command is stopped, and may not have finished")
   }
 
-  /** Passes the client's frames on. Before the start it sends only heartbeats. */
+  /** Passes the client's frames on. Before the start it sends only heartbeats. `#execute` reports a lost node. */
   async #relayInput(): Promise<RunResult> {
-    for await (const { type, data } of readRunFrames(this.client))
-      if (this.#node) await writeChunk(this.#node, runFrame(type, data))
+    for await (const { type, payload } of this.#client.untilEnd())
+      await this.#node?.write(type, payload).catch(() => {})
     return failure('the client has disconnected')
   }
 

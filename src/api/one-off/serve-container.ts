@@ -1,16 +1,9 @@
 import type { Duplex } from 'node:stream'
-import {
-  RUN_SILENCE_MAX_MS,
-  RunFrame,
-  type RunResult,
-  readRunFrames,
-  runFrame,
-  STDIN_WINDOW,
-} from '../../common/api/run-stream.js'
-import { invalid, type Timer } from '../../common/index.js'
+import { RunFrame, type RunResult, STDIN_WINDOW } from '../../common/api/run-stream.js'
+import { FrameStream } from '../../common/frame-stream.js'
+import { invalid } from '../../common/index.js'
 import type { Attachment } from '../../engine/index.js'
 import type { ApiModules } from '../contract.js'
-import { writeChunk } from '../streams.js'
 
 type Modules = Pick<ApiModules, 'engine' | 'clock' | 'logger'>
 
@@ -28,14 +21,13 @@ interface Run {
 export async function serveOneOffContainer(m: Modules, run: Run): Promise<void> {
   const { containers } = m.engine
   const { id, attachment, socket } = run
-  const closed = new AbortController()
+  const frames = new FrameStream(socket, { clock: m.clock, side: 'runNode' })
   const log = (error: unknown): void =>
     m.logger.debug('call for one-off container failed', { id, error: String(error) })
   // The manager learns of a failed start from the task's status.
-  sendOutput(m, run, closed.signal).catch(log)
-  await receiveInput(m, run).catch(log)
-  closed.abort()
-  socket.destroy()
+  sendOutput(m, run, frames).catch(log)
+  await receiveInput(m, run, frames).catch(log)
+  frames.close()
   // The container may have exited, and the agent may have removed it with its task.
   await containers.stop(id).catch(log)
   // Closing ends the command's stdin. Before the stop, it would take truncated input for complete.
@@ -43,46 +35,43 @@ export async function serveOneOffContainer(m: Modules, run: Run): Promise<void> 
   await containers.remove(id, { force: true, volumes: true, link: false }).catch(log)
 }
 
-async function sendOutput({ engine }: Modules, { id, attachment, socket }: Run, signal: AbortSignal): Promise<void> {
+async function sendOutput({ engine }: Modules, { id, attachment }: Run, frames: FrameStream): Promise<void> {
   const copy = async (): Promise<void> => {
-    for await (const { stream, data } of attachment.output) await writeChunk(socket, runFrame(RunFrame[stream], data))
+    // Without a client the output is discarded, so that the command can still write while it is being stopped.
+    for await (const { stream, data } of attachment.output) await frames.write(RunFrame[stream], data).catch(() => {})
   }
   const exited = engine.containers
-    .wait(id, 'next-exit', signal)
+    .wait(id, 'next-exit', frames.signal)
     .then((exit) => ({ ...exit, hasRun: engine.containers.get(id).hasBeenStartedBefore }))
   const [{ exitCode, error, hasRun }] = await Promise.all([exited, copy()])
   // The removal of a container that has never run also ends the wait, with status 0.
   if (error !== '' || !hasRun) return
   const result: RunResult = { ExitCode: exitCode }
-  await writeChunk(socket, runFrame(RunFrame.result, JSON.stringify(result)))
+  frames.send(RunFrame.result, JSON.stringify(result))
 }
 
-async function receiveInput({ engine, clock }: Modules, { id, attachment: { stdin }, socket }: Run): Promise<void> {
-  const startTimer = (): Timer => clock.after(RUN_SILENCE_MAX_MS, () => socket.destroy())
-  let timer = startTimer()
+async function receiveInput(
+  { engine }: Modules,
+  { id, attachment: { stdin } }: Run,
+  frames: FrameStream,
+): Promise<void> {
   let unacknowledged = 0
   const acknowledge = (): void => {
     unacknowledged--
-    if (socket.writable) socket.write(runFrame(RunFrame.ack))
+    frames.send(RunFrame.ack)
   }
   // A command need not read its input.
   stdin?.on('error', () => {})
-  try {
-    for await (const { type, data } of readRunFrames(socket)) {
-      timer.cancel()
-      timer = startTimer()
-      if (type === RunFrame.resize) {
-        const [, columns, rows] = /^(\d{1,4}) (\d{1,4})$/.exec(data.toString()) ?? []
-        // It fails before the start and after the exit.
-        if (rows) await engine.containers.resize(id, Number(columns), Number(rows)).catch(() => {})
-      }
-      if (type !== RunFrame.stdin) continue
-      if (data.length === 0) stdin?.end()
-      else if (++unacknowledged > STDIN_WINDOW)
-        throw invalid('windowExceeded', 'the client has sent too much unacknowledged input')
-      else stdin?.write(data, acknowledge)
+  for await (const { type, payload } of frames.untilEnd()) {
+    if (type === RunFrame.resize) {
+      const [, columns, rows] = /^(\d{1,4}) (\d{1,4})$/.exec(payload.toString()) ?? []
+      // It fails before the start and after the exit.
+      if (rows) await engine.containers.resize(id, Number(columns), Number(rows)).catch(() => {})
     }
-  } finally {
-    timer.cancel()
+    if (type !== RunFrame.stdin) continue
+    if (payload.length === 0) stdin?.end()
+    else if (++unacknowledged > STDIN_WINDOW)
+      throw invalid('windowExceeded', 'the client has sent too much unacknowledged input')
+    else stdin?.write(payload, acknowledge)
   }
 }

@@ -1,14 +1,8 @@
 import { Duplex, Readable, Writable } from 'node:stream'
-import {
-  RUN_FAILED,
-  RUN_HEARTBEAT_MS,
-  RunFrame,
-  type RunResult,
-  readRunFrames,
-  runFrame,
-  STDIN_WINDOW,
-} from '../../common/api/run-stream.js'
-import { systemClock, type Timer } from '../../common/clock.js'
+import { RUN_FAILED, RunFrame, type RunResult, STDIN_WINDOW } from '../../common/api/run-stream.js'
+import { systemClock } from '../../common/clock.js'
+import { FRAME_FORMAT } from '../../common/frame-formats.js'
+import { type Frame, FrameStream } from '../../common/frame-stream.js'
 import { type AttachedStreams, streamTerminal } from '../streams.js'
 
 /** The keys that the engine takes out of a terminal's input. */
@@ -24,46 +18,33 @@ export async function streamRun(
   socket: Duplex,
   { tty, stdin }: Pick<AttachedStreams, 'tty' | 'stdin'>,
 ): Promise<RunResult> {
-  const frames = readRunFrames(socket)
-  // A broken connection has the same result as one that ends early.
-  const nextFrame = () =>
-    frames.next().then(
-      ({ done, value }) => (done ? null : value),
-      () => null,
-    )
-  const input = new WindowedInput(socket)
+  const frames = new FrameStream(socket, { clock: systemClock, side: 'runClient' })
+  const nextFrame = (): Promise<Frame | null> => frames.read().catch(() => null)
+  const input = new WindowedInput(frames)
   let result = LOST
   async function* output(): AsyncGenerator<Buffer> {
     for (let frame = await nextFrame(); frame; frame = await nextFrame()) {
       if (frame.type === RunFrame.result) {
-        result = JSON.parse(frame.data.toString()) as RunResult
+        result = JSON.parse(frame.payload.toString()) as RunResult
         return
       }
       if (frame.type === RunFrame.ack) input.acknowledge()
       if (frame.type === RunFrame.stdout || frame.type === RunFrame.stderr)
-        yield tty ? frame.data : runFrame(frame.type, frame.data)
+        yield tty ? frame.payload : FRAME_FORMAT.encode(frame.type, frame.payload)
     }
   }
-  const scheduleHeartbeat = (): Timer =>
-    systemClock.after(RUN_HEARTBEAT_MS, () => {
-      socket.write(runFrame(RunFrame.heartbeat))
-      heartbeat = scheduleHeartbeat()
-    })
-  let heartbeat = scheduleHeartbeat()
-  socket.on('error', () => socket.destroy())
-  input.on('error', () => socket.destroy())
+  input.on('error', () => frames.close())
   try {
     // Until the start the terminal is not raw, so that Ctrl-C ends a long pull.
     const first = await nextFrame()
-    if (first?.type !== RunFrame.started) return first ? (JSON.parse(first.data.toString()) as RunResult) : LOST
+    if (first?.type !== RunFrame.started) return first ? (JSON.parse(first.payload.toString()) as RunResult) : LOST
     const streams = Duplex.from({ readable: Readable.from(output(), { objectMode: false }), writable: input })
     const how = await streamTerminal({ socket: streams, tty, stdin, detachKeys: DETACH_KEYS }, async (columns, rows) =>
-      socket.write(runFrame(RunFrame.resize, `${columns} ${rows}`)),
+      frames.send(RunFrame.resize, `${columns} ${rows}`),
     )
     return how === 'ended' ? result : { ExitCode: RUN_FAILED, Error: 'read escape sequence: the command is stopped' }
   } finally {
-    heartbeat.cancel()
-    socket.destroy()
+    frames.close()
   }
 }
 
@@ -72,7 +53,7 @@ class WindowedInput extends Writable {
   #unacknowledged = 0
   #resume: (() => void) | null = null
 
-  constructor(private readonly socket: Duplex) {
+  constructor(private readonly frames: FrameStream) {
     super()
   }
 
@@ -85,7 +66,7 @@ class WindowedInput extends Writable {
 
   override _write(data: Buffer, _encoding: string, done: () => void): void {
     if (data.length > 0) {
-      this.socket.write(runFrame(RunFrame.stdin, data))
+      this.frames.send(RunFrame.stdin, data)
       this.#unacknowledged++
     }
     if (this.#unacknowledged < STDIN_WINDOW) done()
@@ -93,7 +74,7 @@ class WindowedInput extends Writable {
   }
 
   override _final(done: () => void): void {
-    this.socket.write(runFrame(RunFrame.stdin))
+    this.frames.send(RunFrame.stdin)
     done()
   }
 }

@@ -110,6 +110,7 @@ const SINCE_0_6_0 = [
   'group-dumps', // dumps in a group's backup
   'constant-hostnames', // one host name for all tasks of a single replica
   'stack-affinity', // services that stay on one node with their project
+  'frames', // the common framing on the tunnels for backups and logs
 ] as const
 
 /** The features by the release that added them, the oldest first. */

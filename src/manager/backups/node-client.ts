@@ -1,20 +1,13 @@
 import type { Duplex } from 'node:stream'
 import { BackupOperation, BackupOperationStatus, type BackupProgress, BackupResult } from '#proto'
-import { readMessages, writeMessage } from '../../common/grpc/messages.js'
-import { type Clock, type ErrorKind, isKind, ShoalError, type Timer, unavailable } from '../../common/index.js'
+import { FrameStream, FrameType } from '../../common/frame-stream.js'
+import { type Clock, type ErrorKind, isKind, ShoalError, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { withReadError } from '../../common/rules/backup-damage.js'
 import { hasFeature, hostnameOf, limitSize, truncateStrings } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { BACKUP_REPAIR, damageAt, recordFinding } from './damage.js'
-import {
-  NODE_LOST_MS,
-  NODE_SILENCE_MS,
-  RECONNECT_DELAY_MS,
-  RESPONSE_BYTES_MAX,
-  RESULT_BYTES_MAX,
-  RESULT_TEXT_LENGTH_MAX,
-} from './options.js'
+import { NODE_LOST_MS, RECONNECT_DELAY_MS, RESULT_BYTES_MAX, RESULT_TEXT_LENGTH_MAX } from './options.js'
 
 /** How the leader reaches nodes. */
 export interface NodeAccess {
@@ -52,7 +45,10 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
       const tunnel = await access.connect(call.nodeId)
       operation = withKnownDamage(access.store.view(), call.operation(isRepeated))
       isRepeated = true
-      status = await exchange(clock, tunnel, operation, call.signal, (progress) => {
+      const node = access.store.view().get('node', call.nodeId)
+      const isOlder = !node || !hasFeature(node, 'frames')
+      const frames = new FrameStream(tunnel, { clock, side: 'backupManager', isOlder, signal: call.signal })
+      status = await exchange(frames, operation, (progress) => {
         contactMs = clock.monotonic()
         call.onProgress?.(progress)
       })
@@ -137,30 +133,21 @@ function acceptedResult(reported: BackupResult): BackupResult {
   return { ...message, shrinkage: message.shrinkage?.previous ? message.shrinkage : null }
 }
 
-/** The node's last message; null if the tunnel ends before it. */
+/** Sends the operation, and returns the status in the node's end frame. @throws if the tunnel ends before that */
 async function exchange(
-  clock: Clock,
-  tunnel: Duplex,
+  frames: FrameStream,
   operation: BackupOperation,
-  signal: AbortSignal,
   onProgress: (progress: BackupProgress) => void,
-): Promise<BackupOperationStatus | null> {
-  const close = (): void => void tunnel.destroy()
-  signal.addEventListener('abort', close)
-  let silence: Timer = clock.after(NODE_SILENCE_MS, close)
+): Promise<BackupOperationStatus> {
   try {
-    signal.throwIfAborted()
-    writeMessage(tunnel, BackupOperation, operation)
-    for await (const status of readMessages(tunnel, BackupOperationStatus, RESPONSE_BYTES_MAX)) {
+    frames.send(FrameType.request, BackupOperation.encode(operation))
+    for (;;) {
+      const status = BackupOperationStatus.decode((await frames.read()).payload)
+      // Only the end frame has no progress. That also identifies it in the older format, which has no types.
       if (!status.progress) return status
-      silence.cancel()
-      silence = clock.after(NODE_SILENCE_MS, close)
       onProgress(status.progress)
     }
-    return null
   } finally {
-    signal.removeEventListener('abort', close)
-    silence.cancel()
-    close()
+    frames.close()
   }
 }

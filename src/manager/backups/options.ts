@@ -43,8 +43,6 @@ export const FAILURE_SHOWN_MS = 24 * 3_600_000
 export const SCHEDULE_POLL_MS = 60_000
 /** A leader whose clock is behind the last one's by less than this repeats no backup or verification, in ms. */
 export const CLOCK_SKEW_MS = 30_000
-/** After how much silence a tunnel to a node is opened again, in ms. Nodes report progress twice a second. */
-export const NODE_SILENCE_MS = 30_000
 /** How long a node may be out of reach before its operation fails, in ms: enough for a restart of its daemon. */
 export const NODE_LOST_MS = 60_000
 /** How long a restore command waits for a task to run in, in ms. The node may have to pull the image first. */
@@ -52,8 +50,6 @@ export const TASK_START_TIMEOUT_MS = 1_800_000
 /** How long the switch to restored data may take beyond the tasks' stop grace period, in ms. */
 export const SWITCH_TIMEOUT_MS = 600_000
 export const RECONNECT_DELAY_MS = 500
-/** The largest answer of a node, in bytes: a list of snapshots. */
-export const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 /** The deadline of calls to the leader that wait for restic, in ms. */
 export const RESTIC_CALL_MS = 600_000
 /** How many repositories are listed at the same time. restic needs about 100 MB to open one. */

@@ -1,9 +1,9 @@
-import type { Duplex } from 'node:stream'
 import { LogCall, LogReply, TunnelEndpoint } from '#proto'
-import { readMessages, writeMessage } from '../../common/grpc/messages.js'
-import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
+import { FrameStream, FrameType } from '../../common/frame-stream.js'
+import { ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
-import { CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_MS, REPLY_BYTES_MAX } from './options.js'
+import { hasFeature } from '../objects/index.js'
+import { CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, RECONNECT_MS } from './options.js'
 import { mayAnswer } from './policy.js'
 
 export type ClientModules = Pick<ApiModules, 'store' | 'clock' | 'logger' | 'openTunnel'>
@@ -15,7 +15,7 @@ export const nodeDown = (): ShoalError => unavailable('nodeDown', 'it is down or
 export class NodeClient {
   readonly #closed = new AbortController()
   readonly #pending = new Map<number, (result: LogReply | ShoalError) => void>()
-  #connection: Promise<Duplex> | null = null
+  #connection: Promise<FrameStream> | null = null
   #lastId = 0
 
   constructor(
@@ -34,13 +34,13 @@ export class NodeClient {
     const id = ++this.#lastId
     try {
       this.#connection ??= unlessAborted(this.#connect(), this.#closed.signal)
-      const connection = await this.#connection
+      const frames = await this.#connection
       this.#closed.signal.throwIfAborted()
       const result = await new Promise<LogReply | ShoalError>((resolve) => {
         this.#pending.set(id, resolve)
         // The time is set last, since connecting may have taken seconds.
         const deletions = call.deletions ? { ...call.deletions, nowMs: this.modules.clock.now() } : null
-        writeMessage(connection, LogCall, LogCall.create({ ...call, deletions, id }))
+        frames.send(FrameType.request, LogCall.encode(LogCall.create({ ...call, deletions, id })))
       })
       if (result instanceof ShoalError) throw result
       if (result.error !== '') throw unavailable(result.errorCode, result.error)
@@ -52,7 +52,7 @@ export class NodeClient {
   }
 
   /** Closes the connection unless the node answers in time. */
-  ping(timeoutMs?: number): void {
+  ping(timeoutMs: number): void {
     this.call({}, timeoutMs).catch(() => this.close())
   }
 
@@ -61,16 +61,18 @@ export class NodeClient {
     for (const resolve of this.#pending.values()) resolve(reason)
   }
 
-  async #connect(): Promise<Duplex> {
+  async #connect(): Promise<FrameStream> {
     const { store, clock, openTunnel } = this.modules
     const deadlineMs = clock.monotonic() + CONNECT_TIMEOUT_MS
     for (;;) {
-      if (this.isClosed || !mayAnswer(store.view().get('node', this.nodeId))) throw nodeDown()
+      const node = store.view().get('node', this.nodeId)
+      if (this.isClosed || !node || !mayAnswer(node)) throw nodeDown()
       try {
-        const connection = await openTunnel(this.nodeId, TunnelEndpoint.ENDPOINT_LOGS)
-        if (this.isClosed) connection.destroy()
-        else void this.#receive(connection, clock)
-        return connection
+        const tunnel = await openTunnel(this.nodeId, TunnelEndpoint.ENDPOINT_LOGS)
+        const isOlder = !hasFeature(node, 'frames')
+        const frames = new FrameStream(tunnel, { clock, side: 'logManager', isOlder, signal: this.#closed.signal })
+        void this.#receive(frames)
+        return frames
       } catch (caught) {
         if (clock.monotonic() >= deadlineMs || ShoalError.from(caught).code === 'oldNode') throw caught
       }
@@ -78,17 +80,15 @@ export class NodeClient {
     }
   }
 
-  async #receive(connection: Duplex, clock: Clock): Promise<void> {
-    this.#closed.signal.addEventListener('abort', () => connection.destroy())
-    const pings = clock.every(PING_INTERVAL_MS, () => this.ping())
+  async #receive(frames: FrameStream): Promise<void> {
     try {
-      for await (const reply of readMessages(connection, LogReply, REPLY_BYTES_MAX)) {
+      for await (const { payload } of frames.untilEnd()) {
+        const reply = LogReply.decode(payload)
         this.#pending.get(reply.id)?.(reply)
       }
     } catch {
       // Pending calls fail below, as they do at a regular end.
     }
-    pings.cancel()
     this.close()
   }
 }

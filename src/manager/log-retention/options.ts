@@ -1,9 +1,5 @@
 /** How long a node may take to answer a call, in ms. */
 export const CALL_TIMEOUT_MS = 15_000
-/** How often a connection is checked, in ms. */
-export const PING_INTERVAL_MS = 60_000
-/** The largest reply of a node, in bytes. */
-export const REPLY_BYTES_MAX = 32 * 2 ** 20
 /** How many nodes are connected to at once, and how many segments are copied at once. */
 export const CONNECTS_MAX = 32
 export const COPIES_MAX = 16

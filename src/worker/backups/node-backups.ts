@@ -14,7 +14,7 @@ import {
   type VerifyOperation,
 } from '#proto'
 import type { VolumeFileJson } from '../../common/api/cluster-volume.js'
-import { readMessages, writeMessage } from '../../common/grpc/messages.js'
+import { FrameStream, FrameType } from '../../common/frame-stream.js'
 import { conflict, Limiter, ShoalError, unavailable, unimplemented, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ImageRestore } from '../../common/rules/backup-images.js'
@@ -27,7 +27,7 @@ import { checkedBackup } from './checked-backup.js'
 import { applyRetention, retentionOf } from './commit-backup.js'
 import { type ImageArchiveModules, ImageArchives } from './image-archives.js'
 import { findDirectory, isLocalDirectory } from './local-directory.js'
-import { OUTPUT_BYTES_MAX, PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
+import { PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
 import { type ArchiveSource, type BackupPath, listFiles, readArchive } from './read-archive.js'
 import { repairRepository } from './repair-repository.js'
 import { Repository } from './repository.js'
@@ -126,9 +126,10 @@ export class NodeBackups {
 
   /** Serves a tunnel from a manager. */
   accept(connection: Duplex): void {
-    this.#serve(connection).catch((e: unknown) => {
+    const frames = new FrameStream(connection, { clock: this.modules.clock, side: 'backupNode' })
+    this.#serve(frames).catch((e: unknown) => {
       this.modules.logger.debug('backup tunnel failed', { error: ShoalError.from(e).message })
-      connection.destroy()
+      frames.close()
     })
   }
 
@@ -189,29 +190,23 @@ export class NodeBackups {
     return restoreImages({ repository, archives: this.#archives, signal: both }, images, report)
   }
 
-  async #serve(connection: Duplex): Promise<void> {
-    const input = connection.iterator({ destroyOnReturn: false })
-    let request: BackupOperation | undefined
-    for await (request of readMessages(input, BackupOperation, OUTPUT_BYTES_MAX)) break
-    connection.resume()
-    if (!request || this.#stopping.signal.aborted) return void connection.destroy()
-    const send = (status: BackupOperationStatus): void => writeMessage(connection, BackupOperationStatus, status)
+  async #serve(frames: FrameStream): Promise<void> {
+    const request = BackupOperation.decode((await frames.read()).payload)
+    if (this.#stopping.signal.aborted) return frames.close()
+    const encode = (status: Partial<BackupOperationStatus>): Uint8Array =>
+      BackupOperationStatus.encode(BackupOperationStatus.create(status))
 
     if (request.cancel) {
       this.#operations.get(request.id)?.abort.abort(conflict('cancelled', 'the run was cancelled'))
-      send(BackupOperationStatus.create({ result: BackupResult.create() }))
-      return void connection.end()
+      return frames.finish(encode({ result: BackupResult.create() }))
     }
     const operation = this.#operations.get(request.id) ?? this.#begin(request)
-    const report = (): void => send(BackupOperationStatus.create({ progress: operation.progress }))
+    const report = (): void => frames.send(FrameType.data, encode({ progress: operation.progress }))
     const timer = this.modules.clock.every(PROGRESS_INTERVAL_MS, report)
-    connection.once('close', () => timer.cancel())
-    const status = await operation.done
-    timer.cancel()
+    const status = await unlessAborted(operation.done, frames.signal).finally(() => timer.cancel())
     // Without an answer, the leader sends the operation to the next daemon.
-    if (status.failure && this.#stopping.signal.aborted) return void connection.destroy()
-    send(status)
-    connection.end()
+    if (status.failure && this.#stopping.signal.aborted) return frames.close()
+    await frames.finish(encode(status))
   }
 
   #begin(request: BackupOperation): Operation {

@@ -1,9 +1,9 @@
 import type { Duplex } from 'node:stream'
 import { LogCall, type LogDeletions, type LogListRequest, type LogPolicy, LogReply, type LogSegment } from '#proto'
-import { readMessages, writeMessage } from '../../common/grpc/messages.js'
+import { FrameStream, FrameType } from '../../common/frame-stream.js'
 import { invalid, Mutex, ShoalError, unavailable } from '../../common/index.js'
 import { NodeSearch, type SearchModules } from './node-search.js'
-import { CALL_BYTES_MAX, CONNECTION_IDLE_MS, SCANS_MAX, WATCH_SEGMENTS_MAX } from './options.js'
+import { SCANS_MAX, WATCH_SEGMENTS_MAX } from './options.js'
 
 /** How long changes of segments are collected for one reply, in ms. */
 const WATCH_DELAY_MS = 50
@@ -40,20 +40,12 @@ export class LogSession {
       this.#changed?.add(id)
       this.#onChange?.()
     })
-    let isIdle = false
-    const timer = clock.every(CONNECTION_IDLE_MS, () => {
-      if (isIdle) this.close()
-      isIdle = true
-    })
+    const frames = new FrameStream(this.connection, { clock, side: 'logNode' })
     try {
-      for await (const call of readMessages(this.connection, LogCall, CALL_BYTES_MAX)) {
-        isIdle = false
-        void this.#answer(call)
-      }
+      for await (const { payload } of frames.untilEnd()) void this.#answer(frames, LogCall.decode(payload))
     } catch {
       // The manager has closed the connection, or will open a new one.
     }
-    timer.cancel()
     unsubscribe()
     this.close()
     await this.#listing.run(async () => this.#search?.close())
@@ -63,12 +55,12 @@ export class LogSession {
     this.connection.destroy()
   }
 
-  async #answer(call: LogCall): Promise<void> {
+  async #answer(frames: FrameStream, call: LogCall): Promise<void> {
     const reply = await this.#handle(call).catch((caught: unknown) => {
       const { code, message } = ShoalError.from(caught)
       return { errorCode: code, error: message }
     })
-    writeMessage(this.connection, LogReply, LogReply.create({ ...reply, id: call.id }))
+    frames.send(FrameType.data, LogReply.encode(LogReply.create({ ...reply, id: call.id })))
   }
 
   async #handle(call: LogCall): Promise<Partial<LogReply>> {

@@ -25,11 +25,7 @@ export const DELETED_FILES_MAX = 4
 /** The most bytes of a segment, and the most changed segments, in one reply. */
 export const READ_BYTES_MAX = 512 * 1024
 export const WATCH_SEGMENTS_MAX = 2_000
-/** The largest request of a manager, in bytes. */
-export const CALL_BYTES_MAX = 16 * 2 ** 20
 /** How many scans run at once on a node. More are refused. */
 export const SCANS_MAX = 16
 /** After how long a scan without a match sends an empty reply, in ms. */
 export const SCAN_PROGRESS_MS = 2_000
-/** A connection without a call for this long is closed, in ms. Managers ping more often. */
-export const CONNECTION_IDLE_MS = 180_000

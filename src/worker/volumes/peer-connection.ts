@@ -1,38 +1,69 @@
 // What the connections of moves and of standbys have in common.
 import { type IncomingMessage, request } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { FrameStream, type FrameStreamOptions } from '../../common/frame-stream.js'
 import { joinHostPort } from '../../common/host-port.js'
-import { type ShoalError, unavailable } from '../../common/index.js'
+import { ShoalError, unavailable, unlessAborted, withAnySignal } from '../../common/index.js'
+import { dialPeer, type SwarmContext } from '../images/index.js'
 
 export const MOVE_PROTOCOL = 'shoal-volume/1'
 export const SNAPSHOT_PROTOCOL = 'shoal-snapshot/1'
+/** With this header, the request offers the present framing, and the response accepts it. */
+const FRAMES_HEADER = 'shoal-frames'
+const CONNECT_TIMEOUT_MS = 15_000
 
-export const connectionLost = (peer: string): ShoalError =>
-  unavailable('connectionLost', `lost the connection to ${peer}`)
+export interface PeerRequest extends FrameStreamOptions {
+  readonly swarm: SwarmContext
+  readonly signal: AbortSignal
+  readonly nodeId: string
+  readonly address: string
+  readonly path: string
+  readonly protocol: string
+}
 
 /** "" if the node can be reached only through the managers. */
 export const peerAddress = (host: string, port: number | null): string =>
   host !== '' && port ? joinHostPort({ host, port }) : ''
 
-export const upgradeResponse = (protocol: string): string =>
-  `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${protocol}\r\n\r\n`
+/** Answers another node's request for an upgrade. */
+export function acceptPeer({ headers }: IncomingMessage, connection: Duplex, options: FrameStreamOptions): FrameStream {
+  const isOlder = headers[FRAMES_HEADER] !== '1'
+  const accepted = `Upgrade: ${headers.upgrade}\r\n${isOlder ? '' : `${FRAMES_HEADER}: 1\r\n`}`
+  connection.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n${accepted}\r\n`)
+  return new FrameStream(connection, { ...options, isOlder })
+}
 
-export function upgrade(connection: Duplex, { path, protocol }: { path: string; protocol: string }): Promise<void> {
+/** Connects to another node, and upgrades the connection. `unreachable`: as for `dialPeer`. @throws unavailable `connectionLost` */
+export async function connectToPeer(
+  remote: PeerRequest,
+  unreachable = new Map<string, number>(),
+): Promise<FrameStream> {
+  const timeout = new AbortController()
+  const timer = remote.clock.after(CONNECT_TIMEOUT_MS, () => timeout.abort(new Error('timed out')))
+  const dialing = dialPeer(remote, { ...remote, unreachable })
+  const upgrading = dialing.then((connection) => upgrade(connection, remote))
+  try {
+    return await withAnySignal([remote.signal, timeout.signal], (any) => unlessAborted(upgrading, any))
+  } catch (caught) {
+    dialing.then((connection) => connection.destroy()).catch(() => {})
+    throw unavailable('connectionLost', `cannot connect to ${remote.peer}: ${ShoalError.from(caught).message}`)
+  } finally {
+    timer.cancel()
+  }
+}
+
+function upgrade(connection: Duplex, remote: PeerRequest): Promise<FrameStream> {
+  const headers = { host: 'node', connection: 'Upgrade', upgrade: remote.protocol, [FRAMES_HEADER]: '1' }
+  connection.on('error', () => connection.destroy())
   return new Promise((resolve, reject) => {
-    request({
-      createConnection: () => connection,
-      path,
-      headers: { host: 'node', connection: 'Upgrade', upgrade: protocol },
-    })
-      .on('upgrade', (_: IncomingMessage, __: Duplex, head: Buffer) => {
+    request({ createConnection: () => connection, path: remote.path, headers })
+      .on('upgrade', (response: IncomingMessage, _: Duplex, head: Buffer) => {
         connection.pause()
         if (head.length > 0) connection.unshift(head)
-        resolve()
+        resolve(new FrameStream(connection, { ...remote, isOlder: response.headers[FRAMES_HEADER] !== '1' }))
       })
-      .on('response', ({ statusCode }) =>
-        reject(unavailable('peerRefused', `the source refused the transfer with status ${statusCode}`)),
-      )
-      .on('error', () => reject(connectionLost('the source')))
+      .on('response', ({ statusCode }) => reject(new Error(`it has refused the transfer with status ${statusCode}`)))
+      .on('error', reject)
       .end()
   })
 }

@@ -1,8 +1,10 @@
 import { lstat, readdir, realpath } from 'node:fs/promises'
+import type { IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
+import { connectionLost, type FrameStream, FrameType } from '../../common/frame-stream.js'
 import { type Clock, conflict, isKind, requireSizeForData, ShoalError, unavailable } from '../../common/index.js'
 import { moveKind, needsNewCopy } from '../../common/rules/move-kind.js'
 import {
@@ -12,24 +14,9 @@ import {
   type VolumeCopies,
   type VolumeRecord,
 } from '../../runtime/index.js'
-import { dialPeer, type ImageDistribution, type SwarmContext } from '../images/index.js'
-import {
-  FREE_BYTES_MIN,
-  LIVE_PASSES_MAX,
-  PASS_INTERVAL_MS,
-  PING_INTERVAL_MS,
-  PING_TIMEOUT_MS,
-  SENDER_EXIT_MS,
-  SHORT_PASS_MS,
-} from './options.js'
-import {
-  connectionLost,
-  MOVE_PROTOCOL,
-  peerAddress,
-  SNAPSHOT_PROTOCOL,
-  upgrade,
-  upgradeResponse,
-} from './peer-connection.js'
+import type { ImageDistribution, SwarmContext } from '../images/index.js'
+import { FREE_BYTES_MIN, LIVE_PASSES_MAX, PASS_INTERVAL_MS, SENDER_EXIT_MS, SHORT_PASS_MS } from './options.js'
+import { acceptPeer, connectToPeer, MOVE_PROTOCOL, peerAddress, SNAPSHOT_PROTOCOL } from './peer-connection.js'
 import type { ReceiveJob, SendJob, VolumeTransport } from './transport.js'
 import { wantedSizeBytes } from './volume-state.js'
 
@@ -42,7 +29,7 @@ export interface PeerVolumeTransportModules {
   readonly swarm: () => SwarmContext | null
 }
 
-/** The first line that the source sends. */
+/** The source's first frame, as a line of JSON. */
 type Header = Pick<VolumeRecord, 'labels' | 'createdMs'> & {
   readonly bytes: number
   /** Absent from older sources, which do not read the inventory of a partial copy. */
@@ -50,31 +37,32 @@ type Header = Pick<VolumeRecord, 'labels' | 'createdMs'> & {
 }
 
 /** The target's requests, a byte each. Other bytes are its inventory (native/layer/volume-inventory.c). */
-const [PASS, FINAL_PASS, PING] = ['p', 'f', '.']
+const [PASS, FINAL_PASS] = ['p', 'f']
 const [INVENTORY_LINE, INVENTORY_END] = ['#', '#E']
 const INVENTORY_CHUNK_BYTES = 64 * 1024
 const HEADER_BYTES_MAX = 1024 * 1024
 
 /**
  * Connects `shoal-layer send` on the source with `shoal-layer receive` on the target, over mutual TLS. The target asks
- * for `GET /volumes/COPY-ID` with an upgrade, and then for one pass after the other.
+ * for `GET /volumes/COPY-ID` with an upgrade, and then for one pass after the other. The source's end frame says
+ * that its sender has succeeded, and the target's that it has verified the copy.
  */
 export class PeerVolumeTransport implements VolumeTransport {
   /** The sends that wait for their target, by path and node id. */
-  readonly #waiting = new Map<string, (connection: Duplex) => void>()
+  readonly #waiting = new Map<string, (message: IncomingMessage, connection: Duplex) => void>()
 
   constructor(private readonly modules: PeerVolumeTransportModules) {
     modules.server.onUpgrade((message, connection, callerId) => {
       if (message.headers.upgrade === SNAPSHOT_PROTOCOL) return
       const accept =
         message.headers.upgrade === MOVE_PROTOCOL ? this.#waiting.get(`${message.url} ${callerId}`) : undefined
-      if (accept) accept(connection)
+      if (accept) accept(message, connection)
       else connection.end('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n')
     })
   }
 
   async send(job: SendJob, signal: AbortSignal): Promise<void> {
-    const { tool, server } = this.modules
+    const { clock, tool, server } = this.modules
     const { name, group, labels, createdMs, mountpoint } = job.record
     // Another node may have sent a link in place of a member.
     if (group && !(await lstat(mountpoint).catch(() => null))?.isDirectory())
@@ -84,14 +72,18 @@ export class PeerVolumeTransport implements VolumeTransport {
       requireSizeForData(name, { sizeBytes: wantedSizeBytes(job.volume), dataBytes: header.bytes })
     const root = await realpath(mountpoint)
     const port = await server.listen(this.#swarm())
-    const connection = await this.#accept(job, port, signal)
-    connection.write(`${upgradeResponse(MOVE_PROTOCOL)}${JSON.stringify(header)}\n`)
+    // After a failure here it stays open until the attempt ends, so that the target's error does not hide the cause.
+    const frames = await this.#accept(job, port, signal)
+    frames.send(FrameType.header, `${JSON.stringify(header)}\n`)
     const sender = tool.start('send', ['--root', root, '--', ...job.excludedMembers])
-    // The target closes the connection when it has verified the copy, or when the move has failed.
-    sender.stdout.pipe(connection, { end: false })
-    signal.addEventListener('abort', () => connection.destroy(), { once: true })
+    const sent = sendOutput(frames, sender)
+    const verified = serveRequests(frames, sender, job)
+    // An older target sends no end frame, but closes the connection, possibly before the sender's exit is seen here.
+    const awaitExit = (): unknown => sender.stdin.writable || clock.sleep(SENDER_EXIT_MS, signal).catch(() => {})
     try {
-      await Promise.race([sender.done.catch(toolFailure), this.#serveRequests(connection, sender, job, signal)])
+      if (frames.options.isOlder) return await Promise.race([sent, verified.finally(awaitExit)])
+      await Promise.all([sent, verified])
+      frames.close()
     } finally {
       await sender.kill()
     }
@@ -108,67 +100,26 @@ export class PeerVolumeTransport implements VolumeTransport {
     return bytes
   }
 
-  #accept({ volume, onListening }: SendJob, port: number, signal: AbortSignal): Promise<Duplex> {
+  #accept({ volume, onListening }: SendJob, port: number, signal: AbortSignal): Promise<FrameStream> {
     const key = `${pathOf(volume)} ${volume.move!.target}`
-    return new Promise<Duplex>((resolve, reject) => {
+    const options = { clock: this.modules.clock, side: 'source', peer: 'the target', signal } as const
+    return new Promise<FrameStream>((resolve, reject) => {
       signal.throwIfAborted()
       signal.addEventListener('abort', () => reject(signal.reason), { once: true })
-      this.#waiting.set(key, resolve)
+      this.#waiting.set(key, (message, connection) => resolve(acceptPeer(message, connection, options)))
       onListening(port)
     }).finally(() => this.#waiting.delete(key))
   }
 
-  /** Passes requests on to the sender, and rejects when the connection breaks. */
-  #serveRequests(connection: Duplex, sender: LayerProcess, job: SendJob, signal: AbortSignal): Promise<never> {
-    const { clock } = this.modules
-    return new Promise((_, reject) => {
-      // Intervals are counted, so that a pause of this process is not taken for the target's.
-      let silentIntervals = 0
-      const timer = clock.every(PING_INTERVAL_MS, () => {
-        if (++silentIntervals * PING_INTERVAL_MS > PING_TIMEOUT_MS) connection.destroy()
-      })
-      connection.on('data', (requests: Buffer) => {
-        silentIntervals = 0
-        const input = requests.toString('latin1').replaceAll(PING, '').replaceAll(FINAL_PASS, '')
-        if (input !== '') sender.stdin.write(input, 'latin1')
-        if (requests.includes(FINAL_PASS)) job.seal().then(() => sender.stdin.end(FINAL_PASS), reject)
-      })
-      connection.once('end', () => connection.destroy())
-      connection.once('close', () => {
-        timer.cancel()
-        const fail = (): void => reject(connectionLost('the target'))
-        // A target that has verified the copy may close before the sender's exit is seen here.
-        if (sender.stdin.writable || silentIntervals * PING_INTERVAL_MS > PING_TIMEOUT_MS) fail()
-        else clock.sleep(SENDER_EXIT_MS, signal).then(fail, fail)
-      })
-      if (signal.aborted || connection.destroyed) {
-        connection.destroy()
-        reject(connectionLost('the target'))
-      }
-    })
-  }
-
   async receive(job: ReceiveJob, signal: AbortSignal): Promise<Pick<VolumeRecord, 'labels' | 'createdMs'>> {
     const { clock, copies, tool } = this.modules
-    const { home, homeHostname, move } = job.volume
+    const { home: nodeId, homeHostname: peer, move } = job.volume
     const address = peerAddress(move!.sourceAddress, move!.sourcePort)
-    const connection = await dialPeer(
-      { nodeId: home, address },
-      { swarm: this.#swarm(), clock, unreachable: new Map() },
-    )
-    const close = (): void => void connection.destroy()
-    connection.on('error', close)
-    signal.addEventListener('abort', close, { once: true })
-    const timeout = clock.after(PING_TIMEOUT_MS, close)
-    let cancelPings = (): void => {}
+    const source = { nodeId, address, peer, path: pathOf(job.volume), protocol: MOVE_PROTOCOL }
+    const frames = await connectToPeer({ ...source, swarm: this.#swarm(), clock, side: 'target', signal })
     let receiver: LayerProcess | null = null
     try {
-      signal.throwIfAborted()
-      await upgrade(connection, { path: pathOf(job.volume), protocol: MOVE_PROTOCOL })
-      const { bytes, labels, createdMs, canResume = false } = await readHeader(connection)
-      timeout.cancel()
-      const pings = clock.every(PING_INTERVAL_MS, () => connection.write(PING))
-      cancelPings = () => pings.cancel()
+      const { bytes, labels, createdMs, canResume = false } = await readHeader(frames)
       const path = await job.directory(canResume)
       const presentBytes = await copies.allocatedBytes({ mountpoint: path })
       const free = presentBytes + (await copies.freeBytes())
@@ -182,27 +133,25 @@ export class PeerVolumeTransport implements VolumeTransport {
           remedy: 'free some, or choose another node',
         })
       receiver = tool.start('receive', ['--root', path, ...(canResume ? ['--resume'] : [])])
-      const { stdin } = receiver
-      connection.pipe(stdin).on('error', () => {})
-      connection.once('close', () => stdin.end())
-      if (connection.destroyed) stdin.end()
-      await this.#requestPasses(connection, receiver, { ...job, totalBytes: bytes, presentBytes, canResume })
+      const received = receiveInput(frames, receiver)
+      // The receiver's error comes first.
+      received.catch(() => {})
+      await this.#requestPasses(frames, receiver, { ...job, totalBytes: bytes, presentBytes, canResume })
       await receiver.done.catch((caught: unknown) => {
-        if (ShoalError.from(caught).fields.errno === 'EPIPE') throw connectionLost(homeHostname)
+        if (ShoalError.from(caught).fields.errno === 'EPIPE') throw connectionLost(peer)
         toolFailure(caught)
       })
+      if (!frames.options.isOlder) await received.then(() => frames.finish())
       return { labels, createdMs }
     } finally {
-      timeout.cancel()
-      cancelPings()
-      close()
+      frames.close()
       await receiver?.kill()
     }
   }
 
   /** Asks for passes until the final one. Resolves when the receiver has exited. */
   async #requestPasses(
-    connection: Duplex,
+    frames: FrameStream,
     receiver: LayerProcess,
     job: ReceiveJob & { readonly totalBytes: number; readonly presentBytes: number; readonly canResume: boolean },
   ): Promise<void> {
@@ -217,7 +166,7 @@ export class PeerVolumeTransport implements VolumeTransport {
       cancelPause()
       isIdle = false
       begunMs = clock.monotonic()
-      connection.write(isSwitching ? FINAL_PASS : PASS)
+      frames.send(FrameType.data, isSwitching ? FINAL_PASS : PASS)
     }
     void job.switching.then(() => {
       isSwitching = true
@@ -228,7 +177,7 @@ export class PeerVolumeTransport implements VolumeTransport {
       if (line.startsWith(INVENTORY_LINE)) {
         inventory += `${line}\n`
         if (inventory.length < INVENTORY_CHUNK_BYTES && line !== INVENTORY_END) continue
-        await new Promise((written) => connection.write(inventory, written))
+        await frames.write(FrameType.data, inventory)
         inventory = ''
         if (line === INVENTORY_END) requestPass()
         continue
@@ -258,6 +207,45 @@ export class PeerVolumeTransport implements VolumeTransport {
 
 const pathOf = ({ move }: Volume): string => `/volumes/${move!.copyId}`
 
+/** Sends the sender's output, and the end frame once the sender has succeeded. */
+async function sendOutput(frames: FrameStream, sender: LayerProcess): Promise<void> {
+  for await (const chunk of sender.stdout) await frames.write(FrameType.data, chunk)
+  await sender.done.catch(toolFailure)
+  frames.send(FrameType.end)
+}
+
+/** Passes the target's requests on to the sender, until the target's end frame. */
+function serveRequests(frames: FrameStream, { stdin }: LayerProcess, job: SendJob): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const serve = async (): Promise<void> => {
+      for await (const { payload } of frames.untilEnd()) {
+        const input = payload.toString('latin1').replaceAll(FINAL_PASS, '')
+        if (input !== '') stdin.write(input, 'latin1')
+        // Reading goes on while the tasks stop, so that a lost target is noticed.
+        if (payload.includes(FINAL_PASS)) job.seal().then(() => stdin.end(FINAL_PASS), reject)
+      }
+    }
+    serve().then(resolve, reject)
+  })
+}
+
+/** Reads the header, which an older source sends as plain bytes. Nothing follows it until a pass is requested. */
+async function readHeader(frames: FrameStream): Promise<Header> {
+  let line = Buffer.alloc(0)
+  while (!line.includes('\n') && line.length < HEADER_BYTES_MAX)
+    line = Buffer.concat([line, (await frames.read()).payload])
+  return JSON.parse(String(line)) as Header
+}
+
+/** Passes the source's data on to the receiver, until the source's end frame. */
+async function receiveInput(frames: FrameStream, { stdin }: LayerProcess): Promise<void> {
+  try {
+    for await (const { payload } of frames.untilEnd()) await new Promise((written) => stdin.write(payload, written))
+  } finally {
+    stdin.end()
+  }
+}
+
 /** A full disk or an unreadable file would end another attempt too. */
 function toolFailure(caught: unknown): never {
   const { message, fields } = ShoalError.from(caught)
@@ -266,22 +254,4 @@ function toolFailure(caught: unknown): never {
   throw fields.errno === undefined
     ? unavailable('transferFailed', message)
     : conflict('transferFailed', message + remedy)
-}
-
-/** The source sends nothing after the header until it is asked for a pass. */
-function readHeader(connection: Duplex): Promise<Header> {
-  return new Promise<string>((resolve, reject) => {
-    let received = Buffer.alloc(0)
-    const onData = (chunk: Buffer): void => {
-      received = Buffer.concat([received, chunk])
-      if (received.length > HEADER_BYTES_MAX) connection.destroy()
-      if (!chunk.includes('\n')) return
-      connection.off('data', onData).pause()
-      resolve(received.toString())
-    }
-    connection
-      .on('data', onData)
-      .once('close', () => reject(connectionLost('the source')))
-      .resume()
-  }).then((line) => JSON.parse(line) as Header)
 }

@@ -1,35 +1,37 @@
-import { Duplex, PassThrough } from 'node:stream'
+import type { IncomingMessage } from 'node:http'
+import { Duplex, PassThrough, Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import test from 'ava'
-import { systemClock } from '../../../src/common/index.js'
-import { PING_INTERVAL_MS, PING_TIMEOUT_MS } from '../../../src/worker/volumes/options.js'
-import { connectionLost } from '../../../src/worker/volumes/peer-connection.js'
-import { FrameConnection } from '../../../src/worker/volumes/standby/frames.js'
-import { receiveSnapshot, sendSnapshot } from '../../../src/worker/volumes/standby/peer-transport.js'
+import { FrameStream } from '../../../src/common/frame-stream.js'
+import { conflict } from '../../../src/common/index.js'
+import {
+  PeerSnapshotTransport,
+  type PeerSnapshotTransportModules,
+  receiveSnapshot,
+  sendSnapshot,
+} from '../../../src/worker/volumes/standby/peer-transport.js'
+import { FakeClock } from '../../manager/support/fake-clock.js'
+import { frame, ScriptedPeer, withLength } from '../../support/scripted-peer.js'
 
+const timeoutMs = 15_000
 const HEADER = { id: 'a', isIncremental: false, sealedBy: '', sizeBytes: 1, labels: null, createdMs: 0 }
 
-function connect(readable: PassThrough, writable: PassThrough) {
-  let tick = (): void => {}
-  const every = (_: number, fn: () => void) => {
-    tick = fn
-    return { cancel() {} }
-  }
+function connect(readable: PassThrough, writable: PassThrough, side: 'home' | 'standby') {
+  const clock = new FakeClock()
   const connection = Duplex.from({ readable, writable }).on('error', () => {})
-  const frames = new FrameConnection(connection, { ...systemClock, every }, connectionLost('the peer'))
-  return { frames, tick }
+  return { clock, frames: new FrameStream(connection, { clock, side, isOlder: false }) }
 }
 type Side = ReturnType<typeof connect>
 
 /** `between` runs between the two chunks of the stream. */
 async function transfer(between: (home: Side, standby: Side) => unknown, afterStream = (): void => {}) {
   const [up, down] = [new PassThrough(), new PassThrough()]
-  const [home, standby] = [connect(up, down), connect(down, up)]
+  const [home, standby] = [connect(up, down, 'home'), connect(down, up, 'standby')]
   const result = { stored: '', error: '', isAcknowledged: false }
   async function* stream(): AsyncIterable<Uint8Array> {
     yield Buffer.from('one ')
     await new Promise(setImmediate)
-    between(home, standby)
+    await between(home, standby)
     yield Buffer.from('two')
   }
   const sending = sendSnapshot(home.frames, async (send) => {
@@ -40,7 +42,7 @@ async function transfer(between: (home: Side, standby: Side) => unknown, afterSt
     result.stored = String(await buffer(data))
     afterStream()
   }
-  await receiveSnapshot(standby.frames, store, new AbortController().signal).catch((e: Error) => {
+  await receiveSnapshot(standby.frames, store).catch((e: Error) => {
     result.error = e.message
   })
   await sending
@@ -51,7 +53,11 @@ const fail = (): never => {
 }
 
 test('a snapshot is acknowledged only when the standby has stored it', async (t) => {
-  t.deepEqual(await transfer((home) => home.tick()), { stored: 'one two', error: '', isAcknowledged: true })
+  t.deepEqual(await transfer((home) => home.clock.advance(timeoutMs / 2)), {
+    stored: 'one two',
+    error: '',
+    isAcknowledged: true,
+  })
   t.like(await transfer(() => {}, fail), { error: 'disk failed', isAcknowledged: false })
 })
 
@@ -59,8 +65,64 @@ test('a stream whose sender fails, disconnects or falls silent does not end norm
   const lost = { stored: '', error: 'lost the connection to the peer', isAcknowledged: false }
   t.deepEqual(await transfer(fail), { ...lost, error: 'disk failed' })
   t.deepEqual(await transfer((home) => home.frames.close()), lost)
-  const wait = (_: Side, standby: Side): void => {
-    for (let ms = 0; ms <= PING_TIMEOUT_MS; ms += PING_INTERVAL_MS) standby.tick()
+  t.deepEqual(await transfer((_, standby) => standby.clock.advance(timeoutMs)), lost)
+})
+
+const older = (code: number, payload = ''): Buffer => withLength([code], payload)
+const ERROR = '{"message":"too full","isTransient":false}'
+
+/** Has a home serve one request. Its stream fails unless it is given. */
+async function serve(headers: Record<string, string>, chunks?: Buffer[]) {
+  const [clock, standby] = [new FakeClock(), new ScriptedPeer()]
+  const message = { url: '/snapshots/copy//', headers: { upgrade: 'shoal-snapshot/1', ...headers } } as IncomingMessage
+  const server: PeerSnapshotTransportModules['server'] = {
+    listen: async () => 1,
+    onUpgrade: (listener) => listener(message, standby.connection, 'w2'),
   }
-  t.deepEqual(await transfer(wait), lost)
+  const state = { isAcknowledged: false }
+  new PeerSnapshotTransport({ clock, server, swarm: () => null }).serve(async ({ send }) => {
+    if (!chunks) throw conflict('volumeFull', 'too full')
+    await send(HEADER, Readable.from(chunks))
+    state.isAcknowledged = true
+  })
+  await clock.settle()
+  return { clock, standby, state, response: String(standby.writes.shift()) }
+}
+
+test('a home answers an older standby in its format, and a present one in the present format', async (t) => {
+  const header = JSON.stringify(HEADER)
+  for (const [headers, sent, reply, error] of [
+    [{}, [older(1, header), older(2, 'one'), older(3)], [older(0), older(5)], older(4, ERROR)],
+    [{ 'shoal-frames': '1' }, [frame(4, header), frame(1, 'one'), frame(8)], [frame(7), frame(8)], frame(3, ERROR)],
+  ] as const) {
+    const { clock, standby, state, response } = await serve(headers, [Buffer.from('one')])
+    t.is(response.includes('shoal-frames: 1'), 'shoal-frames' in headers)
+    t.deepEqual([standby.take(), state.isAcknowledged], [Buffer.concat(sent), false])
+    standby.send(...reply)
+    await clock.settle()
+    t.true(state.isAcknowledged)
+    t.deepEqual((await serve(headers)).standby.take(), error)
+  }
+})
+
+test('a standby acknowledges the snapshot of an older home only if that has ended it', async (t) => {
+  const receive = async (...last: Buffer[]): Promise<[string, Buffer]> => {
+    const [clock, home] = [new FakeClock(), new ScriptedPeer()]
+    const frames = new FrameStream(home.connection, { clock, side: 'standby', peer: 'the home', isOlder: true })
+    let result = ''
+    const receiving = receiveSnapshot(frames, async (_, data) => {
+      result = String(await buffer(data))
+    }).catch((e: Error) => {
+      result = e.message
+    })
+    await clock.advance(2500)
+    home.send(older(1, JSON.stringify(HEADER)), older(0), older(2, 'one'), ...last)
+    await clock.settle()
+    home.close()
+    await receiving
+    return [result, home.take()]
+  }
+  t.deepEqual(await receive(older(3)), ['one', Buffer.concat([older(0), older(5)])])
+  t.deepEqual(await receive(older(4, ERROR)), ['too full', older(0)])
+  t.deepEqual(await receive(), ['lost the connection to the home', older(0)])
 })

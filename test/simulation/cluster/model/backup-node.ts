@@ -7,7 +7,7 @@ import {
   BackupSnapshot,
   type RepositoryFinding,
 } from '#proto'
-import { readMessages, writeMessage } from '../../../../src/common/grpc/messages.js'
+import { FrameStream, FrameType } from '../../../../src/common/frame-stream.js'
 import {
   conflict,
   intBetween,
@@ -93,28 +93,25 @@ export class BackupNode {
 
   /** An operation outlasts its tunnel. */
   async #serve(connection: Duplex): Promise<void> {
-    let request: BackupOperation | undefined
-    for await (request of readMessages(connection.iterator({ destroyOnReturn: false }), BackupOperation, 1e8)) break
-    connection.resume()
-    const send = (status: Partial<BackupOperationStatus>): void =>
-      writeMessage(connection, BackupOperationStatus, BackupOperationStatus.create(status))
-    if (request!.findDirectory) {
-      send({ result: BackupResult.create(this.#shared.directories[this.daemon.host.name]) })
-      return void connection.end()
-    }
-    const known = this.#operations.get(request!.id)
-    if (!known || request!.cancel) this.#shared.received.push({ nodeId: this.daemon.host.nodeId, operation: request! })
-    if (request!.cancel) {
+    const { host, process } = this.daemon
+    const frames = new FrameStream(connection, { clock: process, side: 'backupNode' })
+    const request = BackupOperation.decode((await frames.read()).payload)
+    const encode = (status: Partial<BackupOperationStatus>): Uint8Array =>
+      BackupOperationStatus.encode(BackupOperationStatus.create(status))
+    if (request.findDirectory)
+      return frames.finish(encode({ result: BackupResult.create(this.#shared.directories[host.name]) }))
+    const known = this.#operations.get(request.id)
+    if (!known || request.cancel) this.#shared.received.push({ nodeId: host.nodeId, operation: request })
+    if (request.cancel) {
       known?.abort.abort(conflict('cancelled', 'the run was cancelled'))
-      send({ result: BackupResult.create() })
-    } else {
-      const timer = this.daemon.process.every(PROGRESS_MS, () =>
-        send({ progress: BackupProgress.create({ step: 'Copying' }) }),
-      )
-      send(await (known?.done ?? this.#begin(request!)))
-      timer.cancel()
+      return frames.finish(encode({ result: BackupResult.create() }))
     }
-    connection.end()
+    const timer = process.every(PROGRESS_MS, () =>
+      frames.send(FrameType.data, encode({ progress: BackupProgress.create({ step: 'Copying' }) })),
+    )
+    const status = await (known?.done ?? this.#begin(request))
+    timer.cancel()
+    await frames.finish(encode(status))
   }
 
   #begin(request: BackupOperation): Promise<Partial<BackupOperationStatus>> {

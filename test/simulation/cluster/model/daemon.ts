@@ -160,7 +160,7 @@ export class Daemon {
         endpoints: {
           accept: (endpoint, connection) => {
             if (endpoint === TunnelEndpoint.ENDPOINT_BACKUPS) backups.accept(connection)
-            else if (endpoint === TunnelEndpoint.ENDPOINT_LOGS) void host.logs.serve(connection)
+            else if (endpoint === TunnelEndpoint.ENDPOINT_LOGS) void host.logs.serve(connection, clock)
             else if (endpoint === TunnelEndpoint.ENDPOINT_IMAGES) connection.destroy()
             else this.api.serveTunnel(connection)
           },

@@ -2,8 +2,8 @@
 // test/manager/log-retention tests the real one, with its files and shoal-logs.
 import type { Duplex } from 'node:stream'
 import { LogCall, LogListing, LogOrigin, LogReply, LogSegment, LogService } from '#proto'
-import { readMessages, writeMessage } from '../../../../src/common/grpc/messages.js'
-import { Emitter, newObjectId } from '../../../../src/common/index.js'
+import { FrameStream, FrameType } from '../../../../src/common/frame-stream.js'
+import { type Clock, Emitter, newObjectId } from '../../../../src/common/index.js'
 
 const LINE_BYTES = 4
 /** Small, so that a copy takes several steps, and a node has several segments. */
@@ -64,16 +64,18 @@ export class LogNode {
     this.#deleteAll(0)
   }
 
-  async serve(connection: Duplex): Promise<void> {
+  async serve(connection: Duplex, clock: Clock): Promise<void> {
     const session: Session = { changed: null, wake() {}, matches: [] }
     const unsubscribe = this.#changed.on((id) => {
       session.changed?.add(id)
       session.wake()
     })
+    const frames = new FrameStream(connection, { clock, side: 'logNode' })
     try {
-      for await (const call of readMessages(connection, LogCall, 2 ** 20)) {
+      for await (const { payload } of frames.untilEnd()) {
+        const call = LogCall.decode(payload)
         void this.#handle(call, session).then((reply) =>
-          writeMessage(connection, LogReply, LogReply.create({ ...reply, id: call.id })),
+          frames.send(FrameType.data, LogReply.encode(LogReply.create({ ...reply, id: call.id }))),
         )
       }
     } catch {
