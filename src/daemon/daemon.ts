@@ -23,9 +23,9 @@ import { type CgroupPaths, isHostShuttingDown, moveShimsOutOfUnit } from './cgro
 import { cdiSpecDirs, containerDefaults, imageSettings, labelMap } from './component-options.js'
 import { ImageGc, usedPercentAt } from './image-gc.js'
 import { listenAll, listenDiscovery } from './listen.js'
+import { keepManagerImages } from './manager-images.js'
 import type { Metrics } from './metrics.js'
 import type { DaemonOptions } from './options.js'
-import { ProjectFilesReplicator } from './project-files-replicator.js'
 import { planReload } from './reload.js'
 import { takeShutdownPolicy } from './shutdown-policy.js'
 import { createDaemonApi, startMetrics } from './start-api.js'
@@ -87,7 +87,7 @@ export class Daemon {
       o,
       metrics,
       imageGc,
-      projectFiles: new ProjectFilesReplicator({ ...modules('image'), cluster }),
+      stopManagerImages: keepManagerImages({ ...modules('image'), cluster }),
       volumeMonitor: volumes.copies.monitor,
       failover,
       logger,
@@ -156,7 +156,7 @@ export class Daemon {
       api: () => api.close(),
       metrics: () => metrics?.stop(),
       imageGc,
-      projectFiles: running.projectFiles,
+      managerImages: running.stopManagerImages,
       disk: running.disk,
       maintenance: running.maintenance,
       builder,
@@ -197,7 +197,7 @@ interface RunningState {
   readonly failover: FailoverAgent
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc
-  readonly projectFiles: ProjectFilesReplicator
+  readonly stopManagerImages: () => void
   readonly disk: DiskMonitor
   readonly maintenance: MaintenanceAgent
   readonly diskOptions: { warningThreshold: number }

@@ -565,7 +565,6 @@ class SwarmManager implements Manager {
       status: () => monitoring.status.current(),
       tailOf: (task, lines, signal) => broker.tailOf(task, lines, signal),
       connectToNode: nodeProxy.connect,
-      permitImage: nodeProxy.permitImage,
       lookUpImage: nodeProxy.queryImage,
       queryNodesForImage: (nodeIds, query, waitMs) => images.queryNodes(nodeIds, query, waitMs),
       // restic encrypts it, and the target's key has to be enough for a rebuild.

@@ -113,8 +113,6 @@ export interface ApiModules extends LeaderCallModules {
   readonly openTunnel: (nodeId: string, endpoint: TunnelEndpoint) => Promise<Duplex>
   /** Opens a connection to the routes that a node serves for managers. It waits for a node that is reconnecting. */
   readonly connectToNode: (nodeId: string, signal: AbortSignal) => Promise<Duplex>
-  /** Lets these nodes fetch an image although none of their tasks needs it. */
-  readonly permitImage: (reference: string, nodeIds: readonly string[]) => Promise<void>
   /** The image that nodes have under a name; `digest` is empty if none has one. */
   readonly lookUpImage: (reference: string) => Promise<FindImageResponse>
   /** On the leader: what these nodes, or with null all, have of an image. */

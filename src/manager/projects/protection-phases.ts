@@ -1,16 +1,15 @@
 // The phases after a deployment's success: the wait for standbys, and the images that a failover needs.
 import { ImageQuery, type Node, NodeState, PhaseState, ProtectionState, type Volume } from '#proto'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/index.js'
-import { imagesOfTask } from '../../common/rules/task-images.js'
 import type { ApiModules } from '../feature/index.js'
-import { hasOutsideRegistry } from '../forecast/image-reasons.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'
 import { digestIn } from '../images/source-selector.js'
-import { clusterMs, hostnameOf, isGlobal } from '../objects/index.js'
+import { clusterMs, hostnameOf } from '../objects/index.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { findVolume, standbyStatus, volumeName } from '../volume-model/index.js'
+import { failoverImages, managerImages } from './kept-images.js'
 import { askNode } from './nodes.js'
 import { phaseNamed } from './phases.js'
 import { mountsOf } from './record.js'
@@ -19,9 +18,6 @@ import type { PhaseContext, PhaseStep } from './runner.js'
 /** How long the phase waits for a volume that is being armed, and for one with an obstacle, which may be from before it. In ms. */
 const ARMING_TIMEOUT_MS = 4 * 60_000
 const OBSTACLE_TIMEOUT_MS = 15_000
-/** How long a standby may take to pull the images by itself, and how often it is asked, in ms. */
-const PULL_TIMEOUT_MS = 60_000
-const PULL_POLL_MS = 2000
 
 /** The volumes and groups for which the stack's mounts ask for a standby, with those labels. */
 function protectedVolumes(view: ReadView, stack: string): Map<Volume, Readonly<Record<string, string>>> {
@@ -56,60 +52,40 @@ export function advanceStandby({ tx, deployment }: PhaseContext): PhaseStep {
   return { state: PhaseState.PHASE_SUCCEEDED, message: '' }
 }
 
-export type ImageModules = Pick<
-  ApiModules,
-  'store' | 'clock' | 'connectToNode' | 'permitImage' | 'lookUpImage' | 'queryNodesForImage'
->
+export type ImageModules = Pick<ApiModules, 'store' | 'clock' | 'connectToNode' | 'lookUpImage' | 'queryNodesForImage'>
 
 interface ImagesRequest {
   readonly stack: string
-  /** Whether the deployment's user may copy images between nodes. */
-  readonly mayCopy: boolean
   readonly signal: AbortSignal
   readonly onProgress: (message: string) => Promise<void>
 }
 
-/** Gives the standbys their images, and the managers those that no registry has. Returns what is still missing. */
+/** Has the managers and standbys that keep the stack's images fetch them now. Returns what is still missing. */
 export async function prepareFailoverImages(modules: ImageModules, request: ImagesRequest): Promise<string[]> {
-  const { store, clock } = modules
-  const { stack, mayCopy, signal, onProgress } = request
-  const view = store.view()
+  const { stack, signal, onProgress } = request
+  const view = modules.store.view()
   const standbys = [...protectedVolumes(view, stack).keys()].flatMap(({ standby }) => standby ?? [])
   if (standbys.length === 0) return []
   const ready = view.list('node').filter(({ status }) => status?.state === NodeState.NODE_READY)
-  const services = servicesOf(view, stack).filter((service) => !isGlobal(service))
-  const deadlineMs = clock.monotonic() + PULL_TIMEOUT_MS
   const errors: string[] = []
-  for (const reference of new Set(services.flatMap(({ spec }) => imagesOfTask(spec?.task)))) {
+  for (const reference of failoverImages(view, stack)) {
     const [name] = reference.split('@')
-    const { digest, isPublished } = await modules.lookUpImage(reference)
+    const { digest } = await modules.lookUpImage(reference)
     // No node has the image of a job that has never run.
     if (digest === '') continue
-    const pulls = ({ id }: Node): boolean => standbys.some((s) => s.nodeId === id && s.images.includes(reference))
-    const isSpare = (node: Node): boolean => node.managerStatus !== null || standbys.some((s) => s.nodeId === node.id)
-    const isSafe = isPublished && hasOutsideRegistry(view, reference)
-    let lacking = await nodesWithout(modules, reference, ready.filter(isSafe ? pulls : isSpare))
+    const isOnManagers = managerImages(modules.store.view()).includes(reference)
+    const keeps = ({ id, managerStatus }: Node): boolean =>
+      (isOnManagers && managerStatus !== null) || standbys.some((s) => s.nodeId === id && s.images.includes(reference))
+    const lacking = await nodesWithout(modules, reference, ready.filter(keeps))
     if (lacking.length > 0) await onProgress(`Copying image ${name} to ${lacking.map(hostnameOf).join(', ')}`)
-    let cause = 'only an admin may copy it, with `shoal image distribute`'
-    if (mayCopy && lacking.length > 0) {
-      await modules.permitImage(
-        reference,
-        lacking.map(({ id }) => id),
+    const path = `/shoal/node/images?${new URLSearchParams({ reference, digest })}`
+    const fetchOn = (node: Node): Promise<string[]> =>
+      askNode(modules, { nodeId: node.id, path, body: {}, signal }).then(
+        () => [],
+        ({ message }: Error) => [`image ${name} is not on ${hostnameOf(node)} yet: ${message}`],
       )
-      const path = `/shoal/node/images?${new URLSearchParams({ reference, digest })}`
-      const results = await Promise.allSettled(
-        lacking.map(({ id }) => askNode(modules, { nodeId: id, path, body: {}, signal })),
-      )
-      lacking = lacking.filter((_, i) => results[i]!.status === 'rejected')
-      cause =
-        results.flatMap((result) => (result.status === 'rejected' ? (result.reason as Error).message : []))[0] ?? ''
-    }
-    while (lacking.some(pulls) && clock.monotonic() < deadlineMs) {
-      await clock.sleep(PULL_POLL_MS, signal)
-      lacking = await nodesWithout(modules, reference, lacking)
-    }
+    errors.push(...(await Promise.all(lacking.map(fetchOn))).flat())
     signal.throwIfAborted()
-    if (lacking.length > 0) errors.push(`image ${name} is not on ${lacking.map(hostnameOf).join(', ')} yet: ${cause}`)
   }
   return errors
 }

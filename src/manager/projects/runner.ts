@@ -18,7 +18,7 @@ import { advanceCopy } from '../copies/copy-phase.js'
 import { isBeingCleared } from '../copies/record.js'
 import { advanceRemoval } from '../copies/removal.js'
 import { activeCutover, equal, hasSucceeded, isDeploying, runsOnce, WorkLoop } from '../objects/index.js'
-import { isRestricted, requireStack } from '../stack-policy/index.js'
+import { requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { runningDeployment } from '../stacks/steps.js'
@@ -209,9 +209,8 @@ export class ProjectRunner {
       this.#update(id, 'images', () => ({ state, message }))
     let errors: string[]
     try {
-      const mayCopy = !isRestricted(this.#caller(this.modules.store.view(), deployment))
       const onProgress = (message: string): Promise<void> => report(PhaseState.PHASE_RUNNING, message)
-      errors = await prepareFailoverImages(this.modules, { stack, mayCopy, signal, onProgress })
+      errors = await prepareFailoverImages(this.modules, { stack, signal, onProgress })
     } catch (caught) {
       if (signal.aborted || isKind(caught, 'unavailable')) throw caught
       errors = [ShoalError.from(caught).message]

@@ -24,7 +24,7 @@ export const FULL_COPY_PERCENT_MAX = 85
 export const SNAPSHOT_RETRY_MS = { min: 500, max: 60_000 }
 /** After this many incremental snapshots in a row that it could not store, a standby asks for a full copy. */
 export const RECEIVE_FAILURES_MAX = 3
-/** How often a standby checks that it has the tasks' images, in ms. */
-export const IMAGE_CHECK_INTERVAL_MS = 60_000
+/** How often a standby checks that it has the tasks' images, also after a failure, in ms. */
+export const IMAGE_CHECKS = { intervalMs: 60_000, retryMsMax: 60_000 }
 /** How long a task waits for a user of its volume that is not being stopped, before a new version is installed, in ms. */
 export const SOURCE_WAIT_MS = 60_000

@@ -6,6 +6,7 @@ import type { Logger } from '../../common/log.js'
 import { isRestorePending } from '../../common/rules/move-kind.js'
 import { groupOf, isGroup } from '../../common/rules/volume-kind.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
+import type { ImageKeeperModules } from '../images/index.js'
 import { AllocationReporter } from './allocation-reporter.js'
 import type { NodeVolumes, StagedCopy } from './contract.js'
 import { dataExists, existingData, isAbandoned } from './existing-data.js'
@@ -16,7 +17,6 @@ import { RestorePoints } from './restore-points.js'
 import { SizeReporter } from './size-reporter.js'
 import { installSources } from './source-gate.js'
 import { SourceInstaller, type SourceInstallerModules } from './source-installer.js'
-import type { StandbyImageModules } from './standby/images.js'
 import { type StandbyAge, Standbys } from './standby/standbys.js'
 import type { SnapshotTransport } from './standby/transport.js'
 import { TaskGate } from './task-gate.js'
@@ -32,7 +32,7 @@ export interface VolumeUser {
   readonly isWriter: boolean
 }
 
-export interface VolumeAgentModules extends StandbyImageModules {
+export interface VolumeAgentModules extends ImageKeeperModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: VolumeCopies

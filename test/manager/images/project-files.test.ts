@@ -5,7 +5,7 @@ import { isImageReference } from '../../../src/common/image-reference.js'
 import type { Logger } from '../../../src/common/log.js'
 import { projectFilesRepository } from '../../../src/common/rules/project-files.js'
 import { stackOfImage } from '../../../src/common/rules/stack-image.js'
-import { ProjectFilesReplicator, type ReplicatorModules } from '../../../src/daemon/project-files-replicator.js'
+import { keepManagerImages, type ManagerImageModules } from '../../../src/daemon/manager-images.js'
 import { savedImages } from '../../../src/manager/backups/service-images.js'
 import type { Failure } from '../../../src/manager/forecast/failure.js'
 import { imageReasons } from '../../../src/manager/forecast/image-reasons.js'
@@ -70,15 +70,20 @@ test('a node fetches all files once it is a manager, and retries a lost version 
     state: () => ({ controlAvailable }),
     view: () => view,
     fetchImage,
-  } as unknown as ReplicatorModules['cluster']
-  const replicator = new ProjectFilesReplicator({ clock, cluster, logger: { warn: () => {} } as unknown as Logger })
+  } as unknown as ManagerImageModules['cluster']
+  const stop = keepManagerImages({ clock, cluster, logger: { warn: () => {} } as unknown as Logger })
   await clock.advance(60_000)
   t.is(fetched.length, 0)
   controlAvailable = true
   await clock.advance(300_000)
   t.deepEqual([...new Set(fetched)].sort(), [1, 2, 3, 4].map(files))
   t.is(fetched.filter((reference) => reference === files(1)).length, 5)
-  await replicator.stop()
+  controlAvailable = false
+  await clock.advance(15_000)
+  fetched.length = 0
+  await clock.advance(600_000)
+  t.is(fetched.length, 0)
+  stop()
 })
 
 test("any project's name gives a valid image name", (t) => {

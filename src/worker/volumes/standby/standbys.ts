@@ -7,8 +7,9 @@ import {
   unavailable,
 } from '../../../common/index.js'
 import { expectedRefusal } from '../../../common/rules/failover-loss.js'
+import { ImageKeeper, type ImageKeeperModules } from '../../images/index.js'
+import { IMAGE_CHECKS } from '../options.js'
 import { nameOf } from '../volume-state.js'
-import { type StandbyImageModules, StandbyImages } from './images.js'
 import { type ReceiverModules, SnapshotReceiver } from './receiver.js'
 import { type SenderModules, SnapshotSender } from './sender.js'
 
@@ -27,14 +28,15 @@ export interface StandbyAge {
 /** This node's part in standbys, as the home or as the standby (docs/internals/standby.md). */
 export class Standbys {
   readonly #sender: SnapshotSender
-  readonly #images: StandbyImages
+  /** The images that tasks need after a failover. The home may be the only other node that has them. */
+  readonly #images: ImageKeeper
   /** By copy id. */
   readonly #receivers = new Map<string, SnapshotReceiver>()
   #ageCheck: Timer | null = null
 
-  constructor(private readonly modules: SenderModules & ReceiverModules & StandbyImageModules) {
+  constructor(private readonly modules: SenderModules & ReceiverModules & ImageKeeperModules) {
     this.#sender = new SnapshotSender(modules)
-    this.#images = new StandbyImages(modules)
+    this.#images = new ImageKeeper(IMAGE_CHECKS, modules)
     modules.snapshotTransport.serve((call, signal) => this.#sender.serve(call, signal))
   }
 

@@ -1,7 +1,7 @@
 import { type Alert, ImageAnswer, type ImageQuery, type Task, TunnelEndpoint } from '#proto'
 import type { DialGrpc } from '../../../../src/common/grpc/index.js'
 import { intBetween } from '../../../../src/common/index.js'
-import { ProjectFilesReplicator } from '../../../../src/daemon/project-files-replicator.js'
+import { keepManagerImages } from '../../../../src/daemon/manager-images.js'
 import {
   createCaClient,
   createManager,
@@ -176,7 +176,7 @@ export class Daemon {
       if ([...host.containers.values()].some(({ isTask }) => !isTask)) await this.engine.start()
       await this.node.start()
       this.#hasStarted = true
-      new ProjectFilesReplicator({ clock, logger, cluster: this.node })
+      keepManagerImages({ clock, logger, cluster: this.node })
     })
   }
 
