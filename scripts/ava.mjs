@@ -5,9 +5,21 @@
 // only the files that its configuration matches, in its own order. This replaces methods of ava, so its version is pinned.
 import { writeFileSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import Api from '../node_modules/ava/lib/api.js'
+import { _testOnlyReplaceWorkerPath } from '../node_modules/ava/lib/fork.js'
 import TapReporter from '../node_modules/ava/lib/reporters/tap.js'
+import { withSourcePositions } from './source-positions.mjs'
+
+/**
+ * A larger heap and no GC threads save CPU time. V8 flags on the command line would cost more than that on Node.js 20,
+ * which runs the short processes of system tests: it then compiles its own modules.
+ */
+const HEAP_FLAGS =
+  Number.parseInt(process.versions.node, 10) > 20
+    ? ['--min-semi-space-size=16', '--initial-old-space-size=128', '--single-threaded-gc']
+    : []
 
 const { values: options, positionals: files } = parseArgs({
   options: { concurrency: { type: 'string' }, root: { type: 'string', default: '.' } },
@@ -25,7 +37,10 @@ function describe(err) {
   const text = [err.type === 'ava' && err.message, ...details, err.formattedError, err.stack].filter(Boolean).join('\n')
   // ava wraps what a test throws in an assertion error.
   const thrown = err.originalError?.cause ?? err.originalError
-  return { text: text || String(err.message), skipReason: /^SKIPPED: (.*)/.exec(thrown?.message ?? '')?.[1] }
+  return {
+    text: withSourcePositions(text || String(err.message)),
+    skipReason: /^SKIPPED: (.*)/.exec(thrown?.message ?? '')?.[1],
+  }
 }
 
 /** The file that ava starts a process for. */
@@ -60,5 +75,8 @@ Api.prototype.run = function (plan) {
   return run.call(this, { ...plan, testFileSelector: () => files.map(entryOf) })
 }
 
+if (process.env.SHOAL_TEST_WORKER) _testOnlyReplaceWorkerPath(pathToFileURL(process.env.SHOAL_TEST_WORKER))
+// ava starts its workers with these.
+process.execArgv.push(...HEAP_FLAGS, '--require', fileURLToPath(new URL('test-v8.cjs', import.meta.url)))
 process.argv.splice(2, Number.POSITIVE_INFINITY, '--tap', '--concurrency', options.concurrency)
 await import('../node_modules/ava/entrypoints/cli.mjs')

@@ -2,12 +2,16 @@
 // that to load them from bundles.
 import { readFile } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 
 /** They look for files beside their own modules. */
 const EXTERNAL = ['esbuild', 'level', 'playwright-core']
 const SHARED_PROCESS = new URL('shared-process.mjs', import.meta.url).href
+const AVA_WORKER = new URL('../node_modules/ava/lib/worker/base.js', import.meta.url)
+/** For the CommonJS libraries in a bundle. */
+const REQUIRE_BANNER =
+  "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);"
 
 const projectModules = (locationOf, ava) => ({
   name: 'project-modules',
@@ -61,12 +65,36 @@ export async function bundleTests(
     target: 'node20',
     external: EXTERNAL,
     plugins: [projectModules(locationOf, ava), keepLazyLibraries],
-    // For the CommonJS libraries in a chunk.
-    banner: {
-      js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",
-    },
+    banner: { js: REQUIRE_BANNER },
     sourcemap: true,
     sourcesContent: false,
     logLevel: 'error',
   })
+}
+
+/** ava's CommonJS modules have the state that its worker shares with `import test from 'ava'`. */
+const keepAvaState = {
+  name: 'keep-ava-state',
+  setup(build) {
+    build.onResolve({ filter: /^\..*\.cjs$/ }, ({ path, resolveDir }) =>
+      resolveDir.includes('/ava/lib') ? { path: resolve(resolveDir, path), external: true } : undefined,
+    )
+  },
+}
+
+/** Writes the program that ava starts for each test file as one file in `dir`, and returns its path. */
+export async function bundleAvaWorker(dir) {
+  const outfile = resolve(dir, 'worker.mjs')
+  await build({
+    entryPoints: [fileURLToPath(AVA_WORKER)],
+    outfile,
+    bundle: true,
+    format: 'esm',
+    platform: 'node',
+    target: 'node20',
+    plugins: [keepAvaState],
+    banner: { js: REQUIRE_BANNER },
+    logLevel: 'error',
+  })
+  return outfile
 }

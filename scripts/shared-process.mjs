@@ -4,8 +4,6 @@ import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import ava from 'ava'
-import Runner from '../node_modules/ava/lib/runner.js'
-import serializeError from '../node_modules/ava/lib/serialize-error.js'
 import channel from '../node_modules/ava/lib/worker/channel.cjs'
 import { recordInputsOf } from './test-inputs.mjs'
 import { recordTime } from './test-time.mjs'
@@ -15,7 +13,13 @@ let test = ava
 
 export { test as default }
 
+/** Loaded only for several files: the bundle of ava's worker has its own copies. */
+let Runner
+let serializeError
+
 export async function runFiles(files) {
+  Runner = (await import('../node_modules/ava/lib/runner.js')).default
+  serializeError = (await import('../node_modules/ava/lib/serialize-error.js')).default
   const unhandled = new Map()
   process.on('unhandledRejection', (reason, promise) => unhandled.set(promise, reason))
   process.on('rejectionHandled', (promise) => unhandled.delete(promise))

@@ -7,11 +7,11 @@
 //   npm test -- raft engine           all files whose path contains one of the words
 //   npm test -- --sanitizers          only the native tests under ASan and UBSan
 //   npm run test:quick                the checks, and the files that need neither root nor a daemon
+import { execFileSync } from 'node:child_process'
 import {
   appendFileSync,
   cpSync,
   existsSync,
-  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -31,11 +31,11 @@ import { writeCertificates } from '../build/test/support/api-certificates.js'
 import { run as runToEnd } from '../build/test/support/run.js'
 import { testSeed } from '../build/test/support/seed.js'
 import { findPrograms } from '../build/test/support/skip.js'
-import { bundleTests } from './bundle-tests.mjs'
+import { bundleAvaWorker, bundleTests } from './bundle-tests.mjs'
 import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
 import { bundle } from './package/bundle.mjs'
-import { stagedFor } from './staged.mjs'
+import { stagedFor, warmDaemon } from './staged.mjs'
 
 const LOG = 'build/test.log'
 /** Written by test-time.mjs, a line for each file. */
@@ -50,6 +50,8 @@ const SANITIZED = /test\/native\/(?!(filter|linking|seccomp-profile)\.)/
 
 /** With fewer files, generating certificates in advance saves no time. */
 const SHARED_CERTIFICATES_FILES_MIN = 100
+/** With fewer system test files, filling the daemon's code cache saves no time. */
+const WARM_DAEMON_FILES_MIN = 20
 
 const { values: flags, positionals: words } = parseFlags()
 const onlySanitizers = flags.sanitizers
@@ -77,7 +79,7 @@ rmSync(TIMES, { force: true })
 // Tests connect only to their own servers. With this variable, each start of Node.js loads all CA certificates, which
 // doubles the CPU time of a `shoal` command.
 delete hostEnv.NODE_EXTRA_CA_CERTS
-Object.assign(hostEnv, await stagedFor(systemFiles), { SHOAL_TEST_TIMES: TIMES })
+Object.assign(hostEnv, await stagedFor(systemFiles), { SHOAL_TEST_TIMES: TIMES, SHOAL_TEST_WORKER: await avaWorker() })
 if (hostEnv.SHOAL_STAGED) hostEnv.SHOAL_TEST_PROGRAMS = await testPrograms()
 if (files.length >= SHARED_CERTIFICATES_FILES_MIN) hostEnv.SHOAL_TEST_CERTIFICATES = sharedCertificates()
 
@@ -168,6 +170,13 @@ function sharedCertificates() {
   return dir
 }
 
+/** Bundles the program that ava starts for each file. Returns its path. */
+async function avaWorker() {
+  const dir = mkdtempSync('build/test-worker-')
+  process.on('exit', () => rmSync(dir, { recursive: true }))
+  return bundleAvaWorker(dir)
+}
+
 async function runUnitTests() {
   if (unitFiles.length === 0) return
   const root = mkdtempSync('build/test-bundles-')
@@ -188,8 +197,20 @@ async function runUnitTests() {
   }
 }
 
+/** The variable that gives labs the daemon with a filled code cache. Without it, they use the staged one. */
+async function warmDaemonEnv() {
+  if (!hostEnv.SHOAL_STAGED || systemFiles.length < WARM_DAEMON_FILES_MIN) return {}
+  try {
+    return { SHOAL_TEST_DAEMON: await warmDaemon(hostEnv.SHOAL_STAGED, hostEnv) }
+  } catch (e) {
+    print(`failed to fill the daemon's code cache, so system tests take longer: ${e.message}`)
+    return {}
+  }
+}
+
 async function runSystemTests(sanitizedBuild) {
-  await run.run({ files: systemFiles.filter((file) => !EXCLUSIVE.test(file)), concurrency: SYSTEM_CONCURRENCY })
+  const env = await warmDaemonEnv()
+  await run.run({ files: systemFiles.filter((file) => !EXCLUSIVE.test(file)), concurrency: SYSTEM_CONCURRENCY, env })
   printPhase('system tests')
   if (!(await sanitizedBuild)) return
   await runUnderSanitizers()
@@ -204,12 +225,23 @@ function printPhase(name) {
 async function testPrograms() {
   const tree = join(hostEnv.SHOAL_STAGED, '../test-programs')
   const place = 'build/src/test'
-  mkdirSync(`${tree}/build/src/cli`, { recursive: true })
   cpSync('build/src/cli/start.cjs', `${tree}/build/src/cli/start.cjs`)
   symlinkSync(join(hostEnv.SHOAL_STAGED, 'build/native'), `${tree}/build/native`)
   writeFileSync(`${tree}/package.json`, '{}')
-  for (const program of ['overlay/support/host-process.js', 'engine/support/daemon.js', 'build/solver/engine-host.js'])
-    await bundle(`build/test/${program}`, tree, `${place}/${basename(program)}`)
+  cpSync('scripts/test-v8.cjs', `${tree}/${place}/test-v8.cjs`)
+  for (const program of [
+    'overlay/support/host-process.js',
+    'engine/support/daemon.js',
+    'build/solver/engine-host.js',
+  ]) {
+    const path = `${place}/${basename(program)}`
+    await bundle(`build/test/${program}`, tree, path)
+    writeFileSync(join(tree, path), `require('./test-v8.cjs')\n${readFileSync(join(tree, path), 'utf8')}`)
+  }
+  // Without an IPC channel, this program ends when it has loaded its modules.
+  const host = join(tree, place, 'host-process.cjs')
+  const writeCache = ['scripts/write-code-cache.cjs', tree, host, `${host}.code`]
+  execFileSync(process.execPath, ['--require', './scripts/test-v8.cjs', ...writeCache], { env: hostEnv })
   return resolve(tree, place)
 }
 

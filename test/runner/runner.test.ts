@@ -53,6 +53,11 @@ test.serial('however a file fails, it is counted, the others run, and their outp
   t.regex(log(), /^good\.js: daemon started$/m)
 })
 
+test.serial('the stack trace of a failure in a bundle has the position in the source', async (t) => {
+  const { printed } = await runShared(t, { 'a.test.js': "\ntest('it', () => { throw new Error('here') })" })
+  t.regex(printed.join('\n'), /shoal-runner-\w+\/build\/test\/a\.test\.js:5:26\b/)
+})
+
 const SKIPPING = {
   'tests.js': `test('client', () => skips.requireProgram('no-such-client'))
     test('logged', (t) => skips.skip(t, 'no reference data'))
