@@ -1,4 +1,4 @@
-import { Ajv } from 'ajv'
+import { Ajv, type ValidateFunction } from 'ajv'
 import { parseJson, stringifyJson } from '../common/exact-json.js'
 import { readFileText } from '../common/file-text.js'
 import type { ShoalError } from '../common/index.js'
@@ -7,17 +7,19 @@ import { parseJsonText, readJsonFile } from '../common/json-file.js'
 import { removeToleratedValues } from './config-compatibility.js'
 import { FILE_ONLY, SETTINGS } from './settings.js'
 
-const SCHEMAS = new Map<string, FieldSchema>([
+/** The schema of each key of daemon.json. */
+export const SCHEMAS = new Map<string, FieldSchema>([
   ['graph', { type: 'string' }],
   ...SETTINGS.map((s): [string, FieldSchema] => [s.key, s.kind.schema]),
   ...FILE_ONLY.map((s): [string, FieldSchema] => [s.key, s.schema]),
 ])
 
-const validFile = new Ajv({ allErrors: true, allowUnionTypes: true }).compile({
-  type: 'object',
-  properties: Object.fromEntries(SCHEMAS),
-  additionalProperties: false,
-})
+/** Compiles the schema of daemon.json for the keys that a file has. All keys and the meta-schema would slow each start. */
+function validatorFor(file: object): ValidateFunction {
+  const properties = Object.fromEntries([...SCHEMAS].filter(([key]) => Object.hasOwn(file, key)))
+  const ajv = new Ajv({ allErrors: true, allowUnionTypes: true, meta: false, validateSchema: false })
+  return ajv.compile({ type: 'object', properties, additionalProperties: false })
+}
 
 /** For dockerd, an empty string selects the default. An empty `group` is the exception: the socket gets no group. */
 const HAS_DEFAULT = new Set(SETTINGS.filter((s) => s.kind.initial && s.key !== 'group').map((s) => s.key))
@@ -64,6 +66,7 @@ export function readConfigFile(path: string, mustExist: boolean): ConfigFile {
   if (typeof level === 'string') given['log-level'] = LOG_LEVELS[level.toLowerCase()] ?? level.toLowerCase()
   const values = new Map(Object.entries(given))
   const mistakes: string[] = []
+  const validFile = validatorFor(given)
   if (!validFile(given))
     for (const e of validFile.errors ?? []) {
       const isUnknown = e.keyword === 'additionalProperties' && e.instancePath === ''

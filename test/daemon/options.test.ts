@@ -4,10 +4,13 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { Ajv } from 'ajv'
 import test from 'ava'
+import { SCHEMAS } from '../../src/daemon/config-file.js'
 import { type DaemonOptions, parseOptions } from '../../src/daemon/options.js'
 import { planReload } from '../../src/daemon/reload.js'
 import { FILE_ONLY, SETTINGS } from '../../src/daemon/settings.js'
+import { writeCertificates } from '../support/api-certificates.js'
 import { refusal } from '../support/refusal.js'
 
 const dir = mkdtempSync(join(tmpdir(), 'shoal-options-'))
@@ -23,22 +26,31 @@ const parse = (content: unknown, ...flags: string[]): DaemonOptions =>
   parseOptions(['--config-file', file(content), ...flags], '1.0').options
 const mistakes = (content: unknown, ...flags: string[]): string => refusal(() => parse(content, ...flags))
 
-/** Flags that name a bundle. */
-function tlsFiles(): string[] {
-  const out = mkdtempSync(join(dir, 'certs-'))
+function writeOtherCertificates(out: string): void {
   execFileSync(process.execPath, [fileURLToPath(new URL('../../../certs/make.mjs', import.meta.url)), '--out', out])
+}
+
+/** Flags that name a bundle. */
+function tlsFiles(write = writeCertificates): string[] {
+  const out = mkdtempSync(join(dir, 'certs-'))
+  write(out)
   return ['ca', 'cert', 'key'].flatMap((n) => [`--tls${n === 'ca' ? 'cacert' : n}`, join(out, 'server', `${n}.pem`)])
 }
 
 test('TLS files that cannot work are reported before anything is started', (t) => {
   const own = tlsFiles()
-  const other = tlsFiles()
+  const other = tlsFiles(writeOtherCertificates)
   const at = (files: string[], n: number, path: string): string[] => files.with(2 * n + 1, path)
   t.is(mistakes({}, '--tlsverify', ...own), '')
   t.regex(mistakes({}, '--tlsverify', ...at(own, 2, other[5]!)), /Could not load X509 key pair .*: key values mismatch/)
   t.regex(mistakes({}, '--tlsverify', ...at(own, 1, '/etc/passwd')), /Could not load X509 key pair .*: no start line/)
   t.regex(mistakes({}, '--tlsverify', ...at(own, 1, '/none')), /key pair .*: tlscert \/none: there is no such file/)
   t.regex(mistakes({}, '--tlsverify', ...at(own, 0, '/etc/passwd')), /could not read CA certificate "\/etc\/passwd"/)
+})
+
+test('the schema of each setting is valid', (t) => {
+  const schema = { type: 'object', properties: Object.fromEntries(SCHEMAS) }
+  t.notThrows(() => new Ajv({ allowUnionTypes: true }).compile(schema))
 })
 
 test('flags, file and defaults are put together', (t) => {

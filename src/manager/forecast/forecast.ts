@@ -17,7 +17,13 @@ import type { ImageLocations } from './image-reasons.js'
 import { type Context, needsDryRun, serviceImpact, worstFirst, worstImpact } from './service-impact.js'
 import { backupTargetReasons, gatewayReasons, quorumReason } from './swarm-reasons.js'
 
-const collator = new Intl.Collator('en', { numeric: true })
+let collator: Intl.Collator | undefined
+
+/** Compares names, with numbers by their value. The collator is made on first use, since it loads ICU's data. */
+function compareNames(a: string, b: string): number {
+  collator ??= new Intl.Collator('en', { numeric: true })
+  return collator.compare(a, b)
+}
 
 /** What happens if the nodes fail together; without any, if each node that is not down fails alone. Pure. */
 export function* forecastFailures(
@@ -29,7 +35,7 @@ export function* forecastFailures(
   const each = baseline.view
     .list('node')
     .filter((node) => !isLostNode(node))
-    .sort((a, b) => collator.compare(hostnameOf(a), hostnameOf(b)))
+    .sort((a, b) => compareNames(hostnameOf(a), hostnameOf(b)))
   const Failures: FailureForecast[] = []
   for (const failing of nodes.length > 0 ? [nodes] : each.map((node) => [node]))
     Failures.push(yield* forecastFailure(baseline, images, failing, directories))
