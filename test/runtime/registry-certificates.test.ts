@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
@@ -7,11 +6,12 @@ import { connect, createServer, rootCertificates, type SecureContext } from 'nod
 import test from 'ava'
 import { systemCaFile } from '../../src/common/ca-certificates.js'
 import { secureContextOf } from '../../src/runtime/registry/certificates.js'
+import { writeCertificates } from '../support/api-certificates.js'
 import { temporaryDirectory } from './image-kit.js'
 
 test("a registry is trusted by the system's authorities as they are now, and by those of its own directory", async (t) => {
   const dir = temporaryDirectory(t)
-  execFileSync(process.execPath, ['certs/make.mjs', '--out', dir, '--host', '127.0.0.1'])
+  writeCertificates(dir)
   const read = (name: string): Buffer => readFileSync(join(dir, name))
   const server = createServer({ cert: read('server/cert.pem'), key: read('server/key.pem') }, (s) => s.end())
   server.listen(0, '127.0.0.1')

@@ -1,4 +1,5 @@
 // Registries and URLs behind an HTTP proxy.
+import { writeCertificates } from '../support/api-certificates.js'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -54,7 +55,7 @@ async function startProxy(
 
 test('registries with and without TLS are reached through the proxy, by names that only it knows', async (t) => {
   const dir = temporaryDirectory(t)
-  execFileSync(process.execPath, [fileURLToPath(new URL('../../../certs/make.mjs', import.meta.url)), '--out', dir])
+  writeCertificates(dir)
   const read = (name: string): string => readFileSync(join(dir, 'server', name), 'utf8')
   for (const tls of [{ key: read('key.pem'), cert: read('cert.pem') }, undefined]) {
     const registry = await startMockRegistry(t, { ...(tls && { tls }) })
