@@ -1,5 +1,5 @@
 // Registries and URLs behind an HTTP proxy.
-import { writeCertificates } from '../support/api-certificates.js'
+
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { effectiveProxies, useProxies } from '../../src/daemon/proxies.js'
 import { download } from '../../src/runtime/image/import-url.js'
+import { writeCertificates } from '../support/api-certificates.js'
 import { startMockRegistry } from '../support/mock-registry.js'
 import { importTar, newHost, noise, tarOf, temporaryDirectory } from './image-kit.js'
 
