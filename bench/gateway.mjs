@@ -1,6 +1,7 @@
-// npm run bench -- gateway [ROUNDS [SECONDS [DOMAINS]]]: the gateway beside Traefik and Caddy; the time until a new task gets
-// requests; many domains. It needs wrk. PROXIES names a directory with traefik and caddy; without it micromamba installs
-// conda-forge's. All of them run in a lab, which has no route to the outside.
+// npm run bench -- gateway [ROUNDS [SECONDS [DOMAINS [RATE]]]]: the gateway beside Traefik and Caddy: its latency at RATE requests a
+// second, that of new connections, and its highest rate; the time until a new task gets requests; many domains. It needs wrk. PROXIES
+// names a directory with traefik, caddy and k6; without it micromamba installs conda-forge's. All of them run in a lab, which has no
+// route to the outside.
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -12,15 +13,18 @@ import { netnsPath } from '../build/src/lab/kernel.js'
 import { ADMIN_SOCKET, SOCKETS_DIR } from '../build/src/worker/gateway/haproxy-config.js'
 import { call, docker, header, image, median, running, SHOALD, swarm, until, withLab } from './lib.mjs'
 
-const [rounds = 3, seconds = 5, domainCount = 1000] = process.argv.slice(2).map(Number)
+const [rounds = 3, seconds = 5, domainCount = 1000, fixedRate = 1000] = process.argv.slice(2).map(Number)
 const NAME = 'bench.test'
+const CONNECTIONS = 50
+const HANDSHAKE_RATE = fixedRate / 10
 const PORTS = { shoal: 443, traefik: 8443, caddy: 9443 }
 /** As for the gateway's container. Each proxy writes its access log to the standard output, in its default format. */
 const LOG_FLAGS = ['--log-driver', 'json-file', '--log-opt', 'max-size=20m', '--log-opt', 'max-file=5']
 const CLIENT = resolve('bench/gateway/client.mjs')
 const programs = process.env.PROXIES ?? resolve('build/proxies/bin')
-if (!existsSync(join(programs, 'caddy')))
-  execFileSync('micromamba', ['create', '-qy', '-p', resolve('build/proxies'), '-c', 'conda-forge', 'traefik', 'caddy'])
+const PROGRAMS = ['traefik', 'caddy', 'k6']
+if (!PROGRAMS.every((name) => existsSync(join(programs, name))))
+  execFileSync('micromamba', ['create', '-qy', '-p', resolve('build/proxies'), '-c', 'conda-forge', ...PROGRAMS])
 const versionOf = (program, flag) => /\d+\.\d+\.\d+/.exec(execFileSync(program, [flag], { encoding: 'utf8' }))?.[0]
 
 header('HTTPS gateway')
@@ -36,10 +40,10 @@ await withLab({ name: 'bgw', subnet: '10.93.39', engine: SHOALD }, async (lab) =
     body: {},
     timeoutMs: 120_000,
   })
-  const versions = ['traefik', 'caddy'].map((name) => `${name} ${versionOf(join(programs, name), 'version')}`)
+  const versions = PROGRAMS.map((name) => `${name} ${versionOf(join(programs, name), 'version')}`)
   console.log(`HAProxy ${Nodes[0].HAProxy}, ${versions.join(', ')}`)
   const context = { lab, host, web, file }
-  await measureThroughput(context)
+  await compareProxies(context)
   await measureNewTask(context)
   await measureManyDomains(context, file('root.pem', InternalCA))
 })
@@ -81,36 +85,58 @@ async function startProxies({ host, web, file }) {
   await service('caddy', publish('caddy'), [join(programs, 'caddy'), 'run', '--config', file('Caddyfile', caddyfile)])
 }
 
-async function measureThroughput(context) {
-  const { lab, host, file } = context
-  await startProxies(context)
+/** Returns the most requests a second that a proxy serves, by HTTP/1.1. */
+async function highestRate({ lab, host, file }, port, duration) {
   // wrk takes the name for SNI from the URL, so it gets a hosts file of its own.
   const hosts = file('hosts', `${host.address} ${NAME}\n`)
   const withHosts = ['unshare', '-m', 'sh', '-c', 'mount --bind "$0" /etc/hosts && exec "$@"', hosts]
-  const wrk = async (port, duration) => {
-    const command = [
-      ...withHosts,
-      'wrk',
-      '-t1',
-      '-c50',
-      `-d${duration}s`,
-      '--latency',
-      '--timeout',
-      '10s',
-      `https://${NAME}:${port}/`,
-    ]
-    const output = await lab.inNetns(lab.plan.switchNetns, command)
-    const rate = Number(/Requests\/sec: +([\d.]+)/.exec(output)?.[1])
-    if (!(rate > 0) || /Non-2xx|Socket errors/.test(output)) throw new Error(`port ${port}: ${output}`)
-    const [, p99, unit] = /99% +([\d.]+)(us|ms|s)/.exec(output)
-    return { rate, p99Ms: p99 * { us: 0.001, ms: 1, s: 1000 }[unit] }
+  const wrk = ['wrk', '-t1', `-c${CONNECTIONS}`, `-d${duration}s`, '--timeout', '10s', `https://${NAME}:${port}/`]
+  const output = await lab.inNetns(lab.plan.switchNetns, [...withHosts, ...wrk])
+  const rate = Number(/Requests\/sec: +([\d.]+)/.exec(output)?.[1])
+  if (!(rate > 0) || /Non-2xx|Socket errors/.test(output)) throw new Error(`port ${port}: ${output}`)
+  return rate
+}
+
+/** Returns a proxy's latencies at the fixed rates, by HTTP/2. */
+async function latencies({ lab, host }, port) {
+  const settings = {
+    NAME,
+    ADDRESS: host.address,
+    PORT: port,
+    RATE: fixedRate,
+    HANDSHAKE_RATE,
+    CONNECTIONS,
+    SECONDS: seconds,
   }
+  const variables = Object.entries(settings).flatMap(([name, value]) => ['--env', `${name}=${value}`])
+  const k6 = [join(programs, 'k6'), 'run', '--quiet', '--no-usage-report', '--address=', ...variables]
+  // With its default, k6's own garbage collection would be in the slowest requests.
+  const command = ['env', 'GOGC=off', 'GOMEMLIMIT=2GiB', ...k6, resolve('bench/gateway/latency.k6.js')]
+  return JSON.parse(await lab.inNetns(lab.plan.switchNetns, command))
+}
+
+/** Prints each proxy's median of the rounds, and that of the ratios in each round. */
+function printRow(title, results, figureOf, digits) {
+  const cells = Object.entries(results).map(([name, values]) => {
+    const ratio = median(results.shoal.map((own, i) => figureOf(own) / figureOf(values[i]))).toFixed(2)
+    return `${name} ${median(values.map(figureOf)).toFixed(digits)}${name === 'shoal' ? '' : ` (ratio ${ratio})`}`
+  })
+  console.log(`  ${title.padEnd(44)} ${cells.join('   ')}`)
+}
+
+async function compareProxies(context) {
+  const { host } = context
+  await startProxies(context)
   const results = { shoal: [], traefik: [], caddy: [] }
-  for (const [name, port] of Object.entries(PORTS)) await until(`${name} serves`, 120, () => wrk(port, 1))
+  const proxies = Object.entries(PORTS)
+  for (const [name, port] of proxies) await until(`${name} serves`, 120, () => highestRate(context, port, 1))
   // Most tasks are added through HAProxy's runtime API, so the measured one is too.
   const reloads = () => readFileSync(host.log, 'utf8').match(/gateway reloaded/g)?.length ?? 0
   for (let round = 0; round < rounds; round++)
-    for (const [name, port] of Object.entries(PORTS)) results[name].push(await wrk(port, seconds))
+    for (const [name, port] of proxies) results[name].push(await latencies(context, port))
+  // These come last, since their logs keep the disk busy.
+  for (let round = 0; round < rounds; round++)
+    for (const [name, port] of proxies) results[name][round].rate = await highestRate(context, port, seconds)
   if (reloads() > 0) throw new Error('HAProxy was reloaded after the task was added')
 
   for (const name of Object.keys(PORTS)) {
@@ -118,15 +144,17 @@ async function measureThroughput(context) {
     if (!docker(host, 'logs', '--tail', '100', id).includes('GET')) throw new Error(`${name} writes no access log`)
   }
 
-  console.log(
-    `HTTPS requests a second with access logs: 1 kB, 50 connections, median of ${rounds} rounds of ${seconds} s`,
-  )
+  console.log(`HTTPS with access logs: 1 kB, ${CONNECTIONS} connections, medians of ${rounds} rounds of ${seconds} s`)
+  const titles = { warm: `${fixedRate} requests a second`, handshakes: `${HANDSHAKE_RATE} new connections a second` }
+  for (const [kind, title] of Object.entries(titles))
+    for (const rank of ['p50', 'p99']) printRow(`${title}, ${rank} in ms`, results, (round) => round[kind][rank], 2)
+  printRow('the most requests a second', results, ({ rate }) => rate, 0)
   for (const [name, values] of Object.entries(results)) {
-    const rate = median(values.map((v) => v.rate)).toFixed(0)
-    const p99 = median(values.map((v) => v.p99Ms)).toFixed(1)
-    const ratio = median(results.shoal.map((own, i) => own.rate / values[i].rate)).toFixed(2)
-    const comparison = name === 'shoal' ? '' : `   shoal: ${ratio} times that`
-    console.log(`  ${name.padEnd(24)} ${rate.padStart(7)}   p99 ${p99.padStart(6)} ms${comparison}`)
+    const sum = (countOf) => values.reduce((total, round) => total + countOf(round), 0)
+    const sent = sum(({ warm, handshakes }) => warm.count + handshakes.count)
+    console.log(
+      `  ${name}: k6 sent ${sent} requests, dropped ${sum((r) => r.dropped)}, and reconnected ${sum((r) => r.reconnects)} times`,
+    )
   }
   await printDroppedLines(host)
   docker(host, 'service', 'rm', 'traefik', 'caddy')
