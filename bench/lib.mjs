@@ -51,6 +51,10 @@ export const median = (values) => {
       : (s[s.length / 2 - 1] + s[s.length / 2]) / 2
 }
 
+/** Returns the smallest of the values that is not exceeded by this share of them. */
+export const percentile = (values, share) =>
+  values.toSorted((a, b) => a - b)[Math.ceil(share * values.length) - 1] ?? Number.NaN
+
 /** Prints a benchmark's title, and the setup unless peers.mjs has printed it. */
 export function header(what) {
   if (process.env.BENCH_NO_SETUP) return console.log(what)

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { call, clock, header, median, SHOALD, swarm, until, withLab } from './lib.mjs'
+import { call, clock, header, median, percentile, SHOALD, swarm, until, withLab } from './lib.mjs'
 
 const SECRETS = 205
 const SECRET_BYTES = 500 * 1024 - 1
@@ -57,10 +57,6 @@ function held(pid, from, to) {
   return `${all.length} above 10 ms, the longest ${most(1)} ms; on a CPU ${most(2)} ms, ${all.filter((h) => h[2] > 10).length} above 10 ms`
 }
 
-const percentile = (values, share) => {
-  const s = [...values].sort((a, b) => a - b)
-  return s.length === 0 ? Number.NaN : s[Math.min(s.length - 1, Math.ceil(share * s.length) - 1)]
-}
 const say = (name, text) => console.log(`${name.padEnd(44)} ${text}`)
 const rssMb = (pid) => Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1]) / 1024
 const log = (host) => readFileSync(host.log, 'utf8')

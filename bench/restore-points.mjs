@@ -19,8 +19,8 @@ const { values } = parseArgs({
     dir: { type: 'string', default: '/var/tmp' },
   },
 })
-const plain = new PostgresVolume(values.dir)
-const kept = new PostgresVolume(values.dir)
+const plain = PostgresVolume.temporary(values.dir)
+const kept = PostgresVolume.temporary(values.dir)
 const points = new ImagePoints(kept.home)
 const ids = []
 

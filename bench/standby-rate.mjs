@@ -28,7 +28,7 @@ const WARM_UP_SNAPSHOTS = 3
 const FIXED = { 'shoal.standby': '10s', 'shoal.failover.max-loss': '2m' }
 const LENGTHENING = { ...FIXED, 'shoal.standby.max-interval': '1m' }
 
-const volume = new PostgresVolume(values.dir)
+const volume = PostgresVolume.temporary(values.dir)
 const { server } = volume
 const plain = new Postgres({ root: volume.root, data: join(volume.root, 'plain'), port: 5433 })
 const home = new ImageSnapshots(volume.home)
@@ -40,7 +40,7 @@ async function prepare(gb) {
   await plain.stop('fast')
   await volume.home.create(Math.ceil(1.4 * gb + 4) * GIB)
   await volume.sh(`cp -a plain ${server.data}; sync`)
-  fragment(join(server.data, 'base'), AGING_WRITES)
+  await fragment(join(server.data, 'base'), AGING_WRITES)
   await home.take(parent.id, volume.withWriters)
   // The standby is a copy of the image, as after a move. A full send would defragment it.
   await home.mark({ id: parent.id, sealedBy: 'move' })

@@ -17,7 +17,7 @@ const { values } = parseArgs({
 })
 const MODES = ['plain', 'frozen', ...(values.flushoncommit ? ['flushoncommit'] : [])]
 
-const volume = new PostgresVolume(values.dir)
+const volume = PostgresVolume.temporary(values.dir)
 const { pausesMs } = volume
 
 /** Transactions a second. */

@@ -3,6 +3,7 @@ import { basename, join, resolve } from 'node:path'
 import { freezerHierarchy } from '../../build/src/runtime/freezer.js'
 import { LayerTool } from '../../build/src/runtime/snapshot/layer-tool.js'
 import { VolumeImage } from '../../build/src/runtime/volume/volume-image.js'
+import { until } from '../lib.mjs'
 import { Postgres, shell } from './postgres.mjs'
 
 const FREEZER = (await freezerHierarchy()).path
@@ -14,14 +15,20 @@ export class PostgresVolume {
   pausesMs = []
   #snapshots = 0
 
-  constructor(parent) {
-    this.root = mkdtempSync(join(parent, 'shoal-snapshots-'))
-    chmodSync(this.root, 0o1777)
-    this.cgroup = join(FREEZER, basename(this.root))
+  /** @param root the directory for both images, which it may have already */
+  constructor(root) {
+    this.root = resolve(root)
+    this.cgroup = join(FREEZER, `shoal-bench-${process.pid}-${basename(this.root)}`)
     this.home = new VolumeImage(join(this.root, 'home'), tool)
     this.standby = new VolumeImage(join(this.root, 'standby'), tool)
     this.server = new Postgres({ root: this.root, data: join(this.home.data, 'pg'), cgroup: this.cgroup })
-    for (const directory of [this.cgroup, this.home.directory, this.standby.directory]) mkdirSync(directory)
+    for (const directory of [this.cgroup, this.home.directory, this.standby.directory])
+      mkdirSync(directory, { recursive: true })
+    chmodSync(this.root, 0o1777)
+  }
+
+  static temporary(parent) {
+    return new PostgresVolume(mkdtempSync(join(parent, 'shoal-snapshots-')))
   }
 
   withWriters = (_device, snapshot) => snapshot([this.cgroup])
@@ -57,13 +64,19 @@ export class PostgresVolume {
 
   async unmount() {
     for (const image of [this.home, this.standby])
-      for (const device of await image.unmount()) await tool.run('loop-remove', ['--source', device])
+      for (const device of await image.unmount())
+        await until(`${device} is removed`, 60, () => tool.run('loop-remove', ['--source', device]))
+  }
+
+  /** Stops the server and unmounts the images. Their files stay. */
+  async close() {
+    await this.server.stop()
+    await this.unmount()
+    rmdirSync(this.cgroup)
   }
 
   async remove() {
-    await this.server.stop()
-    await this.unmount()
+    await this.close()
     rmSync(this.root, { recursive: true })
-    rmdirSync(this.cgroup)
   }
 }

@@ -1,6 +1,6 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync } from 'node:fs'
+import { appendFileSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { promisify } from 'node:util'
 
 const PROGRAMS = `/usr/lib/postgresql/${readdirSync('/usr/lib/postgresql').at(-1)}/bin`
@@ -22,10 +22,11 @@ export class Postgres {
   }
 
   /** Creates pgbench's tables, and leaves the server running. */
-  async create(scale) {
+  async create(scale, { fillFactor = 100, settings = [] } = {}) {
     await shell(this.root, `install -d -o postgres -m 700 ${this.data}; ${asPostgres(`initdb -N ${this.data}`)}`)
+    appendFileSync(`${this.data}/postgresql.conf`, `${settings.join('\n')}\n`)
     await this.start()
-    await this.pgbench(`-q -i -s ${scale}`)
+    await this.pgbench(`-q -i -s ${scale} -F ${fillFactor}`)
   }
 
   async start() {
@@ -49,6 +50,24 @@ export class Postgres {
   /** Returns the transactions a second of four clients. */
   async rate(seconds, flags = '') {
     return Number(/^tps = (\d+)/m.exec(await this.pgbench(`-n -c 4 -T ${seconds} ${flags}`))[1])
+  }
+
+  /** Runs four clients at a fixed rate. Returns each transaction's end, and its latency from the time when it was due. */
+  async latencies(rate, seconds) {
+    await this.pgbench(`-n -c 4 -R ${rate} -T ${seconds} --log --log-prefix latencies`)
+    const log = `${this.root}/${readdirSync(this.root).find((name) => name.startsWith('latencies'))}`
+    const lines = readFileSync(log, 'utf8').trim().split('\n')
+    rmSync(log)
+    return lines.map((line) => {
+      const [, , latencyUs, , endSeconds] = line.split(' ')
+      return { endMs: endSeconds * 1000, latencyMs: latencyUs / 1000 }
+    })
+  }
+
+  /** Returns the files of a table or index, relative to the data directory. */
+  async filesOf(relation) {
+    const path = (await this.sql(`select pg_relation_filepath($$${relation}$$)`)).trim()
+    return (await shell(this.data, `ls -d ${path}* | grep -v '_[a-z]*$'`)).trim().split('\n')
   }
 
   /** Runs four clients until `fn` has ended. */

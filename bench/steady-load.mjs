@@ -1,0 +1,137 @@
+// npm run bench -- steady-load [--gb 11] [--rate 100] [--interval 10] [--seconds 240] [--dir DIR] [prepare|measure]: pgbench at a fixed
+// rate on a volume of three times its data, which is aged as by a week of that rate, with a standby and restore points. With
+// --interval 0, each snapshot follows the last at once. `prepare` needs no idle machine, and leaves the images in --dir for `measure`,
+// which takes the same --rate. Needs Debian's postgresql, and 4.5 times the size in free space.
+import { existsSync, statfsSync } from 'node:fs'
+import { loadavg } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { volumeUsedPercent } from '../build/src/common/index.js'
+import { pointIntervalMs } from '../build/src/worker/volumes/point-retention.js'
+import { fail } from '../scripts/options.mjs'
+import { percentile } from './lib.mjs'
+import { Aging, dataBytesOf, describeSpace, HOUR_MS } from './volume/aging.mjs'
+import { PostgresVolume } from './volume/postgres-volume.mjs'
+import { Protection, RETENTION_MS } from './volume/protection.mjs'
+
+const number = (value) => ({ type: 'string', default: String(value) })
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { gb: number(11), rate: number(100), interval: number(10), seconds: number(240), dir: { type: 'string' } },
+})
+const [gb, rate, interval, seconds] = [values.gb, values.rate, values.interval, values.seconds].map(Number)
+const [step] = positionals
+if (step && !['prepare', 'measure'].includes(step)) fail(`no step "${step}": prepare, measure`)
+if (Boolean(step) !== Boolean(values.dir)) fail('give both a step and --dir, or neither')
+if (step === 'prepare' && existsSync(values.dir)) fail(`${values.dir} exists: remove it first`)
+if (step === 'measure' && !existsSync(`${values.dir}/standby/volume.img`)) fail(`${values.dir} is not prepared`)
+
+const WEEK_MS = 168 * HOUR_MS
+/** The volume has no space for restore points that are older. */
+const POINTS_MS = 3 * HOUR_MS
+const WARM_UP_SECONDS = Math.ceil(seconds / 8)
+/** As in the daemon. */
+const BALANCE_CHECK_MS = 5000
+
+const volume = step ? new PostgresVolume(values.dir) : PostgresVolume.temporary('/var/tmp')
+const protection = new Protection(volume)
+const log = (text) => console.log(`${String(Math.round(performance.now() / 1000)).padStart(4)} s  ${text}`)
+
+async function prepare() {
+  const aging = new Aging(protection, rate)
+  await aging.create(gb)
+  log(`created: ${await describeSpace(protection)}`)
+  await aging.withoutPoints(WEEK_MS - POINTS_MS)
+  log(`aged: ${await describeSpace(protection)}`)
+  await protection.copyToStandby()
+  log('copied to the standby')
+  await aging.withPoints(WEEK_MS, () => protection.sendSnapshot({ isUnchanged: true }))
+  await volume.sh('btrfs filesystem sync standby/fs; btrfs subvolume sync standby/fs')
+  log(`after a week: ${await describeSpace(protection)}; ${protection.deletions} deletions for space`)
+}
+
+/** Reads both copies' metadata into the page cache, where a running host has it. The tables are not read. */
+async function readMetadata() {
+  const files = 'find home/fs/live standby/fs/snapshots -path "*/base/*" -size +8M'
+  const output = await volume.sh(`${files} | timeout 40 xargs -P 24 -n 1 filefrag || true`)
+  const counts = [...output.matchAll(/^home.*: (\d+) extent/gm)].map(([, count]) => Number(count))
+  log(`${counts.reduce((a, b) => a + b, 0)} extents in ${counts.length} files of the home`)
+}
+
+/** Calls `work` every `intervalMs`, or as soon as it has ended, until the signal is aborted. */
+async function repeat(intervalMs, signal, work) {
+  while (!signal.aborted) {
+    const dueMs = performance.now() + intervalMs
+    await work()
+    await sleep(Math.max(0, dueMs - performance.now()), null, { signal }).catch(() => {})
+  }
+}
+
+/** Runs pgbench beside the daemon's work. Returns what was recorded after the warm-up. */
+async function runLoad() {
+  const abort = new AbortController()
+  const { signal } = abort
+  const warmMs = Date.now() + WARM_UP_SECONDS * 1000
+  const snapshots = []
+  let parentMs = Date.now()
+  let usedPercentMax = 0
+  const sendSnapshot = async () => {
+    const requestedMs = Date.now()
+    const storedMs = await protection.sendSnapshot()
+    if (requestedMs + storedMs >= warmMs) snapshots.push({ storedMs, ageMs: requestedMs + storedMs - parentMs })
+    parentMs = requestedMs
+  }
+  const checkSpace = async () => {
+    usedPercentMax = Math.max(usedPercentMax, volumeUsedPercent(await protection.space()))
+  }
+  // The first point is in the measured time, however short that is.
+  const takePoints = async () => {
+    await sleep(1000 * (WARM_UP_SECONDS + seconds / 4), null, { signal }).catch(() => {})
+    protection.skipTo((protection.points().at(-1)?.createdMs ?? 0) + pointIntervalMs(RETENTION_MS))
+    await repeat(pointIntervalMs(RETENTION_MS), signal, () => protection.takePoint())
+  }
+  const results = await Promise.allSettled(
+    [
+      volume.server.latencies(rate, WARM_UP_SECONDS + seconds),
+      repeat(interval * 1000, signal, sendSnapshot),
+      repeat(BALANCE_CHECK_MS, signal, () => protection.balance()),
+      repeat(1000, signal, checkSpace),
+      takePoints(),
+    ].map((work) => work.finally(() => abort.abort())),
+  )
+  for (const { reason } of results) if (reason) throw reason
+  const latenciesMs = results[0].value.filter(({ endMs }) => endMs >= warmMs).map(({ latencyMs }) => latencyMs)
+  return { latenciesMs, snapshots, usedPercentMax }
+}
+
+function describeTimes(valuesMs) {
+  const [p50, p99, slowest] = [0.5, 0.99, 1].map((share) => percentile(valuesMs, share).toFixed(1))
+  return `p50 ${p50} ms, p99 ${p99} ms, slowest ${slowest} ms, of ${valuesMs.length}`
+}
+
+async function measure() {
+  for (const image of [volume.home, volume.standby]) await image.mount()
+  await protection.load()
+  await readMetadata()
+  // With the default of 5 minutes, the run would have no checkpoint.
+  await volume.sh(`echo checkpoint_timeout=2min >>${volume.server.data}/postgresql.conf`)
+  await volume.server.start()
+  await protection.sendSnapshot()
+  Object.assign(protection, { deletions: 0, timeFactor: 1 })
+  log(`${rate} transactions a second for ${seconds} s, after a warm-up of ${WARM_UP_SECONDS} s`)
+  const { latenciesMs, snapshots, usedPercentMax } = await runLoad()
+  log(`transactions: ${describeTimes(latenciesMs)}; load ${loadavg()[0].toFixed(1)}`)
+  log(`from asking for a snapshot until it is stored: ${describeTimes(snapshots.map(({ storedMs }) => storedMs))}`)
+  log(`the standby's greatest age: ${(Math.max(...snapshots.map(({ ageMs }) => ageMs)) / 1000).toFixed(1)} s`)
+  log(`home: ${await describeSpace(protection)}`)
+  log(`at most ${Math.round(usedPercentMax)} % were used; ${protection.deletions} deletions for space`)
+  const { blocks, bfree, bsize } = statfsSync(volume.standby.top)
+  log(`standby: ${(((blocks - bfree) * bsize) / (await dataBytesOf(volume))).toFixed(2)} times the data`)
+}
+
+try {
+  if (step !== 'measure') await prepare()
+  if (step !== 'prepare') await measure()
+} finally {
+  await protection.stop().finally(() => (step ? volume.close() : volume.remove()))
+}

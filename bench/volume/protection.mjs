@@ -1,0 +1,165 @@
+import { mkdirSync } from 'node:fs'
+import { basename } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { KeyedMutex, newObjectId, nullLogger, systemClock, volumeUsedPercent } from '../../build/src/common/index.js'
+import { POINT_USAGE_PERCENT_MAX } from '../../build/src/common/rules/restore-points.js'
+import { isMetadataFull } from '../../build/src/runtime/volume/allocation.js'
+import { Balancer } from '../../build/src/runtime/volume/balancer.js'
+import { ImageSnapshots } from '../../build/src/runtime/volume/image-snapshots.js'
+import { LocalVolumePoints } from '../../build/src/runtime/volume/points.js'
+import { startProgram } from '../../build/src/runtime/volume/programs.js'
+import { expiredPoints } from '../../build/src/worker/volumes/point-retention.js'
+import { PointSpaceMonitor } from '../../build/src/worker/volumes/point-space-monitor.js'
+
+/** What `shoal protect` sets. */
+export const RETENTION_MS = 24 * 3_600_000
+
+/** The daemon's code for the standby, restore points and space of a PostgresVolume, in one process without a network. */
+export class Protection {
+  /** How often the space monitor has deleted restore points. */
+  deletions = 0
+  /** How much faster the space monitor's time passes, so that it does not take the writes of aging for a burst. */
+  timeFactor = 1
+  #name
+  #offsetMs = -performance.now()
+  #locks = new KeyedMutex()
+  #balancer = new Balancer()
+  #statuses = new Map()
+  #reclaimed = Promise.resolve()
+  #points
+  #monitor
+
+  constructor(volume) {
+    const { root, home, standby, withWriters } = volume
+    this.volume = volume
+    this.home = new ImageSnapshots(home)
+    this.standby = new ImageSnapshots(standby)
+    this.#name = basename(home.directory)
+    const clock = { ...systemClock, now: this.nowMs, monotonic: () => this.timeFactor * performance.now() }
+    const records = new Map([[this.#name, {}]])
+    const writersOf = () => withWriters
+    const points = new LocalVolumePoints({ clock, root, tool: home.tool, locks: this.#locks, records, writersOf })
+    const reclaim = points.reclaim.bind(points)
+    points.reclaim = (name) => (this.#reclaimed = reclaim(name))
+    this.#points = points
+    const sizes = { statuses: () => this.#statuses, refresh: () => this.#measure() }
+    const warn = () => this.deletions++
+    this.#monitor = new PointSpaceMonitor({ clock, logger: nullLogger, copies: { points, sizes }, warn })
+  }
+
+  /** The age of the volume, which is the time of its restore points. */
+  nowMs = () => performance.now() + this.#offsetMs
+
+  skipTo(ageMs) {
+    this.#offsetMs += Math.max(0, ageMs - this.nowMs())
+  }
+
+  /** Reads the restore points of the mounted home, and continues at the time of the newest. */
+  async load() {
+    // `reclaim` needs this directory, which otherwise comes with the first point.
+    mkdirSync(`${this.volume.home.top}/snapshots/points`, { recursive: true })
+    await this.#points.load(this.#name)
+    this.skipTo(this.points().at(-1)?.createdMs ?? 0)
+  }
+
+  points() {
+    return this.#points.state(this.#name).points
+  }
+
+  space() {
+    return this.#points.space(this.#name)
+  }
+
+  /** Takes a periodic point and deletes the expired ones, as `RestorePoints` does. */
+  async takePoint() {
+    if (this.points().length === 0 && (await this.#isLow())) return
+    const point = { id: newObjectId(), reason: 'periodic', revisionId: '', retentionMs: RETENTION_MS }
+    await this.#points.take(this.#name, point)
+    await this.removePoints(expiredPoints(this.points(), RETENTION_MS, this.nowMs()))
+    this.#monitor.watch(this.#name)
+  }
+
+  removePoints(points) {
+    const ids = points.map(({ id }) => id)
+    return this.#points.remove(this.#name, ids)
+  }
+
+  /** Relocates block groups if that is due, as `ImageMonitor` does. */
+  async balance(signal) {
+    await this.#balancer.balance(this.volume.home, signal)
+    await this.#measure()
+  }
+
+  /** Balances the volume, and waits until the space monitor has nothing more to delete. */
+  async makeSpace() {
+    await this.balance()
+    if (this.points().length > 0) this.#monitor.watch(this.#name)
+    while (this.points().length > 0 && (this.#statuses.get(this.#name).isMetadataFull || (await this.#isLow()))) {
+      await sleep(200)
+      await this.#measure()
+    }
+    await this.#reclaimed
+  }
+
+  /** Also waits until the space of deleted snapshots is free. */
+  async settle() {
+    await this.makeSpace()
+    await this.#points.reclaim(this.#name)
+  }
+
+  /** Makes the standby a copy of the home's image, as after a move. A full send would defragment it. */
+  async copyToStandby() {
+    const { volume } = this
+    const id = newObjectId()
+    await this.home.take(id, volume.withWriters)
+    await this.home.mark({ id, sealedBy: 'move' })
+    await volume.unmount()
+    const { file } = volume.standby
+    await volume.sh(`dd if=${volume.home.file} of=${file} bs=1M iflag=direct oflag=direct conv=sparse`)
+    await volume.sh(`btrfstune -m ${file}`)
+    for (const image of [volume.home, volume.standby]) await image.mount()
+    await this.load()
+  }
+
+  /**
+   * Sends the standby a new snapshot. Returns the ms until it is stored.
+   *
+   * @param isUnchanged all rewritten pages have their old content, so they need not be sent
+   */
+  async sendSnapshot({ isUnchanged = false } = {}) {
+    const requestedMs = performance.now()
+    const id = newObjectId()
+    const { id: parentId } = await this.standby.readMark()
+    await this.#locks.run(this.#name, () => this.home.take(id, this.volume.withWriters))
+    // The daemon begins a send between two relocations.
+    await this.#balancer.exclusively(this.volume.home, async () => {})
+    const stream = isUnchanged ? this.#sendWithoutData(id, parentId) : this.home.send({ id, parentId })
+    await this.standby.receive({ id, sealedBy: '' }, stream)
+    const storedMs = performance.now() - requestedMs
+    await Promise.all([this.standby.prune(id), this.home.prune(id)])
+    return storedMs
+  }
+
+  async stop() {
+    this.#monitor.stop()
+    await this.#points.load(this.#name)
+    await this.#reclaimed
+  }
+
+  async *#sendWithoutData(id, parentId) {
+    const [path, parent] = [id, parentId].map((name) => `${this.volume.home.top}/snapshots/standby/${name}`)
+    const { stdout, done } = startProgram('btrfs', ['send', '--no-data', '-p', parent, path])
+    yield* stdout
+    await done
+  }
+
+  async #isLow() {
+    return volumeUsedPercent(await this.space()) >= POINT_USAGE_PERCENT_MAX
+  }
+
+  async #measure() {
+    // The volume may be unmounted by the time that the space monitor calls this.
+    const allocation = await this.volume.home.allocation().catch(() => null)
+    this.#statuses.set(this.#name, { isMetadataFull: allocation !== null && isMetadataFull(allocation) })
+  }
+}
