@@ -35,11 +35,6 @@ struct scan {
 
 static char block[VOLUME_BLOCK];
 
-bool is_zero(const char *data, size_t size)
-{
-	return size == 0 || (data[0] == 0 && memcmp(data, data + 1, size - 1) == 0);
-}
-
 void release_inode(struct inode_state *inode)
 {
 	if (!inode || --inode->references > 0)
@@ -149,36 +144,19 @@ static void set_ctime(const struct scan *s, struct inode_state *inode, const str
 	inode->is_current = st->st_dev == s->dev && st->st_ctim.tv_sec < s->o->settled_before;
 }
 
-/* What is missing from a file that was truncated meanwhile reads as zeros. Its ctime has changed then. */
 static struct block_hash read_block(int fd, const struct extent *e, const struct level *l, const char *name)
 {
-	size_t done = 0;
-	while (done < e->length) {
-		ssize_t n = pread(fd, block + done, e->length - done, (off_t)(e->offset + done));
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n < 0)
-			report_fail(errno, path_of(l, name), "cannot read a file");
-		if (n == 0)
-			break;
-		done += (size_t)n;
-	}
-	memset(block + done, 0, e->length - done);
-	struct block_hash hash = { 0 };
-	if (!is_zero(block, e->length)) {
-		unsigned char digest[SHA256_DIGEST_LENGTH];
-		SHA256_CTX ctx;
-		SHA256_Init(&ctx);
-		SHA256_Update(&ctx, block, e->length);
-		SHA256_Final(digest, &ctx);
-		memcpy(&hash, digest, sizeof hash);
-	}
+	struct block_hash hash;
+	if (hash_block(fd, e, block, &hash) != 0)
+		report_fail(errno, path_of(l, name), "cannot read a file");
 	return hash;
 }
 
 static void scan_blocks(const struct scan *s, int fd, const struct metadata *m, const struct level *l, const struct child *c, SHA256_CTX *ctx)
 {
 	struct inode_state *inode = c->inode;
+	if (!s->o->sends && !m->is_sparse)
+		hash_in_parallel(fd, m->size, inode);
 	struct block_hash *before = inode->blocks;
 	uint64_t n_before = inode->n_blocks, data_offset = 0;
 	inode->n_blocks = m->size / VOLUME_BLOCK + (m->size % VOLUME_BLOCK > 0);
@@ -189,8 +167,7 @@ static void scan_blocks(const struct scan *s, int fd, const struct metadata *m, 
 	for (uint64_t i = 0; i < inode->n_blocks; i++) {
 		struct extent e = { i * VOLUME_BLOCK, i + 1 < inode->n_blocks ? VOLUME_BLOCK : m->size - i * VOLUME_BLOCK };
 		struct block_hash old = i < n_before ? before[i] : (struct block_hash){ 0 }, hash = old;
-		bool is_marked = old.half[0] == UINT64_MAX && old.half[1] == UINT64_MAX;
-		if (s->o->sends || is_marked || i + 1 >= n_before || i + 1 == inode->n_blocks) {
+		if (s->o->sends || is_marked(&old) || i + 1 >= n_before || i + 1 == inode->n_blocks) {
 			if (m->is_sparse && data_offset <= e.offset) {
 				off_t next = lseek(fd, (off_t)e.offset, SEEK_DATA);
 				data_offset = next >= 0 ? (uint64_t)next : errno == ENXIO ? m->size : e.offset;

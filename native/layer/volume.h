@@ -78,7 +78,16 @@ void scan_volume(int fd, struct inode_state *root, const struct scan_options *o,
 /* Null if the directory is, or has no such child. */
 struct child *find_child(const struct inode_state *directory, const char *name);
 void release_inode(struct inode_state *inode);
+
+/* ------------------------------------------------------------------ volume-hash.c */
+
 bool is_zero(const char *data, size_t size);
+/* Whether the block has to be read again. */
+bool is_marked(const struct block_hash *hash);
+/* Reads a block into `buffer`, and hashes it. -1 with errno. */
+int hash_block(int fd, const struct extent *e, char *buffer, struct block_hash *hash);
+/* Hashes the marked and new blocks of a large file with several threads. Its last block, and any that fail, are left to the caller. */
+void hash_in_parallel(int fd, uint64_t size, struct inode_state *inode);
 
 /* ------------------------------------------------------------------ volume-inventory.c */
 

@@ -140,6 +140,20 @@ test('the final pass transfers only changed blocks, also those written through a
   t.is(sh(to, LISTING), sh(from, LISTING))
 })
 
+test('a file that is read back by several threads may change, grow and shrink between passes', async (t) => {
+  const { from, to, pass, finish } = transfer(t)
+  const path = join(from, 'table')
+  const sizeBytes = (5 << 20) + 1000
+  writeFileSync(path, randomBytes(sizeBytes))
+  await pass()
+  overwrite(path, 1 << 20, Buffer.from('changed'))
+  overwrite(path, sizeBytes, randomBytes(3 << 20))
+  await pass()
+  truncateSync(path, (6 << 20) + 1)
+  await finish()
+  t.is(sh(to, LISTING), sh(from, LISTING))
+})
+
 test('a transfer that broke in the middle of a file resumes there', async (t) => {
   let left = 5.5 * (1 << 20)
   const broken = transfer(t, (chunk) => {
