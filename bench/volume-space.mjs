@@ -1,4 +1,4 @@
-// npm run bench -- volume-space [--gb 0.55] [--size 3] [--point-hours 3] [--dir /var/tmp] [HOUR...]: the space of a sized volume at
+// npm run bench -- volume-space [--gb 0.25] [--size 3] [--point-hours 3] [--dir /var/tmp] [HOUR...]: the space of a sized volume at
 // these hours of pgbench, without and with restore points. Each page is rewritten as often as with 100 transactions a second on 11 GB.
 // --size is a multiple of the data. Points are taken for --point-hours before each hour. Needs Debian's postgresql.
 import { parseArgs } from 'node:util'
@@ -9,7 +9,7 @@ import { Protection } from './volume/protection.mjs'
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    gb: { type: 'string', default: '0.55' },
+    gb: { type: 'string', default: '0.25' },
     size: { type: 'string', default: '3' },
     'point-hours': { type: 'string', default: '3' },
     dir: { type: 'string', default: '/var/tmp' },
