@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path'
 import { stageProgram } from './package/stage.mjs'
 
 const STARTS_DAEMONS =
-  /build\/test\/((cli|compatibility|compose|daemon|dashboard|docs|integration|migrate|package)\/|vm\/(standby|sized))/
+  /build\/test\/((cli|compatibility|compose|daemon|dashboard|docs|integration|migrate|package)\/|vm\/(pressure|standby|sized))/
 /** Has a directory for each run, named by its pid, since daemons of concurrent runs still read theirs. */
 const FOLDER = resolve('build/staged')
 const OWN = String(process.pid)

@@ -7,21 +7,26 @@ const count = (v: string): number => {
   return Number(v)
 }
 
-const program = new Command('npm run vm --').description('Machines with other kernels, emulated where there is no KVM')
+const program = new Command('npm run vm --').description(
+  'Machines with other kernels, under qemu or as User-Mode Linux',
+)
 const machine = (name: string, description: string): Command =>
   program
     .command(name)
     .description(description)
-    .argument('<kernel>', 'Debian suite of the kernel: bullseye 5.10, bookworm 6.1, trixie 6.12')
+    .argument(
+      '<kernel>',
+      'Debian suite of the kernel: bullseye 5.10, bookworm 6.1, trixie 6.12; or "uml" for User-Mode Linux',
+    )
     .argument(
       '<root>',
       'Debian suite of the file system (bookworm, trixie), or "build" for this build and busybox alone',
     )
-    .option('--cpus <n>', 'processors', count, 2)
+    .option('--cpus <n>', 'CPUs (default: 2 under qemu, 1 with User-Mode Linux)', count)
     .option('--memory <mb>', 'memory in MB', count, 2048)
 
 interface Options {
-  readonly cpus: number
+  readonly cpus?: number
   readonly memory: number
 }
 

@@ -8,7 +8,7 @@ elif [ -n "$package" ]; then
   apt-get install -y -qq "$package"
 else
   mkdir -p /mnt/build /usr/lib/shoal /etc/shoal
-  printf '/dev/vdd /mnt/build ext4 ro 0 0\n/mnt/build/usr/lib/shoal /usr/lib/shoal none bind 0 0\n' >>/etc/fstab; mount -a
+  printf '%s /mnt/build ext4 ro 0 0\n/mnt/build/usr/lib/shoal /usr/lib/shoal none bind 0 0\n' "$(realpath /dev/vdd)" >>/etc/fstab; mount -a
   ln -s /usr/lib/shoal/runtime/node /usr/local/bin/node
   ln -s /usr/lib/shoal/bin/shoald /usr/lib/shoal/bin/shoal /usr/bin/
   cp /usr/lib/shoal/packaging/*.{service,socket,slice} /usr/lib/systemd/system/

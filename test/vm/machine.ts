@@ -5,7 +5,10 @@ import { basename, dirname, join } from 'node:path'
 import type { ReadStream, WriteStream } from 'node:tty'
 import { promisify } from 'node:util'
 import { systemClock } from '../../src/common/index.js'
-import { CAPTURE, type Hardware, qemu } from './qemu.js'
+import { Bridge } from './bridge.js'
+import type { Hardware } from './hardware.js'
+import { CAPTURE, qemu } from './qemu.js'
+import { UML, uml } from './uml.js'
 import { Wire } from './wire.js'
 
 /** Scripts here run in machines, those in images/ make what machines start from. */
@@ -18,7 +21,10 @@ const END = /\n<status (\d+)>\n/
 const PERHAPS_END = /\n<[^\n]*$/
 
 export interface MachineOptions extends Hardware {
-  /** The Debian suite whose kernel it runs: bullseye 5.10, bookworm 6.1, trixie 6.12. For ARM64, add -arm64 or -arm64-16k. */
+  /**
+   * The Debian suite whose kernel it runs under qemu: bullseye 5.10, bookworm 6.1, trixie 6.12. For ARM64, add -arm64 or
+   * -arm64-16k. Or `uml` for User-Mode Linux.
+   */
   readonly kernel: string
   /**
    * The Debian suite of its file system, or `build`: busybox and this build alone, which takes commands within seconds.
@@ -29,7 +35,7 @@ export interface MachineOptions extends Hardware {
   readonly build?: boolean
   /** Files and folders that lie in /run/vm there, where commands run. */
   readonly files?: readonly string[]
-  /** A machine whose wire this one shares, with any number of others. */
+  /** A machine whose wire this one shares, with any number of others. Either all or none run User-Mode Linux. */
   readonly beside?: Machine
   readonly bootSeconds?: number
 }
@@ -41,7 +47,7 @@ export interface Outcome {
 }
 
 /**
- * A virtual machine with a Debian kernel, emulated where there is no KVM. Its disks are throw-away copies. Commands go over a
+ * A virtual machine with a Debian kernel under qemu, or with User-Mode Linux. Its disks are throw-away copies. Commands go over a
  * serial line, so that a test may take its network apart. It ends with this process, however that ends.
  */
 export class Machine {
@@ -59,25 +65,26 @@ export class Machine {
   private constructor(
     readonly folder: string,
     private readonly server: Server,
-    private readonly qemu: ChildProcess,
-    private readonly wire: Wire,
+    connected: Promise<Socket>,
+    private readonly child: ChildProcess,
+    private readonly wire: Wire | Bridge,
     number: number,
   ) {
     this.address = `10.90.0.${number}`
     let stderr = ''
-    qemu.stderr!.on('data', (text) => {
+    child.stderr!.on('data', (text) => {
       stderr += text
     })
     const end = (reason: string): void => {
       this.ended ??= new Error(`the machine ended: ${reason} ${stderr.trim()}`)
       this.look()
     }
-    qemu.on('error', (e) => end(e.message))
-    qemu.on('close', (code, signal) => end(`${signal ?? code}`))
-    server.on('connection', (line) => {
+    child.on('error', (e) => end(e.message))
+    child.on('close', (code, signal) => end(`${signal ?? code}`))
+    void connected.then((line) => {
       this.line = line
       line.setEncoding('utf8')
-      line.on('error', () => {}) // qemu exits too, and that is reported
+      line.on('error', () => {}) // its process exits too, and that is reported
       line.on('data', (text: string) => {
         this.text += text
         this.look()
@@ -87,7 +94,10 @@ export class Machine {
 
   /** Makes what is missing of kernel and file system, and resolves when the machine takes commands. */
   static async boot(o: MachineOptions): Promise<Machine> {
-    const kernel = await make('kernel.sh', o.kernel)
+    const isUml = o.kernel === UML
+    if (o.beside && o.beside.wire instanceof Bridge !== isUml)
+      throw new Error('machines of qemu and of User-Mode Linux cannot share a wire')
+    const kernel = await (isUml ? make('uml-kernel.sh') : make('kernel.sh', o.kernel))
     const isPackage = o.root.endsWith('.deb')
     const debian = o.root === 'build' || isPackage ? null : await make('debian.sh', o.root)
     const folder = runFolder(dirname(kernel))
@@ -105,11 +115,19 @@ export class Machine {
       rmSync(files, { recursive: true })
       const server = createServer()
       await new Promise<void>((resolve, reject) => server.on('error', reject).listen(join(folder, 'line'), resolve))
-      const disks = [debian ?? build!, join(kernel, 'modules.img'), `${files}.img`, ...(debian && build ? [build] : [])]
-      const wire = o.beside?.wire ?? (await Wire.lay(`${folder}-`))
+      const connected = new Promise<Socket>((resolve) => server.once('connection', resolve))
+      const disks = { root: debian ?? build!, files: `${files}.img`, build: debian ? build : null }
+      const wire = o.beside?.wire ?? (await (isUml ? Bridge.create() : Wire.lay(`${folder}-`)))
       const number = wire.plug()
-      const hardware = qemu(o, { kernel, disks, folder, wire: wire.path, number })
-      const machine = new Machine(folder, server, hardware, wire, number)
+      let child: ChildProcess
+      try {
+        child = await (isUml ? uml : qemu)(o, { kernel, disks, folder, wire: wire.path, number })
+      } catch (e) {
+        server.close()
+        wire.unplug()
+        throw e
+      }
+      const machine = new Machine(folder, server, connected, child, wire, number)
       try {
         await machine.take('the boot', READY, o.bootSeconds ?? 600)
         return machine
@@ -185,16 +203,16 @@ export class Machine {
     await this.take('the reboot', READY, seconds)
   }
 
-  /** Stops or continues qemu's process. The machine's clock keeps running. */
+  /** Stops or continues its process. The machine's clock keeps running. */
   setPaused(isPaused: boolean): void {
-    this.qemu.kill(isPaused ? 'SIGSTOP' : 'SIGCONT')
+    this.child.kill(isPaused ? 'SIGSTOP' : 'SIGCONT')
   }
 
   /** Switches it off as if its plug were pulled. */
   async close(): Promise<void> {
     if (this.ended === null) {
-      const ended = new Promise((resolve) => this.qemu.once('close', resolve))
-      this.qemu.kill('SIGKILL')
+      const ended = new Promise((resolve) => this.child.once('close', resolve))
+      this.child.kill('SIGKILL')
       await ended
     }
     if (this.isClosed) return

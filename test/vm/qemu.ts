@@ -1,40 +1,18 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { accessSync, constants, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
+import { commonParameters, DEFAULT_MEMORY_MB, type Hardware, macAddress, type Parts } from './hardware.js'
 
 /** In a machine's folder: what has passed its wire. */
 export const CAPTURE = 'wire.pcap'
 /** In a machine's folder: the socket of the QEMU guest agent's channel. */
 export const GUEST_AGENT = 'guest-agent'
 
-export interface Hardware {
-  readonly cpus?: number
-  readonly memoryMb?: number
-  /** qemu's CPU model for an x86-64 machine without KVM. */
-  readonly emulatedCpu?: string
-  /** Added to the kernel's command line. */
-  readonly kernelParameters?: string
-  /** All that passes its wire is kept in CAPTURE. */
-  readonly isCaptured?: boolean
-  /** It has a virtio serial port that is connected to GUEST_AGENT. */
-  readonly hasGuestAgent?: boolean
-  /** Connects it to this tap device instead of a Wire. `netns` is the path of the device's network namespace. */
-  readonly tap?: { readonly netns: string; readonly name: string }
-}
-
-interface Parts {
-  /** The folder of a kernel and its initrd. */
-  readonly kernel: string
-  readonly disks: readonly string[]
-  /** Its serial line, its kernel's messages and CAPTURE are here. */
-  readonly folder: string
-  /** The socket of a Wire. */
-  readonly wire: string
-  /** Its number at that wire: the last byte of its hardware address. */
-  readonly number: number
-}
-
+/** Starts a machine under qemu, on snapshots of its disks. */
 export function qemu(o: Hardware, at: Parts): ChildProcess {
+  if (o.hostfs) throw new Error('hostfs needs User-Mode Linux: name the kernel uml')
+  const { root, files, build } = at.disks
+  const disks = [root, `${at.kernel}/modules.img`, files, ...(build ? [build] : [])]
   const isArm64 = basename(at.kernel).includes('-arm64')
   // Without a reader qemu's end would be nobody's business after a SIGKILL of this process
   return spawn(
@@ -43,7 +21,7 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
       ...['--pdeathsig', 'KILL'],
       ...(o.tap ? ['nsenter', `--net=${o.tap.netns}`] : []),
       ...(isArm64 ? ARM64_MACHINE : amd64Machine(o)),
-      ...['-smp', `${o.cpus ?? 2}`, '-m', `${o.memoryMb ?? 2048}`],
+      ...['-smp', `${o.cpus ?? 2}`, '-m', `${o.memoryMb ?? DEFAULT_MEMORY_MB}`],
       ...[
         '-nodefaults',
         '-display',
@@ -54,15 +32,9 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
         `${at.kernel}/initrd`,
         '-append',
       ],
-      `console=${isArm64 ? 'ttyAMA0' : 'ttyS0'} quiet systemd.show_status=no net.ifnames=0 mitigations=off systemd.hostname=vm${at.number} ${o.kernelParameters ?? ''}`,
-      ...at.disks.flatMap((file) => ['-drive', `if=virtio,file=${file},format=raw,snapshot=on,cache=unsafe`]),
-      ...[
-        '-device',
-        'virtio-rng-pci',
-        '-device',
-        `virtio-net-pci,netdev=wire,mac=52:54:00:90:00:0${at.number}`,
-        '-netdev',
-      ],
+      `console=${isArm64 ? 'ttyAMA0' : 'ttyS0'} mitigations=off ${commonParameters(o, at)}`,
+      ...disks.flatMap((file) => ['-drive', `if=virtio,file=${file},format=raw,snapshot=on,cache=unsafe`]),
+      ...['-device', 'virtio-rng-pci', '-device', `virtio-net-pci,netdev=wire,mac=${macAddress(at)}`, '-netdev'],
       o.tap
         ? `tap,id=wire,ifname=${o.tap.name},script=no,downscript=no`
         : `stream,id=wire,server=off,addr.type=unix,addr.path=${at.wire}`,

@@ -50,6 +50,8 @@ UNIT
 chroot "$dir" systemctl --quiet enable shoal-vm.service systemd-networkd.service
 chroot "$dir" systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer fstrim.timer \
   systemd-hwdb-update.service ldconfig.service systemd-journal-catalog-update.service getty@tty1.service serial-getty@ttyS0.service
-mkfs.ext4 -q -m 0 -d "$dir" "$image.new" 4G >&2
+# The file is sparse. A server has room for the README's volume of 10 GB
+if [ "$name" = "$suite" ]; then size=4G; else size=40G; fi
+mkfs.ext4 -q -m 0 -E lazy_itable_init=0 -d "$dir" "$image.new" $size >&2
 rm -rf --one-file-system "$dir"
 mv "$image.new" "$image"
