@@ -10,7 +10,10 @@ mkfifo /run/pause
 # Emulated, the script's own leak would take many minutes.
 worker='dd if=/dev/zero of=/dev/null bs=160M'
 
-limits() { echo $(cat $group/{memory.max,pids.max,cpu.weight} $slice/{cpu.weight,io.weight}); }
+# A kernel without io.cost, such as User-Mode Linux, has no io.weight.
+io_weight=$([ ! -e /sys/fs/cgroup/io.cost.qos ] || echo $slice/io.weight)
+
+limits() { echo $(cat $group/{memory.max,pids.max,cpu.weight} $slice/cpu.weight $io_weight); }
 configure() { sed -i "s/\(\"system-reserved\": \)\"[a-z]*\"/\1\"$1\"/" /etc/shoal/daemon.json; systemctl restart shoald; }
 stalled_ms() { awk -F= '/^some/ { print int($NF / 1000) }' /sys/fs/cgroup/system.slice/shoald.service/memory.pressure; }
 # watch_host: sets the least available memory and the most threads, until 20 s after memory has run out. It starts no process.
@@ -40,9 +43,9 @@ report() {
 }
 
 reserved=$(limits)
-is "a new installation has the limits ($reserved)" "${reserved#[0-9]* }" "250 25 25 default 25"
+is "a new installation has the limits ($reserved)" "${reserved#[0-9]* }" "250 25 25${io_weight:+ default 25}"
 configure off
-is "off removes them" "$(limits)" "max max 100 100 default 100"
+is "off removes them" "$(limits)" "max max 100 100${io_weight:+ default 100}"
 docker swarm init --advertise-addr 10.90.0.1 >/dev/null
 run_greedy unlimited
 for container in "$group"/*/; do echo 1 >"$container/cgroup.kill"; done
