@@ -5,11 +5,14 @@ import { netnsPath } from '../../src/lab/kernel.js'
 import { selfSigned } from '../integration/gateway-lab.js'
 import { requireProgram } from '../support/skip.js'
 import { make } from './machine.js'
+import { addVeth } from './uml.js'
 
 export const ROUTER_NETNS = 'vm-cloud-router'
 export const LAPTOP_NETNS = 'vm-cloud-laptop'
 /** The router's address for DNS, apt, ACME and NFS. */
 export const SERVICES = '203.0.113.1'
+/** The README's domain. */
+export const DOMAIN = 'shop.example.com'
 
 /** The hosts, with the names and public addresses that the README uses. */
 export const HOSTS = ['bookworm', 'trixie', 'bookworm'].map((suite, i) => ({
@@ -45,21 +48,32 @@ const RULESET = `table ip cloud {
 `
 
 /**
- * The network between a laptop and rented servers. Each host has a tap device of its name in the router's namespace, and
+ * The network between a laptop and rented servers. Each host has a device of its name in the router's namespace, and
  * reaches the others only at their public addresses. There is no route to any other network.
  */
 export class CloudNetwork {
   readonly #servers: ChildProcess[] = []
+  /** The directory that all hosts mount as /mnt/backups. */
+  readonly backups: string
 
-  /** @param dir receives the servers' files and logs, and `acme.crt`, the certificate of the ACME server */
-  constructor(private readonly dir: string) {}
+  /**
+   * @param dir receives the servers' files and logs, and `acme.crt`, the certificate of the ACME server
+   * @param isUml whether the hosts run User-Mode Linux, which has no NFS client and mounts `backups` by hostfs
+   */
+  constructor(
+    private readonly dir: string,
+    readonly isUml: boolean,
+  ) {
+    this.backups = join(dir, 'backups')
+  }
 
   async start(): Promise<void> {
     this.stop()
-    createNamespaces()
+    createNamespaces(this.isUml)
     await this.#startApt()
     this.#startAcme()
-    this.#startNfs()
+    mkdirSync(this.backups)
+    if (!this.isUml) this.#startNfs()
   }
 
   stop(): void {
@@ -94,17 +108,15 @@ export class CloudNetwork {
     this.#serve('pebble', '-config', config, '-dnsserver', `${SERVICES}:53`)
   }
 
-  /** Exports an empty directory as /backups. */
+  /** Exports `backups` as /backups. */
   #startNfs(): void {
-    const root = join(this.dir, 'backups')
     const config = join(this.dir, 'ganesha.conf')
-    mkdirSync(root)
     writeFileSync(
       config,
       `NFS_CORE_PARAM { Protocols = 4; Enable_NLM = false; Enable_RQUOTA = false; }
 NFSV4 { Graceless = true; Only_Numeric_Owners = true; RecoveryRoot = "${this.dir}"; }
 NFS_KRB5 { Active_krb5 = false; }
-EXPORT { Export_Id = 1; Path = "${root}"; Pseudo = /backups; Access_Type = RW; Squash = None; SecType = sys; FSAL { Name = VFS; } }
+EXPORT { Export_Id = 1; Path = "${this.backups}"; Pseudo = /backups; Access_Type = RW; Squash = None; SecType = sys; FSAL { Name = VFS; } }
 `,
     )
     this.#serve('ganesha.nfsd', '-F', '-f', config, '-L', 'STDERR', '-p', join(this.dir, 'ganesha.pid'))
@@ -123,7 +135,7 @@ EXPORT { Export_Id = 1; Path = "${root}"; Pseudo = /backups; Access_Type = RW; S
   }
 }
 
-function createNamespaces(): void {
+function createNamespaces(isUml: boolean): void {
   const shell = (netns: string, script: string): void =>
     void execFileSync('nsenter', [`--net=${netnsPath(netns)}`, 'sh', '-ec', script])
   for (const name of [ROUTER_NETNS, LAPTOP_NETNS]) execFileSync('ip', ['netns', 'add', name])
@@ -139,7 +151,7 @@ function createNamespaces(): void {
   for (const { name, gateway, publicAddress } of HOSTS)
     shell(
       ROUTER_NETNS,
-      `ip tuntap add ${name} mode tap
+      `${isUml ? addVeth(name) : `ip tuntap add ${name} mode tap`}
       ip link set ${name} up
       ip address add ${gateway}/24 dev ${name}
       ip route add ${publicAddress} dev ${name} src ${SERVICES}`,

@@ -27,8 +27,8 @@ export class Laptop {
     return readFileSync(join(this.home, '.ssh/id_ed25519.pub'), 'utf8').trim()
   }
 
-  /** Runs a command in the home directory. Prints and returns its standard output and error. @throws if it fails */
-  async run(command: string): Promise<string> {
+  /** Runs a command in the home directory. Returns its standard output and error, and prints them unless `isQuiet`. @throws if it fails */
+  async run(command: string, { isQuiet = false } = {}): Promise<string> {
     console.log(`$ ${command}`)
     const login = `mount --bind ../passwd /etc/passwd
       mount --bind ../resolv.conf /etc/resolv.conf
@@ -42,7 +42,7 @@ export class Laptop {
       npm_config_update_notifier: 'false',
     }
     const { running, done } = start('nsenter', args, { cwd: this.home, env, timeout: COMMAND_TIMEOUT_MS })
-    running.stdout!.pipe(process.stdout)
+    if (!isQuiet) running.stdout!.pipe(process.stdout)
     const { status, stdout, stderr } = await done
     if (status !== 0) throw new Error(`${command}: exit status ${status} ${stderr}`)
     return stdout.trim()

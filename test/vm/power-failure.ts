@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import type { Forecast } from '../../src/common/api/forecast.js'
+import { systemClock } from '../../src/common/index.js'
+import { API } from './cloud-hosts.js'
+import { HOSTS } from './cloud-network.js'
+import type { ReadmeContext } from './readme-context.js'
+import { fetchFile, lostWrites, waitFor, waitForAllGateways, webProcesses } from './shop.js'
+import { isAcknowledgedWrite } from './traffic.js'
+
+/** The forecast's downtime is an estimate. The outage may be so many times as long. */
+const DOWNTIME_FACTOR_MAX = 2
+
+/** Switches off the host that has the application's data, and compares the outage and the lost writes with the forecast. */
+export async function failHome(context: ReadmeContext): Promise<void> {
+  const { laptop, machines, traffic } = context
+  const home = (await webProcesses(machines)).findIndex(Boolean)
+  const { name } = HOSTS[home]!
+  const { Failures }: Forecast = JSON.parse(await machines[home]!.ok(`${API}/shoal/forecast`))
+  const forecast = Failures.find(({ Nodes }) => Nodes[0]!.Hostname === name)!.Stacks.find((s) => s.Name === 'shop')!
+  assert.equal(forecast.Outcome, 'returns', JSON.stringify(forecast))
+  await waitForAllGateways(context)
+
+  await machines[home]!.close()
+  const failedMs = systemClock.now()
+  const firstWrite = () => traffic.since(failedMs).find(isAcknowledgedWrite)
+  await waitFor(`a write after the failure of ${name}`, 900, () => firstWrite() !== undefined)
+  const downtimeSeconds = (firstWrite()!.endedMs - failedMs) / 1000
+
+  const survivors = HOSTS.filter((host) => host.name !== name)
+  for (const { publicAddress } of survivors) assert.equal(await fetchFile(laptop, publicAddress, '/'), 'Welcome')
+  const lost = await lostWrites(context, survivors[0]!.publicAddress)
+  const lossSeconds = lost.length === 0 ? 0 : (failedMs - lost[0]!.endedMs) / 1000
+  console.log(`writes resumed after ${downtimeSeconds} s (forecast: ${forecast.DowntimeSeconds} s)`)
+  console.log(
+    `${lost.length} of ${traffic.requests.filter(isAcknowledgedWrite).length} acknowledged writes were lost, those of the last ${lossSeconds} s (forecast: up to ${forecast.MaxLossSeconds} s)`,
+  )
+  assert.ok(downtimeSeconds <= DOWNTIME_FACTOR_MAX * forecast.DowntimeSeconds!, 'the outage was too long')
+  assert.ok(lossSeconds <= forecast.MaxLossSeconds!, 'older writes were lost')
+  assert.ok(
+    lost.every((write) => write.beganMs < failedMs),
+    'writes after the failover were lost',
+  )
+  assert.match(await laptop.run('shoal exec shop_web.1 busybox cat /uploads/first'), /^first$/m)
+  assert.match(await laptop.run('shoal status || true'), new RegExp(`node ${name} is down`))
+}
