@@ -19,6 +19,8 @@ const READY = /<machine ready>\n/
 const END = /\n<status (\d+)>\n/
 /** A last line that may become END. */
 const PERHAPS_END = /\n<[^\n]*$/
+/** How often an empty line follows a command that has not ended. */
+const EMPTY_LINE_INTERVAL_MS = 5000
 
 export interface MachineOptions extends Hardware {
   /**
@@ -143,9 +145,13 @@ export class Machine {
 
   /** Runs a shell command as root in /run/vm, one at a time. `print` gets the output as it comes. */
   async run(command: string, o: { seconds?: number; print?: (text: string) => void } = {}): Promise<Outcome> {
-    this.line!.write(`${Buffer.from(command).toString('base64')}\n`)
-    const [output, status] = await this.take(command, END, o.seconds ?? 120, o.print)
-    return { status: Number(status), output }
+    // User-Mode Linux sometimes misses the interrupt for input, and reads that input only when more arrives.
+    const timer = systemClock.every(EMPTY_LINE_INTERVAL_MS, () => this.line!.write('\n'))
+    try {
+      return await this.send(command, o)
+    } finally {
+      timer.cancel()
+    }
   }
 
   /** Runs a script of /run/vm. One that ends with status 100 wants a reboot, and runs again with VM_BOOT one higher. */
@@ -161,7 +167,7 @@ export class Machine {
   async shell(input: ReadStream, output: WriteStream): Promise<number> {
     const size = output.isTTY ? `rows ${output.rows} cols ${output.columns}` : ''
     const type = (keys: Buffer): boolean => this.line!.write(keys)
-    const ended = this.run(
+    const ended = this.send(
       `exec </dev/ttyS1; stty sane ${size}; $(command -v bash || echo sh) -i; status=$?; stty raw -echo; exit $status`,
       { seconds: 7 * 24 * 3600, print: (text) => output.write(text) },
     )
@@ -221,6 +227,13 @@ export class Machine {
     this.server.close()
     this.wire.unplug()
     rmSync(this.folder, { recursive: true, force: true })
+  }
+
+  /** Sends a command to agent.sh, and waits for its outcome. */
+  private async send(command: string, o: { seconds?: number; print?: (text: string) => void }): Promise<Outcome> {
+    this.line!.write(`${Buffer.from(command).toString('base64')}\n`)
+    const [output, status] = await this.take(command, END, o.seconds ?? 120, o.print)
+    return { status: Number(status), output }
   }
 
   /** Waits until `pattern` comes over the line: what stood before it, and its first group. */

@@ -41,5 +41,5 @@ export async function failHome(context: ReadmeContext): Promise<void> {
     'writes after the failover were lost',
   )
   assert.match(await laptop.run('shoal exec shop_web.1 busybox cat /uploads/first'), /^first$/m)
-  assert.match(await laptop.run('shoal status || true'), new RegExp(`node ${name} is down`))
+  assert.match(await laptop.run('shoal status || true'), new RegExp(`^${name} +down `, 'm'))
 }

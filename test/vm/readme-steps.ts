@@ -37,6 +37,7 @@ export function steps(context: ReadmeContext, previous: string | null): Step[] {
     ...(previous
       ? upgradeSteps(context)
       : [
+          { name: 'make a backup', run: () => laptop.run('shoal backup run') },
           ...hostChangeSteps(context),
           { name: 'check the cluster', run: () => checkCluster(context) },
           { name: 'switch off the home', run: () => failHome(context) },

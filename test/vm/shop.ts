@@ -50,7 +50,7 @@ export async function startTraffic({ laptop, traffic }: ReadmeContext): Promise<
   await waitFor('a write', 60, () => traffic.requests.some(isAcknowledgedWrite))
 }
 
-/** Checks the nodes, all gateways, the data, a backup and the status. */
+/** Checks the nodes, all gateways, the data and the status. */
 export async function checkCluster(context: ReadmeContext): Promise<void> {
   const { laptop } = context
   const nodes = await laptop.run(`docker node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'`)
@@ -58,7 +58,6 @@ export async function checkCluster(context: ReadmeContext): Promise<void> {
   await waitForAllGateways(context)
   assert.equal(await laptop.run('shoal exec shop_web.1 busybox cat /uploads/first'), 'first')
   assert.deepEqual(await lostWrites(context, HOSTS[0]!.publicAddress), [])
-  await laptop.run('shoal backup run')
   assert.match(await laptop.run('for _ in {1..20}; do shoal status && break; sleep 15; done'), /No problems found/)
 }
 

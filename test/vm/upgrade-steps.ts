@@ -21,6 +21,7 @@ export function upgradeSteps(context: ReadmeContext): Step[] {
     check,
     { name: 'roll back', run: change('--rollback', 'previous') },
     check,
+    { name: 'make a backup', run: () => laptop.run('shoal backup run') },
   ]
 }
 
