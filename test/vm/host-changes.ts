@@ -54,6 +54,7 @@ async function checkRestored(context: ReadmeContext, script: string): Promise<vo
   const check = async (machine: Machine): Promise<void> => {
     const state = (): Promise<string> => machine.ok(PRINT_STATE)
     const before = await state()
+    for (const line of [/^blackhole /m, /^table inet shoal /m, /route_localnet:1$/m]) assert.match(before, line)
     await machine.ok(script)
     const changedMs = systemClock.monotonic()
     let after: string
