@@ -84,9 +84,9 @@ export class Protection {
     return this.#points.remove(this.#name, ids)
   }
 
-  /** Relocates block groups if that is due, as `ImageMonitor` does. */
+  /** Relocates block groups if that is due, as `ImageMonitor` does. After a failure, the next call tries again. */
   async balance(signal) {
-    await this.#balancer.balance(this.volume.home, signal)
+    await this.#balancer.balance(this.volume.home, signal).catch(({ message }) => console.error(message))
     await this.#measure()
   }
 
