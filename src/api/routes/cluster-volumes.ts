@@ -37,6 +37,9 @@ type Listed = ClusterVolume & { readonly protection: VolumeProtection | null }
 /** How long a node may take to measure its volumes, and to remove some, in ms. */
 const MEASURE_TIMEOUT_MS = 20_000
 const REMOVE_TIMEOUT_MS = 600_000
+/** How long a removal waits for the home's next report, and how often it looks, in ms. */
+const REPORT_TIMEOUT_MS = 2000
+const REPORT_POLL_MS = 100
 /** The same for the age of a standby, which every listing asks for. */
 const AGE_TIMEOUT_MS = 3000
 const COPY_STATES = {
@@ -202,6 +205,20 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return reply.code(204).send()
   })
 
+  /** Waits until the listing no longer has the node's copy. The removal has succeeded also if the node's report is late. */
+  const waitForRemovalReport = async (name: string, nodeId: string): Promise<void> => {
+    for (let waitedMs = 0; waitedMs < REPORT_TIMEOUT_MS; waitedMs += REPORT_POLL_MS) {
+      const listed = (
+        await volumes()
+          .list()
+          .catch(() => [])
+      ).find((v) => v.name === name)
+      const copies = listed ? [...listed.groupCopies, ...listed.copies] : []
+      if (!copies.some(({ node, copy }) => node.id === nodeId && copy.state === CopyState.COPY_ACTIVE)) return
+      await m.clock.sleep(REPORT_POLL_MS)
+    }
+  }
+
   app.delete<P>('/shoal/volumes/:name', async (request, reply) => {
     const isKnown = (await volumes().list()).some((v) => v.name === request.params.name)
     if (!isKnown && bool(request.query as Query, 'force')) return reply.code(204).send()
@@ -227,6 +244,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     for (const { node, copy } of isLast ? copies : [])
       if (copy.isOrphaned && node.status?.state === NodeState.NODE_READY)
         await ask(node.id, 'POST', `/remove?id=${encodeURIComponent(copy.id)}`, REMOVE_TIMEOUT_MS)
+    if (home) await waitForRemovalReport(name, home.id)
     return reply.code(204).send()
   })
 
