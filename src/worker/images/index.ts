@@ -1,5 +1,5 @@
 export * from './distribution.js'
-export { ImageKeeper, type ImageKeeperModules } from './image-keeper.js'
+export { ImagePrefetcher, type ImagePrefetcherModules } from './image-prefetcher.js'
 export type { SwarmContext } from './manager-client.js'
 export { dialPeer } from './peer-client.js'
 export { listServiceImages } from './peer-transport.js'

@@ -6,7 +6,7 @@ import type { Logger } from '../../common/log.js'
 import { isRestorePending } from '../../common/rules/move-kind.js'
 import { groupOf, isGroup } from '../../common/rules/volume-kind.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
-import type { ImageKeeperModules } from '../images/index.js'
+import type { ImagePrefetcherModules } from '../images/index.js'
 import { AllocationReporter } from './allocation-reporter.js'
 import type { NodeVolumes, StagedCopy } from './contract.js'
 import { dataExists, existingData, isAbandoned } from './existing-data.js'
@@ -32,7 +32,7 @@ export interface VolumeUser {
   readonly isWriter: boolean
 }
 
-export interface VolumeAgentModules extends ImageKeeperModules {
+export interface VolumeAgentModules extends ImagePrefetcherModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: VolumeCopies

@@ -7,7 +7,7 @@ import {
   unavailable,
 } from '../../../common/index.js'
 import { expectedRefusal } from '../../../common/rules/failover-loss.js'
-import { ImageKeeper, type ImageKeeperModules } from '../../images/index.js'
+import { ImagePrefetcher, type ImagePrefetcherModules } from '../../images/index.js'
 import { IMAGE_CHECKS } from '../options.js'
 import { nameOf } from '../volume-state.js'
 import { type ReceiverModules, SnapshotReceiver } from './receiver.js'
@@ -29,14 +29,14 @@ export interface StandbyAge {
 export class Standbys {
   readonly #sender: SnapshotSender
   /** The images that tasks need after a failover. The home may be the only other node that has them. */
-  readonly #images: ImageKeeper
+  readonly #images: ImagePrefetcher
   /** By copy id. */
   readonly #receivers = new Map<string, SnapshotReceiver>()
   #ageCheck: Timer | null = null
 
-  constructor(private readonly modules: SenderModules & ReceiverModules & ImageKeeperModules) {
+  constructor(private readonly modules: SenderModules & ReceiverModules & ImagePrefetcherModules) {
     this.#sender = new SnapshotSender(modules)
-    this.#images = new ImageKeeper(IMAGE_CHECKS, modules)
+    this.#images = new ImagePrefetcher(IMAGE_CHECKS, modules)
     modules.snapshotTransport.serve((call, signal) => this.#sender.serve(call, signal))
   }
 

@@ -4,14 +4,14 @@ import type { Logger } from '../../common/log.js'
 /** How many images are fetched at once. Each fetch may query all nodes. */
 const FETCHES_MAX = 4
 
-export interface ImageKeeperOptions {
+export interface ImagePrefetcherOptions {
   /** How often each image is checked, in ms. */
   readonly intervalMs: number
   /** The interval doubles with each failure in a row, up to this, in ms. */
   readonly retryMsMax: number
 }
 
-export interface ImageKeeperModules {
+export interface ImagePrefetcherModules {
   readonly clock: Clock
   readonly logger: Logger
   /** Fetches the image unless this node has it. */
@@ -24,13 +24,13 @@ interface KeptImage {
 }
 
 /** Keeps images on this node that none of its tasks needs yet. It fetches each one, and again if it is removed. */
-export class ImageKeeper {
+export class ImagePrefetcher {
   readonly #images = new Map<string, KeptImage>()
   readonly #fetches = new Limiter(FETCHES_MAX)
 
   constructor(
-    private readonly options: ImageKeeperOptions,
-    private readonly modules: ImageKeeperModules,
+    private readonly options: ImagePrefetcherOptions,
+    private readonly modules: ImagePrefetcherModules,
   ) {}
 
   /** Returns why one of these images could not be fetched, or "". */
