@@ -10,7 +10,7 @@ import { hostPathsOf, nodeNamed, pinnedName } from './record.js'
 export function checkOneNode(
   view: ReadView,
   steps: readonly DeploymentStep[],
-  conversions: readonly PlannedConversion[] = [],
+  conversions: readonly PlannedConversion[],
 ): void {
   const index = new VolumeIndex(view)
   const regrouped = conversions.flatMap((conversion) => conversion.regrouped)

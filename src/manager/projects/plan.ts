@@ -68,7 +68,8 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
   const specs = request.services.map(({ spec }) => spec!)
   const conversions = neededConversions(view, { specs, nodeId: takeover.host?.NodeID })
   checkUnaffected(context, { steps, paths: paths.map(({ plan }) => plan), conversions })
-  checkOneNode(view, steps, conversions)
+  // Without a rollback the change stays, and its tasks start once the user has moved the volume.
+  if (request.options?.rollbackOnFailure) checkOneNode(view, steps, conversions)
   // An upload is done by the time of the last plan.
   const sent = [
     ...paths.flatMap(({ plan, upload }) => (upload ? plan.Source : [])),
@@ -134,7 +135,6 @@ export function planWithoutCheckout(
 ): ProjectPlan {
   const { request } = input
   const manifest = request.project?.manifest
-  if (request.options?.rollbackTo) checkOneNode(input.view, steps)
   const phases = manifest ? phasesOf(request, { takeover: null, converts: false }) : (['services'] as const)
   return {
     json: { ...planOfServices(steps, plannedRemovals(input, steps)), Phases: phases },
