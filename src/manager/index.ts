@@ -27,6 +27,7 @@ export {
   autoscalePolicy,
   checkConstraint,
   desiredReplicas,
+  hostnameOf,
   lookUp,
   matchesConstraints,
   NO_LEADER,

@@ -1,8 +1,9 @@
 import type { FastifyInstance } from 'fastify'
+import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { STACK_LABEL } from '../../common/index.js'
 import { reportObjects } from '../audit/report.js'
 import type { ApiModules } from '../contract.js'
-import { type Query, text } from '../query.js'
+import { bool, type Query, text } from '../query.js'
 import { listStackVolumes, removeStackVolumes } from '../stack-volumes.js'
 import { removeVolume } from './volumes.js'
 
@@ -33,8 +34,11 @@ export function registerStackVolumes(app: FastifyInstance, m: ApiModules): void 
       await m.clock.sleep(RELEASE_POLL_INTERVAL_MS)
     // Another node may have removed the volume of a plugin.
     const volume = (await m.engine.volumes.list(() => {})).find((v) => v.name === name)
-    if (volume?.labels?.[STACK_LABEL] === text(q, 'stack')) await removeVolume(m, name, false)
-    return {}
+    if (!volume) return { IsRemoved: true }
+    const owner = volume.labels?.[STACK_LABEL] ?? (bool(q, 'compose') && volume.labels?.[COMPOSE_PROJECT_LABEL])
+    const IsRemoved = owner === text(q, 'stack')
+    if (IsRemoved) await removeVolume(m, name, false)
+    return { IsRemoved }
   })
 
   app.get<P>('/shoal/stacks/:name/volumes', (request) => listStackVolumes(m, request.params.name))

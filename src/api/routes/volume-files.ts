@@ -6,7 +6,7 @@ import { versionNeededFor } from '../../common/rules/features.js'
 import { shortPointId } from '../../common/rules/restore-points.js'
 import { retirementMs } from '../../common/rules/retired-copy.js'
 import { archiveInTree, listInTree, statInTree, type Tree } from '../../engine/index.js'
-import type { ClusterVolume } from '../../manager/index.js'
+import { type ClusterVolume, hostnameOf } from '../../manager/index.js'
 import { defaultLayerTool, LayerTool } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { forward } from '../node-proxy/forward.js'
@@ -74,8 +74,6 @@ export function registerVolumeFiles(app: FastifyInstance, m: ApiModules): void {
   })
   app.get<P>('/shoal/node/volume-files/:name/files', (request) => listInTree(...fileOf(request)))
 }
-
-const hostnameOf = (node: Node): string => node.description?.hostname || node.id
 
 /** Those of that name, and those of groups that had it as a member. The newest is first. */
 export function retiredCopies(volumes: readonly ClusterVolume[], name: string): ClusterVolume['copies'] {

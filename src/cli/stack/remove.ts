@@ -86,15 +86,20 @@ export async function removeStacks(
 
 /** Adds its errors to `failures`. Returns false if the stack has no volumes. */
 async function removeVolumes(cli: Cli, api: Api, stack: string, failures: string[]): Promise<boolean> {
-  const { Removed, Errors } = await api
-    .delete<{ Removed: string[]; Errors: string[] }>(`${stackPath(stack)}/volumes`)
+  const {
+    Removed,
+    Errors,
+    Warnings = [],
+  } = await api
+    .delete<{ Removed: string[]; Errors: string[]; Warnings?: string[] }>(`${stackPath(stack)}/volumes`)
     .catch((e: Error) => {
       const cause = isUnknownRoute(e) ? `--volumes needs ${versionNeededFor('stack-patterns')}` : e.message
-      return { Removed: [], Errors: [`failed to remove the volumes of stack ${stack}: ${cause}`] }
+      return { Removed: [], Errors: [`failed to remove the volumes of stack ${stack}: ${cause}`], Warnings: [] }
     })
   for (const name of Removed) cli.out(`Removing volume ${name}\n`)
+  for (const warning of Warnings) cli.err(`WARNING: ${warning}\n`)
   failures.push(...Errors)
-  return Removed.length + Errors.length > 0
+  return Removed.length + Errors.length + Warnings.length > 0
 }
 
 /** The stacks with the number of their services. It is 0 if only networks, secrets or configs are left. */

@@ -26,6 +26,8 @@ import { type NodeCopy, VolumeIndex } from './volume-index.js'
 export interface ClusterVolume {
   readonly name: string
   readonly labels: Readonly<Record<string, string>>
+  /** The ID of its own Volume object, which a member's copies from before it joined have. "" without a home. */
+  readonly id: string
   /** Of a member, its group's. Null if it has no home: each node's volume of this name is then a volume of its own. */
   readonly volume: Volume | null
   /** Of a group and of each of its members: the group's name, and all members. */
@@ -90,6 +92,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
       replicas: (volume?.standby ? requiredTasks(view, index, homedName, 'failover') : [])
         .filter((task) => view.get('service', task.serviceId)?.spec?.mode?.replicated)
         .map(({ serviceAnnotations, slot }) => ({ service: serviceAnnotations?.name ?? '', slot })),
+      id: own?.id ?? '',
       copies: copiesOf(name),
       groupCopies: [
         ...(homedName === name ? [] : copiesOf(homedName)),

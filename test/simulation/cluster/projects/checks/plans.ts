@@ -1,5 +1,6 @@
 // What the plan of a deploy or rollback has to say, and to refuse (docs/reference/project-record.md).
 import { TaskState } from '#proto'
+import { STACK_LABEL } from '../../../../../src/common/index.js'
 import type { Simulation } from '../../simulation.js'
 import type { Release } from '../model/release.js'
 import type { StackModel } from '../model/stack.js'
@@ -61,6 +62,7 @@ export function watchStarts(sim: Simulation, stack: StackModel): (command: Comma
       if (event.kind !== 'task' || event.object.status?.state !== TaskState.TASK_RUNNING) continue
       const { id, slot, serviceAnnotations, jobIteration, oneOff } = event.object
       const key = `${serviceAnnotations?.name}.${slot}`
+      if (serviceAnnotations?.labels[STACK_LABEL] !== stack.name) continue
       if (!running.has(id) && !jobIteration && !oneOff) started.set(key, (started.get(key) ?? new Set()).add(id))
     }
   })
@@ -69,7 +71,7 @@ export function watchStarts(sim: Simulation, stack: StackModel): (command: Comma
     if (command?.status !== 0 || command.isDisturbed || !/^Convert /m.test(command.stdout)) return
     // A takeover converts afterwards, and new files in a shared volume stop all its tasks together.
     if (/^(Takeover|Data .*(copy|changed))/m.test(command.stdout) || stack.mayBeBroken) return
-    const [twice] = [...started].find(([key, ids]) => key.startsWith(`${stack.name}_`) && ids.size > 1) ?? []
+    const [twice] = [...started].find(([, ids]) => ids.size > 1) ?? []
     if (twice) throw new Violation('one-stop', `shoal ${command.line} has started ${twice} twice`, stack.name)
   }
 }

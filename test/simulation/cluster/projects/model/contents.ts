@@ -47,6 +47,12 @@ export class Contents {
     return this.merge(other, where, (path) => [...new Set([...this.texts(path), ...other.texts(path)])])
   }
 
+  /** The files that pass the filter, as they are in the directory `to` in place of `from`. */
+  moved(from: string, to: string, where: Filter): Contents {
+    const files = [...this.files].filter(([path]) => where(path))
+    return new Contents(new Map(files.map(([path, texts]) => [to + path.slice(from.length), texts])))
+  }
+
   private merge(other: Contents, where: Filter, textsOf: (path: string) => readonly Text[]): Contents {
     const files = new Map(this.files)
     for (const path of [...this.files.keys(), ...other.files.keys()]) if (where(path)) files.set(path, textsOf(path))

@@ -76,7 +76,10 @@ export class Model {
     if (!source || !target || (!into && command.args.includes('--point')) || isRefused(command)) return
     if (into && command.args.includes('--as') && into !== target.group && !target.volumes.has(into)) return
     if (command.status === 0) target.replaced = target.data
-    target.data = target.data.or(source.dataBetween(0, Infinity), target.filesOf(into ?? volume))
+    const [from, to] = [source.volumes.get(volume), target.volumes.get(into ?? volume)]
+    const earlier = source.dataBetween(0, Infinity)
+    const restored = from && to ? earlier.moved(from, to, source.filesOf(volume)) : earlier
+    target.data = target.data.or(restored, target.filesOf(into ?? volume))
     target.mayLackVersions = true
     if (!command.user) for (const name of [source.name, ...source.copiedFrom]) target.copiedFrom.add(name)
   }
