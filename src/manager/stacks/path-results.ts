@@ -1,5 +1,13 @@
 // Judges what a deployment has done with writable paths, by the reports of their homes (docs/internals/project-data.md). Pure.
-import { type Deployment, DeploymentPath, DeploymentState, PathResult, SourceState, type Volume } from '#proto'
+import {
+  CopyState,
+  type Deployment,
+  DeploymentPath,
+  DeploymentState,
+  PathResult,
+  SourceState,
+  type Volume,
+} from '#proto'
 import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { PATH_LABEL } from '../../common/rules/project-labels.js'
@@ -84,11 +92,15 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
     return [PATH_PENDING, `has not got ${files} yet: ${why}. Files that --replace replaces are kept there: ${read}`]
   }
 
-  const { state, installedVersion, isData, hasFormerCopy, hasFormerFiles } = report
+  const { state, installedVersion, isData, hasFormerCopy } = report
+  // The report follows the volume's record, which a restore can bring back after the copy is gone.
+  const isKept = (name: string): boolean =>
+    node?.description?.volumes.some((copy) => copy.name === name && copy.state === CopyState.COPY_RETIRED) ?? false
+  const hasFormerFiles = report.hasFormerFiles && isKept(formerFilesName(volumeName(volume)))
   const readParts = `shoal volume cp --retired ${formerFilesName(volumeName(volume))}:/ DIRECTORY`
   const former = hasFormerFiles
     ? `. What a container had written to the replaced files is kept on ${host}: ${readParts}`
-    : hasFormerCopy
+    : hasFormerCopy && isKept(volumeName(volume))
       ? `. The former files are kept on ${host}: ${read}`
       : ''
   if (isUndoing && isChanged && installedVersion === path.version && installedVersion !== target) {
