@@ -10,6 +10,7 @@ import type { VolumeUse } from './contract.js'
 import { groupConstraints } from './group-constraints.js'
 import { groupHomeObstacle, isChangingGroup } from './groups.js'
 import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
+import { importedPathWait } from './imported-paths.js'
 import { findVolume, volumeName } from './lookup.js'
 import { pointWaits } from './point-waits.js'
 import { HomePolicy } from './policy.js'
@@ -89,6 +90,8 @@ export class VolumePlacement {
     // Only stored tasks wait, and not those of a forecast or another check.
     const reason = this.#pointWait(task)
     if (reason && this.view.get('task', task.id)) return { kind: 'wait', reason, isRoutine: true }
+    const imported = importedPathWait(this.view, task)
+    if (imported && this.view.get('task', task.id)) return { kind: 'wait', reason: imported }
     if (volumeUses(task).length === 0) return this.#bindPreference(task)
     const service = this.view.get('service', task.serviceId)
     const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))

@@ -17,7 +17,14 @@ export function* stoppedServices(
     const name = `${stack.name}_${service}`
     if (stack.unstarted.has(service)) continue
     const isExcused = releases.some((r) => !r || r.definition.kind || (excusesBroken && mayBeBroken(r, stack.data)))
-    if (!isExcused && !stack.stopped.has(service) && taskContainers(sim, name).length === 0)
+    // A deploy without a rollback has left it on the host's path, and other services on the volume.
+    const awaitsImport = stack.mayBeBroken && new Set(stack.current.map((r) => r.settings.imported.length)).size > 1
+    if (
+      !isExcused &&
+      !(excusesBroken && awaitsImport) &&
+      !stack.stopped.has(service) &&
+      taskContainers(sim, name).length === 0
+    )
       yield new Violation('running', `${name} has no running task`, stack.name)
   }
 }
