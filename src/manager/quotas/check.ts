@@ -26,9 +26,14 @@ export interface SpecChange {
  * accepted, so a stack above its quota can be updated and scaled down.
  *
  * @param isDeployment the changes supersede the stack's deployment in progress
+ * @param convertsData the deployment gives a project's existing data its size
  * @throws forbidden `quotaExceeded`
  */
-export function checkQuotas(view: ReadView, changes: readonly SpecChange[], { isDeployment = false } = {}): void {
+export function checkQuotas(
+  view: ReadView,
+  changes: readonly SpecChange[],
+  { isDeployment = false, convertsData = false } = {},
+): void {
   const written = changes.flatMap(({ to }) => to ?? [])
   const quotas = quotasOf(view, written[0] ?? null)
   if (quotas.length === 0) return
@@ -41,7 +46,7 @@ export function checkQuotas(view: ReadView, changes: readonly SpecChange[], { is
   const specs = { before: [...others, ...changes.flatMap(({ from }) => from ?? [])], after: [...others, ...written] }
   const reasons = [
     ...new Set([
-      ...quotas.flatMap((quota) => excessOf(view, quota, stack, specs)),
+      ...quotas.flatMap((quota) => excessOf(view, quota, { stack, convertsData }, specs)),
       ...changes.flatMap((change) => missingNode(view, change)),
     ]),
   ]
@@ -67,7 +72,7 @@ function plannedSpecs(view: ReadView): ServiceSpec[] {
 function excessOf(
   view: ReadView,
   quota: StackQuota,
-  stack: string,
+  { stack, convertsData }: { readonly stack: string; readonly convertsData: boolean },
   specs: Record<'before' | 'after', readonly ServiceSpec[]>,
 ): string[] {
   const stacks = quota.isShared ? quota.id : stack
@@ -84,7 +89,9 @@ function excessOf(
         ? [`${state} and would be ${format(after.amount)}${reclaimable(view, stack, after)}`]
         : []),
       ...[...after.unlimited].flatMap(([text, count]) =>
-        count > (before.unlimited.get(text) ?? 0) ? `${state}, and ${text}` : [],
+        count > (before.unlimited.get(text) ?? 0) && !(convertsData && after.convertible?.includes(text))
+          ? `${state}, and ${text}`
+          : [],
       ),
     ]
   })

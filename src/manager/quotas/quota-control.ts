@@ -82,7 +82,8 @@ export class QuotaControl {
         .map((to) => ({ from: stored.get(nameOf(to)) ?? null, to })),
       ...removed.map((name) => ({ from: stored.get(name) ?? null, to: null })),
     ]
-    checkQuotas(view, changes, { isDeployment: true })
+    // The deployment itself is checked again, with the conversions of its plan.
+    checkQuotas(view, changes, { isDeployment: true, convertsData: true })
   }
 
   handlers(): grpc.UntypedServiceImplementation {

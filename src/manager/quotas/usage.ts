@@ -3,8 +3,11 @@
 import { CopyState, type Mount, type ServiceSpec, type VolumeCopy } from '#proto'
 import { isKind, STACK_LABEL } from '../../common/index.js'
 import { conversionStep } from '../../common/rules/conversion-remedy.js'
+import { isOfProject } from '../../common/rules/listening.js'
+import { DATA_GROUP } from '../../common/rules/project-labels.js'
 import type { QuotaResource } from '../../common/rules/quota.js'
 import { isStackPattern, matchesStack } from '../../common/rules/stack-pattern.js'
+import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import {
   hostnameOf,
@@ -23,6 +26,7 @@ import { allowedNodes, isInStacks } from './nodes.js'
 
 /** The volumes of later slots are counted together, without expanding their names. */
 const NAMED_SLOTS_MAX = 1000
+const PROTECT_REMEDY = "give the project's data one with `shoal protect --size SIZE`, and deploy again"
 
 export interface Usage {
   readonly amount: number
@@ -32,6 +36,8 @@ export interface Usage {
   readonly unusedVolumes?: readonly string[]
   /** What has no limit of its own, as a message with the remedy, and how many tasks or copies it has. */
   readonly unlimited: ReadonlyMap<string, number>
+  /** The messages of `unlimited` about data that `shoal deploy` converts to the size of its label. */
+  readonly convertible?: readonly string[]
 }
 
 export const nameOf = (spec: ServiceSpec | null): string => spec?.annotations?.name ?? ''
@@ -89,26 +95,31 @@ function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec
   mergeJoiningVolumes(amounts, volumes)
   for (const { name, bytes, copies } of volumes) raise(amounts, name, bytes * copies)
   const unlimited = new Map<string, number>()
-  for (const { name, member = name, bytes, copies, hasLabel, hasTasks, home } of volumes) {
+  const convertible: string[] = []
+  for (const { name, member = name, bytes, copies, hasLabel, hasTasks, home, isProjectData } of volumes) {
     // A label does not limit existing data until that is converted, which needs a service with the label.
     const directory = owners.index
       .dataCopies(member)
       .find(({ node, copy }) => limitOf(copy) === 0 && [node.id, ''].includes(home))
     if (directory && (hasTasks || bytes === 0)) {
-      const remedy = conversionStep(member, hostnameOf(directory.node)).text
+      const remedy = isProjectData
+        ? PROTECT_REMEDY
+        : `deploy its service with the label ${SIZE_LABEL} and 0 replicas, then ${conversionStep(member, hostnameOf(directory.node)).text}`
+      const text = `volume ${member} has no size: ${remedy}`
+      raise(unlimited, text, copies)
+      if (isProjectData && bytes > 0) convertible.push(text)
+    } else if (bytes === 0 && (hasLabel || !amounts.has(name)))
       raise(
         unlimited,
-        `volume ${member} has no size: deploy its service with the label ${SIZE_LABEL} and 0 replicas, then ${remedy}`,
+        `volume ${name} has no size: ${isProjectData ? PROTECT_REMEDY : `use a named volume with the label ${SIZE_LABEL}`}`,
         copies,
       )
-    } else if (bytes === 0 && (hasLabel || !amounts.has(name)))
-      raise(unlimited, `volume ${name} has no size: use a named volume with the label ${SIZE_LABEL}`, copies)
   }
   const mounted = new Set(volumes.flatMap(({ name, member = name }) => [name, member]))
   const unusedVolumes = [...amounts.keys()].filter(
     (name) => !mounted.has(name) && owners.index.services(name).length === 0,
   )
-  return { amount: sum(amounts) + retiredBytes, retiredBytes, unusedVolumes, unlimited }
+  return { amount: sum(amounts) + retiredBytes, retiredBytes, unusedVolumes, unlimited, convertible }
 }
 
 /** Counts the volumes that are to form a group under its name, since the conversion replaces them. A new member would create the group beside them. */
@@ -165,6 +176,7 @@ interface MountedVolume {
   readonly hasTasks: boolean
   readonly bytes: number
   readonly hasLabel: boolean
+  readonly isProjectData: boolean
   readonly copies: number
 }
 
@@ -176,7 +188,8 @@ function volumesOf(view: ReadView, owners: VolumeOwners, spec: ServiceSpec, moun
   const use = useIn(1)
   const labels = use?.labels ?? mount.volumeLabels
   const tasks = requestedTasks(spec) || tasksOf(view, spec)
-  const size = { bytes: sizeOf(labels), hasLabel: SIZE_LABEL in labels, hasTasks: tasks > 0, home: '' }
+  const isProjectData = isOfProject(spec.task) && mount.volumeLabels[GROUP_LABEL] === DATA_GROUP
+  const size = { bytes: sizeOf(labels), hasLabel: SIZE_LABEL in labels, hasTasks: tasks > 0, home: '', isProjectData }
   const unnamed = `at ${mount.target} of service ${nameOf(spec)}`
   if (!use) return [{ ...size, name: unnamed, copies: tasks }]
   const stack = stackOf(spec)

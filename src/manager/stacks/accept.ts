@@ -230,7 +230,7 @@ export async function validateDeployment(
   const changes = steps
     .filter(({ action }) => action !== StepAction.STEP_KEEP)
     .map(({ name, previousSpec }) => ({ from: previousSpec, to: serviceNamed(tx, stack, name)?.spec ?? null }))
-  checkQuotas(tx, changes, { isDeployment: true })
+  checkQuotas(tx, changes, { isDeployment: true, convertsData: conversions.length > 0 })
   authorizeConversions(tx, caller, conversions)
   for (const step of steps.filter(({ spec, action }) => spec && action !== StepAction.STEP_KEEP))
     await checkService(step, () => writer.serviceWarnings(tx, serviceNamed(tx, stack, step.name)!))

@@ -37,6 +37,8 @@ const READ_ONLY =
 const DISCARDING = /--replace|--with-data|--volumes|^volume (restore|adopt|failover|rm|abandon)/
 /** The commands that end before the tasks have changed. */
 const DETACHED = /--detach|^volume adopt/
+/** The commands that wait for a service in a crash loop until they are killed, as those of Docker do. */
+const WAITS_FOR_RESTARTS = /^service (scale|update|rollback|start)/
 /** How long a change may take after a command that has not waited for it, in ms. */
 const CONVERGENCE_MS = 60_000
 
@@ -192,7 +194,9 @@ export class Operator {
     const ended = await this.#terminal
       .run(step.shoal, checkout, step)
       .catch((error: unknown) => {
-        if (error instanceof CommandTimeout) entry.command = error.command
+        if (!(error instanceof CommandTimeout)) throw error
+        entry.command = error.command
+        if (stack.mayBeBroken && WAITS_FOR_RESTARTS.test(step.shoal)) return { ...error.command, isDisturbed: true }
         throw error
       })
       .finally(() => load?.cancel())

@@ -134,9 +134,9 @@ export function afterDeploy(stack: StackModel, command: Command): void {
 function noteVolumes(stack: StackModel, { stdout, checkout }: Command): void {
   const volumePaths = matches(stdout, /^Data (\.\/\S+): /gm)
   for (const [, service = '', target, volume = ''] of stdout.matchAll(/^Mount (\S+) \S*:(\/\S+) {2}volume (\S+) /gm)) {
-    const { source = '' } =
-      mountsOf(service, checkout.project.services[service] ?? {}).find((m) => m.target === target) ?? {}
-    stack.volumes.set(volume, volumePathOf(source, volumePaths) ?? source)
+    const mount = mountsOf(service, checkout.project.services[service] ?? {}).find((m) => m.target === target)
+    // The plan adds mounts for the data inside a read-only path.
+    if (mount) stack.volumes.set(volume, volumePathOf(mount.source, volumePaths) ?? mount.source)
   }
 }
 
@@ -183,7 +183,9 @@ function deployPath(data: Contents, { stack, command, local, volumePaths, path }
   // A directory that the engine has created is no data, so the local files arrive.
   if (isTakenOver && (written !== 'no' || local.paths(where).length === 0 || command.rows > 0))
     return written === 'yes' ? data : data.or(markedAsData(path), where).or(local, where)
-  if (written === 'yes' || local.paths(where).length === 0) return data
+  // An empty placeholder counts as no file here.
+  const sendsEmpty = valuesOf(command, '--allow-missing').includes(path) && command.checkout.has(path)
+  if (written === 'yes' || (local.paths(where).length === 0 && !sendsEmpty)) return data
   const absent = isAbsent(command, path, local.paths(where), data.paths(where))
   if (absent !== 'no')
     return absent === 'yes' && data.paths(where).some((f) => !isPlaceholder(f) && !data.texts(f).includes(null))
