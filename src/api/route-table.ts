@@ -420,6 +420,7 @@ const FOR_ADMINS: Rules = {
   'GET /shoal/node/stats': {},
   'GET /shoal/node/volume-copies': {},
   'POST /shoal/node/volume-copies/remove': { audit: { action: 'node volume-copies remove' } },
+  'POST /shoal/node/volume-copies/reserve': { audit: { action: 'node volume-copies reserve' } },
   'GET /shoal/node/volume-files/:name/archive': { audit: { action: 'volume copy-from' } },
   'HEAD /shoal/node/volume-files/:name/archive': {},
   'GET /shoal/node/volume-files/:name/files': { audit: { action: 'volume files' } },

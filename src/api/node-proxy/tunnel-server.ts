@@ -13,7 +13,7 @@ const FOR_CONTAINERS =
 const FOR_SERVICE_ACCESS = /^\/shoal\/node\/containers\/[^/?]+\/(check|forward|run)(\?|$)/
 const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES =
-  /^\/shoal\/(node\/stats|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/remove)(\?|$)/
+  /^\/shoal\/(node\/stats|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/(remove|reserve))(\?|$)/
 const FOR_VOLUME_FILES = /^\/shoal\/node\/volume-files\/[^/?]+\/(archive|files)(\?|$)/
 /** `shoal deploy` fills the swarm's volumes, imports absolute paths, and takes over the Compose project of a stack's name. The leader checks tags. */
 const FOR_DEPLOYS = /^\/shoal\/node\/(tag-digest\/|volume-sources\/|compose\/|host-path(\/archive)?\?)/

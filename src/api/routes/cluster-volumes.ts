@@ -27,6 +27,7 @@ import { reportChanged } from '../audit/report.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson } from '../convert/volume.js'
 import { formerCopyJson, protectionJson } from '../convert/volume-protection.js'
+import { adoptReserved } from '../copy-reservations.js'
 import { pruneRetiredCopies } from '../prune-retired.js'
 import { bool, list, type Query, text } from '../query.js'
 import type { NodeCopiesJson } from './volume-copies.js'
@@ -182,7 +183,19 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       adopt.retired && node
         ? await ask<NodeCopiesJson>(node.nodeId, 'GET', '', MEASURE_TIMEOUT_MS).catch(() => null)
         : null
-    await volumes().adopt({ ...adopt, freeBytes: space?.FreeBytes ?? null, releasedBytes: space?.ReleasedBytes ?? {} })
+    const request = { ...adopt, freeBytes: space?.FreeBytes ?? null, releasedBytes: space?.ReleasedBytes ?? {} }
+    if (!space) return void (await volumes().adopt(request))
+    await adoptReserved(adopt.name, node!.nodeId, {
+      clock: m.clock,
+      list: () => volumes().list(),
+      adopt: () => volumes().adopt(request),
+      async reserve(id) {
+        const path = `/reserve?${new URLSearchParams({ name: adopt.name, ...(id !== undefined && { id }) })}`
+        // Nodes before 0.6.0 lack the route.
+        const answer = await ask<{ IDs: string[] }>(node!.nodeId, 'POST', path, MEASURE_TIMEOUT_MS).catch(() => null)
+        return answer?.IDs ?? null
+      },
+    })
   }
 
   app.post<P>('/shoal/volumes/:name/adopt', async ({ params: { name }, query }, reply) => {

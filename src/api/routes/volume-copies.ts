@@ -4,6 +4,7 @@ import { conflict, notFound } from '../../common/index.js'
 import type { VolumeRecord } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { takesSpace } from '../convert/volume.js'
+import { CopyReservations } from '../copy-reservations.js'
 import { bool, type Query, text } from '../query.js'
 import { removeVolume } from './volumes.js'
 
@@ -21,6 +22,7 @@ export interface NodeCopiesJson {
 /** The calls about this node's copies of volumes, which managers make through a tunnel. */
 export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void {
   const { copies } = m.engine.volumes
+  const reservations = new CopyReservations(m.clock)
 
   app.get('/shoal/node/volume-copies', async (request): Promise<NodeCopiesJson> => {
     const q = request.query as Query
@@ -44,6 +46,14 @@ export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void 
     return { Copies, Transfers, Standbys, ReleasedBytes, FreeBytes: await copies.freeBytes() }
   })
 
+  // With `id`, only that copy stays reserved.
+  app.post('/shoal/node/volume-copies/reserve', async (request) => {
+    const q = request.query as Query
+    const name = text(q, 'name')
+    const own = [...copies.inactive()].filter(({ state, record }) => state === 'retired' && record.name === name)
+    return { IDs: reservations.reserve(name, 'id' in q ? own.filter(({ id }) => id === text(q, 'id')) : own) }
+  })
+
   // With `name`, a volume that has a home; with `id`, an inactive copy. The node's other volumes are not the managers'.
   app.post('/shoal/node/volume-copies/remove', async (request) => {
     const q = request.query as Query
@@ -57,7 +67,7 @@ export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void 
     if (!copy) throw conflict('copyInUse', 'it is part of a move or a restore')
     const Size = await copies.allocatedBytes(copy.record)
     if (!m.volumeHomes?.unusedCopies().includes(copy)) throw conflict('copyInUse', 'it was adopted meanwhile')
-    await copies.remove(copy.id)
+    await reservations.remove(copy.id, () => copies.remove(copy.id))
     return { Size }
   })
 }

@@ -10,7 +10,15 @@ import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
-import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, managersSupport } from '../objects/index.js'
+import {
+  claimHolders,
+  clusterMs,
+  hostnameOf,
+  isLostNode,
+  lastBackupMs,
+  managersSupport,
+  stackOf,
+} from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import {
   isHomeWorking,
@@ -151,8 +159,13 @@ function beforeFailure(context: Context, volume: Volume): Verdict {
       reason: problem ? `it ${problem.cause}` : whyNoSnapshot(view, volume),
       isPrevented: problem !== null,
     }
-  if (!wantsFailover(volume))
-    return { state: MANUAL, reason: problem ? `it ${problem.cause}` : `it has no label ${MAX_LOSS_LABEL}` }
+  if (!wantsFailover(volume)) {
+    const pending = view.get('projectRecord', stackOf(volume.spec))?.manifest?.pendingLabels ?? []
+    const cause = pending.includes(MAX_LOSS_LABEL)
+      ? 'fails over automatically once it is deployed with three managers'
+      : `has no label ${MAX_LOSS_LABEL}`
+    return { state: MANUAL, reason: `it ${problem?.cause ?? cause}` }
+  }
   return (
     failoverObstacle(context, volume, standby) ?? {
       state: PROTECTED,

@@ -4,7 +4,7 @@ import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './checks/commands.js'
 import { checkCompose, checkToolData, watchCompose } from './checks/compose.js'
 import { checkCopy, isAboutCopy } from './checks/copies.js'
-import { checkIsolation, checkQuota, DOWNLOADS, measureUsage } from './checks/deployers.js'
+import { checkIsolation, checkQuota, DOWNLOADS, measureUsage, type Usage } from './checks/deployers.js'
 import { changedHostnames, separatedServices } from './checks/one-host.js'
 import { checkUntouched, startedServices } from './checks/parts.js'
 import { checkPlan, watchStarts } from './checks/plans.js'
@@ -38,9 +38,11 @@ const DISCARDING = /--replace|--with-data|--volumes|^volume (restore|adopt|failo
 /** The commands that end before the tasks have changed. */
 const DETACHED = /--detach|^volume adopt/
 /** The commands that wait for a service in a crash loop until they are killed, as those of Docker do. */
-const WAITS_FOR_RESTARTS = /^service (scale|update|rollback|start)/
+const WAITS_FOR_RESTARTS = /^service (scale|update|rollback|(re)?start)/
 /** How long a change may take after a command that has not waited for it, in ms. */
 const CONVERGENCE_MS = 60_000
+/** How long a node may take to report the disk space of a copy, in ms. */
+const MEASUREMENT_MS = 15_000
 
 /** A person with laptops, who runs steps and checks after each what the manual and the output have promised. */
 export class Operator {
@@ -138,8 +140,7 @@ export class Operator {
     if (isAboutCopy(line)) return this.#copyCommand(stack, checkout, step)
     if (step.background) return this.#startOneOff(stack, checkout, step)
     const isChange = !READ_ONLY.test(line)
-    const usage =
-      step.as && stack.hasQuota && isChange ? await measureUsage(this.#terminal, this.model, checkout) : null
+    const usage = step.as && stack.hasQuota && isChange ? await this.#settledUsage(checkout) : null
     // A restore point's time is printed in seconds.
     if (isChange) await this.sim.clock.sleep(2000)
     const [before, previous, hadBadRelease] = [
@@ -176,6 +177,14 @@ export class Operator {
     if (usage && !command.isDisturbed)
       checkQuota(command, usage, await measureUsage(this.#terminal, this.model, checkout))
     return command
+  }
+
+  /** A retired copy counts with its whole size until its node has measured it. */
+  async #settledUsage(checkout: Checkout): Promise<Usage> {
+    const usage = await measureUsage(this.#terminal, this.model, checkout)
+    if (usage.retiredCopies === 0 || usage.bytes[0] <= usage.bytes[1]) return usage
+    await this.sim.clock.sleep(MEASUREMENT_MS)
+    return measureUsage(this.#terminal, this.model, checkout)
   }
 
   /** Runs a command, with the application's writes during it, and applies both to the model. */

@@ -1,5 +1,6 @@
 // An application with a schema, a migration and clients, and what `deploy --rehearse` promises for it (docs/reference/rehearsals.md).
 import type { StatusJson } from '../../../../src/common/api/status.js'
+import { isWanted } from '../../../../src/manager/objects/index.js'
 import { runningDeployment } from '../../../../src/manager/stacks/steps.js'
 import { volumeName } from '../../../../src/manager/volume-model/lookup.js'
 import type { Digest } from '../../../../src/runtime/index.js'
@@ -95,7 +96,12 @@ export class RehearsedStore {
   /** A client writes through any gateway that has the route open. It reaches each task at once, also while it is cut off. */
   #write(): void {
     const isOpen = [...this.sim.state(Gateways).openDomains.values()].some((names) => names.has(DOMAIN))
-    const [web, database] = [this.sim.containers(`${STORE}_web`).at(-1), this.#database()]
+    // A gateway has no route to a task that the managers have replaced, as on a node that is cut off.
+    const isRouted = ({ task }: Container): boolean => {
+      const stored = this.sim.view().get('task', task.id)
+      return stored !== null && isWanted(stored)
+    }
+    const [web, database] = [this.sim.containers(`${STORE}_web`).findLast(isRouted), this.#database()]
     if (!isOpen || !web || !database) return
     const [row, version, schema] = [`row-${this.sim.next('row')}`, versionOf(web), database.files.read(SCHEMA)]
     if (schema !== version) this.#mismatch ||= `version ${version} has answered a client with the schema ${schema}`

@@ -54,7 +54,9 @@ export async function runScript(
       return false
     }
   }
-  await simulate({ seed, hosts: hosts.split(' '), workloads: [], trace, hasStacks: !!trace }, async (sim) => {
+  // Ended tasks keep their containers, which still refer to volumes and images.
+  const cluster = { taskHistoryRetentionLimit: seed % 5 === 0 ? 1 : 5 }
+  await simulate({ seed, hosts: hosts.split(' '), cluster, workloads: [], trace, hasStacks: !!trace }, async (sim) => {
     operator = new Operator(sim)
     await script(perform, operator).catch((error: unknown) => {
       if (!(error instanceof Violation)) throw error

@@ -55,6 +55,7 @@ export function checkPlan(stack: StackModel, before: readonly Release[] | null, 
 
 /** Counts the tasks that begin to run, by service and slot. Returns the check of a command, which ends the count. */
 export function watchStarts(sim: Simulation, stack: StackModel): (command: Command | null) => void {
+  const wasBroken = stack.mayBeBroken
   const started = new Map<string, Set<string>>()
   const running = new Set(sim.containers().map(({ task }) => task.id))
   const stop = sim.onCommit(({ events }) => {
@@ -70,7 +71,7 @@ export function watchStarts(sim: Simulation, stack: StackModel): (command: Comma
     stop()
     if (command?.status !== 0 || command.isDisturbed || !/^Convert /m.test(command.stdout)) return
     // A takeover converts afterwards, and new files in a shared volume stop all its tasks together.
-    if (/^(Takeover|Data .*(copy|changed))/m.test(command.stdout) || stack.mayBeBroken) return
+    if (/^(Takeover|Data .*(copy|changed))/m.test(command.stdout) || wasBroken || stack.mayBeBroken) return
     const [twice] = [...started].find(([, ids]) => ids.size > 1) ?? []
     if (twice) throw new Violation('one-stop', `shoal ${command.line} has started ${twice} twice`, stack.name)
   }
