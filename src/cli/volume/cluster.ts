@@ -1,5 +1,6 @@
 import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { NodeNameJson } from '../../common/api/node.js'
+import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { protectionText } from '../../common/rules/volume-protection.js'
 import { standbyIntervalMs, standbyText } from '../../common/rules/volume-standby.js'
@@ -165,6 +166,14 @@ export async function adoptVolume(
   if (flags.copy) await api.post(`${volumePath(name)}/adopt-copy`, { query: { node: ID, copy: flags.copy } })
   else await api.post(`${volumePath(name)}/adopt`, { query: { node: ID, retired: flags.retired } })
   cli.out(`${name}\n`)
+  if (members.length === 0 || Home === null) return
+  // The adoption has succeeded also if this request fails.
+  const after = await api.get<ClusterVolumeJson>(volumePath(name)).catch(() => null)
+  const left = members.filter((member) => after?.Members?.includes(member) === false)
+  if (left.length > 0)
+    cli.err(
+      `WARNING: ${printable(`that copy lacks ${listOf(left)}, whose tasks now wait: see \`shoal status\`. To undo the adoption: shoal volume adopt --retired ${name} ${Home.Hostname}`)}\n`,
+    )
 }
 
 export async function abandonVolume(cli: Cli, name: string, flags: { force?: boolean }): Promise<void> {

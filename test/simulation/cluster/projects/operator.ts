@@ -167,6 +167,13 @@ export class Operator {
     this.remedies = findRemedies(command.output, command)
     if (!isChange && !command.isDisturbed) return command
 
+    // Tasks wait for the members that the copy lacks.
+    const undo = /To undo the adoption: shoal (volume adopt) (.*)/.exec(command.stderr)
+    if (undo) {
+      await this.#terminal.awaitConcurrent()
+      await this.sim.clock.sleep(CONVERGENCE_MS)
+      return this.#command({ shoal: `${undo[1]} --force ${undo[2]}`, in: step.in })
+    }
     this.#lastChange.set(stack.name, command)
     await this.#checkAfterCommand(stack, command, step)
     if (!hadBadRelease) checkUntouched(stack, command, before, snapshot(this.sim, stack))

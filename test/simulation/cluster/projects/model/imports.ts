@@ -35,7 +35,9 @@ export function afterImport(stack: StackModel, command: Command, before: { form:
     const isCopied = form === 'volume' && command.args[0] === 'deploy'
     if (!isCopied) stack.data = stack.data.with(stack.imported[form] ?? anyEarlier, isAbsolute)
     stack.imported = { [before.form]: before.data }
-  } else if (command.status !== 0) stack.imported = form === 'host' ? {} : { host: stack.imported.host ?? anyEarlier }
+  } else if (command.status !== 0)
+    // The tasks of a failed deploy may have written to the other one.
+    stack.imported = form === 'host' || command.rows > 0 ? {} : { host: stack.imported.host ?? anyEarlier }
 }
 
 /** Whether a write during a command has to be there afterwards. It may have gone to a path that the services have left. */
