@@ -132,8 +132,7 @@ const containerJson = async (
           Destination: mount.destination,
           IsWritable: mount.rw,
           Kind,
-          ...(mount.rw &&
-            Kind === 'directory' &&
+          ...(Kind === 'directory' &&
             (mount.type === 'volume' || !isSystemPath(mount.source)) &&
             (await contentsOf(path))),
         }

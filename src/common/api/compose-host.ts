@@ -30,7 +30,7 @@ export interface ComposeMount {
   readonly Destination: string
   readonly IsWritable: boolean
   readonly Kind: 'file' | 'directory' | 'other'
-  /** Whether a writable directory has no files, as one that the engine has created. Absent before 0.6.0. */
+  /** Whether a directory has no files, as one that the engine has created. Absent before 0.6.0. */
   readonly IsEmpty?: boolean
   /** The size of its first files. */
   readonly SizeBytes?: number

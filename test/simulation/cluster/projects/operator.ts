@@ -57,6 +57,8 @@ export class Operator {
   #problems: readonly Problem[] = []
   /** By stack: the last command that may have changed it. */
   readonly #lastChange = new Map<string, Command>()
+  /** By stack: where that command has run. A fault does not clear it. */
+  readonly #lastCheckout = new Map<string, Checkout>()
 
   constructor(readonly sim: Simulation) {
     this.#terminal = new Terminal(sim)
@@ -175,6 +177,7 @@ export class Operator {
       return this.#command({ shoal: `${undo[1]} --force ${undo[2]}`, in: step.in })
     }
     this.#lastChange.set(stack.name, command)
+    this.#lastCheckout.set(stack.name, checkout)
     await this.#checkAfterCommand(stack, command, step)
     if (!hadBadRelease) checkUntouched(stack, command, before, snapshot(this.sim, stack))
     const isPlain = (other: Command | undefined): boolean =>
@@ -349,7 +352,7 @@ export class Operator {
       (name) => this.model.ownerOf(name) ?? [],
     )[0]
     const stack = owner ?? this.model.stack(after.checkout.project.name)
-    const checkout = this.#lastChange.get(stack.name)?.checkout ?? after.checkout
+    const checkout = this.#lastCheckout.get(stack.name) ?? after.checkout
     // The status is that of root.
     const as = problem || /admin/i.test(text) ? undefined : after.user
     const on = /^compose /.test(remedy.line)

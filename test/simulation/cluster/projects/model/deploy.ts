@@ -108,8 +108,16 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     if (valuesOf(command, '--replace').some((path) => volumePaths.includes(path))) stack.replaced = before
   } else if (/the deploy failed and was rolled back|its services were rolled back/.test(stderr) && stable) {
     const jobs = anyOf(stack.services, services)
+    const [present, wasGood] = [stack.services, !stack.mayBeBroken]
     stack.data = before.or(data, isNew)
     returnTo(stack, stable, jobs)
+    // A revision that has failed only for its files has stable services, and a rollback returns to those.
+    if (wasGood && stack.history.at(-1)?.Outcome === 'failed')
+      Object.assign(stack, {
+        services: anyOf(stack.services, present),
+        data: stack.data.or(before),
+        promisedSpecs: new Map(),
+      })
     // Only a path that the verdict names may have other files than before.
     const named = matches(stderr, /(\.\/\S+) (?:keeps the (?:new files|files of the failed)|has not got)/g)
     stack.data = stack.data.or(before.or(data), (file) => named.includes(volumePathOf(file, volumePaths) ?? ''))
@@ -180,6 +188,15 @@ function deployPath(data: Contents, { stack, command, local, volumePaths, path }
   const isEmpty = data.paths(where).every((file) => data.texts(file).includes(null))
   // The path has what the containers of `compose up` had, and may count as data.
   const isTakenOver = (stack.composeReleases.length > 0 || isEmpty) && command.stdout.includes('Takeover from')
+  // The host's directory keeps what containers had written before an earlier takeover.
+  if (
+    isTakenOver &&
+    stack.composeReleases.length === 0 &&
+    new RegExp(`^Data ${path}: copy \\w+:/`, 'm').test(command.stdout)
+  )
+    return Contents.anyOf([stack.dataBetween(0, Infinity), markedAsData(path), local])
+      .or(data)
+      .with(data, (file) => !where(file))
   // A directory that the engine has created is no data, so the local files arrive.
   if (isTakenOver && (written !== 'no' || local.paths(where).length === 0 || command.rows > 0))
     return written === 'yes' ? data : data.or(markedAsData(path), where).or(local, where)
