@@ -106,8 +106,8 @@ export const hostFrom = (h: RequestJson<TaskHostJson> | null | undefined): HostO
     : null
 
 /** These options as the API shows them. */
-export const hostJson = (h: HostOptions): TaskHostJson =>
-  omitEmpty({
+export const hostJson = (h: HostOptions): TaskHostJson => ({
+  ...(omitEmpty({
     Devices: h.devices.map((d) => ({
       PathOnHost: d.pathOnHost,
       PathInContainer: d.pathInContainer,
@@ -128,8 +128,10 @@ export const hostJson = (h: HostOptions): TaskHostJson =>
     IpcMode: h.ipcMode,
     CgroupParent: h.cgroupParent,
     SecurityOpt: h.securityOptions,
-    ...(h.compose && { Compose: composeOptionsJson(h.compose) }),
-  }) as TaskHostJson
+  }) as TaskHostJson),
+  // It marks a project's service, also if it is empty.
+  ...(h.compose && { Compose: composeOptionsJson(h.compose) }),
+})
 
 /** Fields of a job's status that docker does not have. */
 export const runsJson = (s: JobStatus): Pick<JobStatusJson, 'NextExecution' | 'Runs'> => ({
