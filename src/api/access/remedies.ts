@@ -5,6 +5,7 @@ import { asksForConversion } from '../../common/rules/conversion-remedy.js'
 const ADMIN_COMMANDS = [
   'alert [a-z]+',
   'backup (pin|unpin|repair|target)',
+  'compose (-p \\S+ )?(create|down|rm|up)',
   'domain renew',
   'gateway (enable|disable|logs)',
   'image (distribute|prune)',

@@ -15,6 +15,7 @@ import {
   isSameProblem,
   type Problem,
   type Remedy,
+  requiredCommand,
   typedLine,
 } from './checks/remedies.js'
 import { observeData, stoppedServices, wrongTasks } from './checks/services.js'
@@ -169,12 +170,12 @@ export class Operator {
     this.remedies = findRemedies(command.output, command)
     if (!isChange && !command.isDisturbed) return command
 
-    // Tasks wait for the members that the copy lacks.
-    const undo = /To undo the adoption: shoal (volume adopt) (.*)/.exec(command.stderr)
-    if (undo) {
+    const required = requiredCommand(command)
+    if (required) {
       await this.#terminal.awaitConcurrent()
       await this.sim.clock.sleep(CONVERGENCE_MS)
-      return this.#command({ shoal: `${undo[1]} --force ${undo[2]}`, in: step.in })
+      await this.#command({ shoal: required, in: step.in })
+      return command
     }
     this.#lastChange.set(stack.name, command)
     this.#lastCheckout.set(stack.name, checkout)

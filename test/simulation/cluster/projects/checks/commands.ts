@@ -5,6 +5,7 @@ import type { Release } from '../model/release.js'
 import type { StackModel } from '../model/stack.js'
 import { type Command, lastLines } from '../terminal.js'
 import { Violation } from '../violation.js'
+import { requiredCommand } from './remedies.js'
 import { stoppedServices } from './services.js'
 
 /** The commands that wait for tasks. */
@@ -23,7 +24,8 @@ export function checkResult(sim: Simulation, stack: StackModel, command: Command
     /^ ?Service \S+ +(?!Buil| )|overall progress/m.test(output) ||
     (line.startsWith('service restart') && stack.isCertain)
   // While no service has mounted two volumes, the user may have moved one away from the other.
-  const isByMove = stack.hasMovedVolume && output.includes('bring them together with')
+  const isByMove =
+    (stack.hasMovedVolume && output.includes('bring them together with')) || requiredCommand(command) !== null
   const isByLostVersion =
     stack.mayLackVersions && /^stack rollback/.test(line) && output.includes('does not have that version')
   const isByQuota = stack.hasQuota && Boolean(command.user) && output.includes('is above its quota of volumes')

@@ -54,6 +54,18 @@ export function typedLine({ line }: Remedy): string {
   return ASKING.test(line) && !line.includes('--force') ? line.replace(/^\S+ \S+/, '$& --force') : line
 }
 
+/** The command without which tasks wait for their data, as the output has said. Null if they do not. */
+export function requiredCommand({ output }: Command): string | null {
+  const undo = /To undo the adoption: shoal volume adopt (.*)/.exec(output)
+  if (undo) return `volume adopt --force ${undo[1]}`
+  if (/No service was removed or changed|was rolled back/.test(output)) return null
+  const [, volume, host] =
+    /volume (\S+) is on \w+, which cannot take the task \(.*?node\.hostname==(\w+)/.exec(output) ??
+    /bring them together with `shoal volume move (\S+) (\w+)`/.exec(output) ??
+    []
+  return volume ? `volume move ${volume} ${host}` : null
+}
+
 export const changesState = (remedy: Remedy): boolean => CHANGING.test(remedy.line)
 
 /** @param mayFail whether the user's own release may be the reason for a failure */
