@@ -28,7 +28,7 @@ export function gatewayReasons({ view, lost }: Failure): Reason[] {
     reason(
       'gateway',
       `its domains have no other gateway than ${hostnames(serving)}`,
-      'select more nodes with `shoal gateway enable --constraint`, and add them to DNS or the load balancer',
+      'select more nodes with `shoal gateway enable --constraint EXPRESSION`, and add them to DNS or the load balancer',
     ),
   ]
 }

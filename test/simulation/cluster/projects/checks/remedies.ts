@@ -70,8 +70,8 @@ export const changesState = (remedy: Remedy): boolean => CHANGING.test(remedy.li
 
 /** @param mayFail whether the user's own release may be the reason for a failure */
 export function checkRemedyRuns(remedy: Remedy, { line, status, output, checkout }: Command, mayFail: boolean): void {
-  // A text that only names a flag leaves its value to the reader, so the flag has taken --help for that.
-  if (status === 0 || output.includes('"--help"')) return
+  // A text that only names a flag leaves its value to the reader. The flag may have taken --help for that.
+  if (status === 0 || /"--help"|flag needs an argument/.test(output)) return
   const fail = (what: string): Violation =>
     new Violation(
       'remedy',

@@ -5,7 +5,7 @@ import { isRelative, isWithin, mountsOf } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
 import { namedServices, selectedServices } from './parts.js'
-import { deployParts, returnParts, returnReplacedParts } from './path-parts.js'
+import { deployParts, returnChangedParts, returnParts, returnReplacedParts } from './path-parts.js'
 import { isData, mayBeBroken, type Release, type Settings, volumePathOf } from './release.js'
 import { anyOf, isWritten, markedAsData, type Revision, type Services, type StackModel } from './stack.js'
 
@@ -246,6 +246,7 @@ function returnTo(stack: StackModel, revision: Revision, jobs: Services): void {
     else if (written === 'maybe' || !isMounted) stack.data = stack.data.or(revision.data, where)
     else stack.data = stack.data.with(revision.data, where)
   }
+  returnChangedParts(stack)
 }
 
 /** The services and the files of `stack rollback`. With data, `afterPointRestore` has the rest. */

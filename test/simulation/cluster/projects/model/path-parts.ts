@@ -56,6 +56,14 @@ export function returnReplacedParts(stack: StackModel): void {
   stack.data = stack.data.or(stack.dataBetween(0, Infinity), isPart)
 }
 
+/** A rollback brings a followed file back as a container had changed it before the deploy replaced it. */
+export function returnChangedParts(stack: StackModel): void {
+  const followed = stack.releases.flatMap(({ settings }) => settings.followed)
+  const past = stack.dataBetween(0, Infinity)
+  const isChanged: Filter = (file) => !isCreated(file) && mayBeRow(past, file)
+  stack.data = stack.data.or(past, (file) => followed.some((part) => isWithin(file, part)) && isChanged(file))
+}
+
 /** Expects a revision's followed files in one writable path. */
 export function returnParts(
   stack: StackModel,
