@@ -4,8 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { resolve } from 'node:path'
 import { COMPOSE_LABELS } from '../common/api/compose-host.js'
 import type { MountJson } from '../common/api/service-spec.js'
-import { overlap } from '../common/rules/mount-paths.js'
+import { isSystemPath, isWithin, overlap } from '../common/rules/mount-paths.js'
 import { isProjectFiles } from '../common/rules/project-files.js'
+import { HOST_PATH_LABEL } from '../common/rules/project-labels.js'
 import { SECRET_ENV_LABEL } from '../common/rules/secret-env.js'
 import { SOURCE_LABEL } from '../common/rules/source-label.js'
 import { isSharedLabel } from '../common/rules/volume-group.js'
@@ -28,6 +29,7 @@ import { abortOnInterrupt } from './deploy/interrupt.js'
 import { isLocalSource } from './deploy/local-paths.js'
 import { fetchProjectRecord, manifestOf } from './deploy/manifest.js'
 import { type ScannedMounts, scanMounts, withPlan } from './deploy/mounts.js'
+import { importedPaths } from './deploy/path-settings.js'
 import { sendProjectFiles } from './deploy/project-files.js'
 import { buildAndTranslate } from './deploy/translate.js'
 import { checkStack, createDeploy, once, planChanges, type StackDeploy } from './stack/deploy.js'
@@ -71,6 +73,7 @@ export async function prepareOneOffService(
     (name) => fetchProjectRecord(api, name),
     () => false,
   )
+  checkImports(stack, definition.project, request.service)
   const run = await createDeploy(
     context,
     { resolveImage: 'always', ...(request.flags.build && { build: true }) },
@@ -205,6 +208,25 @@ function checkNewVolumes(stack: ProjectStack, declared: Project, { sources }: Sc
           `${source.displayPath} is no volume of the deployed service ${name}, which would not see what this container writes: mount that path writable in ${name} and run "shoal deploy", or add :ro for this service`,
         )
     }
+}
+
+/** Refuses an absolute path that only one of the files and the stack imports, since its data would differ. @throws Exit */
+function checkImports(stack: ProjectStack, declared: Project, name: string): void {
+  const deployed = stack.services
+    .filter(({ json }) => !json.Spec.Mode.ReplicatedJob)
+    .flatMap(({ json }) => json.Spec.TaskTemplate.ContainerSpec?.Mounts ?? [])
+  for (const { type, source = '' } of declared.services[name]!.volumes ?? []) {
+    if (type !== 'bind' || isSystemPath(source)) continue
+    const isImported = importedPaths(declared).some((root) => isWithin(source, root))
+    const others = deployed.map(({ Type, Source, VolumeOptions }) =>
+      isImported ? Type === 'bind' && Source : VolumeOptions?.Labels?.[HOST_PATH_LABEL]?.replace(/\/$/, ''),
+    )
+    if (others.some((other) => other && isWithin(source, other)))
+      throw new Exit(
+        1,
+        `the deployed services have ${source} as ${isImported ? "the host's path" : 'a volume'}, unlike compose.shoal.yaml, so this container would see other data: run "shoal deploy" first`,
+      )
+  }
 }
 
 /** Gives volumes the labels, and project files the versions, that they have in the stack. */

@@ -38,8 +38,8 @@ const READ_ONLY =
 const DISCARDING = /--replace|--with-data|--volumes|^volume (restore|adopt|failover|rm|abandon)/
 /** The commands that end before the tasks have changed. */
 const DETACHED = /--detach|^volume adopt/
-/** The commands that wait for a service in a crash loop until they are killed, as those of Docker do. */
-const WAITS_FOR_RESTARTS = /^service (scale|update|rollback|(re)?start)/
+/** The commands that wait for pending or failing tasks until they are killed, as those of Docker do. */
+const WAITS_FOR_TASKS = /^service (scale|update|rollback|(re)?start)/
 /** How long a change may take after a command that has not waited for it, in ms. */
 const CONVERGENCE_MS = 60_000
 /** How long a node may take to report the disk space of a copy, in ms. */
@@ -216,7 +216,8 @@ export class Operator {
       .catch((error: unknown) => {
         if (!(error instanceof CommandTimeout)) throw error
         entry.command = error.command
-        if (stack.mayBeBroken && WAITS_FOR_RESTARTS.test(step.shoal)) return { ...error.command, isDisturbed: true }
+        const isBlocked = stack.mayBeBroken || requiredCommand(error.command) !== null
+        if (isBlocked && WAITS_FOR_TASKS.test(step.shoal)) return { ...error.command, isDisturbed: true }
         throw error
       })
       .finally(() => load?.cancel())

@@ -38,6 +38,7 @@ export function checkCompose(sim: Simulation, stack: StackModel, command: Comman
   if (composeContainers(sim, stack.name).some((container) => !before.standalone.includes(container)))
     throw fail('has started a second copy')
   const [, verb = '', ...rest] = args
+  if (verb === 'run' && usesStack(command)) return
   if (host.startsWith('w') || !['ps', 'stop', 'start', 'restart'].includes(verb)) {
     if (status !== 1 || !stderr.includes('is deployed as a stack')) throw fail('is not refused')
     return

@@ -63,7 +63,7 @@ export function requiredCommand({ output }: Command): string | null {
     /volume (\S+) is on \w+, which cannot take the task \(.*?node\.hostname==(\w+)/.exec(output) ??
     /bring them together with `shoal volume move (\S+) (\w+)`/.exec(output) ??
     []
-  return volume ? `volume move ${volume} ${host}` : null
+  return volume ? `volume move --force ${volume} ${host}` : null
 }
 
 export const changesState = (remedy: Remedy): boolean => CHANGING.test(remedy.line)
