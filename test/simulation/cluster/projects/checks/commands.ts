@@ -48,7 +48,10 @@ export function snapshot(sim: Simulation, stack: StackModel): Snapshot {
       .map((path) => [path, files.texts(path)]),
   ]
   const releases = stack.current.sort((a, b) => a.service.localeCompare(b.service))
-  const containers = releases.flatMap(({ service }) => taskContainers(sim, `${stack.name}_${service}`))
+  // The tasks of jobs end by themselves.
+  const containers = releases
+    .filter(({ definition }) => !definition.kind)
+    .flatMap(({ service }) => taskContainers(sim, `${stack.name}_${service}`))
   return {
     tasks: containers
       .map((c) => `${c.service}.${c.task.id}`)

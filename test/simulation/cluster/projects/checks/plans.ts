@@ -8,7 +8,9 @@ import { hasStandby, isAbsolute, mountsOf } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Violation } from '../violation.js'
 
+/** A job that runs once does not count: a rollback leaves it as it is, or removes it. */
 const hasGroupData = ({ service, definition, volumePaths }: Release): boolean =>
+  definition.kind !== 'job' &&
   volumePaths.length > 0 &&
   mountsOf(service, definition).some((m) => !m.isReadOnly && !isAbsolute(m.source) && m.source.startsWith('./'))
 
