@@ -3,11 +3,12 @@ import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/proje
 import { stackOfImage } from '../../common/rules/stack-image.js'
 import { findImage } from '../../compose/executor/engine.js'
 import { imageOf, type Project } from '../../compose/index.js'
-import { type Existing, type Service, STACK } from '../../compose/stack/index.js'
+import { type Existing, type Service } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { inBuildOrder } from '../compose/images.js'
 import { fetchExisting, type StackDeploy } from '../stack/deploy.js'
+import { isDeployedWith } from '../stack/images.js'
 import { projectUpdates } from './image-updates.js'
 import { ProjectBuilds } from './project-builds.js'
 
@@ -75,7 +76,7 @@ async function applyPullPolicy(
   const { image = '', pull_policy: policy } = p.services[name]!
   if ((policy !== 'missing' && policy !== 'never' && !projectUpdates(p)) || images.lookupOf(image)?.isBuilt) return
   if (Object.values(p.services).some((s) => s.build && s.image === image)) return
-  if (deployed?.Spec.Labels[STACK.image] === image) {
+  if (deployed && isDeployedWith(deployed.Spec, image)) {
     if (!flags.requiresDigests || (flags.pull && policy === 'never'))
       images.keepsImage.set(swarmServiceName(p, name), deployed)
   } else if (policy === 'never' && !images.lookupOf(image)?.isCached && !(await findImage(api, image))) {

@@ -3,7 +3,7 @@ import { type ImageDigest, imageDigest, type PlatformJson } from '../../common/a
 import { serviceImageName as plain } from '../../common/rules/spec-normal-form.js'
 import { foreignImageMessage } from '../../common/rules/stack-image.js'
 import { LABEL, type Project } from '../../compose/index.js'
-import { isJob, type Service, type ServiceSpec, STACK } from '../../compose/stack/index.js'
+import { isJob, isOfProject, type Service, type ServiceSpec, STACK } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
@@ -14,6 +14,17 @@ export type Resolve = 'always' | 'changed' | 'never'
 
 /** How many images are looked up at a time over SSH, where each further connection is a login. */
 const SSH_LOOKUPS_MAX = 4
+
+/**
+ * Whether a service was deployed with this image name. After `service update --image`, a project's service no longer was,
+ * while that of a stack keeps its label, as in Docker.
+ */
+export function isDeployedWith(spec: Service['Spec'] | undefined, image: string): boolean {
+  if (spec?.Labels?.[STACK.image] !== image) return false
+  const [name, digest] = plain(image).split('@')
+  const [runningName = '', runningDigest] = spec.TaskTemplate.ContainerSpec.Image.split('@')
+  return !isOfProject(spec) || (digest ? digest === runningDigest : name === plain(runningName))
+}
 
 /** What is known about the images of the services. */
 export class ImageResolver {
@@ -180,7 +191,7 @@ export class ImageResolver {
       },
     })
     const before = old?.Spec
-    const isSame = before?.Labels?.[STACK.image] === image
+    const isSame = isDeployedWith(before, image)
     const kept = this.keepsImage.get(spec.Name)?.Spec.TaskTemplate
     if (kept) return withImage(kept.ContainerSpec.Image, kept.Placement?.Platforms)
     if (found?.warning) this.warn(found.warning)

@@ -108,6 +108,8 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     if (valuesOf(command, '--replace').some((path) => volumePaths.includes(path))) stack.replaced = before
   } else if (/the deploy failed and was rolled back|its services were rolled back/.test(stderr) && stable) {
     const jobs = anyOf(stack.services, services)
+    // A backup from meanwhile has the files of the failed deploy.
+    if (command.isDisturbed) stack.record(command.beganMs, before.or(data))
     const [present, wasGood] = [stack.services, !stack.mayBeBroken]
     stack.data = before.or(data, isNew)
     returnTo(stack, stable, jobs)
