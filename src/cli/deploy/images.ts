@@ -3,7 +3,7 @@ import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/proje
 import { stackOfImage } from '../../common/rules/stack-image.js'
 import { findImage } from '../../compose/executor/engine.js'
 import { imageOf, type Project } from '../../compose/index.js'
-import { type Existing, type Service } from '../../compose/stack/index.js'
+import type { Existing, Service } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { inBuildOrder } from '../compose/images.js'
