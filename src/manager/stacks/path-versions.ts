@@ -1,6 +1,7 @@
 // Gives the volumes of writable paths the versions of the revision that a deployment leads to. Pure.
 import { type Deployment, DeploymentPath, type DeploymentStep, type ServiceSpec, StepAction } from '#proto'
-import { NO_VERSION, SOURCE_REPORTS } from '../../common/rules/source-label.js'
+import { PATH_LABEL } from '../../common/rules/project-labels.js'
+import { NO_VERSION, SOURCE_LABEL, SOURCE_REPORTS } from '../../common/rules/source-label.js'
 import { managersSupport } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { namedVersions, revisionVersions, type Versions, volumeObject, wantVersion } from '../volume-model/index.js'
@@ -27,7 +28,21 @@ export function targetVersions(view: ReadView, deployment: Deployment): Versions
     return Object.fromEntries([...previous, ...earlier])
   }
   const revision = options?.rollbackTo && revisionsOf(view, stack).find(({ number }) => number === options.rollbackTo)
-  return revision ? revisionVersions(revision) : stepVersions(view, stack, stepsOf(view, deployment))
+  if (revision) return revisionVersions(revision)
+  const steps = stepsOf(view, deployment)
+  const versions = Object.entries(stepVersions(view, stack, steps))
+  // A volume without a local path keeps the label of the deploy that has emptied it. Later deploys send nothing to it.
+  const earlier = steps.flatMap(
+    ({ action, name, previousSpec }) =>
+      (action === StepAction.STEP_KEEP ? serviceNamed(view, stack, name)?.spec : previousSpec)?.task?.container
+        ?.mounts ?? [],
+  )
+  const isEmptiedEarlier = ([name, version]: [string, string]): boolean =>
+    earlier.some(
+      ({ source, volumeLabels }) =>
+        source === name && volumeLabels[SOURCE_LABEL] === version && !(PATH_LABEL in volumeLabels),
+    )
+  return Object.fromEntries(versions.filter((entry) => !isEmptiedEarlier(entry)))
 }
 
 /** Returns the paths whose version a new deployment changes. Its steps have to be stored. */
