@@ -42,6 +42,19 @@ export function mountedForm(view: ReadView, stack: string, { Path, Volume }: Che
   return deciding.some(mounts) ? 'volume' : deciding.length > 0 ? 'host' : null
 }
 
+/** Checks that a deploy ends an import for all services or for none. @throws conflict */
+export function checkEndedImports(view: ReadView, stack: string, steps: readonly DeploymentStep[]): void {
+  const specs = specsWith(view, stack, steps, 'spec')
+  for (const { volumeLabels, source } of specs.filter((spec) => !runsOnce(spec)).flatMap(mountsOf)) {
+    const path = volumeLabels[HOST_PATH_LABEL]?.replace(/\/$/, '')
+    if (!path || !steps.some(({ spec }) => spec && binds(spec, path))) continue
+    const left = specs.filter((spec) => !runsOnce(spec) && mountsOf(spec).some((mount) => mount.source === source))
+    throw refusal(
+      `${listOf(left.map(nameOf))} would still have ${path} as volume ${source}, and the others the host's path: deploy all services that mount it, with their --profile, or add --prune`,
+    )
+  }
+}
+
 /** The node whose path is imported. @throws conflict if it has left */
 export function importNode(
   context: Pick<PlanContext, 'view' | 'stack' | 'record' | 'checkout'>,

@@ -21,7 +21,7 @@ import type { PlanContext, PlanInput } from './contract.js'
 import { describeConversion, neededConversions, protectionRestart } from './conversions.js'
 import { checkOtherData } from './first-deploy.js'
 import { planHostPaths, storedHostPaths } from './host-paths.js'
-import { planImport } from './imports.js'
+import { checkEndedImports, planImport } from './imports.js'
 import { planFiles, planSource } from './local-paths.js'
 import { checkOneNode } from './one-node.js'
 import { checkPartialTakeover, checkUnaffected, withOtherServices } from './partial.js'
@@ -65,6 +65,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
   const pendingLabels = pendingLabelsOf(context)
   const removals = steps.length > 0 ? [...plannedRemovals(input, steps, copies), ...context.removals] : []
   checkDefinition(context, { steps, removals })
+  checkEndedImports(view, input.request.stack, steps)
   const specs = request.services.map(({ spec }) => spec!)
   const conversions = neededConversions(view, { specs, nodeId: takeover.host?.NodeID })
   checkUnaffected(context, { steps, paths: paths.map(({ plan }) => plan), conversions })

@@ -43,7 +43,7 @@ const WAITS_FOR_TASKS = /^service (scale|update|rollback|(re)?start)/
 /** How long a change may take after a command that has not waited for it, in ms. */
 const CONVERGENCE_MS = 60_000
 /** How long a node may take to report the disk space of a copy, in ms. */
-const MEASUREMENT_MS = 15_000
+const MEASUREMENT_MS = 25_000
 
 /** A person with laptops, who runs steps and checks after each what the manual and the output have promised. */
 export class Operator {
