@@ -5,7 +5,7 @@ import { composeContainers, oneOffContainers, taskContainers } from './container
 import { Contents } from './model/contents.js'
 import type { Release } from './model/release.js'
 import { ROW, type StackModel } from './model/stack.js'
-import { type Mount, mountsOf } from './project.js'
+import { isAbsolute, type Mount, mountsOf } from './project.js'
 import type { WriteStep } from './steps.js'
 
 /** An acknowledged write. */
@@ -50,7 +50,9 @@ export class Application {
       (r) => r.service === service && (by || [...differences(stack, r, container)].length === 0),
     )
     const mount = commonMount(releases, target)
-    return mount ? this.#write(stack, container, mount, megabytes) : null
+    // A one-off container keeps an imported volume after the services have left it.
+    const isApart = by === 'one-off' && stack.imported !== null && !releases.every((r) => stack.current.includes(r))
+    return mount && !(isApart && isAbsolute(mount.source)) ? this.#write(stack, container, mount, megabytes) : null
   }
 
   /** Has each task write to the data that all releases of its service mount alike, as under load. */

@@ -1,7 +1,7 @@
 import type { Simulation } from '../simulation.js'
 import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
-import { checkListing, checkRepeatedDeploy, checkResult, snapshot } from './checks/commands.js'
+import { checkListing, checkRepeatedDeploy, checkResult, isByLostVersion, snapshot } from './checks/commands.js'
 import { checkCompose, checkToolData, watchCompose } from './checks/compose.js'
 import { checkCopy, isAboutCopy } from './checks/copies.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage, type Usage } from './checks/deployers.js'
@@ -368,7 +368,10 @@ export class Operator {
       as,
     })
     if (typeof command === 'boolean') return command
-    const mayFail = stack.mayBeBroken || this.model.mayHaveDeployedBadRelease(stack, releases, checkout)
+    const mayFail =
+      stack.mayBeBroken ||
+      isByLostVersion(stack, command) ||
+      this.model.mayHaveDeployedBadRelease(stack, releases, checkout)
     checkRemedyRuns(remedy, command, mayFail)
     if (command.status !== 0 || !changesState(remedy) || mayFail) return command
     const remains = (what: string): Violation =>

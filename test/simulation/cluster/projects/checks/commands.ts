@@ -11,6 +11,10 @@ import { stoppedServices } from './services.js'
 /** The commands that wait for tasks. */
 const WAITING = /^(deploy|stack rollback|service (restart|update|scale))\b(?!.*--(detach|dry-run))/
 
+/** Whether a rollback has failed for a revision's files, which a restore or a failover may have taken away. */
+export const isByLostVersion = ({ mayLackVersions }: StackModel, { line, output }: Command): boolean =>
+  mayLackVersions && line.startsWith('stack rollback') && output.includes('does not have that version')
+
 /** A success means that the services run. Only a bad release or a disturbance may make a command fail once it has begun. */
 export function checkResult(sim: Simulation, stack: StackModel, command: Command, hadBadRelease: boolean): void {
   const { line, status, output, isDisturbed } = command
@@ -26,10 +30,8 @@ export function checkResult(sim: Simulation, stack: StackModel, command: Command
   // While no service has mounted two volumes, the user may have moved one away from the other.
   const isByMove =
     (stack.hasMovedVolume && output.includes('bring them together with')) || requiredCommand(command) !== null
-  const isByLostVersion =
-    stack.mayLackVersions && /^stack rollback/.test(line) && output.includes('does not have that version')
   const isByQuota = stack.hasQuota && Boolean(command.user) && output.includes('is above its quota of volumes')
-  if (status !== 0 && hasBegun && !hadBadRelease && !isByMove && !isByLostVersion && !isByQuota)
+  if (status !== 0 && hasBegun && !hadBadRelease && !isByMove && !isByLostVersion(stack, command) && !isByQuota)
     throw new Violation('result', `shoal ${line} has failed without a cause: ${lastLines(output)}`, stack.name)
 }
 

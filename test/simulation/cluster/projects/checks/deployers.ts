@@ -81,7 +81,8 @@ export function checkQuota({ line, status, user, checkout, output }: Command, be
     if (bytes > bytesMax && !isCopy && !isMeasured)
       throw fail(`has raised the size of the volumes to ${bytes} of ${bytesMax} bytes`)
   } else if (before.retiredCopies > 0 && after.retiredCopies > before.retiredCopies) {
-    throw fail('has made a further retired copy above the quota')
+    // A standby that ends becomes a retired copy, and takes no more space than before.
+    if (!output.includes('Remove the standby')) throw fail('has made a further retired copy above the quota')
   } else if (line.startsWith('volume') && after.volumes > before.volumes) {
     throw fail('has made a new volume above the quota')
   }

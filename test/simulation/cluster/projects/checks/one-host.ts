@@ -29,9 +29,11 @@ const serversWith = (
 /** The violations of the services with one replica whose host name has changed. */
 export function* changedHostnames(sim: Simulation, stack: StackModel): Iterable<Violation> {
   const known = sim.state(Hostnames)
+  for (const service of stack.services.keys()) {
+    const tasks = taskContainers(sim, `${stack.name}_${service}`).map(({ task }) => task)
+    if (tasks.some(({ slot }) => slot !== tasks[0]!.slot)) known.set(tasks[0]!.serviceId, null)
+  }
   for (const container of serversWith(sim, stack, ({ replicas, more }) => !replicas && !more?.hostname)) {
-    if (taskContainers(sim, container.service).some(({ task }) => task.slot !== container.task.slot))
-      known.set(container.task.serviceId, null)
     if (known.get(container.task.serviceId) === null) continue
     const hostname = container.record.config.Hostname || container.id
     const first = known.get(container.task.serviceId) ?? hostname
