@@ -175,6 +175,7 @@ test('a remedy says which of its commands need an admin', (t) => {
     noted('`shoal volume restore a`, or `shoal volume failover a`'),
     /\(ask an admin for `shoal volume failover`\)$/,
   )
+  t.regex(noted('run "shoal compose create" there'), /\(ask an admin for `shoal compose create`\)$/)
   const warning = 'run `shoal volume abandon a`'
   const withNote = `${warning} (ask an admin for \`shoal volume abandon\`)`
   t.deepEqual(withAdminNotes({ Warnings: [warning], Plan: { Warnings: [{ Code: 'service', Message: warning }] } }), {
