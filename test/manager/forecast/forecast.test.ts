@@ -1,4 +1,5 @@
 import {
+  CopyState,
   Endpoint,
   EndpointSpec,
   ImageAnswer,
@@ -8,6 +9,7 @@ import {
   NodeStatus,
   Placement,
   PortConfig,
+  ProtectionState,
   PublishMode,
   Reachability,
   ResourceRequirements,
@@ -16,6 +18,7 @@ import {
   RestartPolicy,
   Schedule,
   TaskState,
+  VolumeProtection,
 } from '#proto'
 import { impactText } from '../../../src/common/api/forecast.js'
 import { runAtOnce } from '../../../src/common/index.js'
@@ -48,6 +51,7 @@ import {
   stopped,
   target,
   task,
+  volume,
 } from '../support/state.js'
 import { admissionOf, type Cases, testTable } from '../support/table.js'
 
@@ -64,6 +68,7 @@ const LOCAL_IMAGES = [
 ]
 const IMAGES = new Map([
   ['app:1', [on('w1', true)]],
+  ['pulled:1', [on('w1', true), on('w2', true)]],
   ['built:1', [on('w1')]],
   ['distributed:1', [on('w1'), on('m1')]],
   ['w1:5000/app', [on('w1', true)]],
@@ -250,6 +255,22 @@ testTable('data and images that only the failed host has need an operator', [], 
     onW1('db', [mount('db')]),
   ],
   'a shared directory': ['', target('main'), backedUp('db'), backedUp('files', { nodeId: 'w2' })],
+})
+
+const protectedWith = (image: string): Change =>
+  all(
+    standby({ images: [image] }),
+    copy('w2', 'db', { id: 'standby', volumeId: 'db', state: CopyState.COPY_STANDBY }),
+    volume('db', { protection: VolumeProtection.create({ state: ProtectionState.PROTECTION_PROTECTED }) }),
+    onW1('db', [mount('db')], { image }),
+  )
+
+testTable('a failover takes longer while the standby lacks an image', [], failing(['w1']), {
+  'it has to pull': [
+    /^db returns after about 4m.*image_pull: the standby w2 does not have image app:1/,
+    protectedWith('app:1'),
+  ],
+  'it has the image': [/^db returns after about 1m(?!.*image_pull)/, protectedWith('pulled:1')],
 })
 
 testTable('hosts fail together', [], failing(['w1', 'w2']), {
