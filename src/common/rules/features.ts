@@ -113,6 +113,10 @@ const SINCE_0_6_0 = [
   'frames', // the common framing on the tunnels for backups and logs
 ] as const
 
+const SINCE_0_7_0 = [
+  'project-releases', // a project's images, jobs and rollback target in its record
+] as const
+
 /** The features by the release that added them, the oldest first. */
 const RELEASES = [
   ['0.2.0', SINCE_0_2_0],
@@ -120,6 +124,7 @@ const RELEASES = [
   ['0.4.0', SINCE_0_4_0],
   ['0.5.0', SINCE_0_5_0],
   ['0.6.0', SINCE_0_6_0],
+  ['0.7.0', SINCE_0_7_0],
 ] as const
 
 /** The name of something that older versions do not support. */
