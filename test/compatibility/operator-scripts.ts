@@ -14,8 +14,12 @@ import { type Kind, parseOutput, type Step } from './step-results.js'
 
 const SOURCES = resolve('test/compatibility')
 export const SCRIPTS = readdirSync(join(SOURCES, 'scripts')).map((file) => file.replace(/\.sh$/, ''))
-/** These two need the cluster for themselves. All others run at the same time, and use names of their own. */
+/** These two need the cluster for themselves. The others run beside each other, and use names of their own. */
 const [FIRST, LAST] = ['new-cluster', 'node-removal']
+/** Each script keeps a command running most of the time. */
+const CONCURRENCY = 4
+/** The scripts for `shoal deploy` get a cluster of their own, with the gateway and a backup target. */
+const isProjectScript = (script: string): boolean => script.startsWith('project-')
 /** No node counts as down because it waits for the CPU. */
 const TIMEOUTS = { ...DEFAULT_TIMEOUTS, dispatcherHeartbeatPeriod: 60e9 }
 
@@ -47,9 +51,18 @@ interface Environment {
 export const versionOf = (checkout: string): string =>
   execFileSync(resolve(checkout, 'bin/shoal'), ['--version'], { encoding: 'utf8' }).trim().split(' ').at(-1)!
 
-export async function runScripts({ name, subnet, checkout, scripts, progress }: RunOptions): Promise<ScriptResult[]> {
-  for (const program of ['curl', 'jq', 'restic']) requireProgram(program)
+export async function runScripts(options: RunOptions): Promise<ScriptResult[]> {
+  for (const program of ['curl', 'haproxy', 'jq', 'restic']) requireProgram(program)
   requireBtrfs()
+  const results: ScriptResult[] = []
+  for (const isProject of [false, true]) {
+    const scripts = options.scripts.filter((script) => isProjectScript(script) === isProject)
+    if (scripts.length > 0) results.push(...(await runOnNewCluster({ ...options, scripts })))
+  }
+  return results
+}
+
+async function runOnNewCluster({ name, subnet, checkout, scripts, progress }: RunOptions): Promise<ScriptResult[]> {
   const l = await lab(name, subnet, 1, 1, [], shoaldOf(checkout))
   const dir = mkdtempSync('/var/tmp/shoal-scripts-')
   try {
@@ -64,7 +77,12 @@ export async function runScripts({ name, subnet, checkout, scripts, progress }: 
       M1_ADDRESS: manager.address,
       IMAGE: await webImage(l, manager),
     }
-    execFileSync('shoal', ['swarm', 'update', '--volume-homes'], { env: variables })
+    const shoal = (...args: string[]): unknown => execFileSync('shoal', args, { env: variables, stdio: 'pipe' })
+    shoal('swarm', 'update', '--volume-homes')
+    if (scripts.some(isProjectScript)) {
+      shoal('gateway', 'enable')
+      shoal('backup', 'target', 'add', 'main', join(dir, 'backups'))
+    }
     const names = {
       [dir]: '<dir>',
       [`${subnet}.`]: '<subnet>.',
@@ -80,9 +98,14 @@ export async function runScripts({ name, subnet, checkout, scripts, progress }: 
       return result
     }
     const results: ScriptResult[] = []
-    for (const stage of [[FIRST], SCRIPTS.filter((script) => script !== FIRST && script !== LAST), [LAST]])
-      results.push(...(await Promise.all(stage.filter((script) => scripts.includes(script)).map(run))))
-    return results
+    for (const stage of [[FIRST], SCRIPTS.filter((script) => script !== FIRST && script !== LAST), [LAST]]) {
+      const queue = stage.filter((script) => scripts.includes(script))
+      const runQueue = async (): Promise<void> => {
+        while (queue.length > 0) results.push(await run(queue.shift()!))
+      }
+      await Promise.all(Array.from({ length: CONCURRENCY }, runQueue))
+    }
+    return results.sort((a, b) => a.script.localeCompare(b.script))
   } finally {
     await l.down().finally(() => rmSync(dir, { recursive: true, force: true }))
   }

@@ -1,11 +1,12 @@
 // npm run soak -- previous-release [--record] [--old SOURCE] [--new SOURCE] [SCRIPT...]: operators' scripts give the same
-// results on this build as on the previous release. A source is a git revision or a built checkout.
+// results on this build as on the recorded releases. A source is a git revision or a built checkout.
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { clock } from '../integration/support.js'
 import { runScripts, SCRIPTS, type ScriptResult, versionOf } from './operator-scripts.js'
-import { builtCheckout, previousRevision, previousVersion } from './previous-release.js'
-import { compareWithRecording, failuresOf, record } from './script-recordings.js'
+import { recordedVersions } from './interface-list.js'
+import { builtCheckout, previousRevision } from './previous-release.js'
+import { compareWithRecordings, failuresOf, record } from './script-recordings.js'
 import { stepDifferences } from './step-differences.js'
 
 const { values: flags, positionals } = parseArgs({
@@ -31,19 +32,20 @@ async function run(side: 'old' | 'new', checkout: string): Promise<ScriptResult[
   return results
 }
 
-async function recordPrevious(): Promise<string[]> {
-  if (flags.new) refuse('--record runs only the previous release: leave out --new')
+async function recordRelease(): Promise<string[]> {
+  if (flags.new) refuse('--record runs only an earlier release: leave out --new')
   const checkout = builtCheckout(flags.old ?? previousRevision())
-  if (versionOf(checkout) !== previousVersion())
-    refuse(`${checkout} has version ${versionOf(checkout)}: --record needs the previous release, ${previousVersion()}`)
+  const version = versionOf(checkout)
+  if (!recordedVersions().includes(version))
+    refuse(`${checkout} has version ${version}: --record needs one of the releases ${recordedVersions().join(', ')}`)
   const results = await run('old', checkout)
-  results.filter(({ failure }) => failure === null).forEach(record)
+  for (const result of results) if (result.failure === null) record(version, result)
   return failuresOf(results)
 }
 
 async function compare(): Promise<string[]> {
   const checkout = builtCheckout(flags.new ?? '.')
-  if (!flags.old) return compareWithRecording(await run('new', checkout))
+  if (!flags.old) return compareWithRecordings(await run('new', checkout))
   const before = await run('old', builtCheckout(flags.old))
   const after = await run('new', checkout)
   return [
@@ -54,6 +56,6 @@ async function compare(): Promise<string[]> {
 }
 
 for (const script of scripts) if (!SCRIPTS.includes(script)) refuse(`no script "${script}": ${SCRIPTS.join(', ')}`)
-const findings = await (flags.record ? recordPrevious() : compare())
+const findings = await (flags.record ? recordRelease() : compare())
 console.log(findings.length > 0 ? findings.join('\n') : 'ok')
 process.exitCode = findings.length > 0 ? 1 : 0

@@ -53,4 +53,5 @@ tasks_of() { shoal service ps --filter desired-state=running --format '{{.Node}}
 volume_column() { shoal volume ls --cluster --filter "name=$1" --format "{{.$2}}"; }
 copies_of() { shoal volume inspect --cluster "$1" | jq '.[0].Copies | map({Hostname, State}) | sort_by(.Hostname, .State)'; }
 
+[[ $1 != */project-*.sh ]] || . "${0%/*}/project-functions.sh"
 . "$1"

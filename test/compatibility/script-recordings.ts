@@ -1,48 +1,54 @@
-// The results of the scripts on the previous release, as test/data/scripts keeps them.
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+// The results of the scripts on earlier releases, as test/data/scripts keeps them.
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SCRIPTS, type ScriptResult } from './operator-scripts.js'
 import { previousVersion } from './previous-release.js'
 import { applyAccepted, parseAccepted, stepDifferences, unrecordedSteps } from './step-differences.js'
 import type { Step } from './step-results.js'
 
-const DIR = join('test/data/scripts', previousVersion())
-const ACCEPTED = join(DIR, 'accepted.txt')
+const DIR = 'test/data/scripts'
+/** The versions that have a recording. */
+export const RELEASES = readdirSync(DIR)
 
-const fileOf = (script: string): string => join(DIR, `${script}.jsonl`)
+const fileOf = (version: string, script: string): string => join(DIR, version, `${script}.jsonl`)
+const acceptedFileOf = (version: string): string => join(DIR, version, 'accepted.txt')
 const readOrEmpty = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '')
 
-export function record({ script, steps }: ScriptResult): void {
-  mkdirSync(DIR, { recursive: true })
-  writeFileSync(fileOf(script), steps.map((step) => `${JSON.stringify(step)}\n`).join(''))
+/** Writes nothing for a script that the release has skipped as a whole. */
+export function record(version: string, { script, steps }: ScriptResult): void {
+  if (steps.length === 0) return
+  mkdirSync(join(DIR, version), { recursive: true })
+  writeFileSync(fileOf(version, script), steps.map((step) => `${JSON.stringify(step)}\n`).join(''))
 }
 
-export function recordedSteps(script: string): Step[] {
-  const lines = readOrEmpty(fileOf(script)).split('\n')
+export function recordedSteps(version: string, script: string): Step[] {
+  const lines = readOrEmpty(fileOf(version, script)).split('\n')
   return lines.filter(Boolean).map((line) => JSON.parse(line) as Step)
 }
 
-export const acceptedDifferences = (): string[] => parseAccepted(readOrEmpty(ACCEPTED))
+export const acceptedDifferences = (version: string): string[] => parseAccepted(readOrEmpty(acceptedFileOf(version)))
 
 export const failuresOf = (results: readonly ScriptResult[]): string[] =>
   results.flatMap(({ script, failure }) => (failure === null ? [] : `${script}.sh stopped: ${failure}`))
 
-/** All that is wrong with these results, given the recording and its accepted differences. */
-export function compareWithRecording(results: readonly ScriptResult[]): string[] {
+/** Returns all that is wrong with these results, given the recordings and their accepted differences. */
+export function compareWithRecordings(results: readonly ScriptResult[]): string[] {
   const unrecorded = results.flatMap(({ script, steps }) =>
-    unrecordedSteps(recordedSteps(script), steps).map(
+    unrecordedSteps(recordedSteps(previousVersion(), script), steps).map(
       (name) => `${script}/${name} is new or has changed: run npm run soak -- previous-release --record ${script}`,
     ),
   )
+  return [...failuresOf(results), ...unrecorded, ...RELEASES.flatMap((version) => differencesFrom(version, results))]
+}
+
+function differencesFrom(version: string, results: readonly ScriptResult[]): string[] {
   const { unaccepted, obsolete } = applyAccepted(
-    results.flatMap(({ script, steps }) => stepDifferences(script, recordedSteps(script), steps)),
-    acceptedDifferences(),
+    results.flatMap(({ script, steps }) => stepDifferences(script, recordedSteps(version, script), steps)),
+    acceptedDifferences(version),
     SCRIPTS.filter((script) => !results.some((result) => result.script === script)),
   )
   return [
-    ...failuresOf(results),
-    ...unrecorded,
-    ...unaccepted,
-    ...obsolete.map((line) => `no longer applies, so remove it from ${ACCEPTED}: ${line}`),
+    ...(unaccepted.length > 0 ? [`Differences from ${version}:`, ...unaccepted] : []),
+    ...obsolete.map((line) => `no longer applies, so remove it from ${acceptedFileOf(version)}: ${line}`),
   ]
 }
