@@ -1,5 +1,6 @@
 import { type BackupJob, type BackupRun, JobResult, type StartedRun } from '#proto'
 import { type Clock, humanSize, millisOf, timeText, unavailable } from '../common/index.js'
+import { removedText } from '../common/rules/backup-removal.js'
 import { type BackupApi, needsNewBackup, shortId, stateJobId, volumeOfJob } from '../manager/index.js'
 import type { ProgressMessage } from '../runtime/index.js'
 import { errorOf, warningsOf } from './convert/backup.js'
@@ -123,6 +124,7 @@ function progressOf(run: BackupRun): ProgressMessage {
       ? { status: step, progressDetail: { current: doneBytes, total: totalBytes } }
       : { status: step }
   }
+  if (run.repair?.removedIds.length) return { status: `Removed ${removedText(run.repair)} from ${run.target}` }
   if (run.repair) return { status: `Checked the repository on ${run.target}` }
   const id = snapshot && shortId(snapshot)
   const images = run.imageCount > 0 ? ` with ${run.imageCount} image${run.imageCount > 1 ? 's' : ''}` : ''

@@ -1,4 +1,4 @@
-import { JobResult, StartBackupRequest, type StartedRun, type StartedRuns } from '#proto'
+import { BackupRepair, JobResult, StartBackupRequest, type StartedRun, type StartedRuns } from '#proto'
 import { ShoalError, unavailable } from '../common/index.js'
 import { damageText } from '../common/rules/backup-damage.js'
 import { type BackupApi, needsNewBackup, repairRemedy, volumeOfJob } from '../manager/index.js'
@@ -56,7 +56,7 @@ export async function followRepairs(
       }
     }
     if (removesDamaged && (await damage()).length > 0) {
-      const repair = { readsData: false, removesDamaged }
+      const repair = BackupRepair.create({ removesDamaged })
       await follow(backups.startRepair({ volumes, includesState: volume === null, target, repair }))
     }
     const left = await damage()

@@ -375,6 +375,14 @@ const FOR_ADMINS: Rules = {
     audit: { action: 'backup pin', objects: volumesInQuery, flags: queryFlags('snapshot') },
   },
   'POST /shoal/backups/rebuild': { audit: { action: 'backup rebuild' } },
+  'POST /shoal/backups/remove': {
+    audit: {
+      action: 'backup remove',
+      objects: volumesInQuery,
+      flags: queryFlags('snapshot', 'all', 'force', 'target'),
+      isDryRun: hasDryRunParameter,
+    },
+  },
   'POST /shoal/backups/repair': {
     audit: {
       action: 'backup repair',

@@ -1,4 +1,7 @@
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { fileTooLarge, readStreamBounded } from '../common/bounded-read.js'
+import { systemClock } from '../common/clock.js'
 import { fileText } from '../common/file-text.js'
 
 /** The limit for answers, keys and passwords. The longest passwords are JSON service account keys of a few KiB. */
@@ -28,6 +31,42 @@ export const isInteractive = ({ stdin, stderr, env }: Terminal = process): boole
 
 /** Reads one line of standard input; "" at its end. */
 export const readLine = async (): Promise<string> => (await readUntil((text) => text.includes('\n'))).split('\n')[0]!
+
+/** Reads one line from a terminal. Returns null if none is typed in time, also if the input has ended. */
+export async function readLineWithin(timeoutMs: number): Promise<string | null> {
+  const answered = new AbortController()
+  let text = ''
+  const onData = (chunk: Buffer): void => {
+    text += chunk.toString()
+    if (text.includes('\n')) answered.abort()
+  }
+  process.stdin.on('data', onData).resume()
+  // The sleep rejects when the answer has come.
+  await systemClock.sleep(timeoutMs, answered.signal).catch(() => {})
+  process.stdin.off('data', onData).pause()
+  return answered.signal.aborted ? text.split('\n')[0]! : null
+}
+
+/** Whether this process is in the foreground of its terminal. A job in the background is stopped when it reads from there. */
+export function isInForeground(): boolean {
+  try {
+    // proc_pid_stat(5): after the program's name, the third field is the process group, and the sixth that of the terminal.
+    const fields =
+      process.platform === 'linux'
+        ? readFileSync('/proc/self/stat', 'utf8')
+            .split(') ')
+            .at(-1)!
+            .split(' ')
+            .filter((_, i) => i === 2 || i === 5)
+        : execFileSync('ps', ['-o', 'pgid=', '-o', 'tpgid=', '-p', String(process.pid)], { encoding: 'utf8' })
+            .trim()
+            .split(/\s+/)
+    return fields[0] === fields[1]
+  } catch {
+    // Without an answer, reading is not safe.
+    return false
+  }
+}
 
 /** What `swarm unlock-key` prints before the key, as far as it has been read. */
 const KEY_INTRODUCTION = /^\s*(?:Successfully rotated|To unlock a swarm).*?(?:following key:\s*|$)/s

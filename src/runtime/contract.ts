@@ -3,7 +3,6 @@ import type { Int64, UserMaps } from '../common/index.js'
 import type { Freezer } from './freezer.js'
 import type { CopyIdentity, LocalVolumeCopies, VolumeCopies } from './volume/copies.js'
 import type { ImageMonitor } from './volume/image-monitor.js'
-import type { RetiredCopies } from './volume/retired-copies.js'
 import type { VolumeSources } from './volume/sources.js'
 
 /** `sha256:` and 64 hexadecimal digits. */
@@ -413,7 +412,6 @@ export interface VolumeService {
   readonly copies: VolumeCopies & {
     readonly operations: LocalVolumeCopies['operations']
     readonly readActive: LocalVolumeCopies['readActive']
-    readonly retired: RetiredCopies
     readonly monitor: Pick<ImageMonitor, 'start' | 'check' | 'stop'>
   }
   /** The container runtime needs it, so that a volume's writers can be frozen for its snapshots. */

@@ -14,6 +14,7 @@ write_compose() { printf 'services: {%s}\n%s\n' "$1" "${2-}" >compose.yaml; }
 deploy() { shoal deploy "$@" >&2; }
 # in_task SERVICE COMMAND...
 in_task() { shoal exec "${COMPOSE_PROJECT_NAME}_$1.1" "${@:2}"; }
+version_of() { version_in "${COMPOSE_PROJECT_NAME}_$1.1"; }
 services() { shoal service ls --format '{{.Name}}' --filter "name=${COMPOSE_PROJECT_NAME}_"; }
 # The tasks that should run, of one service or all.
 task_ids() { shoal stack ps -q --filter desired-state=running --filter "name=${COMPOSE_PROJECT_NAME}_${1-}" "$COMPOSE_PROJECT_NAME" 2>/dev/null | sort || true; }

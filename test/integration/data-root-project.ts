@@ -1,8 +1,10 @@
 // The protected project, restore points and kept logs in the kept data roots of 0.5.0 and later.
+// Those of 0.6.0 and later also have the project's record, a copy, a dump and a schedule of updates.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import type { ClusterVolumeJson } from '../../src/common/api/cluster-volume.js'
+import type { ProjectRecordJson } from '../../src/common/api/project.js'
 import { run } from '../support/run.js'
 import { call, clock, type LabHost, ok, running, until } from './support.js'
 
@@ -14,12 +16,15 @@ export const BACKUP_TARGET = 'backups'
 export const GROUP = 'shop_data.group'
 const SIZE_BYTES = 256 * 1024 ** 2
 const WAIT_S = 90
+const DUMP = 'rows in a dump'
 const KEPT_LINE = 'kept after its service'
 
 export interface ProjectState {
   /** Restore points and kept logs expire, so the daemon opens the data root with its clock at this time. */
   readonly recordedMs: number
   readonly lists: Readonly<Record<string, string>>
+  /** Absent for 0.5.0. */
+  readonly records?: Readonly<Record<string, unknown>>
 }
 
 type Shoal = (...args: string[]) => Promise<string>
@@ -45,6 +50,14 @@ async function listsOf(shoal: Shoal, h: LabHost): Promise<ProjectState['lists']>
     points: await shoal('volume', 'points', '-q', '--no-trunc', GROUP),
     backups: await shoal('backup', 'ls', '-q', GROUP),
   }
+}
+
+/** The records of the project and of its copy. */
+async function recordsOf(h: LabHost): Promise<Record<string, unknown>> {
+  const [shop, staging] = await Promise.all(
+    ['shop', 'staging'].map((stack) => call<ProjectRecordJson>(h.socket, 'GET', `/shoal/stacks/${stack}/project`)),
+  )
+  return { shop, staging }
 }
 
 /** Deploys and protects the project with a release's own command. Its data differs in a backup, a restore point and the volumes. */
@@ -82,15 +95,18 @@ export async function createProject(program: string, h: LabHost, image: string):
   const file = ['-f', 'shop/compose.yaml']
   await shoal('backup', 'target', 'add', 'main', join(place, BACKUP_TARGET))
   await shoal('protect', ...file, '--backup', 'daily', '--size', '256M', '--restore-points', '1d')
+  await shoal('protect', ...file, '--updates', 'weekly', '--dump', `db=["/tiny", "say", "${DUMP}"]`)
   await shoal('deploy', ...file)
   await writeData('a backup')
   await shoal('backup', 'run')
   await writeData('a restore point')
   write('shop/site/index.html', 'second page\n')
   await shoal('deploy', ...file)
+  await writeData('a copy')
+  await shoal('deploy', ...file, '-p', 'staging', '--copy-of', 'shop')
   await writeData('a volume')
   if (await ok(h, 'ps', '-aq', '--filter', 'name=gone')) throw new Error('the removed service still has a container')
-  return { recordedMs: clock.now(), lists: await listsOf(shoal, h) }
+  return { recordedMs: clock.now(), lists: await listsOf(shoal, h), records: await recordsOf(h) }
 }
 
 /** Checks all of the project's data, files and history with today's command. */
@@ -98,7 +114,7 @@ export async function checkProject(
   t: ExecutionContext,
   program: string,
   h: LabHost,
-  { lists }: ProjectState,
+  { lists, records }: ProjectState,
 ): Promise<void> {
   const shoal = commandOf(program, h)
   const { Members } = await inspectGroup(h)
@@ -130,6 +146,13 @@ export async function checkProject(
   t.deepEqual(await files(), filesIn('a volume'))
   t.is(await shoal('service', 'logs', '--kept', '--raw', 'gone'), KEPT_LINE)
   t.regex(await shoal('service', 'logs', '--kept', '--raw', 'shop_web'), /^first page\nsecond page/)
+  if (records) {
+    t.like(await recordsOf(h), records)
+    t.is(await shoal('backup', 'dump', 'shop_db'), DUMP)
+    await running(h, 'staging_db', 1, WAIT_S)
+    await shoal('cp', 'staging_db.1:/db/row', 'row')
+    t.is(readFileSync(join(dirname(h.dataRoot), 'row'), 'utf8'), 'row in a copy\n')
+  }
 
   await shoal('stack', 'rollback', '--with-data', '--force', 'shop')
   await shows('first page')

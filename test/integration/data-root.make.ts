@@ -98,7 +98,8 @@ try {
   await until('the daemon ends', 60, async () => !l.isUp(h))
   // This unmounts the image of the sized volume.
   await l.kill(h, { flushes: true })
-  execFileSync('fallocate', ['--dig-holes', join(h.dataRoot, 'volumes', GROUP, 'volume.img')])
+  for (const group of [GROUP, 'staging_data.group'])
+    execFileSync('fallocate', ['--dig-holes', join(h.dataRoot, 'volumes', group, 'volume.img')])
   // Random bytes that only take room; they are put aside again.
   execFileSync('tar', [
     '-C',

@@ -4,7 +4,7 @@ import { asksForConversion } from '../../common/rules/conversion-remedy.js'
 /** The commands that remedies name, and that need the role admin. */
 const ADMIN_COMMANDS = [
   'alert [a-z]+',
-  'backup (pin|unpin|repair|target)',
+  'backup (pin|unpin|repair|rm|target)',
   'compose (-p \\S+ )?(create|down|rm|up)',
   'domain renew',
   'gateway (enable|disable|logs)',

@@ -176,6 +176,8 @@ export const pointRestoreInQuery: Target = ({ request, scope }) => {
   if (text(q, 'node') !== '') requireAdmin(scope.caller, 'use --node')
   if (text(q, 'as') !== '' && !bool(q, 'replace')) requireAdmin(scope.caller, 'use --as with --point')
   authorizePointRestore(scope.view(), scope.caller, { volume: text(q, 'volume'), destination: text(q, 'as') })
+  if (bool(q, 'retired'))
+    authorizeCopyRead(scope.view(), scope.caller, { name: text(q, 'volume'), copyId: text(q, 'point') })
   // A volume that returns to its own point gets no further copy.
   if (text(q, 'as') !== '') checkCopyQuota(scope.view(), scope.caller, text(q, 'as'), 'restore')
 }

@@ -110,7 +110,15 @@ export function errorOf({ error, imageErrors, dumpFailures }: BackupRun): string
 }
 
 export const runJson = (run: BackupRun, volume = ''): object => ({
-  Kind: run.isVerification ? 'verify' : run.restore ? 'restore' : run.repair ? 'repair' : 'backup',
+  Kind: run.isVerification
+    ? 'verify'
+    : run.restore
+      ? 'restore'
+      : run.repair?.removedIds.length
+        ? 'remove'
+        : run.repair
+          ? 'repair'
+          : 'backup',
   Due: time(run.due),
   StartedAt: time(run.started),
   EndedAt: time(run.ended),

@@ -222,12 +222,30 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       volumes: list(q, 'volume'),
       includesState: bool(q, 'state'),
       target: text(q, 'target'),
-      repair: { readsData: true, removesDamaged: false },
+      repair: { readsData: true, removesDamaged: false, removedIds: [] },
     })
     reportRuns(request, runs)
     return progress(request, reply, (onProgress, signal) =>
       followRepairs({ backups, clock, onProgress, signal }, runs, { removesDamaged, backsUp: !bool(q, 'noBackup') }),
     )
+  })
+
+  app.post('/shoal/backups/remove', async (request, reply) => {
+    const q = request.query as Query
+    const backups = manager()
+    const dryRun = bool(q, 'dryRun')
+    const { runs } = await backups.startRemoval({
+      volume: text(q, 'volume'),
+      target: text(q, 'target'),
+      snapshots: list(q, 'snapshot'),
+      isAll: bool(q, 'all'),
+      force: bool(q, 'force'),
+      dryRun,
+    })
+    const { jobId, run } = runs[0]!
+    if (dryRun) return { Volume: volumeOfJob(jobId) ?? '', Target: run!.target, IDs: run!.repair!.removedIds }
+    reportRuns(request, runs)
+    return progress(request, reply, (onProgress, signal) => followRuns({ backups, clock, onProgress, signal }, runs))
   })
 
   app.post('/shoal/backups/cancel', async (request, reply) => {

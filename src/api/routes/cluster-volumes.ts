@@ -5,12 +5,18 @@ import {
   MovePhase,
   MoveVolumeRequest,
   NodeState,
+  type VolumeCopy,
   type VolumeFailover,
   VolumeMove,
   type VolumeProtection,
   VolumeRequest,
 } from '#proto'
-import type { ClusterVolumeJson, ClusterVolumeListJson, MoveJson } from '../../common/api/cluster-volume.js'
+import type {
+  ClusterVolumeJson,
+  ClusterVolumeListJson,
+  MoveJson,
+  VolumeCopyJson,
+} from '../../common/api/cluster-volume.js'
 import { type FailoverJson, invalid, notFound, rfc3339, type StandbyJson, unavailable } from '../../common/index.js'
 import { requestJsonLines } from '../../common/json-lines-request.js'
 import { retirementMs } from '../../common/rules/retired-copy.js'
@@ -89,7 +95,8 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return found
   }
   /** Sizes, progress and ages are not stored, but asked of the nodes. One that does not answer has none. */
-  const toJson = async (volumes: readonly Listed[], size: boolean, only = ''): Promise<ClusterVolumeJson[]> => {
+  const toJson = async (volumes: readonly Listed[], q: Query, only = ''): Promise<ClusterVolumeJson[]> => {
+    const size = bool(q, 'size')
     const targets = volumes.flatMap((v) => v.volume?.move?.target ?? [])
     const holders = size ? volumes.flatMap((v) => [...v.groupCopies, ...v.copies].map((c) => c.node.id)) : []
     const standbys = volumes.flatMap((v) => v.volume?.standby?.nodeId ?? [])
@@ -98,7 +105,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     const asked = proxy()
       .nodes()
       .filter((n) => n.isReady && [...targets, ...holders, ...standbys].includes(n.nodeId))
-    const path = `?${new URLSearchParams({ size: String(size), name: only })}`
+    const path = `?${new URLSearchParams({ size: String(size), name: only, ...(bool(q, 'lastWrite') && { lastWrite: 'true' }) })}`
     const answers = await Promise.all(
       asked.map(
         async ({ nodeId }) =>
@@ -111,13 +118,13 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
   app.get('/shoal/volumes', async (request): Promise<ClusterVolumeListJson> => {
     // A group is listed as its members.
     const rows = (await listAll()).filter(({ name, group }) => group?.name !== name || group.members.length === 0)
-    return { Volumes: await toJson(rows, bool(request.query as Query, 'size')) }
+    return { Volumes: await toJson(rows, request.query as Query) }
   })
 
   app.get<P>('/shoal/volumes/:name', async (request) => {
     const found = await find(request.params.name)
     const [only, other] = new Set([...found.groupCopies, ...found.copies].map(({ copy }) => copy.name))
-    return (await toJson([found], bool(request.query as Query, 'size'), other ? '' : (only ?? found.name)))[0]
+    return (await toJson([found], request.query as Query, other ? '' : (only ?? found.name)))[0]
   })
 
   app.post<P>('/shoal/volumes/:name/move', async (request): Promise<MoveJson> => {
@@ -321,7 +328,7 @@ function clusterVolumeJson(
       ...(copy.state === CopyState.COPY_ACTIVE && ![volume?.copyId, ''].includes(copy.id) && { ID: copy.id }),
       ...(copy.members.length > 0 && { Members: copy.members }),
       ...(copy.size && { FileSystem: sizeJson(copy.size) }),
-      Size: answers.get(node.id)?.Copies.find((c) => c.Name === copy.name && c.ID === copy.id)?.Size ?? -1,
+      ...measured(answers.get(node.id), copy),
     })),
     FormerCopies: listed.formerCopies.map(formerCopyJson),
     Move: move
@@ -340,6 +347,14 @@ function clusterVolumeJson(
       ? { ID: lastMove.id, Error: lastMove.error, EndedAt: rfc3339((lastMove.ended?.seconds ?? 0) * 1000) }
       : null,
   }
+}
+
+function measured(
+  answer: NodeCopiesJson | null | undefined,
+  { name, id }: VolumeCopy,
+): Pick<VolumeCopyJson, 'Size' | 'LastWrite'> {
+  const { Size = -1, LastWrite } = answer?.Copies.find((c) => c.Name === name && c.ID === id) ?? {}
+  return { Size, ...(LastWrite && { LastWrite }) }
 }
 
 function retiredAt(id: string): string | null {

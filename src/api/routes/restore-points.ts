@@ -25,6 +25,7 @@ export function registerRestorePoints(app: FastifyInstance, m: ApiModules): void
         mayReplace: bool(q, 'replace'),
         nodeId: text(q, 'node'),
         dryRun: bool(q, 'dryRun'),
+        isRetiredCopy: bool(q, 'retired'),
       }),
     )
   })

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
-import type { TransferJson } from '../../common/api/cluster-volume.js'
-import { conflict, notFound } from '../../common/index.js'
-import type { VolumeRecord } from '../../runtime/index.js'
+import type { LastWriteJson, TransferJson, VolumeCopyJson } from '../../common/api/cluster-volume.js'
+import { conflict, notFound, rfc3339 } from '../../common/index.js'
+import { lastWriteIn, type VolumeRecord } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { takesSpace } from '../convert/volume.js'
 import { CopyReservations } from '../copy-reservations.js'
@@ -10,7 +10,10 @@ import { removeVolume } from './volumes.js'
 
 /** What a node says of its copies beyond its description. Sizes are the space on disk, in bytes. */
 export interface NodeCopiesJson {
-  readonly Copies: readonly { readonly Name: string; readonly ID: string; readonly Size: number }[]
+  readonly Copies: readonly ({ readonly Name: string; readonly ID: string } & Pick<
+    VolumeCopyJson,
+    'Size' | 'LastWrite'
+  >)[]
   readonly Transfers: readonly TransferJson[]
   /** Absent before 0.3.0. */
   readonly Standbys?: readonly { readonly ID: string; readonly AgeMs: number }[]
@@ -35,7 +38,12 @@ export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void 
     const Copies: NodeCopiesJson['Copies'][number][] = []
     for (const { id, record } of bool(q, 'size') ? all : [])
       if ([record.name, ''].includes(text(q, 'name')))
-        Copies.push({ Name: record.name, ID: id, Size: await copies.allocatedBytes(record) })
+        Copies.push({
+          Name: record.name,
+          ID: id,
+          Size: await copies.allocatedBytes(record),
+          ...(bool(q, 'lastWrite') && copies.get(record.name) === record && (await lastWriteOf(record))),
+        })
     const Transfers = (m.volumeHomes?.transfers() ?? []).map((t) => ({
       Name: t.name,
       ReceivedBytes: t.receivedBytes,
@@ -71,3 +79,10 @@ export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void 
     return { Size }
   })
 }
+
+/** Null if the files cannot be read, as those of an image that is not mounted. */
+const lastWriteOf = ({ mountpoint }: VolumeRecord): Promise<{ LastWrite: LastWriteJson } | null> =>
+  lastWriteIn(mountpoint).then(
+    ({ timeMs, isComplete }) => ({ LastWrite: { Time: rfc3339(timeMs), Complete: isComplete } }),
+    () => null,
+  )

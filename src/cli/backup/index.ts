@@ -5,6 +5,7 @@ import { registerDump } from './dump.js'
 import { AT_HELP, parseAt, readSecretFile } from './input.js'
 import { type JobJson, registerLists } from './lists.js'
 import { registerPins } from './pin.js'
+import { registerRemove } from './remove.js'
 import { registerRepair } from './repair.js'
 import { stackVolumes } from './stack-volumes.js'
 import { registerTargets } from './targets.js'
@@ -28,6 +29,7 @@ export function registerBackups(parent: Command, cli: Cli): void {
   registerCopy(parent, cli)
   registerDump(parent, cli)
   registerPins(parent, cli)
+  registerRemove(parent, cli)
   registerVerify(parent, cli)
   registerRepair(parent, cli)
   parent

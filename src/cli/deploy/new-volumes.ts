@@ -22,7 +22,7 @@ export function unfinishedVolumesText(
       )
       const names = [...new Set(written)].filter((name) => after.homes.has(name) && !before.homes.has(name))
       if (names.length === 0) return []
-      return `The rollback has stopped ${spec.Name}, which may have been setting up its data in ${nameList(names)}. If it fails to start again, this discards that data: shoal volume rm ${names.join(' ')}`
+      return `The rollback has stopped ${spec.Name}, which may have been setting up its data in ${nameList(names)}. If it fails to start again, this discards that data: shoal volume rm --cluster ${names.join(' ')}`
     })
     .map((line) => `\n${printable(line)}`)
     .join('')

@@ -86,6 +86,7 @@ export function registerStack(parent: Command, cli: Cli): void {
     .argument('<stack...>')
     .option('-d, --detach', 'do not wait for the tasks to stop')
     .option('-v, --volumes', "also remove the stack's volumes on all nodes, with their data")
+    .option('-y, --yes', 'with --volumes: do not wait 20 s for an objection on a terminal')
     .action((stacks: string[], f: RemoveFlags) => removeStacks(cli, stacks, f))
   listFlags(parent.command('services').description('List the services in the stack'))
     .argument('<stack>')

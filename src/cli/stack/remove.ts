@@ -1,3 +1,4 @@
+import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { isStackPattern } from '../../common/rules/stack-pattern.js'
@@ -5,11 +6,12 @@ import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { pollerFor } from '../polling.js'
+import { canBeStopped, homedVolumes, waitBeforeDeletion } from '../volume/deletion-wait.js'
 import { cancelDeployment } from './cancel.js'
 import { stackPath } from './history.js'
 import { requireVisible } from './permissions.js'
 import { stackFilter } from './queries.js'
-import { removeCopy } from './remove-copy.js'
+import { fetchCopy, removeCopy } from './remove-copy.js'
 import { waitForRemovedTasks } from './removed-tasks.js'
 import { remove } from './retry.js'
 import type { Stored } from './secrets-configs.js'
@@ -32,18 +34,20 @@ const listResources = (api: Api, query: { readonly filters: Record<string, strin
 export interface RemoveFlags {
   readonly detach?: boolean
   readonly volumes?: boolean
+  readonly yes?: boolean
 }
 
 /** Removes everything that has a stack's label, and waits until its tasks on the nodes that are up have ended. */
 export async function removeStacks(
   cli: Cli,
   stacks: readonly string[],
-  { detach: isDetached, volumes }: RemoveFlags,
+  { detach: isDetached, volumes, yes }: RemoveFlags,
 ): Promise<void> {
   if (isDetached && volumes) throw new Exit(1, '--volumes has to wait for the tasks to stop: omit --detach')
   const pattern = volumes && stacks.find(isStackPattern)
   if (pattern) throw new Exit(1, `invalid stack name ${JSON.stringify(pattern)}: name each stack to remove`)
   const api = await cli.api()
+  if (volumes && !yes && canBeStopped()) await waitBeforeDeletion(cli, api, await volumesOfStacks(api, stacks))
   const failures: string[] = []
   for (const stack of stacks) {
     const isCopy = volumes && (await removeCopy(cli, api, stack).catch((e: Error) => failures.push(e.message)))
@@ -82,6 +86,13 @@ export async function removeStacks(
     if (volumes) await removeVolumes(cli, api, stack, failures)
   }
   if (failures.length > 0) throw new Exit(1, failures.join('\n'))
+}
+
+/** Returns the volumes with a home that --volumes deletes, without those of copies. */
+async function volumesOfStacks(api: Api, stacks: readonly string[]): Promise<ClusterVolumeJson[]> {
+  const originals: string[] = []
+  for (const stack of stacks) if (!(await fetchCopy(api, stack))) originals.push(stack)
+  return (await homedVolumes(api)).filter(({ Labels }) => originals.includes(Labels?.[STACK.namespace] ?? ''))
 }
 
 /** Adds its errors to `failures`. Returns false if the stack has no volumes. */

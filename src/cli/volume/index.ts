@@ -9,7 +9,6 @@ import {
   Exit,
   filterFlag,
   filters,
-  forEach,
   inspectAll,
   type ListFlags,
   labels,
@@ -24,6 +23,7 @@ import { registerFiles } from './files.js'
 import { registerHistory, type VolumeNamer } from './history.js'
 import { type MoveFlags, moveVolume } from './move.js'
 import { registerPoints } from './points.js'
+import { type RemoveFlags, removeVolumes } from './remove.js'
 import { registerRestore } from './restore.js'
 import { unfenceVolume } from './unfence.js'
 import { usageColumn, usageText } from './usage.js'
@@ -124,11 +124,8 @@ export function registerVolume(parent: Command, cli: Cli, volumeOfPath: VolumeNa
     .argument('<volume...>')
     .option('-f, --force', 'do not error if the volume does not exist')
     .option('--cluster', 'remove a volume from its home, on whichever node that is')
-    .action(async (names: string[], f: { force?: boolean; cluster?: boolean }) => {
-      const api = await cli.api()
-      if (f.cluster) return forEach(cli, names, (n) => api.delete(volumePath(n), { force: f.force ?? false }))
-      await forEach(cli, names, (n) => api.delete(`/volumes/${encodeURIComponent(n)}`, { force: f.force ?? false }))
-    })
+    .option('-y, --yes', 'do not wait 20 s for an objection on a terminal before a protected volume is deleted')
+    .action((names: string[], f: RemoveFlags) => removeVolumes(cli, names, f))
   parent
     .command('move')
     .description('Move a volume and its tasks to another node')

@@ -22,6 +22,8 @@ import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 export interface PointRestoreFlags {
   readonly point: string
+  /** `point` is the ID of a retired copy. */
+  readonly retired?: boolean
   readonly as?: string
   readonly into?: string
   readonly node?: string
@@ -84,14 +86,23 @@ export async function restoreFromPoint(cli: Cli, source: string, flags: PointRes
   const print = (line: string): void => cli.out(`${printable(line)}\n`)
   const destination = flags.into ?? flags.as
   const name = destination ?? source
-  const query = { volume: source, as: destination, replace: flags.into !== undefined, node: flags.node }
+  const query = {
+    volume: source,
+    as: destination,
+    replace: flags.into !== undefined,
+    node: flags.node,
+    retired: flags.retired,
+  }
   const request = (point: string, dryRun: boolean): Promise<StartedPointRestoreJson> =>
     api
       .post<StartedPointRestoreJson>('/shoal/restore-points/restore', { query: { ...query, point, dryRun } })
       .catch(explainOlderDaemon)
 
   const plan = await request(flags.point, true)
-  print(destination ? `Volume ${name} gets the data that ${source} had at ${timeOf(plan.Point)}.` : discardText(plan))
+  const data = flags.retired
+    ? `of the retired copy ${flags.point} of ${source}`
+    : `that ${source} had at ${timeOf(plan.Point)}`
+  print(destination ? `Volume ${name} gets the data ${data}.` : discardText(plan))
   for (const warning of plan.Warnings) cli.err(`WARNING: ${printable(warning)}\n`)
   if (!flags.force && !flags.as) await confirmPointRestore(cli, `This stops the tasks that use ${name}.`)
   const poller = pollerFor(api, cli)

@@ -62,18 +62,20 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       const { at, snapshot, target } = given
       const others = { at, point: given.point, snapshot, target }
       const earlier = from === undefined ? undefined : await findEarlierData(cli, source, from, others)
-      if (earlier?.kind === 'retired copy') return restoreRetiredCopy(cli, source, earlier, given)
+      const retired = earlier?.kind === 'retired copy'
+      if (retired && (given.into ?? given.as) === undefined) return restoreRetiredCopy(cli, source, earlier, given)
       const { into, point, ...f } = { ...given, ...(earlier && flagsFor(earlier)) }
       if (into === '') throw new Exit(1, '--into needs the name of a volume')
       if (into && f.as !== undefined)
         throw new Exit(1, 'give either --as for a new volume, or --into for one that exists')
       if (f.create && !into) throw new Exit(1, '--create needs --into GROUP')
       if (point !== undefined) {
-        if (f.create) throw new Exit(1, `--create is for backups: from a restore point, use --as ${into}`)
+        if (f.create)
+          throw new Exit(1, `--create is for backups: from a ${earlier?.kind ?? 'restore point'}, use --as ${into}`)
         const other = (['at', 'snapshot', 'target'] as const).find((flag) => f[flag] !== undefined)
         if (other) throw new Exit(1, `--${other} chooses a backup: give either that or --point`)
         if (f.as === '') throw new Exit(1, '--as needs the name of a volume')
-        return restoreFromPoint(cli, source, { ...f, into, point })
+        return restoreFromPoint(cli, source, { ...f, into, point, ...(retired && { retired }) })
       }
       const volume = into ?? source
       const api = await cli.api()
@@ -106,12 +108,9 @@ const flagsFor = ({ kind, id, location }: EarlierData): RestoreFlags =>
 
 /** Adopts the copy, which makes its node the volume's home. */
 async function restoreRetiredCopy(cli: Cli, name: string, copy: EarlierData, flags: RestoreFlags): Promise<void> {
-  const other = (['as', 'into', 'create', 'node'] as const).find((flag) => flags[flag] !== undefined)
-  if (other)
-    throw new Exit(
-      1,
-      `a retired copy is restored in place, on its node: omit --${other}, or read it with \`shoal volume cp --from\``,
-    )
+  if (flags.create) throw new Exit(1, '--create needs --into GROUP')
+  if (flags.node !== undefined)
+    throw new Exit(1, `a retired copy becomes the data of ${name} on its own node: --node needs --as or --into`)
   const poller = pollerFor(await cli.api(), cli)
   const replicas = flags.detach ? [] : await runningReplicas(poller, name)
   await adoptVolume(cli, name, copy.nodeId!, { force: flags.force ?? false, retired: true, copy: copy.id })

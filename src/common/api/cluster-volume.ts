@@ -43,6 +43,15 @@ export interface VolumeCopyJson extends NodeNameJson {
   readonly FileSystem?: FileSystemJson
   /** In bytes; -1 if it was not measured. */
   readonly Size: number
+  /** Of an active copy, with the parameters `size` and `lastWrite`. */
+  readonly LastWrite?: LastWriteJson
+}
+
+/** The newest modification time of a copy's files. */
+export interface LastWriteJson {
+  readonly Time: string
+  /** False if the copy has too many files to look at all, so that a later write is possible. */
+  readonly Complete: boolean
 }
 
 /** A move that is queued or in progress. */

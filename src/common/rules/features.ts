@@ -115,6 +115,9 @@ const SINCE_0_6_0 = [
 
 const SINCE_0_7_0 = [
   'project-releases', // a project's images, jobs and rollback target in its record
+  'raft-format-3', // format 3 of the Raft log
+  'backup-removal', // `backup rm`
+  'retired-copy-restore', // a retired copy is restored into another volume
 ] as const
 
 /** The features by the release that added them, the oldest first. */

@@ -682,6 +682,15 @@ const DEFINITIONS = {
     meaning: 'Its standby has taken over in the last 15 minutes. The message has the bound on the lost writes',
     remedy: "Check the application's data. The old home keeps its copy until `shoal volume prune --retired`",
   },
+  volume_deleted: {
+    isPast: true,
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'A volume that had backups, restore points or a standby was deleted. It is one message',
+    remedy:
+      'If that was not intended, deploy its stack again, and [restore](backups.md#restore-a-volume) its last backup',
+    onlyIn: 'alerts',
+  },
   volume_newer_copy: {
     subjects: ['volume'],
     severity: 'warning',

@@ -3,7 +3,7 @@ import { shellWord } from '../shell-word.js'
 
 const COMMAND = /^(.*?\bshoal )([^`]+)(.*)$/s
 /** The words that stand for a value which only the operator knows. */
-const PLACEHOLDER = /\b(ADDRESS|DEST|FILE|KEY|LOCATION|N|NAME|NODE|PATH|PORT|SERVICE|SIZE|SUBNET|VOLUME)\b/
+const PLACEHOLDER = /\b(ADDRESS|DEST|FILE|ID|KEY|LOCATION|N|NAME|NODE|PATH|PORT|SERVICE|SIZE|SUBNET|VOLUME)\b/
 
 /** One thing that an operator can do. */
 export interface RemedyStep {

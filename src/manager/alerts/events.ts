@@ -94,7 +94,7 @@ function incidentEvents(
   const [oldAlerts, alerts] = [byKey(before.firing), byKey(firing)]
   const current = byKey(incidentsOf(firing))
   const storedByKey = byKey(stored)
-  const summaryOf = (key: string): string[] => (storedByKey.has(key) ? summaryLines(storedByKey.get(key)!) : [])
+  const summaryOf = (key: string): string[] => (storedByKey.has(key) ? outageSummary(storedByKey.get(key)!) : [])
   /** The failovers that have happened in an incident. */
   const failoversOf = (key: string): AnnouncedIncident['root'][] =>
     (storedByKey.get(key)?.actions ?? []).flatMap((action) => {
@@ -107,8 +107,9 @@ function incidentEvents(
       isDown && !current.get(incidentKey)?.actions.length ? failoversOf(incidentKey).map(({ key }) => key) : [],
     ),
   )
-  const failoverAdvice = (key: string): string[] =>
-    failoversOf(key).map((p) => `For ${subjectText(p)}: ${p.alert.remedy}`)
+  /** They come before the end of the outage, as alerts of their own: the writes that they have lost are not resolved. */
+  const failoverEvents = (key: string): AlertEvent[] =>
+    failoversOf(key).map(({ alert }) => AlertEvent.create({ alert }))
   const announced = new Map<string, { readonly old: AnnouncedIncident; readonly root: Alert }>()
   const events: AlertEvent[] = []
   const knownOutages = new Set<string>()
@@ -118,14 +119,14 @@ function incidentEvents(
     // If its cause was too short to be announced, it goes on under the key of the problem that was.
     const next = current.get(old.key) ?? current.get(root.key)
     const end = (alert: Alert, isDowngrade: boolean): AlertEvent =>
-      withLines(AlertEvent.create({ alert, resolvedAt: timeOf(old.problems[0]!.key), isDowngrade }), [
-        ...indented(summaryOf(old.key)),
-        ...(root.isDown && !isDowngrade ? failoverAdvice(old.key) : []),
-      ])
+      withLines(
+        AlertEvent.create({ alert, resolvedAt: timeOf(old.problems[0]!.key), isDowngrade }),
+        indented(summaryOf(old.key)),
+      )
     if (next) announced.set(next.key, { old, root })
     // Otherwise its root cause has become part of another incident. The writes that a failover has lost stay lost.
     else if (!alerts.has(root.key) && root.kind !== 'volume_failed_over')
-      events.push(end({ ...root, severity: old.severity }, false))
+      events.push(...(root.isDown ? failoverEvents(old.key) : []), end({ ...root, severity: old.severity }, false))
     // The root cause may go on, so this names the problem that was critical.
     if (next && isCritical(old) && !isCritical(next)) events.push(end(old.problems[0]!.alert, true))
   }
@@ -142,10 +143,16 @@ function incidentEvents(
     if ((!old || isWorse) && !deferred.has(key))
       events.push(withLines(beginning(incident, past, old !== undefined && !hasNewOutage), failovers))
     const recovered = root.isDown ? recovery(incident, storedByKey.get(key), timeOf(key)) : null
-    if (recovered && !isWorse) events.push(withLines(recovered, failoverAdvice(key)))
+    if (recovered && !isWorse) events.push(...failoverEvents(key), recovered)
     return { ...shortAlert(root), incidentKey: key, isDown: problems.some(isOutage) || (root.isDown && !recovered) }
   })
   return { events: withReminder(events, [...current.values()]), rootCauses }
+}
+
+/** The lines of an incident's summary, without its failovers, which have messages of their own. */
+function outageSummary(incident: Incident): string[] {
+  const failovers = incident.actions.filter(({ key }) => key.startsWith('volume_failed_over/'))
+  return summaryLines(incident).filter((line) => !failovers.some(({ text }) => text === line))
 }
 
 const shortAlert = (alert: Alert): Alert => ({
@@ -174,7 +181,7 @@ function recovery(incident: AnnouncedIncident, stored: Incident | undefined, res
   const lasting = byKey(stored.members.filter(({ ended }) => !ended))
   const isOpen = (p: AnnouncedIncident['root']): boolean => lasting.has(p.key) && !isPast(p)
   const open = problemsByAdvice({ ...incident, problems: problems.filter(isOpen) }, false).filter(isOpen)
-  const summary = summaryLines(stored)
+  const summary = outageSummary(stored)
   if (open.length === 0 || summary.length === 0) return null
   return textEvent({ alert: { ...root.alert, severity }, resolvedAt }, recoveryText(summary, open, incident))
 }

@@ -17,6 +17,7 @@ import {
   type RepositoryFinding,
   type StartBackupRequest,
   type StartedRuns,
+  type StartRemovalRequest,
   type StartRepairRequest,
   type StartRestoreRequest,
   type StartVerificationRequest,
@@ -32,7 +33,6 @@ import {
   timeText,
   unavailable,
 } from '../../common/index.js'
-import { printable } from '../../common/printable.js'
 import { repositoryName } from '../../common/rules/backup-members.js'
 import { RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
@@ -43,12 +43,14 @@ import type { ReadView, Store } from '../store/index.js'
 import { volumeName, volumeObject } from '../volume-model/index.js'
 import { BackupCoordinator, type CoordinatorModules } from './coordinator.js'
 import { BACKUP_REPAIR, recordFinding } from './damage.js'
+import { checkBackupId, findBackup } from './find-backup.js'
 import { groupsInStates, groupsOf, volumeBackups } from './group-backups.js'
 import { chooseMembers } from './group-restores.js'
-import { backupId, chooseSnapshot, hasId, jobOf, stateJobId, volumeOfJob } from './jobs.js'
+import { backupId, chooseSnapshot, jobOf, stateJobId, volumeOfJob } from './jobs.js'
 import { callNode } from './node-client.js'
 import { LISTINGS_MAX, RECONNECT_DELAY_MS, RESTIC_CALL_MS, STATE_WAIT_MS, TARGETS_MAX } from './options.js'
 import { inJobOrder } from './order.js'
+import { BACKUP_REMOVAL, startRemoval } from './removal-requests.js'
 import { startRepair } from './repair-requests.js'
 import { replicaWithLaterBackup, restoreFromReplica } from './replicas.js'
 import {
@@ -112,9 +114,13 @@ export class BackupService {
         StartVerification: (r) => this.#startVerification(r),
         PinBackup: (r) => this.#pin(r),
         StartRepair: (r) => this.#startRepair(r),
+        StartRemoval: (r) => this.#startRemoval(r),
         ReportFinding: (r) => this.#recordFinding(r),
       },
-      { methods: ['AddTarget', 'ListBackups', 'StartRestore', 'StartVerification', 'PinBackup'], ms: RESTIC_CALL_MS },
+      {
+        methods: ['AddTarget', 'ListBackups', 'StartRestore', 'StartVerification', 'PinBackup', 'StartRemoval'],
+        ms: RESTIC_CALL_MS,
+      },
     )
   }
 
@@ -155,6 +161,10 @@ export class BackupService {
     // An older leader does not know the call.
     requireManagers(this.modules.store.view(), BACKUP_REPAIR, 'repairing backups')
     return this.#calls.call('StartRepair', r)
+  }
+  startRemoval = async (r: StartRemovalRequest) => {
+    requireManagers(this.modules.store.view(), BACKUP_REMOVAL, 'removing backups')
+    return this.#calls.call('StartRemoval', r)
   }
   /** Stores damage that this manager's own restic has found. Never rejects: the caller has its own error to report. */
   reportFinding = async (r: RepositoryFinding): Promise<void> => {
@@ -278,6 +288,17 @@ export class BackupService {
     return this.#afterStateBackup(() => store.update((tx) => startRepair(tx, this.#leader().context(), request)))
   }
 
+  async #startRemoval(request: StartRemovalRequest): Promise<StartedRuns> {
+    const { store } = this.modules
+    request.snapshots.forEach(checkBackupId)
+    if (request.target !== '') findTarget(store.view(), request.target)
+    // The backups on other targets tell whether a good one remains.
+    const { listings } = await this.#list({ volume: request.volume, target: '' })
+    return this.#afterStateBackup(() =>
+      store.update((tx) => startRemoval(tx, this.#leader().context(), request, listings)),
+    )
+  }
+
   async #recordFinding(finding: RepositoryFinding): Promise<Empty> {
     await this.modules.store.update((tx) => recordFinding(tx, finding, this.modules.clock.now()))
     return Empty.create()
@@ -355,25 +376,11 @@ export class BackupService {
 
   async #pin({ volume, target, snapshot: id, isPinned }: PinBackupRequest): Promise<Empty> {
     const { store } = this.modules
-    const shown = printable(id, 80)
-    if (!/^[0-9a-f]+$/i.test(id))
-      throw invalid('badBackupId', `"${shown}" is not the ID of a backup: see "shoal backup ls"`)
+    checkBackupId(id)
     // An older leader would have nodes apply the retention to all backups.
     if (isPinned) requireManagers(store.view(), BACKUP_RETENTION, 'pinning a backup')
     const { listings } = await this.#list({ volume, target })
-    const [found, other] = listings.flatMap((listing) =>
-      listing.snapshots.filter((backup) => hasId(backup, id)).map((backup) => ({ listing, backup })),
-    )
-    if (other) throw invalid('ambiguousBackup', `several backups begin with ${shown}: give more of the ID, or --target`)
-    if (!found) {
-      const unread = listings.find((listing) => listing.error !== '')
-      if (unread) throw unavailable('listFailed', `cannot look up backup ${shown}: ${unread.error}`)
-      throw notFound(
-        'noBackup',
-        `there is no backup ${shown}${volume && ` of volume ${volume}`}: see "shoal backup ls"`,
-      )
-    }
-    const { listing, backup } = found
+    const { listing, backup } = findBackup(listings, { volume, id })
     const access = accessOf(store.view(), writableTarget(store.view(), listing.target))
     const name = repositoryName(backup, listing.volume)
     const repository = name === '' ? stateRepository(access, '') : volumeRepository(access, name)

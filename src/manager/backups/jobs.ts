@@ -119,6 +119,8 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
     return
   }
   if (run.repair) {
+    if (!run.error && job.shrinkage && run.repair.removedIds.includes(backupId(job.shrinkage.previous!)))
+      saveJob(tx, { ...job, shrinkage: null })
     if (volumeOfJob(jobId) === null && needsNewBackup(run)) requestStateBackup(tx, run.target, nowMs)
     return
   }

@@ -9,7 +9,7 @@ import { accessOf, findTarget, imageRepository, stateRepository, volumeRepositor
 const LOST_REMEDY =
   'if you have a copy of the lost files, put them back now: later backups delete the data that is left'
 
-/** Carries out a repair: of a volume's repository, or of those of the swarm's state and the images. */
+/** Carries out a removal of backups, or a repair: of a volume's repository, or of those of the swarm's state and the images. */
 export async function runRepair(
   { store, clock }: NodeAccess,
   jobId: string,
@@ -22,6 +22,17 @@ export async function runRepair(
   const hasBackup =
     lastBackup?.target === run.target ||
     restorable.some(({ target, group }) => target === run.target && [volume, ''].includes(group))
+  const own = volume === null ? stateRepository(access, '') : volumeRepository(access, volume)
+  const recordListing = async (): Promise<unknown> =>
+    volume !== null &&
+    listAndRecord({ store, clock }, { name: volume, target: run.target }, () =>
+      call({ id: `${run.id}-list`, repository: own, list: {} }),
+    )
+  if (run.repair?.removedIds.length) {
+    // A removal that fails may have removed some of the backups.
+    await call({ id: run.id, repository: own, repair: run.repair }).finally(recordListing)
+    return {}
+  }
   const repair = async (id: string, repository: BackupRepository, isExpected: boolean): Promise<BackupResult> => {
     const { url } = repository
     const result = await call({ id, repository, repair: run.repair })
@@ -34,12 +45,10 @@ export async function runRepair(
       warning: LOST_REMEDY,
     }
   }
-  const own = volume === null ? stateRepository(access, '') : volumeRepository(access, volume)
   const { isMissing, dataWarnings, warning } = await repair(run.id, own, hasBackup)
   if (isMissing) throw notFound('noRepository', `there are no backups at ${own.url}: see "shoal backup ls"`)
   if (volume !== null) {
-    const list = (): Promise<BackupResult> => call({ id: `${run.id}-list`, repository: own, list: {} })
-    await listAndRecord({ store, clock }, { name: volume, target: run.target }, list)
+    await recordListing()
     return { dataWarnings, warning }
   }
 

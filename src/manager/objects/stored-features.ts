@@ -105,6 +105,16 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('backupJob').some((job) => job.damage.length > 0 || activeBackupRun(job)?.repair),
   },
   {
+    feature: 'backup-removal',
+    what: 'a removal of backups in progress',
+    isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.repair?.removedIds.length),
+  },
+  {
+    feature: 'retired-copy-restore',
+    what: 'a restore from a retired copy in progress',
+    isInUse: (view) => view.list('volume').some((volume) => volume.move?.point?.isRetiredCopy),
+  },
+  {
     feature: 'restore-into',
     what: 'a restore in progress',
     isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),

@@ -2,16 +2,22 @@
 import { hasFeature, isManager, managersOf, managersSupport } from '../objects/nodes.js'
 import type { ReadView } from '../objects/store-contract.js'
 
-const FEATURE = 'raft-format-2'
+/** The feature of each format after the first, the latest first. */
+const FORMATS = [
+  [3, 'raft-format-3'],
+  [2, 'raft-format-2'],
+] as const
 
 /**
- * Returns the format that a member needs in this state: 2 once the leader may write what versions before 0.5.0 would skip
- * or drop. States from before the member joined do not count, since it may have joined with an older version.
+ * Returns the format that a member needs in this state: that of a release, once the leader may write what the versions before
+ * it would skip or drop. States from before the member joined do not count, since it may have joined with an older version.
  */
 export function requiredRaftFormat(view: Pick<ReadView, 'list' | 'cluster'>, raftId: number): number {
-  if (!managersSupport(view, FEATURE)) return 1
   const managers = managersOf(view).filter(isManager)
-  const isMember = managers.some((node) => node.managerStatus?.raftId === raftId)
+  if (!managers.some((node) => node.managerStatus?.raftId === raftId)) return 1
   // A manager joins Raft before it has reported its version.
-  return isMember && managers.every((node) => hasFeature(node, FEATURE)) ? 2 : 1
+  const [format] = FORMATS.find(
+    ([, feature]) => managersSupport(view, feature) && managers.every((node) => hasFeature(node, feature)),
+  ) ?? [1]
+  return format
 }

@@ -16,7 +16,11 @@ export function* pointChanges(view: ReadView, old: Volume, volume: Volume): Iter
   const ended = (point: PointSource, error: string): Change =>
     error
       ? entry(view, volume, `${restoreText(point)} failed: ${error}`, 'warning')
-      : entry(view, volume, `${restoreText(point)} completed, with the data of ${timeText(point.createdMs)}`)
+      : entry(
+          view,
+          volume,
+          `${restoreText(point)} completed${point.isRetiredCopy ? '' : `, with the data of ${timeText(point.createdMs)}`}`,
+        )
   if (volume.move?.point && volume.move.id !== old.move?.id)
     yield entry(view, volume, `${restoreText(volume.move.point)} started`)
   const error = volume.lastMove?.error ?? ''
@@ -40,8 +44,8 @@ export function* pointWarnings(view: ReadView, old: Node | null, node: Node): It
   }
 }
 
-const restoreText = ({ id, volume }: PointSource): string =>
-  `restore from point ${printable(shortPointId(id))} of ${volume}`
+const restoreText = ({ id, volume, isRetiredCopy }: PointSource): string =>
+  `restore from ${printable(isRetiredCopy ? `the retired copy ${id}` : `point ${shortPointId(id)}`)} of ${volume}`
 
 const entry = (view: ReadView, volume: Volume, message: string, severity: Change['severity'] = 'info'): Change => ({
   ...volumeSubject(view, volumeName(volume)),

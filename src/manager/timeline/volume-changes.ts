@@ -2,6 +2,7 @@
 
 import { type BackupJob, JobResult, type Volume, VolumeOrigin } from '#proto'
 import { timeText } from '../../common/clock.js'
+import { removedText } from '../../common/rules/backup-removal.js'
 import { moveType, replacesData } from '../../common/rules/move-kind.js'
 import { groupOf, isMember } from '../../common/rules/volume-kind.js'
 import { equal, stackOf, VOLUME_JOB } from '../objects/index.js'
@@ -72,7 +73,9 @@ export function* backupChanges(view: ReadView, old: BackupJob | null, job: Backu
     const common = { ...subject, kind: restore ? 'restore' : 'backup', nodes } as const
     const what = restore
       ? `restore from a backup of ${restore.volume}`
-      : `${run.repair ? 'repair of the backups on' : 'backup to'} ${run.target}`
+      : run.repair?.removedIds.length
+        ? `removal of ${removedText(run.repair)} from ${run.target}`
+        : `${run.repair ? 'repair of the backups on' : 'backup to'} ${run.target}`
     if (result === JobResult.RUN_FAILED)
       yield { ...common, severity: 'warning', message: `${what} failed: ${run.error}` }
     else if (result === JobResult.RUN_UNDER_WAY && restore) yield { ...common, message: `${what} started` }

@@ -28,6 +28,7 @@ import {
   type MemberMapping,
   mapMembers,
   memberNames,
+  type NodeCopy,
   newerCopyNode,
   newVolume,
   objectionTo,
@@ -42,11 +43,14 @@ import {
   volumeWithHome,
   wantedSizeBytes,
 } from '../volume-model/index.js'
+import { retiredSource } from './retired-source.js'
 
 /** A volume or group, and one of its points. */
 export interface VolumePoint {
   readonly volume: Volume
   readonly point: RestorePoint
+  /** The retired copy that `point` stands for. */
+  readonly retired?: NodeCopy
 }
 
 /** Begins a restore. For a dry run, pass a transaction that is not proposed. @throws notFound; invalid; conflict */
@@ -57,8 +61,10 @@ export function beginPointRestore(
 ): RestoreFromPointResponse {
   const { name, destination } = request
   requireManagers(tx, RESTORE_POINTS, 'restoring a restore point')
-  const point = findPoint(new VolumeIndex(tx), name, request.point)
-  const source = { volume: findVolume(tx, name)!, point }
+  const source = request.isRetiredCopy
+    ? retiredSource(tx, request)
+    : { point: findPoint(new VolumeIndex(tx), name, request.point), volume: findVolume(tx, name)! }
+  const { point } = source
   const id = newId()
   if (destination !== '')
     return RestoreFromPointResponse.create({ id, point, warnings: beginCopy(tx, source, { ...request, id }, newId) })
@@ -123,22 +129,28 @@ function beginCopy(
   newId: () => string,
 ): string[] {
   const { id, name, destination, mayReplace, nodeId } = request
-  requirePointNode(tx, source.volume.home, name)
+  const origin = pointSource(source)
+  requirePointNode(tx, origin.nodeId, name)
   const isWholeGroup = isGroup(volumeObject(tx, name))
   if (!mayReplace) createDestination(tx, source, { destination, isWholeGroup }, newId)
   const volume = volumeWithHome(tx, destination, newId)
   const intoGroup = isGroup(volumeObject(tx, destination))
   if (intoGroup !== isWholeGroup && (mayReplace || intoGroup)) throw kindMismatch(name, destination)
   if (volume.id === source.volume.id)
-    throw invalid('sameVolume', `${destination} has the same restore points as ${name}: omit --into, or use --as`)
+    throw invalid(
+      'sameVolume',
+      source.retired
+        ? `${destination} has the present data of ${name}: give --into a volume of a staging copy, or use --as`
+        : `${destination} has the same restore points as ${name}: omit --into, or use --as`,
+    )
   requireRestorable(tx, volume)
   if (volume.home !== '') requireHome(tx, volume, nodeId)
-  const target = volume.home || (nodeId === '' ? source.volume.home : lookUp(tx, 'node', nodeId).id)
+  const target = volume.home || (nodeId === '' ? origin.nodeId : lookUp(tx, 'node', nodeId).id)
   requireTarget(tx, volume, target)
 
   const save = (moved: Volume, kind: MoveKind, from: string | null): void => {
-    const members = from === null || from === volumeName(source.volume) ? [] : [from]
-    const point = from === null ? null : { ...pointSource(source), members }
+    const members = from === null || from === origin.volume ? [] : [from]
+    const point = from === null ? null : { ...origin, members }
     saveVolume(tx, {
       ...moved,
       move: VolumeMove.create({
@@ -219,13 +231,19 @@ function oneMember(view: ReadView, group: Volume, pair: MemberMapping['pairs'][n
   return { pairs: [pair], warnings: memberNames(view, group).length > 1 ? [warning] : [] }
 }
 
-const pointSource = ({ volume, point }: VolumePoint): PointSource =>
+const pointSource = ({ volume, point, retired }: VolumePoint): PointSource =>
   PointSource.create({
     id: point.id,
     createdMs: point.createdMs,
     volume: volumeName(volume),
     nodeId: volume.home,
     hostname: volume.homeHostname,
+    ...(retired && {
+      volume: retired.copy.name,
+      nodeId: retired.node.id,
+      hostname: hostnameOf(retired.node),
+      isRetiredCopy: true,
+    }),
   })
 
 const groupAtPoint = ({ volume, point }: VolumePoint): GroupMembers => ({

@@ -28,6 +28,7 @@ import {
   volumeObject,
   withNewCopy,
 } from '../volume-model/index.js'
+import { announceDeletion } from './deletion-alert.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
 
@@ -106,6 +107,7 @@ export function removeVolume(tx: Transaction, { name, nodeId }: VolumeRequest): 
       'volumeInUse',
       `remove ${name}: its former home ${hostnameOf(former)} has an outdated copy, which a new service would get: start that host so that it retires the copy, or remove it with \`shoal node rm\``,
     )
+  announceDeletion(tx, name, volume)
   if (name !== volumeName(volume)) tx.remove('volume', volumeObject(tx, name)!.id)
   if (isLast) tx.remove('volume', volume.id)
   // The home still reports the member, which would count as one that the swarm's backup lacks.

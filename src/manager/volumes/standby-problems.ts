@@ -20,6 +20,7 @@ import {
   isLostNode,
   managersSupport,
   millis,
+  stackOf,
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
@@ -88,7 +89,7 @@ export const recentFailovers: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
       clusterNowMs - clusterMs(failover.time) < FAILOVER_NOTICE_MS &&
       // A rebuild has replaced the data, so the failover's bound on the loss is no longer true.
       millis(failover.time) > (view.get('backupJob', volumeJobId(volumeName(volume)))?.rebuiltMs ?? 0)
-        ? failedOver(index, volume, failover)
+        ? failedOver(view, index, volume, failover)
         : [],
     ),
   )
@@ -151,10 +152,23 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
   }
 }
 
-function failedOver(index: VolumeIndex, volume: Volume, failover: VolumeFailover): Problem {
+function failedOver(view: ReadView, index: VolumeIndex, volume: Volume, failover: VolumeFailover): Problem {
   const [name, sinceMs, host] = [volumeName(volume), millis(failover.time), failover.fromHostname]
   const hasCopy = formerCopies(index, volume).some(({ former }) => former.hostname === host)
-  const recovery = step`the old copy on ${host} may still have the lost writes, if they were flushed to its disk: while ${host} is up, read its files with \`shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST\``
+  const stack = stackOf(volume.spec)
+  const isOfProject = isGroup(volume) && isProjectData(view, name) && name.startsWith(`${stack}_`)
+  const staging = `${stack}-failover`
+  const lead = `the old copy on ${host} may still have the lost writes, if they were flushed to its disk: while ${host} is up,`
+  const recovery = isOfProject
+    ? [
+        step`${lead} run \`shoal deploy -p ${staging} --copy-of ${stack}\` in the project`,
+        step`take the ID of that retired copy from \`shoal volume history ${name}\``,
+        step`and open it with \`shoal volume restore --from ID --into ${staging + name.slice(stack.length)} ${name}\``,
+      ]
+    : [
+        step`${lead} read its files with \`shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST\``,
+        isGroup(volume) && `VOLUME is one of ${listOf(memberNames(index.view, volume))}`,
+      ]
   return {
     kind: 'volume_failed_over',
     // Each failover has its own alert.
@@ -162,8 +176,7 @@ function failedOver(index: VolumeIndex, volume: Volume, failover: VolumeFailover
     cause: failoverText(failover),
     ...remedy(
       "check the application's data",
-      hasCopy && recovery,
-      hasCopy && isGroup(volume) && `VOLUME is one of ${listOf(memberNames(index.view, volume))}`,
+      ...(hasCopy ? recovery : []),
       step`then acknowledge it: shoal alert ack ${name}`,
     ),
     sinceMs,

@@ -13,7 +13,7 @@ export interface DataKey {
 }
 
 /** The latest format that this version reads. The formats differ only in what entries and snapshots may contain. */
-export const FORMAT_MAX = 2
+export const FORMAT_MAX = 3
 
 interface KeysFile {
   readonly format: number

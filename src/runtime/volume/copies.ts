@@ -30,7 +30,7 @@ import { ImageSnapshots } from './image-snapshots.js'
 import { convertToNocow } from './nocow-conversion.js'
 import { LocalVolumePoints } from './points.js'
 import type { VolumePoints } from './points-contract.js'
-import { LocalRetiredCopies } from './retired-copies.js'
+import { LocalRetiredCopies, type RetiredCopies } from './retired-copies.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
 import { type Boot, LocalVolumeSnapshots } from './snapshots.js'
 import type { VolumeSnapshots } from './standby-contract.js'
@@ -57,6 +57,7 @@ export interface VolumeCopies {
   readonly snapshots: VolumeSnapshots
   readonly groups: VolumeGroups
   readonly points: VolumePoints
+  readonly retired: RetiredCopies
   /** The volumes that containers can name, with groups in place of their members. No plugin is asked. */
   active(): Iterable<VolumeRecord>
   get(name: string): VolumeRecord | null

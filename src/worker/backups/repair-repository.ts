@@ -2,12 +2,15 @@ import { type BackupRepair, BackupResult } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { isDamaged } from '../../common/rules/backup-damage.js'
 import type { CommitContext } from './commit-backup.js'
+import { removeBackups } from './remove-backups.js'
 
 /** `backup repair` on one repository. The result's warnings say what was found and removed. */
 export async function repairRepository(
-  { repository, onProgress }: CommitContext,
-  { readsData, removesDamaged }: BackupRepair,
+  ctx: CommitContext,
+  { readsData, removesDamaged, removedIds }: BackupRepair,
 ): Promise<BackupResult> {
+  if (removedIds.length > 0) return removeBackups(ctx, removedIds)
+  const { repository, onProgress } = ctx
   const { integrity } = repository
   onProgress(readsData ? 'Reading all data' : 'Checking the repository')
   const backups = await repository.list()

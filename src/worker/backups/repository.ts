@@ -289,7 +289,18 @@ export class Repository {
    * @param noun what they are called in the result
    * @returns "" or else what was removed before which failure
    */
-  async forget(backupIds: readonly string[], noun = 'old snapshots'): Promise<string> {
+  forget(backupIds: readonly string[], noun = 'old snapshots'): Promise<string> {
+    return this.#forgetWithDumps(backupIds, noun, () => {
+      // Beside the only backup, unused data may be that of backups whose snapshot files are lost, and can be put back.
+      const isOnlyBackup = backupIds.length === 0 && backupsOf(this.#listed).length <= 1
+      const prunes = !isOnlyBackup && (this.#isPruneDue || backupIds.length > UNPRUNED_BACKUPS_MAX)
+      if (prunes) this.#hasDeferredPrune = false
+      return prunes ? ['--prune'] : []
+    })
+  }
+
+  /** `flags` returns those for restic's last call. It is only called if there is something to remove. */
+  async #forgetWithDumps(backupIds: readonly string[], noun: string, flags: () => string[]): Promise<string> {
     const incomplete = this.#listed.filter((s) => s.tags?.includes(INCOMPLETE))
     const dumpIds = backupIds.length > 0 && this.#isListingComplete ? expiredDumps(this.#listed, backupIds) : []
     const ids = new Set([...backupIds, ...dumpIds, ...incomplete.map((s) => s.id)])
@@ -298,11 +309,7 @@ export class Repository {
     const onError = (e: unknown): void => {
       error ||= ShoalError.from(e).message
     }
-    // Beside the only backup, unused data may be that of backups whose snapshot files are lost, and can be put back.
-    const isOnlyBackup = backupIds.length === 0 && backupsOf(this.#listed).length <= 1
-    const prunes = !isOnlyBackup && (this.#isPruneDue || backupIds.length > UNPRUNED_BACKUPS_MAX)
-    if (prunes) this.#hasDeferredPrune = false
-    await this.#forget([...ids], prunes ? ['--prune'] : []).catch(onError)
+    await this.#forget([...ids], flags()).catch(onError)
     // Before 0.19, restic may exit with status 0 although the target has refused. It may also fail after the removal.
     const left = (await this.#snapshots().catch(onError))?.filter((s) => ids.has(s.id))
     if (!left) return `it is not known whether ${noun} were removed: ${error || 'the repository has disappeared'}`
@@ -310,6 +317,23 @@ export class Repository {
     const removed = backupIds.filter((id) => !left.some((s) => s.id === id)).length
     const outcome = removed > 0 ? `${removed} of ${backupIds.length} ${noun} were removed` : `${noun} were not removed`
     return `${outcome}: ${error || notRemoved(this.location.url).message}`
+  }
+
+  /**
+   * Removes backups as `forget` does, and leaves none of their data in files that other backups use. Call it only after a
+   * check without damage.
+   *
+   * @returns "" or else what was removed before which failure
+   */
+  async erase(backupIds: readonly string[]): Promise<string> {
+    const isAll = backupsOf(this.#listed).every(({ id }) => backupIds.includes(id))
+    const ids = isAll ? this.#listed.map(({ id }) => id) : backupIds
+    const error = await this.#forgetWithDumps(ids, 'the backups', () => [])
+    if (error !== '') return error
+    return this.#runLocked({ args: ['prune', '--max-unused', '0'] }).then(
+      () => '',
+      (e: unknown) => `the backups were removed, but not all of their data: ${ShoalError.from(e).message}`,
+    )
   }
 
   /**

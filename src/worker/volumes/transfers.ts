@@ -203,18 +203,20 @@ export class Transfers {
     while (!(await copies.seal(name, sealId)))
   }
 
-  /** Sends a restore point as the files of another volume. A point does not change, so nothing is sealed. */
+  /** Sends a restore point or a retired copy as the files of another volume. Neither changes, so nothing is sealed. */
   async #sendPoint(volume: Volume, transfer: Transfer): Promise<void> {
     const { clock, copies, transport } = this.modules
-    const { volume: name, id, members } = volume.move!.point!
+    const { volume: name, id, members, isRetiredCopy } = volume.move!.point!
     if (volume.move!.sourcePort !== null) throw restarted()
-    await copies.points.load(name)
-    await copies.points.read({ name, id, member: members[0] ?? '' }, (mountpoint, cancelled) => {
+    if (!isRetiredCopy) await copies.points.load(name)
+    const source = { name, id, member: members[0] ?? '' }
+    await (isRetiredCopy ? copies.retired : copies.points).read(source, (mountpoint, cancelled) => {
+      const record = isRetiredCopy ? [...copies.inactive()].find((copy) => copy.id === id)!.record : copies.get(name)!
       const signal = AbortSignal.any([cancelled, transfer.abort.signal])
       const labels = volume.spec?.annotations?.labels ?? null
       const job: SendJob = {
         volume,
-        record: { ...copies.get(name)!, name: transfer.name, mountpoint, labels, createdMs: clock.now() },
+        record: { ...record, name: transfer.name, mountpoint, labels, createdMs: clock.now() },
         excludedMembers: [],
         onListening: (port) => this.#setStatus(volume, transfer, { port }),
         seal: () => this.#switching(volume, signal),

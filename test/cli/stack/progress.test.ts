@@ -131,5 +131,5 @@ test('a rollback names only the new volumes that a removed service has written t
     specs.map((s) => ({ do: 'create', spec: s })),
     { before: stack(['earlier']), after: stack(['earlier', 'new', 'read', 'used'], [left]) },
   )
-  t.regex(text, /^\nThe rollback has stopped s_db, .* in new\. .* discards that data: shoal volume rm new$/)
+  t.regex(text, /^\nThe rollback has stopped s_db, .* in new\. .* discards that data: shoal volume rm --cluster new$/)
 })

@@ -1,6 +1,7 @@
 # Runs last and alone: it prunes all retired copies, drains w1, and removes it.
 for name in drained lost; do
   on_w1 shoal volume create $name-data
+  wait_for "volume_column $name-data Name | grep ."
   create_service $name --mount src=$name-data,dst=/data
   shoal exec $name.1 sh -c 'echo kept >/data/note'
 done

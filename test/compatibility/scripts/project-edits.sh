@@ -9,7 +9,7 @@ text first 'deploy && page_at 8101 && services'
 task_ids >before
 status unchanged 'deploy && task_ids | cmp - before'
 text page 'echo second >site/index.html && deploy && page_at 8101'
-text variable 'echo V=2 >.env && deploy && in_task web printenv V'
+text variable 'echo V=2 >.env && deploy && version_of web'
 task_ids db >before
 write_compose "web: {$SERVER, ports: ['8102:80'], env_file: .env, volumes: ['./site:/var/www:ro']}, db: {$SERVER}"
 text port 'deploy && page_at 8102'

@@ -1,9 +1,9 @@
 # A maintenance mode is turned on by writing compose.override.yaml, and off by deleting it.
 write_compose "web: {$SERVER, environment: [V=normal]}"
 
-text first 'deploy && in_task web printenv V'
+text first 'deploy && version_of web'
 echo 'services: {web: {environment: [V=maintenance]}}' >compose.override.yaml
-text on 'deploy && in_task web printenv V'
+text on 'deploy && version_of web'
 rm compose.override.yaml
 status off 'deploy'
-text mode 'in_task web printenv V'
+text mode 'version_of web'

@@ -5,5 +5,5 @@ text first 'deploy && services'
 text profile 'deploy --profile tools && services'
 text variable 'COMPOSE_PROFILES=tools deploy --prune && services'
 skip_without_flag deploy --no-start
-text named 'V=2 deploy web && in_task web printenv V && in_task worker printenv V'
+text named 'V=2 deploy web && version_of web && version_of worker'
 status unknown-service 'deploy missing'

@@ -10,7 +10,7 @@ write saved
 status backup 'shoal backup run --stack restores'
 text backups 'shoal backup ls -q restores_data.group | wc -l'
 write later
-text one-file 'shoal volume cp --snapshot $(shoal backup ls -q restores_data.group) restores_db:row - | tar -xO'
+text one-file 'shoal backup cp --snapshot $(shoal backup ls -q restores_data.group) restores_db:row - | tar -xO'
 status restore 'shoal volume restore --force restores_data.group'
 wait_for state
 text restored 'state'

@@ -30,7 +30,10 @@ async function setUp(c: BackupScript, damageOfLast?: StoredBackup['damage']): Pr
 }
 
 async function repair(c: BackupScript, removesDamaged = false, backsUp = true): Promise<void> {
-  const request = StartRepairRequest.create({ volumes: ['db'], repair: { readsData: true, removesDamaged: false } })
+  const request = StartRepairRequest.create({
+    volumes: ['db'],
+    repair: { readsData: true, removesDamaged: false, removedIds: [] },
+  })
   const { runs } = await c.backups.startRepair(request)
   const follower = { backups: c.backups, clock: c.sim.clock, onProgress() {}, signal: new AbortController().signal }
   await followRepairs(follower, runs, { removesDamaged, backsUp })
@@ -137,7 +140,7 @@ testBackups('a repair that finds all backups deleted says so, and its own backup
   await setUp(c)
   const earlier = stored(c).splice(0)
   await c.backups.startRepair(
-    StartRepairRequest.create({ volumes: ['db'], repair: { readsData: true, removesDamaged: false } }),
+    StartRepairRequest.create({ volumes: ['db'], repair: { readsData: true, removesDamaged: false, removedIds: [] } }),
   )
   await c.settle()
   t.deepEqual(c.runs().at(-1)!.dataWarnings, [`all backups at ${URL} have disappeared`])

@@ -23,6 +23,7 @@ import {
   uncheckedProblem,
   updatedProblem,
 } from '../../../src/manager/updates/messages.js'
+import { deletionProblem } from '../../../src/manager/volumes/deletion-alert.js'
 import { checkCommand } from '../../docs/command-line.js'
 import { FakeClock } from '../support/fake-clock.js'
 import * as s from '../support/state.js'
@@ -406,6 +407,15 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   deploy_removed: {
     problems: () => [
       removalProblem(proto.Deployment.create({ stack: 'shop' }), [{ ID: '', Kind: 'backup', Message: 'the backups' }]),
+    ],
+  },
+  volume_deleted: {
+    problems: () => [
+      deletionProblem(
+        'db',
+        proto.Volume.create(),
+        proto.RestorableBackup.create({ snapshot: proto.BackupSnapshot.create() }),
+      ),
     ],
   },
   copy_incomplete: s.put(

@@ -115,7 +115,13 @@ scenario('a failover ends with a summary that has the true times, and can be ack
   const untilMs = await whenServing(sim)
   await sim.clock.sleep(2 * MINUTE)
   t.regex(chatMessages(sim)[0]!, /service carts is down.*\n {2}No action needed yet/)
-  t.regex(chatMessages(sim).join(), new RegExp(`Outage over: .* on ${standby.name}\n.* were lost\nStill open:\n- node`))
+  const [withLoss, ...repeated] = chatMessages(sim).filter((text) => /were lost/.test(text))
+  t.regex(
+    withLoss!,
+    /^\[FIRING:1, RESOLVED:1\].*\nvolume carts has failed over .* were lost\n {2}check the .*\nOutage over/,
+  )
+  t.regex(withLoss!, new RegExp(`Outage over: .* on ${standby.name}\nStill open:\n- node`))
+  t.deepEqual(repeated, [])
   assertOutage(t, chatMessages(sim).at(-1)!, [fromMs, untilMs])
   await off
   await sim.clock.sleep(2 * MINUTE)

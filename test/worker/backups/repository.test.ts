@@ -1,7 +1,16 @@
 // Backups in a real repository, with the restic on the PATH. A script before it plays the failures of other versions.
 import { execFileSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createHash, randomBytes } from 'node:crypto'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { finished } from 'node:stream/promises'
@@ -13,6 +22,7 @@ import { applyRetention } from '../../../src/worker/backups/commit-backup.js'
 import { checkRestoredLinks } from '../../../src/worker/backups/link-targets.js'
 import { readArchive } from '../../../src/worker/backups/read-archive.js'
 import { readChanges } from '../../../src/worker/backups/read-changes.js'
+import { removeBackups } from '../../../src/worker/backups/remove-backups.js'
 import { restoredData } from '../../../src/worker/backups/restore-volume.js'
 import { fastRepository } from '../../support/fast-restic-key.js'
 import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
@@ -76,6 +86,30 @@ test("the backup before a shrunken one is pinned under its ID until it is unpinn
 
   await repository.setPinned(good.id, false)
   t.like(repository.ownBackups()[0], { firstId: good.id, isPinned: false })
+})
+
+test("the removal of a backup leaves none of its data in the other backups' files", async (t) => {
+  const { data, ctx, repository, retention, backUp } = setUp(t)
+  retention.keep = {}
+  writeFileSync(join(data, 'kept'), randomBytes(3_000_000))
+  writeFileSync(join(data, 'secret'), randomBytes(50_000))
+  const [first] = (await backUp(10)).snapshots
+  const secretBlob = createHash('sha256')
+    .update(readFileSync(join(data, 'secret')))
+    .digest('hex')
+  rmSync(join(data, 'secret'))
+  const [second] = (await backUp(10)).snapshots
+  const blobs = (): string =>
+    execFileSync(restic, ['--no-cache', '--repo', join(dirname(data), 'repository'), 'list', 'blobs'], {
+      env: { RESTIC_PASSWORD: 'password' },
+      encoding: 'utf8',
+    })
+  t.true(blobs().includes(secretBlob))
+  await removeBackups(ctx, [first!.id])
+  t.false(blobs().includes(secretBlob))
+  t.deepEqual(await repository.list(), [second])
+  await removeBackups(ctx, [first!.id, second!.id])
+  t.deepEqual([await repository.list(), blobs()], [[], ''])
 })
 
 test('a live backup survives vanished files but not unreadable ones, and reports what restic passes over', async (t) => {

@@ -45,6 +45,7 @@ export class SimulatedRepository {
       },
       runDeferredPrune: async () => '',
       dump: async (id) => Buffer.from(writesIn(this.read(id).files)),
+      erase: (ids) => methods.forget!(ids),
       forget: async (ids) => {
         this.#keep((b) => !ids.includes(b.snapshot.id))
         return ''
