@@ -15,6 +15,17 @@ async function readUntil(isComplete: (text: string) => boolean): Promise<string>
   return fileText(bytes)
 }
 
+/** The parts of `process` that tell whether a person is present. */
+interface Terminal {
+  readonly stdin: { readonly isTTY?: boolean }
+  readonly stderr: { readonly isTTY?: boolean }
+  readonly env: Readonly<Record<string, string | undefined>>
+}
+
+/** Whether a person can see a question and answer it. Some CI runners give a job a terminal, so the variable CI counts too. */
+export const isInteractive = ({ stdin, stderr, env }: Terminal = process): boolean =>
+  Boolean(stdin.isTTY && stderr.isTTY) && /^(false|0)?$/i.test(env.CI ?? '')
+
 /** Reads one line of standard input; "" at its end. */
 export const readLine = async (): Promise<string> => (await readUntil((text) => text.includes('\n'))).split('\n')[0]!
 

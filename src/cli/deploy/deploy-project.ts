@@ -13,7 +13,7 @@ import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { socketOf } from '../dial.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
-import { confirm, isInteractive, removalLines } from '../stack/confirm.js'
+import { confirm, removalLines } from '../stack/confirm.js'
 import {
   checkStack,
   createDeploy,
@@ -25,6 +25,7 @@ import {
   type StackDeploy,
 } from '../stack/deploy.js'
 import { fetchPlan } from '../stack/deployment.js'
+import { isInteractive } from '../stdin.js'
 import type { DataFlags, DeployContext } from './contract.js'
 import { copiesDataFirst, copyRequest } from './copy.js'
 import { checkLocalWriters, confirmCopies, findPath, findSource, sendSources, warnOfAccess } from './data.js'

@@ -18,7 +18,4 @@ export async function confirm(
   return /^y(es)?$/i.test((await (signal ? unlessAborted(readLine(), signal) : readLine())).trim())
 }
 
-/** Whether a person can see a question, and answer it. */
-export const isInteractive = (): boolean => Boolean(process.stdin.isTTY && process.stderr.isTTY)
-
 export const removalLines = ({ Removals }: PlanJson): string[] => Removals.map(({ Message }) => `Remove ${Message}`)
