@@ -20,11 +20,11 @@ import type { Context } from './compose/context.js'
 import type { Progress } from './compose/progress.js'
 import type { ProjectStack } from './compose/project-stack.js'
 import type { RunRequest } from './compose/stack-run.js'
+import { checkoutOf } from './deploy/checkout.js'
 import type { DeployContext } from './deploy/contract.js'
 import { checkLocalWriters, confirmCopies, sendSources } from './deploy/data.js'
 import { isProjectData } from './deploy/data-group.js'
 import { type Definition, loadDefinition } from './deploy/definition.js'
-import { checkoutOf } from './deploy/deploy-project.js'
 import { abortOnInterrupt } from './deploy/interrupt.js'
 import { isLocalSource } from './deploy/local-paths.js'
 import { fetchProjectRecord, manifestOf } from './deploy/manifest.js'
@@ -89,7 +89,7 @@ export async function prepareOneOffService(
   const body = {
     Services: [],
     Manifest: manifestOf(definition, translated, []),
-    Checkout: checkoutOf(deploy, definition, scanned),
+    Checkout: await checkoutOf(deploy, definition, scanned),
   }
   const plan = (await fetchPlan(api, stack.name, body, run.warn))!
   for (const { Code, Message } of plan.Warnings) if (Code.startsWith('path_')) run.warn(Message)

@@ -220,6 +220,8 @@ export interface ImageService {
   ): Promise<readonly string[]>
   /** With a platform, images for several platforms are reduced to that one. */
   save(references: readonly string[], platform?: ImagePlatform): Promise<Readable>
+  /** The files and links of an image's last layer, each with its `fileDigest`. That of a large file is of its contents, not its time. */
+  topLayerFiles(reference: string): Promise<ReadonlyMap<string, string>>
   list(): Promise<readonly Image[]>
   /**
    * Finds an image by its reference, its id, or an unambiguous beginning of the id. With a platform, it is what the

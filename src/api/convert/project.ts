@@ -68,6 +68,9 @@ export const CHECKOUT = {
   TakeOver: 'string[]',
   IsPartial: 'boolean',
   NoStart: 'boolean',
+  Origin: 'string',
+  FullyTrackedPaths: 'string[]',
+  ChangedPaths: 'string[]',
   VolumeLabels: 'map',
   Services: [
     { Name: 'string', Constraints: 'string[]', Mounts: [{ Source: 'string', Target: 'string', Subpath: 'string' }] },

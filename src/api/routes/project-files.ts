@@ -29,7 +29,11 @@ export function registerProjectFiles(app: FastifyInstance, m: ApiModules): void 
   app.get<StackRoute>('/shoal/stacks/:name/files', async (request) => {
     const references = retainedProjectFiles(m.cluster.view()).filter((r) => stackOfImage(r) === request.params.name)
     const signal = clientGone(request)
-    return { Files: (await Promise.all(references.map((reference) => describe(m, reference, signal)))).flat() }
+    const listed = text(request.query as Query, 'contents')
+    const files = (await Promise.all(references.map((reference) => describe(m, reference, signal)))).flat()
+    const withContents = async (json: ProjectFilesJson): Promise<ProjectFilesJson> =>
+      json.Reference === listed ? { ...json, Contents: [...(await m.engine.images.topLayerFiles(listed))] } : json
+    return { Files: await Promise.all(files.map(withContents)) }
   })
 
   app.post<StackRoute>('/shoal/stacks/:name/files', async (request, reply) => {

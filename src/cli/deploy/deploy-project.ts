@@ -1,17 +1,14 @@
 // The steps of `shoal deploy`, in their order. The leader makes the plan, and carries it out (docs/internals/projects.md).
 
-import { relative, resolve } from 'node:path'
+import { relative } from 'node:path'
 import type { ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson, PlanJson, PlanWarning } from '../../common/api/project-plan.js'
 import { printable } from '../../common/printable.js'
-import { SHOAL_FILE } from '../../common/rules/project-labels.js'
 import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
-import { addManagerCommand } from '../add-manager-command.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
-import { socketOf } from '../dial.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
 import { confirm, removalLines } from '../stack/confirm.js'
 import {
@@ -26,29 +23,84 @@ import {
 } from '../stack/deploy.js'
 import { fetchPlan } from '../stack/deployment.js'
 import { isInteractive } from '../stdin.js'
+import { checkoutOf, namesPath } from './checkout.js'
 import type { DataFlags, DeployContext } from './contract.js'
 import { copiesDataFirst, copyRequest } from './copy.js'
-import { checkLocalWriters, confirmCopies, findPath, findSource, sendSources, warnOfAccess } from './data.js'
+import { checkLocalWriters, confirmCopies, sendSources, warnOfAccess } from './data.js'
 import { type Definition, loadDefinition } from './definition.js'
 import { copyData, followPhases, phasePrinter, submitAndFollow } from './follow.js'
 import { printForecast } from './forecast.js'
 import { pinnedNodes } from './host-paths.js'
 import { changedImageLines, projectUpdates } from './image-updates.js'
 import { abortOnInterrupt } from './interrupt.js'
-import { declaredNames, fetchProjectRecord, manifestOf } from './manifest.js'
+import { fetchProjectRecord, manifestOf } from './manifest.js'
 import { mountLine } from './mount-lines.js'
-import { describeMounts, type ScannedMounts, scanMounts, withPlan } from './mounts.js'
+import { type ScannedMounts, scanMounts, withPlan } from './mounts.js'
 import { planLines } from './plan-lines.js'
 import { sendProjectFiles } from './project-files.js'
 import { renamedProjectWarnings } from './renamed-project.js'
 import { selected } from './selection.js'
 import { withStartFirst } from './start-first.js'
+import { stoppedServicesText } from './stopped-services.js'
 import { buildAndTranslate } from './translate.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
 
+/** Where a deploy reports. */
+interface Output {
+  readonly progress: Progress
+  readonly print: (...lines: readonly string[]) => void
+  /** All warnings so far, for `--json`. */
+  readonly warnings: PlanWarning[]
+}
+
+/** A project that has passed all checks, and the leader's plan for it. */
+interface PreparedDeploy {
+  readonly run: StackDeploy
+  readonly deploy: DeployContext
+  readonly interrupt: AbortController
+  readonly definition: Definition
+  readonly translation: Awaited<ReturnType<typeof buildAndTranslate>>
+  readonly mounts: ScannedMounts
+  /** The fields that each request to the leader has beside the services. */
+  readonly body: Pick<DeploymentBody, 'Manifest' | 'Copy'> & { readonly Checkout: CheckoutJson }
+  /** The plan without services. It has the versions of the paths and their nodes, on which the specifications depend. */
+  readonly layout: PlanJson
+  readonly planned: PlannedStack
+  readonly plan: PlanJson
+}
+
 /** Deploys a Compose project as a stack. No data is sent and nothing is stopped until all checks have passed. */
 export async function deployProject(context: Context, flags: ProjectDeployFlags, progress: Progress): Promise<void> {
+  const output = createOutput(context, flags, progress)
+  const { print } = output
+  let prepared = await prepare(context, flags, output)
+  printPlan(prepared, output)
+  if (flags.dryRun) return context.cli.out(dryRunOutput(prepared, output))
+  await confirmPlan(prepared)
+
+  if (copiesDataFirst(flags, prepared.layout)) {
+    await copyData(prepared.run, prepared.definition.project.name, requestOf(prepared), print)
+    // The copied volumes decide what is sent, so the rest is planned as a deploy of an existing copy.
+    prepared = await prepare(context, { ...flags, copyOf: undefined, point: undefined, data: 'copy' }, output)
+    printPlan(prepared, output)
+    await confirmPlan(prepared)
+  }
+
+  const sent = await abortOnInterrupt(prepared.interrupt, () => sendPaths(prepared))
+  const { run, deploy, definition, planned, plan } = sent
+  await submitAndFollow(run, { planned, plan, print, request: requestOf(sent) })
+
+  // The deploy has succeeded, with or without a forecast.
+  if (!flags.detach && flags.start !== false && definition.manifest.ShoalFile && !definition.copy)
+    await printForecast(deploy, planned.project, print).catch((error: Error) =>
+      run.warn(`the deploy has succeeded, but there is no forecast: ${error.message.split('\n')[0]}`),
+    )
+  warnOfStoppedServices(sent)
+}
+
+/** Returns the output of a deploy. From here on, the context prints each warning once, and collects it. */
+function createOutput(context: Context, flags: ProjectDeployFlags, progress: Progress): Output {
   const warnings: PlanWarning[] = []
   const { warn: printWarning } = context
   context.warn = once((Message) => {
@@ -59,12 +111,19 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     if (flags.json || (progress.style === 'quiet' && !flags.dryRun)) return
     context.cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
   }
+  return { progress, print, warnings }
+}
+
+/** Reads the project, builds its images, scans its paths, and asks the leader for the plan. It changes no service and no data. */
+async function prepare(context: Context, flags: ProjectDeployFlags, output: Output): Promise<PreparedDeploy> {
+  const { progress, print, warnings } = output
+  const { services = [] } = flags
+  // A mistake in the files is reported before the daemon is needed.
   let run!: StackDeploy
   const fetchRecord = async (name: string): Promise<ProjectRecordJson | null> => {
     run = await createDeploy(context, flags, progress)
     return recordAfterTakeover(run, name, print)
   }
-  const { services = [] } = flags
   const isAllowedMissing = (path: string): boolean => namesPath(context, flags.allowMissing, path)
   const definition = await loadDefinition(context, fetchRecord, isAllowedMissing, flags)
   const interrupt = new AbortController()
@@ -79,23 +138,26 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   )
   const Manifest = manifestOf(definition, selected(translation.project, services), translation.builtImages)
   const mounts = await scanMounts(deploy, translation.project, run.images)
-  const Checkout = checkoutOf(deploy, definition, mounts)
+  const body = { Manifest, Checkout: await checkoutOf(deploy, definition, mounts), Copy }
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {
-    const plan = (await fetchPlan(run.api, name, { ...request, Manifest, Checkout, Copy }, run.warn))!
+    const plan = (await fetchPlan(run.api, name, { ...request, ...body }, run.warn))!
     warnings.push(...plan.Warnings.filter(({ Message }) => !warnings.some((known) => known.Message === Message)))
     for (const { Message } of plan.Warnings) run.warn(Message)
     return plan
   }
-  // The specifications depend on the first plan, which has the versions of the paths and their nodes.
   const layout = await askLeader({ Services: [] })
   checkLocalWriters(mounts.classified.project, mounts.sources, layout)
   await warnOfAccess(deploy, mounts.sources, layout)
-  let planned = await planServices(run, withPlan(mounts, layout))
+  const planned = await planServices(run, withPlan(mounts, layout))
   // This comes first, since it explains why the managers find the project's ports and domains in use.
   if (planned.existing.services.length === 0 && !definition.copy)
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   const plan = await askLeader(planned.request!)
+  return { run, deploy, interrupt, definition, translation, mounts, body, layout, planned, plan }
+}
 
+function printPlan(prepared: PreparedDeploy, { print, progress }: Output): void {
+  const { run, deploy, translation, mounts, planned, plan } = prepared
   const described = {
     project: planned.project,
     deployed: mounts.deployed,
@@ -108,55 +170,50 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
     ...translation.lines,
     ...changedImageLines(planned.plan, run.images.built),
   )
-  if (progress.style === 'quiet' && !flags.dryRun) for (const line of removalLines(plan)) run.warn(line)
+  if (progress.style === 'quiet' && !run.flags.dryRun) for (const line of removalLines(plan)) run.warn(line)
   else print(...removalLines(plan))
-  const orphans = flags.prune || services.length > 0 ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
+  const orphans = run.flags.prune || deploy.flags.services?.length ? [] : planned.plan.orphans
   if (orphans.length > 0)
-    run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
-  for (const { service, old } of planned.plan.services)
-    if (old?.Halt?.All && !old.Halt.UntilDeploy && flags.start !== false)
-      run.warn(
-        `${old.Spec.Name} was stopped, and stays so: to start it, run "shoal compose start ${declaredNames(definition.project)(service)}"`,
-      )
-  if (flags.json) return context.cli.out(`${JSON.stringify(planJson(plan, planned, warnings), null, 2)}\n`)
-  if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project: translation.project }, flags))
-
-  const AcceptedRemovals = plan.Removals.map(({ ID }) => ID)
-  if (copiesDataFirst(flags, layout)) {
-    await abortOnInterrupt(interrupt, async () => {
-      await confirmPlan(deploy, plan)
-      await confirmCopies(deploy, plan)
-    })
-    await copyData(
-      run,
-      name,
-      { ...planned.request!, Manifest, Checkout: { ...Checkout, AcceptedRemovals }, Copy },
-      print,
+    run.warn(
+      `the project no longer has ${orphans.map(({ Spec }) => Spec.Name).join(', ')}: add --prune to remove such services`,
     )
-    return deployProject(context, { ...flags, copyOf: undefined, point: undefined, data: 'copy' }, progress)
-  }
-  const Sources = await abortOnInterrupt(interrupt, async () => {
-    await confirmPlan(deploy, plan)
-    await confirmCopies(deploy, plan)
-    const files = await sendProjectFiles(deploy, name, mounts.files, layout)
-    const sources = await sendSources(deploy, withPlan(mounts, layout), mounts.sources, layout)
-    // The stack may have changed during a long copy.
-    if (layout.Uploads.length > 0) planned = await planServices(run, withPlan({ ...mounts, files }, layout))
-    return { Sources: sources.map(({ json }) => json), Files: files.map(({ json }) => json) }
-  })
-  const accepted = { ...Checkout, ...Sources, AcceptedRemovals }
-  await submitAndFollow(run, {
-    planned,
-    plan,
-    print,
-    request: { ...planned.request!, Manifest, Checkout: accepted, Copy },
-  })
-  // The deploy has succeeded, with or without a forecast.
-  if (!flags.detach && flags.start !== false && Manifest.ShoalFile && !definition.copy)
-    await printForecast(deploy, planned.project, print).catch((error: Error) =>
-      run.warn(`the deploy has succeeded, but there is no forecast: ${error.message.split('\n')[0]}`),
-    )
+  if (run.flags.dryRun) warnOfStoppedServices(prepared)
 }
+
+/** Names the services that stay stopped. It is the last line of a deploy, where a script's log ends. */
+function warnOfStoppedServices({ run, deploy, definition, planned }: PreparedDeploy): void {
+  const { services = [], start } = deploy.flags
+  const warning = stoppedServicesText(planned.plan.services, {
+    project: definition.project,
+    isPartial: services.length > 0,
+    isNamedByFlag: deploy.context.flags().projectName !== undefined,
+  })
+  if (warning && start !== false) run.warn(warning)
+}
+
+const dryRunOutput = ({ run, deploy, translation, planned, plan }: PreparedDeploy, { warnings }: Output): string =>
+  deploy.flags.json
+    ? `${JSON.stringify(planJson(plan, planned, warnings), null, 2)}\n`
+    : dryRunText({ ...planned, project: translation.project }, run.flags)
+
+/** Sends the project files and the data that the plan needs. Returns the deploy as it is afterwards. */
+async function sendPaths(prepared: PreparedDeploy): Promise<PreparedDeploy> {
+  const { run, deploy, definition, mounts, body, layout } = prepared
+  const files = await sendProjectFiles(deploy, definition.project.name, mounts.files, layout)
+  const sources = await sendSources(deploy, withPlan(mounts, layout), mounts.sources, layout)
+  // The stack may have changed during a long copy.
+  const planned =
+    layout.Uploads.length > 0 ? await planServices(run, withPlan({ ...mounts, files }, layout)) : prepared.planned
+  const Checkout = { ...body.Checkout, Sources: sources.map(({ json }) => json), Files: files.map(({ json }) => json) }
+  return { ...prepared, planned, body: { ...body, Checkout } }
+}
+
+/** The deployment for the leader, which accepts the removals of the plan. */
+const requestOf = ({ planned, body, plan }: PreparedDeploy): DeploymentBody => ({
+  ...planned.request!,
+  ...body,
+  Checkout: { ...body.Checkout, AcceptedRemovals: plan.Removals.map(({ ID }) => ID) },
+})
 
 /** Reads the record. A takeover that an earlier command has begun ends first, since its result decides the plan. */
 async function recordAfterTakeover(
@@ -169,46 +226,6 @@ async function recordAfterTakeover(
   print(`Waiting for the takeover of an earlier deploy. To undo it: shoal stack cancel ${stack}`)
   await followPhases(run, { stack, id: record.TakeoverID }, phasePrinter(run, print))
   return fetchProjectRecord(run.api, stack)
-}
-
-/** Whether a value of a flag names this absolute path, relative to the working directory or to the project. */
-const namesPath = (context: Context, values: readonly string[] | undefined, path: string): boolean =>
-  (values ?? []).some((given) =>
-    [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path),
-  )
-
-/** What the leader's plan needs to know about this machine's files and the flags. */
-export function checkoutOf(
-  { api, context, flags }: DeployContext,
-  definition: Definition,
-  mounts: ScannedMounts,
-): CheckoutJson {
-  const { project, sources, files } = mounts.classified
-  const last = definition.record?.Manifest
-  const lastFiles = last ? [...last.Files, ...last.EnvFiles, ...last.OtherFiles, SHOAL_FILE] : []
-  const followed = mounts.sources.flatMap(({ json }) => json.Followed.map(({ Path }) => Path))
-  const missingName = (given: string): string =>
-    findPath(project, [...sources, ...files], given)?.displayPath ??
-    followed.find((path) => namesPath(context, [given], resolve(project.directory, path))) ??
-    lastFiles.find((file) => namesPath(context, [given], resolve(project.directory, file))) ??
-    given
-  const volumeName = (given: string): string =>
-    Object.values(project.volumes).find(({ name }) => name === given)?.name ??
-    project.volumes[findSource(project, sources, '--take-over', given).volumeKey]!.name!
-  return {
-    ...definition.checkout,
-    ...describeMounts(mounts, declaredNames(definition.project)),
-    Directory: project.directory,
-    NodeID: '',
-    IsLocal: socketOf(api.target) !== null,
-    AddManagerCommand: addManagerCommand(api.host),
-    AllowMissing: (flags.allowMissing ?? []).map(missingName),
-    Data: flags.data ?? '',
-    TakeOver: (flags.takeOver ?? []).map(volumeName),
-    IsPartial: Boolean(flags.services?.length),
-    NoStart: flags.start === false,
-    AcceptedRemovals: [],
-  }
 }
 
 /** Makes the specifications, and compares them with the stack's. */
@@ -224,16 +241,18 @@ async function planServices(run: StackDeploy, project: Project): Promise<Planned
   )
 }
 
-/** On a terminal, asks before a deploy that removes something, and before a rehearsed one that could not restore the data. */
-async function confirmPlan(deploy: DeployContext, { Removals, Warnings }: PlanJson): Promise<void> {
-  if (deploy.flags.yes || !isInteractive()) return
+/** Asks a person before a removal, a rehearsed deploy that could not restore the data, and a large first copy. @throws Exit */
+function confirmPlan({ deploy, interrupt, plan }: PreparedDeploy): Promise<void> {
   const questions = [
-    Removals.length > 0 && 'Deploy with these removals?',
-    Warnings.some(({ Code }) => Code === 'restore_unavailable') &&
+    plan.Removals.length > 0 && 'Deploy with these removals?',
+    plan.Warnings.some(({ Code }) => Code === 'restore_unavailable') &&
       'Deploy although a failure would not undo its writes?',
   ]
-  for (const question of questions)
-    if (question && !(await confirm(deploy, question))) throw new Exit(1, 'nothing was deployed')
+  return abortOnInterrupt(interrupt, async () => {
+    for (const question of deploy.flags.yes || !isInteractive() ? [] : questions)
+      if (question && !(await confirm(deploy, question))) throw new Exit(1, 'nothing was deployed')
+    await confirmCopies(deploy, plan)
+  })
 }
 
 /** The output of `--dry-run --json`: the plan, with the changes of each service, and the command's own warnings. */

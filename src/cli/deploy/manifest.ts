@@ -1,7 +1,4 @@
 // The manifest of a project: what the cluster stores about a deploy (docs/internals/projects.md).
-import { spawnSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { dirname, join } from 'node:path'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import {
   type ManifestJson,
@@ -16,6 +13,7 @@ import type { Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { stackPath } from '../stack/history.js'
 import type { Definition } from './definition.js'
+import { gitState } from './git.js'
 
 /** Reads a project's record; null if it has none. @throws Exit if the manager is too old for `shoal deploy` */
 export const fetchProjectRecord = (api: Pick<Api, 'get'>, stack: string): Promise<ProjectRecordJson | null> =>
@@ -59,14 +57,4 @@ export function manifestOf(
     })),
     Images: images,
   }
-}
-
-/** The commit that is checked out, and whether tracked files differ from it. Empty outside a repository, and without git. */
-function gitState(directory: string): Partial<Pick<ManifestJson, 'GitCommit' | 'GitDirty'>> {
-  const isInRepository = (path: string): boolean =>
-    existsSync(join(path, '.git')) || (path !== dirname(path) && isInRepository(dirname(path)))
-  if (!isInRepository(directory)) return {}
-  const git = (...args: string[]) => spawnSync('git', args, { cwd: directory, encoding: 'utf8' })
-  const { status, stdout } = git('rev-parse', '--verify', 'HEAD')
-  return status === 0 ? { GitCommit: stdout.trim(), GitDirty: git('diff', '--quiet', 'HEAD', '--').status === 1 } : {}
 }

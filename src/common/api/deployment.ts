@@ -94,6 +94,8 @@ export interface StepJson {
 export interface CapabilitiesJson {
   readonly LargeDeployments: boolean
   readonly CancelByID: boolean
+  /** Whether this manager accepts `Origin` in a deployment's `Checkout`. Absent before 0.7.0. */
+  readonly CheckoutOrigins?: boolean
 }
 
 /** Which of the limits the deployment is past; "" if none. */

@@ -26,6 +26,12 @@ export interface CheckoutJson {
   /** Whether the command names services, and whether it has `--no-start`. */
   readonly IsPartial?: boolean
   readonly NoStart?: boolean
+  /** Identifies the checkout. This field and the next two need the capability `CheckoutOrigins`. */
+  readonly Origin?: string
+  /** The mounted directories in which git tracks every file, as it does after a clone or `git clean`. */
+  readonly FullyTrackedPaths?: readonly string[]
+  /** The directories that are known to have a new or changed file other than a placeholder. Only those that have shrunk matter. */
+  readonly ChangedPaths?: readonly string[]
   /** Those of x-shoal.volume_labels. */
   readonly VolumeLabels: Labels
   readonly Services: readonly CheckoutService[]
@@ -168,6 +174,7 @@ export interface PhaseJson {
 export type WarningCode =
   | 'checkout'
   | 'service'
+  | 'file_deleted'
   | 'path_kept'
   | 'path_conflict'
   | 'volume_unavailable'

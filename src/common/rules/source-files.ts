@@ -1,5 +1,5 @@
 // Single files and subdirectories of a volume's source (docs/internals/project-data.md, "Parts").
-import { createHash } from 'node:crypto'
+import { createHash, type Hash } from 'node:crypto'
 import { decodeName, readChunks, type Tree, type TreeEntry, walkTree } from '../directory-tree.js'
 import { SMALL_SOURCE_BYTES } from './volume-source.js'
 
@@ -31,8 +31,12 @@ export async function fileDigest(entry: TreeEntry): Promise<string> {
   const { size = 0, mode = 0, mtimeMs = 0 } = (entry.type === 'file' && entry.stats) || {}
   if (size > SMALL_SOURCE_BYTES) hash.update(String(Math.floor(mtimeMs / 1000)))
   else if (size > 0) for await (const chunk of readChunks(entry)) hash.update(chunk)
-  return `${size}-${hash.digest('hex').slice(0, 24)}${size > 0 && mode & 0o100 ? 'x' : ''}`
+  return digestText(hash, { size, mode })
 }
+
+/** Formats a `fileDigest`. */
+export const digestText = (hash: Hash, { size, mode }: { readonly size: number; readonly mode: number }): string =>
+  `${size}-${hash.digest('hex').slice(0, 24)}${size > 0 && mode & 0o100 ? 'x' : ''}`
 
 export const sizeOfDigest = (digest: string): number => Number.parseInt(digest, 10) || 0
 

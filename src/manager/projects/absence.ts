@@ -1,35 +1,73 @@
 // The rule "absence is no decision" (docs/reference/project-record.md). Pure.
 import { basename } from 'node:path'
-import { type DeploymentStep, StepAction } from '#proto'
-import type { LocalPathJson, Removal } from '../../common/api/project-plan.js'
+import { type DeploymentStep, type ProjectManifest, type ProjectPath, StepAction } from '#proto'
+import type { CheckoutJson, LocalPathJson, Removal } from '../../common/api/project-plan.js'
 import { listOf } from '../../common/list-of.js'
 import { SHOAL_FILE } from '../../common/rules/project-labels.js'
+import { shellWord } from '../../common/shell-word.js'
 import { serviceNamed } from '../stacks/steps.js'
 import { type PlanContext, refusal } from './contract.js'
 
 /** A single file counts as most of a directory only above this size. Configuration files are smaller. */
 const LARGE_FILE_BYTES = 100_000
 const OVERRIDE_FILE = /^(docker-)?compose\.override\.ya?ml$/
+/** How many checkouts a record keeps for each path. */
+const ORIGINS_MAX = 5
+const SHRUNK = 'has lost most of its bytes here'
 
 /** What a path had when it was sent. */
 export interface SentContents {
   readonly sizeBytes: number
   readonly fileCount: number
+  /** Whether this checkout had those files, so that their absence is a deletion. */
+  readonly isOwn: boolean
 }
+
+/** What a record knows about the checkouts that have had a path's version. */
+export type Senders = Pick<ProjectPath, 'origins' | 'isFullyTracked'>
+
+/** Whether this checkout has had all that was sent of a path, and has not been cleaned of its untracked files since. */
+export const isSender = (
+  { Origin = '', FullyTrackedPaths = [] }: Pick<CheckoutJson, 'Origin' | 'FullyTrackedPaths'>,
+  path: string,
+  { origins, isFullyTracked }: Senders,
+): boolean => origins.includes(Origin) && (isFullyTracked || !FullyTrackedPaths.includes(path))
+
+/** The senders of a path of which this checkout has all. `earlier` are those of the same version. */
+export const withSender = (checkout: CheckoutJson, path: string, earlier: Senders | undefined): Senders => ({
+  origins: withOrigin(checkout, earlier?.origins ?? []),
+  isFullyTracked: checkout.FullyTrackedPaths?.includes(path) ?? false,
+})
+
+/** The checkouts that have deployed the Compose files of a new manifest. */
+export const originsOfFiles = ({ checkout, record }: PlanContext, { files }: ProjectManifest): string[] =>
+  withOrigin(checkout, record?.manifest?.files.join('\0') === files.join('\0') ? record.manifest.origins : [])
+
+const withOrigin = ({ Origin }: CheckoutJson, earlier: readonly string[]): string[] =>
+  [...earlier.filter((origin) => origin !== Origin), ...(Origin ? [Origin] : [])].slice(-ORIGINS_MAX)
 
 /** Says how a local path lacks what was sent of it, as a clause. Null if the path decides. */
 export function absenceOf(local: LocalPathJson, sent: SentContents): string | null {
   if (!local.Exists) return 'is missing here'
   if (local.FileName !== '') return null
   if (local.FileCount === 0 && sent.fileCount > 0) return 'has only placeholders here'
+  if (sent.isOwn) return null
   const lostFiles = sent.fileCount - local.FileCount
   const lostBytes = sent.sizeBytes - local.SizeBytes
   const isMost = lostBytes > local.SizeBytes && (lostFiles > 1 || (lostFiles === 1 && lostBytes > LARGE_FILE_BYTES))
-  return isMost ? 'has lost most of its bytes here' : null
+  return isMost ? SHRUNK : null
 }
 
-/** Notes that a path stays as it was deployed. */
-export function keepPath({ kept, warnings }: PlanContext, { Path, Exists }: LocalPathJson, absence: string): void {
+/** Notes that a path stays as it was deployed. @throws conflict if that would withhold a change of one of its files */
+export function keepPath(
+  { checkout, kept, warnings }: PlanContext,
+  { Path, Exists }: LocalPathJson,
+  absence: string,
+): void {
+  if (absence === SHRUNK && checkout.ChangedPaths?.includes(Path))
+    throw refusal(
+      `${Path} has changed files, but lacks most of the bytes that were deployed.\nRestore what is missing, or deploy without it: shoal deploy --allow-missing ${shellWord(Path)}`,
+    )
   kept.push({ Kind: 'path', Name: Path, Message: `${Path} as it was deployed, since it ${absence}` })
   if (Exists)
     warnings.push({
@@ -60,7 +98,15 @@ export function checkDefinition(
   if (!record || steps.every(({ action }) => action === StepAction.STEP_KEEP)) return
 
   const missing = missingFiles(context, removals).filter(({ path }) => !checkout.AllowMissing.includes(path))
-  if (missing.length > 0)
+  // An override file that has vanished together with other files was not deleted on purpose, as after `git clean`.
+  const isDeletion =
+    record.manifest!.origins.includes(checkout.Origin ?? '') &&
+    checkout.KeptFiles.length === 0 &&
+    missing.every(({ path }) => isOverride(path))
+  if (isDeletion)
+    for (const { path } of missing)
+      warnings.push({ Code: 'file_deleted', Message: `${path} was deleted here, so the deploy removes its settings` })
+  else if (missing.length > 0)
     throw refusal(
       [
         ...missing.map(({ cause }) => cause),
@@ -74,6 +120,8 @@ export function checkDefinition(
       Message: `the last deploy had ${listOf(unset.map(({ name }) => name))} in its environment, and this one has not`,
     })
 }
+
+const isOverride = (path: string): boolean => OVERRIDE_FILE.test(basename(path))
 
 function missingFiles(
   { manifest, checkout, record }: PlanContext,
@@ -90,7 +138,6 @@ function missingFiles(
       ? [missing(SHOAL_FILE, `the stack's data has the protection of ${SHOAL_FILE}, which is missing here`)]
       : []
 
-  const isOverride = (path: string): boolean => OVERRIDE_FILE.test(basename(path))
   // The first file may have been renamed, and an override file may have another spelling.
   const files = last.files.slice(1).filter((path) => {
     if (manifest.files.includes(path)) return false

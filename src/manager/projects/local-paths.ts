@@ -7,7 +7,7 @@ import { labelledVersion, NO_VERSION } from '../../common/rules/source-label.js'
 import { SMALL_SOURCE_BYTES, type SourceStatus } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
 import { servicesOf } from '../stacks/steps.js'
-import { absenceOf, keepPath } from './absence.js'
+import { absenceOf, isSender, keepPath, type Senders, withSender } from './absence.js'
 import { type PlanContext, refusal } from './contract.js'
 import { mountsOf } from './record.js'
 import { type Decision, decide } from './source-decision.js'
@@ -39,18 +39,18 @@ export function planFiles(context: PlanContext, local: CheckoutFiles): PlannedPa
   const deployed = mount?.source ?? StoredVersions.find((version) => version === last?.version) ?? ''
   const same = SameVersions.find((version) => version === deployed) ?? SameVersions[0] ?? ''
   // The record of an earlier release has no sizes.
-  const sent = last?.version === deployed && last.digest ? last : { sizeBytes: 0, fileCount: 1, digest: '' }
-  const absence = deployed && deployed !== same && !checkout.AllowMissing.includes(Path) && absenceOf(local, sent)
+  const sent = last?.version === deployed && last.digest ? last : ProjectPath.create({ fileCount: 1 })
+  const isOwn = isSender(checkout, Path, sent)
+  const absence = deployed && deployed !== same && !checkout.AllowMissing.includes(Path) && absenceOf(local, { ...sent, isOwn })
   const common = { Path, Kind: 'files', Source: Repository } as const
   const stored = { path: Path, kind: 'files', source: Repository }
   if (absence) {
     keepPath(context, local, absence)
     const fileName = mount ? (mount.imageSubpath.split('/')[1] ?? '') : last!.fileName
     const Message = `${absence.replace(/^is /, '')}, so the deployed version stays`
-    const { sizeBytes, fileCount, digest } = sent
     return {
       plan: { ...common, Action: 'keep', Version: deployed, FileName: fileName, Message },
-      stored: ProjectPath.create({ ...stored, version: deployed, fileName, sizeBytes, fileCount, digest }),
+      stored: ProjectPath.create({ ...sent, ...stored, version: deployed, fileName }),
       upload: null,
     }
   }
@@ -58,9 +58,10 @@ export function planFiles(context: PlanContext, local: CheckoutFiles): PlannedPa
   const state = same ? 'in the cluster already' : `${humanSize(SizeBytes, 3)} to send`
   const Message = Exists ? state : 'missing here, so an empty directory'
   const contents = { fileName: FileName, sizeBytes: SizeBytes, fileCount: FileCount, digest: same.split(':').at(-1)! }
+  const senders = withSender(checkout, Path, last?.version === same ? last : undefined)
   return {
     plan: { ...common, Action: same ? 'keep' : 'copy', Version: same, FileName, Message },
-    stored: ProjectPath.create({ ...stored, ...contents, version: same }),
+    stored: ProjectPath.create({ ...stored, ...contents, ...senders, version: same }),
     upload: same ? null : { Path, SizeBytes, NeedsConfirmation: false },
   }
 }
@@ -91,11 +92,25 @@ export function planSource(context: PlanContext, request: SourceRequest): Planne
   const partBytes = request.local.Parts.reduce((sum, p) => sum + (sent.has(p.Name) ? p.SizeBytes : 0), 0)
   const uploadBytes = Action === 'parts' ? partBytes : DiskBytes
   const contents = { sizeBytes: SizeBytes, fileCount: FileCount, digest: localDigest(request.local) }
+  const senders = sendersAfter(context, request.local, { version, isCompared: !(status instanceof ShoalError) })
   return {
     plan: { Path, Kind: 'volume', Source: Volume, ...planned },
-    stored: ProjectPath.create({ path: Path, kind: 'volume', source: Volume, version, fileName, ...contents }),
+    stored: ProjectPath.create({ path: Path, kind: 'volume', source: Volume, version, fileName, ...contents, ...senders }),
     upload: Action === 'keep' || Action === 'take_over' ? null : { Path, SizeBytes: uploadBytes, NeedsConfirmation },
   }
+}
+
+/** The senders of a writable path after the deploy. A checkout that lacks some of the volume's files does not become one. */
+function sendersAfter(
+  context: PlanContext,
+  { Path, Volume, Exists, MissingFile, Parts }: CheckoutSource,
+  { version, isCompared }: { readonly version: string; readonly isCompared: boolean },
+): Senders {
+  const { checkout } = context
+  const { origins, isFullyTracked, version: lastVersion } = lastPath(context, Volume) ?? ProjectPath.create()
+  const earlier = { isFullyTracked, origins: origins.filter((o) => version === lastVersion || o === checkout.Origin) }
+  const hasAll = isCompared && Exists && MissingFile === '' && !Parts.some(({ IsRemoved }) => IsRemoved)
+  return hasAll ? withSender(checkout, Path, earlier) : earlier
 }
 
 type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message' | 'Parts'>
@@ -134,13 +149,14 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
   if (local.IsSent) return { Action: 'keep', Version: NewVersion, FileName, Message: 'sent' }
   // A database's directory often belongs to the container's user.
   if (local.Error && (local.Replaces || contents?.State !== 'data')) throw refusal(local.Error)
+  const isOwn = isSourceSender(context, local, status)
   const decision: Decision = local.Error
     ? { action: 'keep', reason: 'data' }
-    : decide(local, contents, context.checkout)
+    : decide(local, contents, { ...context.checkout, isOwn })
   // The local path cannot tell whether it is a file, if it is missing.
   const storedName = contents?.Version?.FileName ?? (contents?.OnlyFile === basename(Path) ? contents.OnlyFile : '')
   const isData = contents?.State === 'data'
-  const parts = hasFiles && storedName === FileName ? selectParts(context, local, decision) : []
+  const parts = hasFiles && storedName === FileName ? selectParts(context, local, { decision, isOwn }) : []
   if (decision.action === 'keep') noteKeptPath(context, local, { ...decision, isData, hasParts: parts.length > 0 })
   if (parts.length > 0) {
     const Message = planParts(context, { local, parts, status })
@@ -172,6 +188,16 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
     FileName: storedName,
     Message: isUnchanged ? 'unchanged' : kept,
   }
+}
+
+/** Whether this checkout has had what was sent of a writable path. Without origins in the record, the volume tells. */
+function isSourceSender(context: PlanContext, local: CheckoutSource, { Contents }: SourceStatus): boolean {
+  const { checkout } = context
+  const last = lastPath(context, local.Volume)
+  if (last?.origins.length) return isSender(checkout, local.Path, last)
+  // The checkout that has sent a followed path last need not have the others.
+  const isLast = local.Followed.length === 0 && local.Origin !== '' && local.Origin === Contents?.Version?.Origin
+  return isLast && isSender(checkout, local.Path, { origins: checkout.Origin ? [checkout.Origin] : [], isFullyTracked: false })
 }
 
 /** Says why local changes of a path are not sent. */

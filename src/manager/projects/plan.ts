@@ -16,7 +16,7 @@ import type { PhaseName, PlanJson, Removal } from '../../common/api/project-plan
 import { standbyIntervalMs } from '../../common/index.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { checkDefinition } from './absence.js'
+import { checkDefinition, originsOfFiles } from './absence.js'
 import type { PlanContext, PlanInput } from './contract.js'
 import { describeConversion, neededConversions, protectionRestart } from './conversions.js'
 import { checkOtherData } from './first-deploy.js'
@@ -109,6 +109,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
     deployment: ProjectDeployment.create({
       manifest: withOtherServices(context, {
         ...input.manifest,
+        origins: originsOfFiles(context, input.manifest),
         paths: [
           ...[...paths, ...imports].map(({ stored }) => stored),
           ...retained,

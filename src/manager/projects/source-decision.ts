@@ -14,11 +14,11 @@ export type Decision =
       readonly conflict?: string
     }
 
-/** `contents` is null for a volume that does not exist. */
+/** `contents` is null for a volume that does not exist. `isOwn` is as in `SentContents`. */
 export function decide(
   local: CheckoutSource,
   contents: SourceContents | null,
-  { Data: data, AllowMissing }: Pick<CheckoutJson, 'Data' | 'AllowMissing'>,
+  { Data: data, AllowMissing, isOwn }: Pick<CheckoutJson, 'Data' | 'AllowMissing'> & { readonly isOwn: boolean },
 ): Decision {
   if (local.Replaces) return { action: data === 'empty' ? 'empty' : 'replace' }
   if (contents === null || contents.State === 'empty') {
@@ -36,7 +36,7 @@ export function decide(
   // A single file cannot be mounted if it does not exist.
   if (AllowMissing.includes(local.Path) && (local.Exists || version.FileName === '')) return { action: 'update' }
   const fileCount = contents.Paths.filter((path) => !isPlaceholder(path)).length
-  const absence = absenceOf(local, { sizeBytes: version.SizeBytes, fileCount })
+  const absence = absenceOf(local, { sizeBytes: version.SizeBytes, fileCount, isOwn })
   if (absence) return { action: 'keep', reason: 'missing', absence }
   if (data === 'empty' && local.SizeBytes > SMALL_SOURCE_BYTES && version.SizeBytes <= SMALL_SOURCE_BYTES)
     return { action: 'keep', reason: 'data' }

@@ -31,7 +31,7 @@ function namesText(local: CheckoutSource, parts: readonly CheckoutPart[]): strin
  * The parts that `--replace` names, and the changed files of the followed paths that the checkout has. None if the path is
  * sent whole, as one without data is when other files have changed too.
  */
-export function selectParts(context: PlanContext, local: CheckoutSource, decision: Decision): CheckoutPart[] {
+export function selectParts(context: PlanContext, local: CheckoutSource, { decision, isOwn }: { readonly decision: Decision; readonly isOwn: boolean }): CheckoutPart[] {
   const has = (reason: CheckoutPart['Reason']): boolean => local.Parts.some(({ Reason }) => Reason === reason)
   const isEmptying = has('replace') && context.checkout.Data === 'empty'
   const isWhole =
@@ -40,7 +40,7 @@ export function selectParts(context: PlanContext, local: CheckoutSource, decisio
       : decision.action !== 'update' || has('changed') || !local.HasFileList
   if (local.Replaces || (isWhole && !isEmptying)) return []
   const absent = local.Followed.filter((followed) => {
-    const sent = { sizeBytes: followed.SentBytes, fileCount: followed.SentCount }
+    const sent = { sizeBytes: followed.SentBytes, fileCount: followed.SentCount, isOwn }
     const absence = !context.checkout.AllowMissing.includes(followed.Path) && absenceOf(followed, sent)
     if (absence && sent.fileCount > 0 && !context.kept.some(({ Name }) => Name === followed.Path))
       keepPath(context, followed, absence)

@@ -225,6 +225,7 @@ export class StackHistory {
     return {
       LargeDeployments: managersSupport(view, 'large-stacks'),
       CancelByID: managersSupport(view, 'deployment-cancel'),
+      CheckoutOrigins: true,
     }
   }
 

@@ -8,6 +8,7 @@ import { isUnlisted } from './build-cache-images.js'
 import { commitImage, deriveImage, importImage, targetReference } from './create.js'
 import { openTransport } from './endpoints.js'
 import { addLayerAliases, type KnownLayer } from './layer-aliases.js'
+import { topLayerFiles } from './layer-files.js'
 import { loadImages } from './load.js'
 import { imageFor, unpackFor } from './multi-platform.js'
 import { ImageShare } from './peer-distribution.js'
@@ -88,6 +89,10 @@ class LocalImages implements LocalImageService {
 
   load(tar: Readable, options: Parameters<ImageService['load']>[1]): Promise<readonly string[]> {
     return loadImages(this.store, tar, options)
+  }
+
+  async topLayerFiles(reference: string): Promise<ReadonlyMap<string, string>> {
+    return topLayerFiles(this.store, await this.get(reference))
   }
 
   save(references: readonly string[], platform?: ImagePlatform): Promise<Readable> {

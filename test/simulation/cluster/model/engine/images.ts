@@ -126,6 +126,9 @@ function storageOf({ sim, imageDisk: { tables, blobs } }: Host, process: Process
       list: async () => [...blobs.keys()],
       remove: async (digest) => void blobs.delete(digest),
       read: async (digest) => blobs.get(digest) ?? Promise.reject(notFound('blobMissing', `no blob ${digest}`)),
+      async *stream(digest) {
+        yield blobs.get(digest)!
+      },
       put: async (data) => blobs.set(digestOf(data), Buffer.from(data)) && digestOf(data),
       temporaryPath: () => `${sim.directory}/blob-${sim.next('blob')}`,
       adopt: async (path, digest) => void (blobs.set(digest, temporary.get(path)!) && temporary.delete(path)),
