@@ -22,9 +22,12 @@ interface Terminal {
   readonly env: Readonly<Record<string, string | undefined>>
 }
 
-/** Whether a person can see a question and answer it. Some CI runners give a job a terminal, so the variable CI counts too. */
+/** Whether the command runs in a CI job, which some runners give a terminal that nobody watches. */
+export const isCiJob = (env: Terminal['env'] = process.env): boolean => !/^(false|0)?$/i.test(env.CI ?? '')
+
+/** Whether a person can see a question and answer it. */
 export const isInteractive = ({ stdin, stderr, env }: Terminal = process): boolean =>
-  Boolean(stdin.isTTY && stderr.isTTY) && /^(false|0)?$/i.test(env.CI ?? '')
+  Boolean(stdin.isTTY && stderr.isTTY) && !isCiJob(env)
 
 /** Reads one line of standard input; "" at its end. */
 export const readLine = async (): Promise<string> => (await readUntil((text) => text.includes('\n'))).split('\n')[0]!

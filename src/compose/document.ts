@@ -7,6 +7,8 @@ import {
   isSeq,
   LineCounter,
   type Node,
+  visit,
+  type Document as YamlDocument,
   Scalar as YamlScalar,
 } from 'yaml'
 import { positionAt } from '../common/file-text.js'
@@ -39,6 +41,32 @@ export interface Document {
  * @throws invalid `composeFile` with the location of the error, also for files beyond the limits
  */
 export function readDocuments(bytes: Uint8Array, file: string, warn: (text: string) => void): Document[] {
+  const { documents, place } = parse(bytes, file)
+  const size = { nodes: 0, textLength: 0 }
+  return documents.map(({ contents }) => new DocumentReader(place, warn, size).read(contents as Node | null))
+}
+
+/** Returns a file's text without comments and empty documents, and the keys of all its mappings. @throws as `readDocuments` */
+export function withoutComments(bytes: Uint8Array, file: string): { text: string; keys: ReadonlySet<string> } {
+  const keys = new Set<string>()
+  const texts = parse(bytes, file).documents.flatMap((document) => {
+    if (!isMap(document.contents)) return []
+    Object.assign(document, { comment: null, commentBefore: null })
+    document.directives!.docStart = null
+    visit(document, {
+      Node: (_, node) => void Object.assign(node, { comment: null, commentBefore: null }),
+      Pair: (_, { key }) => void keys.add(String(isAlias(key) ? key.resolve(document) : key)),
+    })
+    return document.toString({ lineWidth: 0 })
+  })
+  return { text: texts.join('---\n'), keys }
+}
+
+/** Decodes and parses a file. `place` converts an offset in its text. */
+function parse(
+  bytes: Uint8Array,
+  file: string,
+): { readonly documents: YamlDocument[]; readonly place: (offset: number) => SourceLocation } {
   const text = decode(bytes, file).replaceAll(/\r\n?/g, '\n')
   const lines = new LineCounter()
   const place = (offset: number): SourceLocation => {
@@ -51,20 +79,12 @@ export function readDocuments(bytes: Uint8Array, file: string, warn: (text: stri
   })
   // With `uniqueKeys` the library compares each key with all others, which is slow. #mapping finds duplicates itself.
   const composer = new Composer({ schema: 'failsafe', uniqueKeys: false, logLevel: 'silent' })
-  const size = { nodes: 0, textLength: 0 }
-  return withoutStackTraces(() => [...composer.compose(tokens)]).map((document) => {
-    const [error] = document.errors
-    if (error) {
-      const odd = findPasteArtifact(text)
-      if (odd) {
-        const at = place(odd.offset)
-        throw composeError(`${locationText(at)}: ${odd.why}`, at)
-      }
-      const at = place(error.pos[0])
-      throw composeError(`${locationText(at)}: ${explain(error.code, error.message, text, error.pos[0])}`, at)
-    }
-    return new DocumentReader(place, warn, size).read(document.contents as Node | null)
-  })
+  const documents = withoutStackTraces(() => [...composer.compose(tokens)])
+  const [error] = documents.flatMap(({ errors }) => errors)
+  if (!error) return { documents, place }
+  const odd = findPasteArtifact(text)
+  const at = place(odd?.offset ?? error.pos[0])
+  throw composeError(`${locationText(at)}: ${odd?.why ?? explain(error.code, error.message, text, error.pos[0])}`, at)
 }
 
 /** The library creates an Error for each mistake, and a file can have a hundred thousand. Only the first is shown. */

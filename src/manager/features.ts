@@ -17,6 +17,7 @@ import { nodeReports } from './node-reports/index.js'
 import { oneOff } from './one-off/index.js'
 import { operations } from './operations/index.js'
 import { projectTasks } from './project-tasks/index.js'
+import { stoppedDeploys } from './projects/stopped-deploy.js'
 import { protection } from './protection/index.js'
 import { quotas } from './quotas/index.js'
 import { rebalance } from './rebalance/index.js'
@@ -52,6 +53,7 @@ const BY_NAME = {
   timeline,
   logRetention,
   stacks: stacks(({ store, clock }) => stackWriter(store, clock, ADMISSIONS)),
+  stoppedDeploys,
   stackPolicy,
   quotas,
   oneOff,

@@ -20,6 +20,7 @@ import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { workingDirectory } from '../working-directory.js'
 import { fetchDeployed } from './deployed.js'
+import { pathOnlyFromTarget } from './link-target.js'
 import type { ProjectStack } from './project-stack.js'
 import { existsOnlyResolved } from './resolved-directory.js'
 
@@ -102,7 +103,7 @@ export class Context {
     const request = {
       files: f.file ?? [],
       projectDirectory: f.projectDirectory ?? f.workdir ?? null,
-      name: f.projectName ?? null,
+      name: f.projectName ?? this.#linkedName,
       envFiles: f.envFile ?? [],
       profiles: f.profile ?? [],
       isCompatible: f.compatibility ?? false,
@@ -113,6 +114,8 @@ export class Context {
   }
 
   #workingDirectory: string | null = null
+  /** The name that the project has behind a symbolic link, once its paths are resolved from the link's target. */
+  #linkedName: string | null = null
 
   /** The directory to which the flags' paths are relative. It may have symbolic links. */
   get workingDirectory(): string {
@@ -127,7 +130,7 @@ export class Context {
   async keepResolvedDirectory(): Promise<void> {
     const real = process.cwd()
     if (this.workingDirectory === real) return
-    const [linked, resolved] = [this.#identityIn(this.workingDirectory), this.#identityIn(real)]
+    const [linked, resolved] = [this.#projectIn(this.workingDirectory), this.#projectIn(real)]
     if (!resolved || resolved.directory === linked?.directory) return
     if (linked && !(await existsOnlyResolved(await this.api(), { linked, resolved }))) return
     if (linked && linked.name !== resolved.name)
@@ -138,15 +141,35 @@ export class Context {
     this.#discovered = null
   }
 
+  /**
+   * Resolves the symbolic links in the working directory if a path of the project exists only from there. A deploy would
+   * otherwise send an empty directory in its place. The project keeps its name.
+   */
+  findPathsBehindLink(): void {
+    const real = process.cwd()
+    if (this.workingDirectory === real) return
+    const [linked, resolved] = [this.#projectIn(this.workingDirectory), this.#projectIn(real)]
+    const path = linked && resolved && pathOnlyFromTarget(linked, resolved)
+    if (!path) return
+    this.warn(
+      `${path} does not exist relative to the symbolic link ${linked.directory}, so paths are relative to ${resolved.directory}`,
+    )
+    this.#linkedName = linked.name
+    this.#workingDirectory = real
+    this.#discovered = null
+    this.#fullProject = null
+  }
+
   /** A context for the same directory, with other output streams and profiles. */
   withProfiles(cli: Cli, profile: string[]): Context {
     const other = new Context(cli, () => ({ ...this.flags(), profile }))
     other.#workingDirectory = this.workingDirectory
+    other.#linkedName = this.#linkedName
     return other
   }
 
-  /** The project's name and directory for a working directory; null if there is no valid project. */
-  #identityIn(directory: string): Pick<Project, 'name' | 'directory'> | null {
+  /** The project of a working directory; null if there is no valid project. */
+  #projectIn(directory: string): Project | null {
     const warn = (): void => {}
     try {
       return reading(() => loadProject(disk, { ...this.#find(directory, warn), warn, isChecked: false }))

@@ -1,6 +1,11 @@
 // `compose run` for a deployed project, by the route of `service run`.
 import { RUN_FAILED, type RunBody } from '../../common/api/run-stream.js'
+import type { ServiceJson } from '../../common/api/service.js'
+import { listOf } from '../../common/list-of.js'
+import { pointRetentionMs } from '../../common/rules/restore-points.js'
+import { labelledGroup } from '../../common/rules/volume-group.js'
 import { shellWords } from '../../compose/short-forms.js'
+import { withLiteralText } from '../../compose/translate/literal-text.js'
 import { Exit, environment } from '../command.js'
 import { runOneOff } from '../service/run.js'
 import type { Progress } from './progress.js'
@@ -45,6 +50,7 @@ export async function runInStack(stack: ProjectStack, request: RunRequest, progr
   }
   const run = async (id: string, args: readonly string[] | null | undefined): Promise<void> => {
     progress.close()
+    stack.context.cli.err(dataNotice(stack))
     const Cmd = body.Cmd?.length || body.Entrypoint !== undefined ? body.Cmd! : [...(args ?? [])]
     const ImageCmd = Cmd.length === 0 && body.Entrypoint === undefined ? true : undefined
     await runOneOff(stack.api, id, { ...body, Cmd, ImageCmd }).catch((error: unknown) => {
@@ -54,6 +60,7 @@ export async function runInStack(stack: ProjectStack, request: RunRequest, progr
   }
   try {
     if (deployed) {
+      warnOfOtherVariables(stack, request, deployed)
       await startDependencies()
       return await run(deployed.ID, deployed.Spec.TaskTemplate.ContainerSpec?.Args)
     }
@@ -64,6 +71,30 @@ export async function runInStack(stack: ProjectStack, request: RunRequest, progr
   } finally {
     progress.close()
   }
+}
+
+/** Says whose data the container has, and where the restore point before it is listed. */
+function dataNotice({ name, services }: ProjectStack): string {
+  const mounts = services.flatMap(({ json }) => json.Spec.TaskTemplate.ContainerSpec?.Mounts ?? [])
+  const withPoints = mounts.find(({ VolumeOptions }) => pointRetentionMs(VolumeOptions?.Labels))
+  const volume = withPoints && (labelledGroup(withPoints.VolumeOptions!.Labels!, name) ?? withPoints.Source)
+  const undo = volume ? ` To undo its writes, see "shoal volume points ${volume}".` : ''
+  return `The container runs on the data of the deployed stack ${name}. For tests, choose another name with -p.${undo}\n`
+}
+
+/** Names the variables to which the files here give another value than the deployed service has. */
+function warnOfOtherVariables({ context }: ProjectStack, { service, flags }: RunRequest, { Spec }: ServiceJson): void {
+  const { project } = context.projectOrName()
+  if (!project?.services[service]) return
+  const deployed = new Set(Spec.TaskTemplate.ContainerSpec?.Env)
+  const given = environment(flags.env).map((entry) => entry.split('=')[0])
+  const names = Object.entries(withLiteralText(project).services[service]!.environment ?? {})
+    .filter(([name, value]) => value !== null && !deployed.has(`${name}=${value}`) && !given.includes(name))
+    .map(([name]) => name)
+  if (names.length > 0)
+    context.warn(
+      `the container gets the deployed values of ${listOf(names)}, not those of your files: run "shoal deploy" first, or give --env`,
+    )
 }
 
 function checkFlags(stack: ProjectStack, flags: RunFlags, isDeployed: boolean): void {

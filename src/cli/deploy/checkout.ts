@@ -77,7 +77,8 @@ async function describeDeletions(
   if (!(await capabilitiesOf(deploy.api, name)).CheckoutOrigins) return {}
   const directories = [...files, ...sources].filter(({ source, local }) => local?.exists && source.fileName === null)
   const ChangedPaths = sources.flatMap(changedWritablePaths)
-  for (const scanned of files) if (await hasShrunkAndChanged(deploy, definition, scanned)) ChangedPaths.push(scanned.json.Path)
+  for (const scanned of files)
+    if (await hasShrunkAndChanged(deploy, definition, scanned)) ChangedPaths.push(scanned.json.Path)
   return {
     Origin: checkoutOrigin(directory).origin,
     FullyTrackedPaths: directories.flatMap(({ source, json }) => (isFullyTracked(source.path) ? json.Path : [])),

@@ -5,11 +5,12 @@ import { addAbortSignal, Readable } from 'node:stream'
 import { pack } from 'tar-stream'
 import type { PartPlan, PathPlan } from '../../common/api/project-plan.js'
 import type { Tree } from '../../common/directory-tree.js'
+import { isDesktopFile, isFinderSettings } from '../../common/rules/desktop-files.js'
 import type { VersionInfo, VersionParts } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
 import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
-import type { ScannedSource } from './data-source.js'
+import type { LocalData, ScannedSource } from './data-source.js'
 import { sourcePath, waitForVolume } from './data-volumes.js'
 import { type LocalSource, scanSource } from './local-source.js'
 import { versionPermissions } from './sent-form.js'
@@ -19,15 +20,16 @@ import { ownerOf, type PathOwner } from './tree-archive.js'
 const PROGRESS_INTERVAL_MS = { live: 200, plain: 5000, quiet: 5000 } as const
 
 /** Sends a local path. The volume is unchanged unless all of it has arrived. */
-export async function uploadSource(deploy: DeployContext, scanned: ScannedSource, plan: PathPlan): Promise<void> {
+export async function uploadSource(deploy: DeployContext, given: ScannedSource, plan: PathPlan): Promise<void> {
   const { Source: volume, Version: version, Action: action } = plan
+  const { Contents, Hostname } = await waitForVolume(deploy, volume)
+  const scanned = { ...given, local: sentFiles(given.local, action, Contents.Paths) }
   const { source } = scanned
   const isEmpty = action === 'empty'
   const local = await sentPart(deploy, scanned, plan)
   const named = (...actions: PartPlan['Action'][]): string[] =>
     (plan.Parts ?? []).flatMap(({ Name, Action }) => (actions.includes(Action) ? Name : []))
   const replaces = scanned.json.Replaces
-  const { Contents, Hostname } = await waitForVolume(deploy, volume)
   if (local && local.diskBytes > Contents.FreeBytes)
     throw new Exit(
       1,
@@ -59,6 +61,16 @@ export async function uploadSource(deploy: DeployContext, scanned: ScannedSource
     }
     await deploy.api.post(`${path}/commit`, { body })
   })
+}
+
+/**
+ * Chooses whether a path is sent with the files that are named as desktop metadata, since users can have stored those as data.
+ * A first copy has them, and so has an update of a volume whose files `present` include some.
+ */
+function sentFiles(local: LocalData | null, action: PathPlan['Action'], present: readonly string[]): LocalData | null {
+  const hasSome = present.some((path) => isDesktopFile(path) && !isFinderSettings(path))
+  const isWhole = action === 'copy' || action === 'replace' || (action === 'update' && hasSome)
+  return isWhole && local?.omittedFile ? local.whole! : local
 }
 
 /** What is sent of a path: all of it, the planned parts, or for an empty start the followed paths. */

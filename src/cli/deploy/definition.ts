@@ -2,11 +2,10 @@
 
 import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
-import { isScalar, parseDocument, visit } from 'yaml'
 import type { ManifestJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
 import { disk } from '../../compose/host-files.js'
-import { type Project, withoutUnused } from '../../compose/index.js'
+import { type Project, withoutComments, withoutUnused } from '../../compose/index.js'
 import type { Context } from '../compose/context.js'
 import { once } from '../stack/deploy.js'
 import type { DataFlags } from './contract.js'
@@ -56,6 +55,7 @@ async function loadFiles(
   isAllowedMissing: (path: string) => boolean,
   services: readonly string[],
 ): Promise<Definition> {
+  context.findPathsBehindLink()
   const warn = once(context.warn)
   const path = shoalFilePath(context)
   const found = read(context, warn, existsSync(path) ? { path, text: null } : null, services)
@@ -107,7 +107,7 @@ function read(
       OtherFiles: others.filter((path) => contents.get(path)).map(shown),
       Variables: names(true).map((Name) => ({ Name, IsFromFile: process.env[Name] === undefined })),
       ShoalFile: shoalFile ? shown(shoalFile.path) : '',
-      ShoalFileText: shoalFile && storableText(contents.get(shoalFile.path)),
+      ShoalFileText: shoalFile && storableText(contents.get(shoalFile.path), shoalFile.path),
     },
     checkout: {
       NamesFiles: Boolean(context.flags().file?.length || lookup('COMPOSE_FILE')),
@@ -119,16 +119,8 @@ function read(
 }
 
 /** The text of compose.shoal.yaml without its comments; null if it may have secrets. */
-function storableText(bytes: Uint8Array | null | undefined): string | null {
-  if (!bytes || bytes.length > TEXT_BYTES_MAX || bytes.includes(0)) return null
-  const document = parseDocument(new TextDecoder().decode(bytes), { schema: 'failsafe' })
-  let mayHaveSecrets = document.errors.length > 0
-  Object.assign(document, { comment: null, commentBefore: null })
-  visit(document, {
-    Node: (_, node) => void Object.assign(node, { comment: null, commentBefore: null }),
-    Pair(_, { key }) {
-      mayHaveSecrets ||= isScalar(key) && SECRET_KEYS.includes(String(key.value))
-    },
-  })
-  return mayHaveSecrets ? null : document.toString({ lineWidth: 0 })
+function storableText(bytes: Uint8Array | null | undefined, path: string): string | null {
+  if (!bytes) return null
+  const { text, keys } = withoutComments(bytes, path)
+  return Buffer.byteLength(text) > TEXT_BYTES_MAX || SECRET_KEYS.some((key) => keys.has(key)) ? null : text
 }

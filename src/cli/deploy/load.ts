@@ -21,6 +21,7 @@ export function shoalFilePath(context: Context): string {
 
 /** Reads a project as `compose` does, and then its compose.shoal.yaml. */
 export function loadDeployedProject(context: Context): Project {
+  context.findPathsBehindLink()
   const { files } = context.projectFiles()
   const last = shoalFilePath(context)
   const all = files.length > 0 && existsSync(last) ? [...files.filter((file) => file !== last), last] : files

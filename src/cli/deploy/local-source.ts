@@ -12,7 +12,7 @@ import {
   treeDigest,
   walkTree,
 } from '../../common/directory-tree.js'
-import { isDesktopFile } from '../../common/rules/desktop-files.js'
+import { isDesktopFile, isFinderSettings } from '../../common/rules/desktop-files.js'
 import { isSystemPath, isWithin } from '../../common/rules/mount-paths.js'
 import { Exit } from '../command.js'
 import { accessWarnings, type Ownership, ownershipOf, type PathUser } from './local-owners.js'
@@ -31,7 +31,7 @@ export interface ScanOptions {
   readonly signal?: AbortSignal
   /** Receives each entry. It may throw to end the scan. */
   readonly onEntry?: (entry: TreeEntry) => void
-  /** Includes the files of the Finder and of Windows, as the copies of 0.5.0 do. */
+  /** Includes the files of the Finder and of Windows, as the first copy of a writable path may. */
   readonly withDesktopFiles?: boolean
 }
 
@@ -46,6 +46,8 @@ export interface LocalSource extends Ownership {
   readonly fileCount: number
   /** Whether files of the Finder or of Windows were left out. */
   readonly hasDesktopFiles: boolean
+  /** The first of those that a user may have stored on purpose, relative to the source; null without any. */
+  readonly omittedFile: string | null
   /** The number of files that are neither empty nor placeholders. */
   readonly contentFileCount: number
   /** A digest of who may read and execute each entry. */
@@ -67,9 +69,11 @@ export class Unreadable extends Exit {}
 export async function scanSource(source: SourcePath, options: ScanOptions): Promise<LocalSource> {
   const { signal } = options
   let hasDesktopFiles = false
+  let omittedFile: string | null = null
   const excludes = (name: string): boolean => {
     const isExcluded = !options.withDesktopFiles && isDesktopFile(name)
     hasDesktopFiles ||= isExcluded
+    if (isExcluded && !isFinderSettings(name)) omittedFile ??= name
     return isExcluded
   }
   const tree = { ...source, path: resolveSource(source, options.projectDirectory), excludes }
@@ -86,6 +90,8 @@ export async function scanSource(source: SourcePath, options: ScanOptions): Prom
   return {
     ...summary,
     hasDesktopFiles,
+    omittedFile,
+    warnings: omittedFile === null ? summary.warnings : [...summary.warnings, omissionWarning(source, omittedFile)],
     owners,
     ownersKey,
     accessWarnings: async () => accessWarnings({ ...tree, owners }, (await source.users?.()) ?? []).catch(fail),
@@ -102,6 +108,9 @@ export async function scanSource(source: SourcePath, options: ScanOptions): Prom
     },
   }
 }
+
+const omissionWarning = ({ displayPath }: SourcePath, name: string): string =>
+  `${displayPath}/${name} is left out, as are all files with the names that macOS and Windows use for metadata: to send it, rename it`
 
 /**
  * Resolves the symbolic links in a source's own path, as a bind mount does.

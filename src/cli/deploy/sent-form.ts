@@ -5,7 +5,7 @@ import type { LocalSource } from './local-source.js'
 type Form = Pick<LocalSource, 'sizeBytes' | 'digest'> & { readonly fingerprint: string }
 type Permissions = Pick<LocalSource, 'permissionsDigest' | 'ownersKey'>
 
-/** Returns the path with its files of the Finder and of Windows if the version has exactly those, as one of 0.5.0 may. */
+/** Returns the path with its files of the Finder and of Windows if the version has exactly those, as a first copy may. */
 export async function sentForm<T extends Form>(
   local: T & { readonly whole?: T },
   sent: SourceVersion | null,

@@ -37,7 +37,13 @@ const COLUMNS = {
   Revision: 'REVISION',
   Members: 'MEMBERS',
 }
-export const REASONS = { periodic: 'periodic', deploy: 'before deploy', restore: 'before restore', copy: 'for a copy' }
+export const REASONS = {
+  periodic: 'periodic',
+  deploy: 'before deploy',
+  restore: 'before restore',
+  copy: 'for a copy',
+  run: 'before run',
+}
 const POLL_MS = 200
 
 export function registerPoints(parent: Command, cli: Cli): void {

@@ -6,6 +6,7 @@ import { type Cli, type Command, Exit, readLine } from '../command.js'
 import { rfc3339 } from '../format/units.js'
 import { pollerFor } from '../polling.js'
 import { showProgress } from '../progress.js'
+import { isCiJob } from '../stdin.js'
 import { adoptVolume, volumePath } from './cluster.js'
 import { type EarlierData, FROM_HELP, findEarlierData, VOLUME_HELP, type VolumeNamer } from './history.js'
 import { restoreFromPoint } from './points.js'
@@ -62,6 +63,9 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       const { at, snapshot, target } = given
       const others = { at, point: given.point, snapshot, target }
       const earlier = from === undefined ? undefined : await findEarlierData(cli, source, from, others)
+      // The answer can come from a pipe, but never from the terminal of a CI job.
+      if (earlier && !given.force && given.as === undefined && process.stdin.isTTY && isCiJob())
+        throw new Exit(1, 'nothing was restored, since a CI job cannot confirm it: use --force')
       if (earlier?.kind === 'retired copy') return restoreRetiredCopy(cli, source, earlier, given)
       const { into, point, ...f } = { ...given, ...(earlier && flagsFor(earlier)) }
       if (into === '') throw new Exit(1, '--into needs the name of a volume')

@@ -114,6 +114,8 @@ const SINCE_0_6_0 = [
 ] as const
 
 const SINCE_0_7_0 = [
+  'stopped-deploys', // the pending alert about a deploy of a stopped project, in its record
+  'run-points', // restore points before one-off containers, which have their own retention
   'project-releases', // a project's images, jobs and rollback target in its record
 ] as const
 

@@ -373,6 +373,15 @@ const DEFINITIONS = {
     remedy: 'The message has the cause. `shoal timeline --logs --stack STACK` has the logs of failed tasks',
     onlyIn: 'alerts',
   },
+  deploy_stopped: {
+    subjects: ['stack'],
+    severity: 'warning',
+    isPast: true,
+    meaning:
+      'A project was deployed while it was [stopped](project-commands.md#a-stopped-project), and is still stopped 15 minutes later. It is one message',
+    remedy: 'If that was not intended, run `shoal compose start` in the project',
+    onlyIn: 'alerts',
+  },
   deploy_removed: {
     subjects: ['stack'],
     severity: 'warning',

@@ -40,7 +40,7 @@ export function checkRestorePointsLabel(labels: Labels): void {
 export const shortPointId = (id: string): string => id.slice(0, 12)
 
 /** Why a restore point was taken, in the order of the enum RestorePointReason. */
-export const POINT_REASONS = ['periodic', 'deploy', 'restore', 'copy'] as const
+export const POINT_REASONS = ['periodic', 'deploy', 'restore', 'copy', 'run'] as const
 
 export interface RestorePointJson {
   readonly ID: string

@@ -13,9 +13,11 @@ import {
   oneOffTasks,
   requireManagers,
 } from '../objects/index.js'
+import { projectOf } from '../problems/projects.js'
 import { checkQuotas } from '../quotas/index.js'
 import { authorizeService } from '../stack-policy/index.js'
 import type { Transaction } from '../store/index.js'
+import { requestPointsForRun } from '../volumes/point-requests.js'
 import { newOneOffTask } from './new-task.js'
 import { removeOneOff } from './reaper.js'
 
@@ -89,6 +91,8 @@ export function createOneOff(tx: Transaction, request: CreateOneOffRequest): voi
   const task = newOneOffTask(tx, service, request, tx.now)
   checkQuotas(tx, [{ from: null, to: oneOffQuotaSpec(task) }])
   tx.create('task', task)
+  const stack = projectOf(service)
+  if (stack !== '') requestPointsForRun(tx, { id: task.id, stack })
 }
 
 function startOneOff(tx: Transaction, id: string): void {

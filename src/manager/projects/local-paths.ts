@@ -41,7 +41,8 @@ export function planFiles(context: PlanContext, local: CheckoutFiles): PlannedPa
   // The record of an earlier release has no sizes.
   const sent = last?.version === deployed && last.digest ? last : ProjectPath.create({ fileCount: 1 })
   const isOwn = isSender(checkout, Path, sent)
-  const absence = deployed && deployed !== same && !checkout.AllowMissing.includes(Path) && absenceOf(local, { ...sent, isOwn })
+  const absence =
+    deployed && deployed !== same && !checkout.AllowMissing.includes(Path) && absenceOf(local, { ...sent, isOwn })
   const common = { Path, Kind: 'files', Source: Repository } as const
   const stored = { path: Path, kind: 'files', source: Repository }
   if (absence) {
@@ -95,7 +96,15 @@ export function planSource(context: PlanContext, request: SourceRequest): Planne
   const senders = sendersAfter(context, request.local, { version, isCompared: !(status instanceof ShoalError) })
   return {
     plan: { Path, Kind: 'volume', Source: Volume, ...planned },
-    stored: ProjectPath.create({ path: Path, kind: 'volume', source: Volume, version, fileName, ...contents, ...senders }),
+    stored: ProjectPath.create({
+      path: Path,
+      kind: 'volume',
+      source: Volume,
+      version,
+      fileName,
+      ...contents,
+      ...senders,
+    }),
     upload: Action === 'keep' || Action === 'take_over' ? null : { Path, SizeBytes: uploadBytes, NeedsConfirmation },
   }
 }
@@ -197,7 +206,10 @@ function isSourceSender(context: PlanContext, local: CheckoutSource, { Contents 
   if (last?.origins.length) return isSender(checkout, local.Path, last)
   // The checkout that has sent a followed path last need not have the others.
   const isLast = local.Followed.length === 0 && local.Origin !== '' && local.Origin === Contents?.Version?.Origin
-  return isLast && isSender(checkout, local.Path, { origins: checkout.Origin ? [checkout.Origin] : [], isFullyTracked: false })
+  return (
+    isLast &&
+    isSender(checkout, local.Path, { origins: checkout.Origin ? [checkout.Origin] : [], isFullyTracked: false })
+  )
 }
 
 /** Says why local changes of a path are not sent. */

@@ -31,7 +31,11 @@ function namesText(local: CheckoutSource, parts: readonly CheckoutPart[]): strin
  * The parts that `--replace` names, and the changed files of the followed paths that the checkout has. None if the path is
  * sent whole, as one without data is when other files have changed too.
  */
-export function selectParts(context: PlanContext, local: CheckoutSource, { decision, isOwn }: { readonly decision: Decision; readonly isOwn: boolean }): CheckoutPart[] {
+export function selectParts(
+  context: PlanContext,
+  local: CheckoutSource,
+  { decision, isOwn }: { readonly decision: Decision; readonly isOwn: boolean },
+): CheckoutPart[] {
   const has = (reason: CheckoutPart['Reason']): boolean => local.Parts.some(({ Reason }) => Reason === reason)
   const isEmptying = has('replace') && context.checkout.Data === 'empty'
   const isWhole =

@@ -32,6 +32,7 @@ import { requireNoCutover } from '../projects/cutover-restore.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { type Planner, requireNoTakeover } from '../projects/planner.js'
 import { updateRecord } from '../projects/record.js'
+import { noteStoppedDeploy } from '../projects/stopped-deploy.js'
 import { checkQuotas } from '../quotas/index.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -116,6 +117,7 @@ export async function acceptDeployment(
     const baseRevision =
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)
     recordCopy(tx, request)
+    noteStoppedDeploy(tx, request)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
     const updatedByOthers = request.project?.isPartial ? changedOutside(tx, { ...deployment, baseRevision }) : []
     const paths = changedPaths(tx, deployment)

@@ -23,10 +23,11 @@ export function* pointChanges(view: ReadView, old: Volume, volume: Volume): Iter
   if (old.move?.point && !volume.move && (error || moveType(old.move) !== 'point')) yield ended(old.move.point, error)
   if (isRestorePending(old) && volume.pointRestore && !isRestorePending(volume))
     yield ended(volume.pointRestore.point!, volume.pointRestore.error)
-  for (const { id, dueAt } of old.pointRequests.filter(({ isForCopy }) => !isForCopy)) {
+  for (const { id, dueAt, isForRun } of old.pointRequests.filter(({ isForCopy }) => !isForCopy)) {
     const isOpen = volume.pointRequests.some((request) => request.id === id)
+    const before = isForRun ? 'a one-off container' : 'the deploy'
     if (dueAt && !isOpen && !pointReport(view, old)?.handledRequestIds.includes(id))
-      yield entry(view, volume, 'got no restore point before the deploy: its home did not take one in time', 'warning')
+      yield entry(view, volume, `got no restore point before ${before}: its home did not take one in time`, 'warning')
   }
 }
 

@@ -1,4 +1,4 @@
-// The leader's requests for a restore point before a deploy (docs/internals/restore-points.md, "Before a deploy"). Pure.
+// The leader's requests for a restore point before a deploy or a one-off container (docs/internals/restore-points.md, "Before a deploy"). Pure.
 import {
   type Deployment,
   PhaseState,
@@ -61,6 +61,26 @@ export function requestPoints(tx: Transaction, { specs, ...change }: StackChange
       createdAt: tx.now,
     })
     tx.update('volume', { ...volume, pointRequests: [...volume.pointRequests, request].slice(-REQUESTS_MAX) })
+  }
+}
+
+/**
+ * Requests a point of each of a project's volumes before a one-off container starts. They are due at once, since the container
+ * can also change data over the network. An older home is not asked: it would count the point as a deploy's.
+ */
+export function requestPointsForRun(tx: Transaction, { id, stack }: Pick<RestorePointRequest, 'id' | 'stack'>): void {
+  if (!mayNeedPoints(tx, []) || !managersSupport(tx, 'run-points')) return
+  const index = new VolumeIndex(tx)
+  for (const volume of stackVolumes(index, stack)) {
+    const retentionMs = pointRetentionMs(volume.spec?.annotations?.labels)
+    if (!retentionMs || !canTakePoint(index, volume) || !hasFeature(tx.get('node', volume.home)!, 'run-points'))
+      continue
+    // Runs that begin together share a point.
+    if (volume.pointRequests.some(({ isForRun }) => isForRun)) continue
+    const members = isGroup(volume) ? memberNames(tx, volume) : []
+    const times = { retentionMs, createdAt: tx.now, dueAt: tx.now }
+    const request = RestorePointRequest.create({ id, stack, members, ...times, isForRun: true })
+    tx.update('volume', { ...volume, pointRequests: [...volume.pointRequests, request] })
   }
 }
 

@@ -9,6 +9,8 @@ const INTERVAL_MS_MAX = 5 * 60_000
 const INTERVALS = 60
 /** How many points from before deploys and restores are kept. */
 const EVENT_POINTS_MAX = 10
+/** How many points from before one-off containers are kept beside those. */
+const RUN_POINTS_MAX = 5
 /** All points are deleted if the present write rate would fill the volume within this time, in ms, */
 const FULL_WITHIN_MS = 3000
 /** and the volume has at least this usage, in percent. A short burst on a small volume must not cost its points. */
@@ -19,6 +21,7 @@ export const pointIntervalMs = (retentionMs: number): number =>
   Math.min(INTERVAL_MS_MAX, Math.max(INTERVAL_MS_MIN, retentionMs / INTERVALS))
 
 const isPeriodic = (point: PointRecord): boolean => point.reason === 'periodic'
+const isForRun = (point: PointRecord): boolean => point.reason === 'run'
 
 /** Returns the latest points from before deploys and restores. The one from before a series of failed deploys is always included. */
 function latestEventPoints(points: readonly PointRecord[], count: number): PointRecord[] {
@@ -34,7 +37,10 @@ function latestEventPoints(points: readonly PointRecord[], count: number): Point
  * @param labelledMs the volume's retention; null if it has lost the label
  */
 export function expiredPoints(points: readonly PointRecord[], labelledMs: number | null, nowMs: number): PointRecord[] {
-  const eventPoints = latestEventPoints(points, EVENT_POINTS_MAX)
+  const eventPoints = [
+    ...latestEventPoints(points, EVENT_POINTS_MAX),
+    ...points.filter(isForRun).slice(-RUN_POINTS_MAX),
+  ]
   let keptMs = Number.NEGATIVE_INFINITY
   return points.filter((point) => {
     const retentionMs = labelledMs ?? point.retentionMs
@@ -54,8 +60,13 @@ export function expiredPoints(points: readonly PointRecord[], labelledMs: number
 export const isFillingUp = (space: PointSpace, bytesPerMs: number): boolean =>
   volumeUsedPercent(space) >= BURST_USAGE_PERCENT_MIN && space.availableBytes <= bytesPerMs * FULL_WITHIN_MS
 
-/** Returns the point to delete for its space: the oldest, but the two latest from before a deploy or restore go last. */
+/**
+ * Returns the point to delete for its space. Those of one-off containers go first, except the latest. Then the oldest goes, but
+ * the two latest from before a deploy or restore go last.
+ */
 export function nextPointToDelete(points: readonly PointRecord[]): PointRecord | undefined {
+  const runs = points.filter(isForRun)
+  if (runs.length > 1) return runs[0]
   const latest = latestEventPoints(points, 2)
   return (
     points.find((point) => !latest.includes(point)) ?? latest.find(({ followsFailure }) => followsFailure) ?? latest[0]

@@ -175,7 +175,7 @@ export class RestorePoints {
   /** Handles a request once, since a later snapshot could have the deploy's changes. Never rejects: the deploy goes on. */
   async #handleRequest(
     name: string,
-    { id, revisionId, retentionMs, members, followsFailure, isForCopy }: RestorePointRequest,
+    { id, revisionId, retentionMs, members, followsFailure, isForCopy, isForRun }: RestorePointRequest,
   ): Promise<void> {
     const {
       copies: { points },
@@ -192,7 +192,7 @@ export class RestorePoints {
       if (container) throw conflict('volumeInUse', `container ${container} uses it; stop that`)
       await this.#take(name, {
         id,
-        reason: isForCopy ? 'copy' : 'deploy',
+        reason: isForCopy ? 'copy' : isForRun ? 'run' : 'deploy',
         revisionId,
         followsFailure,
         members,
@@ -201,7 +201,7 @@ export class RestorePoints {
       // The managers have stopped waiting, so the deploy's tasks may have run.
       if (!isOpen(id)) await points.remove(name, [id])
     } catch (caught) {
-      const purpose = isForCopy ? 'for a copy' : 'before the deploy'
+      const purpose = isForCopy ? 'for a copy' : `before ${isForRun ? 'a one-off container' : 'the deploy'}`
       this.#warn(name, `got no restore point ${purpose}: ${ShoalError.from(caught).message}`)
     }
     // If this fails, the entry below serves until the daemon restarts.

@@ -15,6 +15,7 @@ import { powerFailureProblem } from '../../../src/manager/problems/power-failure
 import { ServiceCache } from '../../../src/manager/problems/service-cache.js'
 import { commitProblems, quorumProblems, swarmProblems } from '../../../src/manager/problems/swarm-rules.js'
 import { removalProblem } from '../../../src/manager/projects/phases.js'
+import { stoppedProblem } from '../../../src/manager/projects/stopped-deploy.js'
 import { rollbackProblem } from '../../../src/manager/stacks/failure-alert.js'
 import { createStore, type Kind, type Transaction } from '../../../src/manager/store/index.js'
 import {
@@ -403,6 +404,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
       uncheckedProblem(IMAGE_UPDATE, 'db:1', 'denied'),
     ],
   },
+  deploy_stopped: { problems: () => [stoppedProblem('shop', ['shop_web'])] },
   deploy_removed: {
     problems: () => [
       removalProblem(proto.Deployment.create({ stack: 'shop' }), [{ ID: '', Kind: 'backup', Message: 'the backups' }]),

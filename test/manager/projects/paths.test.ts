@@ -54,7 +54,7 @@ const DECISIONS: readonly [string, Partial<CheckoutSource>, SourceContents | nul
 
 for (const [title, local, contents, expected, data] of DECISIONS)
   test(`${title}: ${expected}`, (t) => {
-    const decision = decide({ ...SENT, ...local }, contents, { Data: data ?? '', AllowMissing: [] })
+    const decision = decide({ ...SENT, ...local }, contents, { Data: data ?? '', AllowMissing: [], isOwn: false })
     t.is('conflict' in decision ? 'warn' : decision.action, expected)
   })
 

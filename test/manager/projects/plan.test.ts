@@ -173,6 +173,7 @@ test('services do not change while a file that defined them is missing', (t) => 
     files: ['compose.yaml', 'compose.override.yaml'],
     envFiles: ['.env'],
     otherFiles: ['db.env'],
+    origins: ['laptop'],
     variables: [
       { name: 'PASSWORD', isFromFile: true },
       { name: 'TAG', isFromFile: false },
@@ -186,6 +187,9 @@ test('services do not change while a file that defined them is missing', (t) => 
   const lacking = { files: ['compose.yaml'] }
   t.throws(() => deploy(lacking), { message: /--allow-missing compose.override.yaml/ })
   t.notThrows(() => deploy(lacking, { AllowMissing: ['compose.override.yaml'] }))
+  t.is(deploy(lacking, { Origin: 'laptop' }).Warnings[0]!.Code, 'file_deleted')
+  t.throws(() => deploy(lacking, { Origin: 'clone' }), { message: /--allow-missing compose.override.yaml/ })
+  t.throws(() => deploy(lacking, { Origin: 'laptop', MissingFiles: ['db.env'] }), { message: /override.*db.env/s })
   t.notThrows(() => deploy(lacking, { NamesFiles: true }))
   t.notThrows(() => deploy(lacking, {}, []))
   t.notThrows(() => deploy({ files: ['docker-compose.yml', 'docker-compose.override.yml'] }))

@@ -60,3 +60,11 @@ test('retries of a failed deploy do not displace the point from before the first
   t.deepEqual(expiredPoints(points, DAY_MS, 1000), [points[1]])
   t.is(nextPointToDelete(points.slice(0, 2)), points[1])
 })
+
+test('the points of frequent one-off containers push out only each other', (t) => {
+  const others = [point(0), ...Array.from({ length: 10 }, (_, i) => point(1 + i, 'deploy'))]
+  const runs = Array.from({ length: 30 }, (_, i) => point(100 + i, 'run'))
+  t.deepEqual(expiredPoints([...others, ...runs], DAY_MS, 200), runs.slice(0, 25))
+  t.is(nextPointToDelete([...others, ...runs]), runs[0])
+  t.is(nextPointToDelete([...others, runs[0]!]), others[0])
+})

@@ -204,14 +204,14 @@ testOn(
 testOn('m1', "the Finder's files are not sent, and restart nothing", async (t, sim) => {
   const project = checkout(sim, 'shop', { web: { volumes: ['./conf:/conf', './site:/site:ro'] } })
   project.write({ 'conf/a': '1', 'conf/.DS_Store': 'x', 'site/a': '1', 'site/._a': 'x' })
-  await project.succeed('deploy')
+  t.regex(await project.succeed('deploy'), /.\/site\/._a is left out/)
   const web = task(sim, 'shop_web')
   t.deepEqual([web.files.list('/conf'), web.files.list('/site')], [['a'], ['a']])
   project.write({ 'conf/.DS_Store': 'more', 'conf/Thumbs.db': 'x', 'site/a:Zone.Identifier': 'x' })
   await project.succeed('deploy')
   t.is(task(sim, 'shop_web'), web)
 
-  rmSync(`${project.directory}/site/a`)
+  for (const name of ['a', '._a', 'a:Zone.Identifier']) rmSync(`${project.directory}/site/${name}`)
   project.write({ 'site/key': 'secret' })
   chmodSync(`${project.directory}/site/key`, 0o600)
   t.notRegex(await project.succeed('deploy'), /WARN/)
