@@ -2,6 +2,7 @@
 import { posix } from 'node:path'
 import { WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
 import type { Service } from '../model.js'
+import { scaleOf } from '../plan.js'
 import type { Project } from '../project.js'
 import { hostAddress } from '../stack/host-options.js'
 import { mapServices } from './map-services.js'
@@ -35,13 +36,22 @@ function hostDependency(p: Project, s: Service): string {
       type === 'bind' &&
       (ENGINE_SOCKET.test(source) || ENGINE_SOCKET.test(target) || HOST_STATE.test(posix.resolve('/', source))),
   )
-  if (mount) return `mounts ${mount.source}`
-  if (s.pid === 'host') return "sees the host's processes"
   const others = Object.values(p.services).filter((other) => other !== s)
+  // Replicas are meant to be spread, which only a service that acts on them outweighs.
+  const isSpread = others.some((other) => scaleOf(other) > 1) && !others.some(hasDiscoverySettings) && !servesHttp(s)
+  if (mount && !isSpread) return `mounts ${mount.source}`
+  if (s.pid === 'host' && !isSpread) return "sees the host's processes"
   if (s.network_mode === 'host' && others.some(listensOnOwnNode)) return "reaches them on the host's network"
   const namesHost = s.extra_hosts?.some((entry) => entry.endsWith('host-gateway'))
   return namesHost && others.some(listensOnOwnNode) ? 'reaches them through host-gateway' : ''
 }
+
+/** Whether a service has what a proxy, autoheal or a cron runner reads through the socket: labels, or nginx-proxy's variable. */
+const hasDiscoverySettings = ({ labels = {}, environment = {} }: Service): boolean =>
+  Object.keys(labels).some((key) => !key.startsWith('shoal.')) || 'VIRTUAL_HOST' in environment
+
+const servesHttp = ({ ports = [] }: Service): boolean =>
+  ports.some(({ target, published }) => [target, published].some((port) => ['80', '443'].includes(String(port))))
 
 function usesOnlySwarmProvider({ command, environment = {} }: Service): boolean {
   const settings = [...(command ?? []), ...Object.entries(environment).map(([key, value]) => `${key}=${value}`)]

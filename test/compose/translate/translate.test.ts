@@ -135,6 +135,10 @@ test('a service that sees the others only on its own host keeps the project on i
       ['true', undefined],
     )
   t.is(label('volumes: ["/etc/timezone:/etc/timezone:ro", "/sys/fs/cgroup:/sys/fs/cgroup"]'), undefined)
+  t.is(label(socket, 'scale: 2'), undefined)
+  t.is(label(socket, 'scale: 2, labels: [traefik.enable=true]'), 'true')
+  t.is(label(socket, 'scale: 2, environment: [VIRTUAL_HOST=a.example]'), 'true')
+  t.is(label(`${socket}, ports: ["8080:80"]`, 'scale: 2'), 'true')
   t.is(label(`${socket}, deploy: {mode: global}`), undefined)
   t.is(label(`${socket}, command: [--providers.swarm]`), undefined)
   t.is(label(`${socket}, command: [--providers.swarm, --providers.docker]`), 'true')
