@@ -9,6 +9,7 @@ import {
 } from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
 import { binarySize, invalid, rfc3339 } from '../../common/index.js'
+import { currentImagesJson } from '../../manager/index.js'
 import type { Shape } from '../body.js'
 
 const PATH = {
@@ -42,7 +43,9 @@ export const MANIFEST = {
     },
   ],
   Paths: [PATH],
-  Images: [{ Service: 'string', Name: 'string', ID: 'string', Digest: 'string', InputsDigest: 'string' }],
+  Images: [
+    { Service: 'string', Name: 'string', ID: 'string', Digest: 'string', InputsDigest: 'string', NodeID: 'string' },
+  ],
   PendingLabels: 'string[]',
 } as const satisfies Record<keyof ManifestJson, Shape[string]>
 
@@ -183,11 +186,21 @@ function isObjectText(text: string): boolean {
   }
 }
 
-export const projectRecordJson = ({ id, manifest, hostPaths, takeover, copy }: ProjectRecord): ProjectRecordJson => ({
+export const projectRecordJson = ({
+  id,
+  manifest,
+  hostPaths,
+  takeover,
+  copy,
+  currentImages,
+  copyNames,
+}: ProjectRecord): ProjectRecordJson => ({
   Name: id,
   Manifest: toJson(manifest ?? ProjectManifest.create(), MANIFEST) as unknown as ManifestJson,
   HostPaths: hostPaths.map((path) => toJson(path, PATH) as unknown as ProjectPathJson),
   TakeoverID: takeover?.deploymentId ?? '',
+  CurrentImages: currentImagesJson(currentImages),
+  CopyNames: copyNames,
   Copy: copy && {
     Source: copy.source,
     State: COPY_STATES[copy.state],

@@ -47,6 +47,7 @@ type ServiceBody = Optional<{
   DependsOn: Optional<{ Name: string; Condition: string; Optional: boolean }>[]
   Force: boolean
   UnchangedAt: number
+  KeepsImage: boolean
   RegistryAuth: string
 }>
 
@@ -72,7 +73,14 @@ const DEPENDENCY = { Name: 'string', Condition: 'string', Optional: 'boolean' } 
 const BODY = {
   ID: 'string',
   Services: [
-    { Spec: 'object', DependsOn: [DEPENDENCY], Force: 'boolean', UnchangedAt: 'number', RegistryAuth: 'string' },
+    {
+      Spec: 'object',
+      DependsOn: [DEPENDENCY],
+      Force: 'boolean',
+      UnchangedAt: 'number',
+      KeepsImage: 'boolean',
+      RegistryAuth: 'string',
+    },
   ],
   Networks: [CREATE],
   Secrets: [DATA_SPEC_BODY],
@@ -246,7 +254,13 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
       condition: d.Condition || 'service_started',
       isOptional: d.Optional ?? false,
     }))
-    services.push({ spec, dependencies, isForced: service.Force ?? false, unchangedAt })
+    services.push({
+      spec,
+      dependencies,
+      isForced: service.Force ?? false,
+      unchangedAt,
+      keepsImage: service.KeepsImage ?? false,
+    })
   }
   return DeployRequest.create({
     id: body.ID ?? '',

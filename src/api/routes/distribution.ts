@@ -1,9 +1,14 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { RegistryLogin } from '#proto'
 import { hasLogin } from '../../common/api/registry-login.js'
-import { forbidden, ShoalError } from '../../common/index.js'
-import type { RegistryAuth } from '../../runtime/index.js'
+import { forbidden, invalid, ShoalError } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { haveSameImages, type PlatformImage } from '../../common/rules/platform-images.js'
+import { taggedName } from '../../common/rules/project-images.js'
+import { requireStack } from '../../manager/index.js'
+import type { RegistryAuth, RemoteImage } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
+import { describePlatformImage } from '../platform-image.js'
 import { type Query, text } from '../query.js'
 import { decodedAuth, registryAuth } from '../registry-auth.js'
 import { resolveBuiltImage, resolveImage } from '../resolve-image.js'
@@ -23,12 +28,19 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
     }
     const auth = await chooseLogin(m, name, registryAuth(request))
     const gone = clientGone(request)
-    const image = await resolveImage(
-      m,
-      name,
-      (signal) =>
-        m.engine.images.resolveRemote(name, { auth, signal: signal ? AbortSignal.any([signal, gone]) : gone }),
-      (reference) => m.cluster.features().stackPolicy.imageOwner(reference, request.caller),
+    const stack = text(request.query as Query, 'stack')
+    if (stack !== '') requireStack(request.caller, stack)
+    const stored = stack === '' || hasLogin(registryAuth(request)) ? undefined : storedLogin(m, stack, name)
+    const fromRegistry = (given?: AbortSignal): Promise<RemoteImage> => {
+      const signal = given ? AbortSignal.any([given, gone]) : gone
+      // The stack's login comes last, since it may have expired.
+      return m.engine.images.resolveRemote(name, { auth, signal }).catch((caught: unknown) => {
+        if (!stored || signal.aborted) throw caught
+        return m.engine.images.resolveRemote(name, { auth: { ...registryAuth(request), ...stored }, signal })
+      })
+    }
+    const image = await resolveImage(m, name, fromRegistry, (reference) =>
+      m.cluster.features().stackPolicy.imageOwner(reference, request.caller),
     )
     return {
       Descriptor: image.descriptor,
@@ -36,6 +48,7 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
       Warning: image.warning,
       Built: image.isBuilt,
       Stack: image.stack,
+      Project: image.isBuilt && m.cluster.features().stackPolicy.imageProject(name, image.descriptor.digest),
       Cached: image.isCached,
       Unconfirmed: image.unconfirmed,
     }
@@ -44,12 +57,20 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
   app.get<{ Params: { name: string } }>('/shoal/node/tag-digest/:name', async (request) => {
     const reference = text(request.query as Query, 'reference')
     const auth = await stackLogin(m, request, reference)
-    return { Digest: await m.engine.images.remoteDigest(reference, { auth, signal: clientGone(request) }) }
+    const [architecture, options] = [
+      text(request.query as Query, 'architecture'),
+      { auth, signal: clientGone(request) },
+    ]
+    if (architecture !== '') return { Image: await describePlatformImage(m, { reference, architecture }, options) }
+    return { Digest: await m.engine.images.remoteDigest(reference, options) }
   })
 
   app.get<{ Params: { name: string } }>('/shoal/stacks/:name/image', async (request) => {
     const reference = text(request.query as Query, 'reference')
     const auth = await stackLogin(m, request, reference)
+    const other = text(request.query as Query, 'sameAs')
+    if (other !== '')
+      return { Error: '', IsSame: await isSameForCluster(m, [reference, other], { auth, signal: clientGone(request) }) }
     if ((await m.cluster.nodeProxy()!.queryImage(reference)).digest !== '') return { Error: '' }
     return m.engine.images.resolveRemote(reference, { auth, signal: clientGone(request) }).then(
       () => ({ Error: '' }),
@@ -58,13 +79,33 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
   })
 }
 
+/** Whether two references of one repository give each of the cluster's architectures the same image. */
+async function isSameForCluster(
+  m: ApiModules,
+  references: readonly [string, string],
+  options: { readonly auth: RegistryAuth; readonly signal: AbortSignal },
+): Promise<boolean> {
+  if (new Set(references.map(taggedName)).size > 1)
+    throw invalid('badQuery', `sameAs is ${printable(references[1], 200)}: give another digest of the same name`)
+  const architectures = m.cluster.features().stacks.architectures()
+  const imagesOf = async (reference: string): Promise<PlatformImage[]> => {
+    const all = architectures.map((architecture) => describePlatformImage(m, { reference, architecture }, options))
+    return (await Promise.all(all)).flatMap((image) => image ?? [])
+  }
+  return haveSameImages(await imagesOf(references[0]), await imagesOf(references[1]), architectures)
+}
+
+/** The login at an image's registry that the stack's services have from `--with-registry-auth`. */
+const storedLogin = (m: ApiModules, stack: string, reference: string): RegistryAuth | undefined =>
+  m.cluster.features().registries.ofStack(stack, reference).map(decodedAuth).find(hasLogin)
+
 /** The login for an image of the stack in the path: the request's, that of the stack's services, or the cluster's. */
 export function stackLogin(
   m: ApiModules,
   request: FastifyRequest<{ Params: { name: string } }>,
   reference: string,
 ): Promise<RegistryAuth> {
-  const stored = m.cluster.features().registries.ofStack(request.params.name, reference).map(decodedAuth).find(hasLogin)
+  const stored = storedLogin(m, request.params.name, reference)
   const own = registryAuth(request)
   return chooseLogin(m, reference, hasLogin(own) ? own : { ...own, ...stored })
 }

@@ -3,14 +3,16 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { NodeJson } from '../../common/api/node.js'
 import type { ProjectImageJson } from '../../common/api/project.js'
 import { imageDigest } from '../../common/api/service-updates.js'
 import { splitTag } from '../../common/image-reference.js'
 import { serviceImageName } from '../../common/rules/spec-normal-form.js'
 import { findImage, type Image } from '../../compose/executor/engine.js'
-import { imageOf, type Project } from '../../compose/index.js'
+import { imageOf, LABEL, type Project } from '../../compose/index.js'
 import { type Service, STACK } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
+import { Exit } from '../command.js'
 import { buildService } from '../compose/images.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
@@ -42,11 +44,36 @@ export class ProjectBuilds {
       : await findPreviousBuild(images, this.project, service)
     const inputs = await this.#inputsDigest(service)
     const isUnchanged = inputs !== '' && recorded?.InputsDigest === inputs && !this.#wasBuiltByHand(name, local)
-    if (isUnchanged && (await this.#reuse(recorded, local).catch(ifRefused(false))))
-      return `Image ${name}: not built again, since its inputs have not changed`
+    const builder = isUnchanged && flags.build ? await this.#otherBuilder(recorded, local) : ''
+    if (isUnchanged && builder !== null && (await this.#reuse(recorded, local).catch(ifRefused(false))))
+      return `Image ${name}: not built again, since its inputs have not changed${builder && `. For --build, deploy through ${builder}`}`
     if (flags.dryRun) return `Image ${name}: would be built`
     await this.#build(service, local, inputs)
     return null
+  }
+
+  /** Gives a recorded image its name back on the manager, if `isForeign` holds for the project whose build has taken it. */
+  async restoreTag(image: ProjectImageJson, isForeign: (builtFor: string) => boolean): Promise<void> {
+    const local = await findImage(this.run.api, image.Name).catch(ifRefused(null))
+    const builtFor = local?.Config?.Labels?.[LABEL.project]
+    if (!builtFor || !isForeign(builtFor) || (await this.#fetchAndTag(image).catch(ifRefused(false)))) return
+    const cause = `${image.Name} is now a build of ${builtFor}, and no node has that of ${this.project.name}`
+    throw new Exit(1, `${cause}: deploy ${image.Service} too`)
+  }
+
+  /**
+   * Names the manager that has the build cache of a recorded image. Null if `--build` has to build here: this is that manager, or
+   * the swarm no longer has it. Without a recorded manager, each that has the image counts as its builder.
+   */
+  async #otherBuilder({ NodeID, ID }: ProjectImageJson, local: Image | null): Promise<string | null> {
+    if (!NodeID) return local?.Id === ID ? null : 'the manager that has built it'
+    if (NodeID === (await this.#nodeId())) return null
+    const node = await this.run.api.get<NodeJson>(`/nodes/${NodeID}`).catch(ifRefused(null))
+    return node?.ManagerStatus && node.Status?.State !== 'down' ? (node.Description?.Hostname ?? NodeID) : null
+  }
+
+  async #nodeId(): Promise<string> {
+    return (await this.run.api.get<{ Swarm: { NodeID: string } }>('/info')).Swarm.NodeID
   }
 
   async #inputsDigest(service: string): Promise<string> {
@@ -76,25 +103,39 @@ export class ProjectBuilds {
     return this.#deployed(name).every(({ UpdatedAt = '' }) => taggedMs > Date.parse(UpdatedAt))
   }
 
+  /** Whether somebody has built or loaded an image of this name on the manager since the last deploy. */
+  async hasLaterBuild(name: string): Promise<boolean> {
+    return this.#wasBuiltByHand(name, await findImage(this.run.api, name).catch(ifRefused(null)))
+  }
+
   #deployed(name: string): Service[] {
     return this.last.services.filter(({ Spec }) => Spec.Labels[STACK.image] === name)
   }
 
   /** Returns false if no node can send the image. The manager gets it with its name, since other builds may begin with it. */
   async #reuse(image: ProjectImageJson, local: Image | null): Promise<boolean> {
-    const { api, context, images, flags } = this.run
+    const { api, images, flags } = this.run
     const name = serviceImageName(image.Name)
     const reference = `${name}@${image.Digest}`
-    if (!flags.dryRun && local?.Id !== image.ID) {
-      const stream = await api.stream('POST', '/shoal/node/images', { query: { reference, digest: image.Digest } })
-      const fetched = showProgress(context.cli, stream, { quiet: true })
-      if (!(await fetched.then(() => true).catch(() => false))) return false
-      const { repository: repo, tag } = splitTag(name)
-      await api.post(`/images/${reference}/tag`, { query: { repo, tag } })
-    }
-    const found = flags.dryRun ? await imageDigest(api, reference, {}) : await imageDigest(api, name, {}, image.ID)
+    if (!flags.dryRun && local?.Id !== image.ID && !(await this.#fetchAndTag(image))) return false
+    const found = flags.dryRun
+      ? await imageDigest(api, reference, {})
+      : await imageDigest(api, name, {}, { id: image.ID })
     images.setBuilt(image.Name, image.ID, { ...found, digest: image.Digest })
     this.images.push(image)
+    return true
+  }
+
+  /** Gives the manager a recorded image with its name. Returns false if no node can send it. */
+  async #fetchAndTag({ Name, Digest: digest }: ProjectImageJson): Promise<boolean> {
+    const { api, context } = this.run
+    const name = serviceImageName(Name)
+    const reference = `${name}@${digest}`
+    const stream = await api.stream('POST', '/shoal/node/images', { query: { reference, digest } })
+    const fetched = showProgress(context.cli, stream, { quiet: true })
+    if (!(await fetched.then(() => true).catch(() => false))) return false
+    const { repository: repo, tag } = splitTag(name)
+    await api.post(`/images/${reference}/tag`, { query: { repo, tag } })
     return true
   }
 
@@ -102,7 +143,7 @@ export class ProjectBuilds {
     const { api, images, progress } = this.run
     const name = imageOf(this.project, service)
     const built = await this.#runBuild(service, local)
-    const found = await imageDigest(api, serviceImageName(name), {}, built)
+    const found = await imageDigest(api, serviceImageName(name), {}, { id: built })
     const id = found.id ?? built
     // An ID stands for one platform only.
     const digest =
@@ -111,7 +152,14 @@ export class ProjectBuilds {
     await reportBuiltPlatforms(images, this.project, service, progress)
     // A file that was saved during the build may be in the image or not.
     const InputsDigest = inputs !== '' && inputs === (await this.#inputsDigest(service)) ? inputs : ''
-    this.images.push({ Service: service, Name: name, ID: id, Digest: digest, InputsDigest })
+    this.images.push({
+      Service: service,
+      Name: name,
+      ID: id,
+      Digest: digest,
+      InputsDigest,
+      NodeID: await this.#nodeId(),
+    })
   }
 
   /** Returns the image's ID, or for several platforms the digest of its index. */
@@ -136,7 +184,7 @@ async function deployedDigest(api: Api, services: readonly Service[], id: string
 }
 
 /** Turns the manager's refusal into a value. A lost connection stays an error. */
-const ifRefused =
+export const ifRefused =
   <T>(value: T) =>
   (error: unknown): T => {
     if (error instanceof ApiError && error.status !== 0) return value

@@ -161,14 +161,14 @@ export async function planChanges(run: StackDeploy, checked: CheckedStack): Prom
 
 /** Returns the deployment for the leader, or null if the leader cannot run it. Only this chooses the fallback. */
 async function deploymentRequest(
-  { api, flags, warn }: StackDeploy,
+  { api, flags, images, warn }: StackDeploy,
   { project: p, files, hasDeployments }: CheckedStack,
   plan: StackPlan,
 ): Promise<DeploymentBody | null> {
   if (!hasDeployments) return null
   const written = files.filter((s) => s.id === null)
   const request = {
-    Services: requestedServices(plan.services, p, flags.withRegistryAuth),
+    Services: requestedServices(plan.services, p, flags.withRegistryAuth, images.keepsImage),
     Networks: plan.networks.map((key) => networkBody(stackNetwork(p, key))),
     Secrets: written.filter((s) => s.kind === 'secret').map((s) => s.body),
     Configs: written.filter((s) => s.kind === 'config').map((s) => s.body),

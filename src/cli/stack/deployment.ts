@@ -98,6 +98,7 @@ export function requestedServices(
   steps: readonly ServiceStep[],
   project: Pick<Project, 'services'>,
   sendsLogin = false,
+  keepsImage?: ReadonlyMap<string, unknown>,
 ): object[] {
   const names = new Map(steps.map((s) => [s.service, s.spec.Name]))
   const logins = new Map<string, string | undefined>()
@@ -113,6 +114,7 @@ export function requestedServices(
     return {
       Spec: kept ? deployedSpec(kept) : action === 'update' ? replacing(old!.Spec, spec) : spec,
       UnchangedAt: kept?.Version.Index,
+      ...(keepsImage?.has(spec.Name) && { KeepsImage: true }),
       Force: action === 'update' && (spec.TaskTemplate.ForceUpdate ?? 0) > (old!.Spec.TaskTemplate.ForceUpdate ?? 0),
       RegistryAuth: sendsLogin && !pullsNoMore ? loginFor(spec.Labels[STACK.image] ?? '') : undefined,
       DependsOn: Object.entries(project.services[service]?.depends_on ?? {})

@@ -42,6 +42,8 @@ export class ImageResolver {
   readonly built = new Map<string, string>()
   /** By name, the services that do not follow their tag, and the deployed service whose digest each gets. */
   readonly keepsImage = new Map<string, Service>()
+  /** The stack whose stored registry login the lookups may use. */
+  loginStack: string | undefined
 
   constructor(
     readonly api: Api,
@@ -117,7 +119,8 @@ export class ImageResolver {
     if (image.includes('@')) return
     try {
       const headers = this.sendsLogin ? registryAuthHeader(image) : {}
-      this.#digests.set(image, await imageDigest(this.api, plain(image), headers))
+      const query = this.loginStack === undefined ? undefined : { stack: this.loginStack }
+      this.#digests.set(image, await imageDigest(this.api, plain(image), headers, query))
     } catch (e) {
       if (e instanceof ApiError && e.status === 403 && e.message.endsWith(foreignImageMessage(plain(image))))
         this.refused.add(image)
@@ -129,6 +132,13 @@ export class ImageResolver {
   setBuilt(image: string, id: string, { digest, platforms }: ImageDigest): void {
     this.built.set(image, id)
     this.#digests.set(image, { digest, platforms, warning: undefined, isCached: false, isBuilt: true })
+  }
+
+  /** Makes a name stand for the image of a deployed service, whatever its lookup has found. */
+  setDeployed(image: string, { Spec: { TaskTemplate } }: Service): void {
+    const digest = TaskTemplate.ContainerSpec.Image.split('@')[1]
+    const platforms = (TaskTemplate.Placement?.Platforms ?? []) as PlatformJson[]
+    if (digest) this.#digests.set(image, { digest, platforms, warning: undefined, isCached: false })
   }
 
   /** The image's name with the digest that it was resolved to, if any. */
@@ -160,7 +170,10 @@ export class ImageResolver {
       const failure = this.#failure(image, built.has(image))
       return failure ? `failed to resolve the digest of ${plain(image)}: ${failure}` : []
     })
-    const remedy = `Nothing was deployed; try again, or omit ${flag}`
+    const lacksLogin = services.some(
+      ({ image }) => !this.sendsLogin && this.#failure(image!, built.has(image!)) && credentials(registryOf(image!)),
+    )
+    const remedy = `Nothing was deployed; try again, or omit ${flag}${lacksLogin ? '. For a private image, add --with-registry-auth' : ''}`
     if (errors.length > 0) throw new Exit(1, [...errors, remedy].join('\n'))
   }
 

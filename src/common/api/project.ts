@@ -1,4 +1,5 @@
 // The record of a project, as the API serves it (docs/api.md, "Projects"). proto/projects.proto describes the fields.
+import type { CurrentImageJson } from '../rules/project-images.js'
 
 /** The name in `common/rules/features.ts`. */
 export const PROJECT_RECORDS = 'project-records'
@@ -44,6 +45,8 @@ export interface ProjectImageJson {
   readonly ID: string
   readonly Digest: string
   readonly InputsDigest: string
+  /** The manager that has built it. Empty or absent if 0.6.0 has recorded the image. */
+  readonly NodeID?: string
 }
 
 /** The response of `GET /shoal/stacks/NAME/project`. */
@@ -54,6 +57,10 @@ export interface ProjectRecordJson {
   readonly HostPaths: readonly ProjectPathJson[]
   /** The deployment whose takeover is in progress, or "". */
   readonly TakeoverID: string
+  /** Absent from managers before 0.7.0, as is the next field. */
+  readonly CurrentImages?: readonly CurrentImageJson[]
+  /** The stacks that are or have been copies of the project. */
+  readonly CopyNames?: readonly string[]
   /** Null unless the stack is a sealed copy. */
   readonly Copy: ProjectCopyJson | null
 }

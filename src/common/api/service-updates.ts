@@ -27,19 +27,22 @@ export interface ImageDigest {
   readonly isBuilt?: true
   /** The stack that it was built for. */
   readonly stack?: string
+  /** The project that it was built for, also if that is no stack. */
+  readonly project?: string
   /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
   readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
 
 /**
  * `headers` have the login for a private image. With `id`, it returns that image of the manager, whatever the name stands for.
+ * With `stack`, the manager also tries the login that this stack's services have.
  * @throws ApiError if neither a registry nor a node has the image
  */
 export async function imageDigest(
   engine: Pick<EngineClient, 'get'>,
   name: string,
   headers: CallOptions['headers'],
-  id?: string,
+  query?: { readonly id: string } | { readonly stack: string },
 ): Promise<ImageDigest> {
   const d = await engine.get<{
     Descriptor: { digest: string }
@@ -49,8 +52,9 @@ export async function imageDigest(
     Cached?: boolean
     Built?: boolean
     Stack?: string
+    Project?: string
     Unconfirmed?: ImageDigest['unconfirmed']
-  }>(`/distribution/${name}/json`, id ? { id } : undefined, headers)
+  }>(`/distribution/${name}/json`, query, headers)
   return {
     digest: d.Descriptor.digest,
     platforms: (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os })),
@@ -59,6 +63,7 @@ export async function imageDigest(
     ...(d.ID && { id: d.ID }),
     ...(d.Built && { isBuilt: true }),
     ...(d.Stack && { stack: d.Stack }),
+    ...(d.Project && { project: d.Project }),
     ...(d.Unconfirmed && { unconfirmed: d.Unconfirmed }),
   }
 }

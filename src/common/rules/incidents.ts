@@ -146,6 +146,9 @@ const reasonKey = ({ key, subject, cause }: IncidentItem): string =>
 /** Whether the problem reports something that is over. */
 export const isPast = ({ kind }: Pick<IncidentItem, 'kind'>): boolean => DEFINITIONS[kind]?.isPast === true
 
+/** Whether an alert is one message, which is never resolved. */
+export const isNotice = ({ kind }: Pick<IncidentItem, 'kind'>): boolean => DEFINITIONS[kind]?.isNotice === true
+
 /** "a, b, c and 2 more". */
 export const listText = (all: readonly string[]): string => listOf(all, NAMES_MAX, NAMES_MAX)
 

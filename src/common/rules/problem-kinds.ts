@@ -24,6 +24,8 @@ export interface ProblemDefinition {
   readonly isOutage?: true
   /** Set if it reports something that is over. It has no other cause, and waits for no operator. */
   readonly isPast?: true
+  /** Set if such a report is never followed by a message that calls it resolved. */
+  readonly isNotice?: true
   /** In Markdown, as is the remedy. A reported problem has its own cause and remedy, with names and values. */
   readonly meaning: string
   readonly remedy: string
@@ -352,14 +354,16 @@ const DEFINITIONS = {
     subjects: ['stack'],
     severity: 'warning',
     isPast: true,
+    isNotice: true,
     meaning: 'The tag of an image of a project with [`updates: notify`](updates.md) has moved. It is one message',
-    remedy: 'In the project, run `shoal deploy --pull --rehearse`',
+    remedy: 'In the project, run `shoal deploy --pull`. The message adds `--rehearse` if the project can be rehearsed',
     onlyIn: 'alerts',
   },
   image_updated: {
     subjects: ['stack'],
     severity: 'warning',
     isPast: true,
+    isNotice: true,
     meaning: 'A [scheduled update](updates.md#scheduled-updates) has succeeded. It is one message',
     remedy: 'None is needed. `shoal stack history STACK` shows the change',
     onlyIn: 'alerts',
@@ -368,6 +372,7 @@ const DEFINITIONS = {
     subjects: ['stack'],
     severity: 'warning',
     isPast: true,
+    isNotice: true,
     meaning:
       'A [scheduled update](updates.md#scheduled-updates) has failed or was skipped, or the checks of a tag have failed for a day. It is one message',
     remedy: 'The message has the cause. `shoal timeline --logs --stack STACK` has the logs of failed tasks',

@@ -1,5 +1,6 @@
 import { conflict, invalid, isKind, notFound } from '../../common/index.js'
 import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
+import { COPY_OF_LABEL } from '../../common/rules/sealed-copy.js'
 import type { Container } from './container.js'
 import { aliasOf } from './link-spec.js'
 
@@ -78,12 +79,18 @@ export class ContainerIndex {
     throw notFound('noSuchContainer', `No such container: ${reference}`, { reference })
   }
 
-  /** Finds the running task with this constant host name. Programs take their host name for their container's ID. */
+  /**
+   * Finds the running task with this constant host name. Programs take their host name for their container's ID. A sealed copy
+   * has the host names of its source, and never the engine's socket.
+   */
   #taskWithHostname(hostname: string): Container | undefined {
     if (!isGeneratedHostname(hostname)) return undefined
     return [...this.#byId.values()].findLast(
       ({ record: { config }, live }) =>
-        config.Hostname === hostname && live !== null && config.Labels?.['com.docker.swarm.task.id'],
+        config.Hostname === hostname &&
+        live !== null &&
+        config.Labels?.['com.docker.swarm.task.id'] &&
+        !config.Labels[COPY_OF_LABEL],
     )
   }
 

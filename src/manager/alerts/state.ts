@@ -11,6 +11,7 @@ import {
   type Timestamp,
 } from '#proto'
 import { printable, truncatedToBytes } from '../../common/printable.js'
+import { isNotice } from '../../common/rules/incidents.js'
 import { timestamp } from '../objects/index.js'
 import type { ActiveProblem } from '../problems/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -140,6 +141,7 @@ export function withTransitions(
  */
 export function withPastAlert(state: AlertState, alert: Alert, endedAt: Timestamp): AlertState {
   if (!state.receivers.some(getsMessages)) return state
+  if (isNotice(alert)) return enqueue(state, [{ alert }])
   return enqueue(state, [{ alert }, { alert, resolvedAt: endedAt, audience: AlertAudience.AUDIENCE_JSON }])
 }
 

@@ -22,7 +22,15 @@ import type { ReadView, Transaction } from '../store/index.js'
 import { asGroup, asMember, newVolume, pointReport, volumeObject } from '../volume-model/index.js'
 import { pointRestoreStatus } from '../volumes/point-restore-plan.js'
 import { authorizeCopy, takenName } from './data-plan.js'
-import { copyOf, dataOfStack, isBeingCleared, lostNodeOf, lostNodeText, updateCopy } from './record.js'
+import {
+  copyOf,
+  dataOfStack,
+  hostnamesForCopy,
+  isBeingCleared,
+  lostNodeOf,
+  lostNodeText,
+  updateCopy,
+} from './record.js'
 
 /** How long the home may take to report the restore point, in ms. */
 const POINT_TIMEOUT_MS = 90_000
@@ -62,7 +70,8 @@ export function advanceCopy({ tx, deployment, caller, newId }: PhaseContext): Ph
   }
   const { nodeId, opens: isOpen } = planned
   const state = point ? ProjectCopyState.PROJECT_COPY_EMPTY : ProjectCopyState.PROJECT_COPY_READY
-  updateCopy(tx, stack, { source: planned.source, isOpen, nodeId, state, dataMs: point?.createdMs ?? 0 })
+  const hostnames = hostnamesForCopy(tx, { source: planned.source, stack })
+  updateCopy(tx, stack, { source: planned.source, isOpen, nodeId, state, hostnames, dataMs: point?.createdMs ?? 0 })
   if (!source || !point) return { state: PhaseState.PHASE_SUCCEEDED, message: '' }
   const moveId = beginTransfer(tx, deployment, { source, point }, newId)
   return running(copyingText(tx, planned), { ...planned, moveId })

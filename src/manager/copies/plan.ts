@@ -12,7 +12,16 @@ import type { ReadView, Transaction } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
 import { findVolume, pointsOf, sampleTask, volumeUses } from '../volume-model/index.js'
 import { planData } from './data-plan.js'
-import { acceptedCopy, copiesData, copyOf, dataOfStack, lostNodeOf, lostNodeText, updateCopy } from './record.js'
+import {
+  acceptedCopy,
+  copiesData,
+  copyOf,
+  dataOfStack,
+  lostNodeOf,
+  lostNodeText,
+  recordCopyName,
+  updateCopy,
+} from './record.js'
 import { listReasons, requireData, sealError, sealViolations } from './seal.js'
 
 /** Checks the stack and the user of a deployment that concerns a copy. @throws conflict; notFound; forbidden */
@@ -80,6 +89,7 @@ export function recordCopy(tx: Transaction, request: DeployRequest, { isDryRun =
   if (!project?.copy) return
   const copy = acceptedCopy(copyOf(tx, stack), project.copy)
   updateCopy(tx, stack, isDryRun ? { ...copy, state: ProjectCopyState.PROJECT_COPY_READY } : copy)
+  recordCopyName(tx, stack, { ...copy, source: project.copy.source || copy.source })
 }
 
 /** Turns the plan of a request that copies data into one that replaces the whole stack. @throws conflict with all obstacles */

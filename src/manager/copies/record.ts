@@ -14,13 +14,17 @@ import { notFound } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { labelClaims } from '../../common/rules/domain-claims.js'
 import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
-import { isLostNode, stackOf } from '../objects/index.js'
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
+import { constantHostname, derivedHostname, isLostNode, managersSupport, stackOf } from '../objects/index.js'
 import { updateRecord } from '../projects/record.js'
 import { requireStack } from '../stack-policy/index.js'
+import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { type NodeCopy, VolumeIndex } from '../volume-model/index.js'
 
 const { PROJECT_COPY_CLEARING, PROJECT_COPY_REMOVING } = ProjectCopyState
+/** How many names of copies a record keeps. The oldest are dropped. */
+const COPY_NAMES_MAX = 200
 
 /** Null for a stack that is no copy. */
 export const copyOf = (view: Pick<ReadView, 'get'>, stack: string): ProjectCopy | null =>
@@ -35,6 +39,38 @@ export const isBeingCleared = ({ state }: ProjectCopy): boolean =>
 
 export function updateCopy(tx: Transaction, stack: string, change: Partial<ProjectCopy>): void {
   updateRecord(tx, stack, { copy: ProjectCopy.create({ ...copyOf(tx, stack), ...change }) })
+}
+
+/** The stacks that are or have been a user's copies of a project. */
+export function copyNamesOf(view: ReadView, stack: string): string[] {
+  const present = view.list('projectRecord').filter(({ copy }) => copy?.source === stack && !copy.ownerDeploymentId)
+  return [...new Set([...(view.get('projectRecord', stack)?.copyNames ?? []), ...present.map(({ id }) => id)])]
+}
+
+/** Stores the name of a user's copy in the record of its source, and in that of the source's source. */
+export function recordCopyName(tx: Transaction, stack: string, { source, ownerDeploymentId }: ProjectCopy): void {
+  if (ownerDeploymentId !== '' || !managersSupport(tx, 'project-releases')) return
+  for (const id of [source, copyOf(tx, source)?.source ?? '']) {
+    const others = tx.get('projectRecord', id)?.copyNames.filter((name) => name !== stack)
+    if (others) updateRecord(tx, id, { copyNames: [...others, stack].slice(-COPY_NAMES_MAX) })
+  }
+}
+
+/** The constant host names of a source's services, by their names in a copy. A service may keep its data under that name. */
+export function hostnamesForCopy(view: ReadView, names: Record<'source' | 'stack', string>): Record<string, string> {
+  if (!managersSupport(view, 'project-releases')) return {}
+  const { manifest, copy } = view.get('projectRecord', names.source) ?? {}
+  // After `stack rm`, the source has data and no services.
+  const recorded = (manifest?.services ?? []).map(({ service }) => [
+    service,
+    copy?.hostnames[service] ?? derivedHostname(service),
+  ])
+  const present = servicesOf(view, names.source).map((service) => [
+    nameOf(service.spec),
+    service.hostname || constantHostname(view, service),
+  ])
+  const all = [...recorded, ...present].filter(([, hostname]) => hostname)
+  return Object.fromEntries(all.map(([service, hostname]) => [nameInCopy(service!, names), hostname]))
 }
 
 /** A copy after a deployment with this request has been accepted. Its source and its state change only with its data. */

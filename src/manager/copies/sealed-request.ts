@@ -71,6 +71,7 @@ export function sealedRequest(view: ReadView, input: CopyOfServices): DeployRequ
       dependencies: dependencies.flatMap((d) => (names.has(d.name) ? { ...d, name: nameInCopy(d.name, input) } : [])),
       isForced: false,
       unchangedAt: null,
+      keepsImage: false,
     }
   })
   const copy = { source, point: '', opens: false, domains: {}, isDataOnly: false, ownerDeploymentId }

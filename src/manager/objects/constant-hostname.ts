@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import type { Service, ServiceSpec, Task, TaskSpec } from '#proto'
 import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
 import { isOfProject } from '../../common/rules/listening.js'
+import { COPY_OF_LABEL } from '../../common/rules/sealed-copy.js'
 import { managersSupport } from './nodes.js'
 import { maxReplicas } from './replicas.js'
 import type { ReadView } from './store-contract.js'
@@ -32,7 +33,7 @@ export function constantHostname(view: View, service: Service): string {
   if (!isOfProject(service.spec?.task) || !hasGeneratedHostname(service)) return ''
   if (service.hostname !== '') return service.hostname
   if (!managersSupport(view, CONSTANT_HOSTNAMES)) return ''
-  return presentHostname(view.tasksOfService(service.id)) ?? derivedHostname(service)
+  return presentHostname(view.tasksOfService(service.id)) ?? derivedHostname(service.spec?.annotations?.name ?? '')
 }
 
 /** The generated host name of the running task, or else of the last one that had a container. */
@@ -44,20 +45,24 @@ function presentHostname(tasks: readonly Task[]): string | undefined {
 }
 
 /** Derives a host name from the service's name, so that it is the same after `stack rm` and in another swarm. */
-const derivedHostname = ({ spec }: Service): string =>
-  createHash('sha256')
-    .update(spec?.annotations?.name ?? '')
-    .digest('hex')
-    .slice(0, 12)
+export const derivedHostname = (serviceName: string): string =>
+  createHash('sha256').update(serviceName).digest('hex').slice(0, 12)
 
-export const withHostname = (spec: TaskSpec, hostname: string): TaskSpec => ({
-  ...spec,
-  container: spec.container && { ...spec.container, hostname },
-})
+/**
+ * Returns a task's specification with a constant host name, or for "" without one. A container with the host name of a copy's
+ * source gets a label, by which its engine tells the two apart.
+ */
+export function withHostname(spec: TaskSpec, hostname: string, { hostnameSource }: Service): TaskSpec {
+  if (!spec.container) return spec
+  if (hostnameSource === '') return { ...spec, container: { ...spec.container, hostname } }
+  const { [COPY_OF_LABEL]: _, ...others } = spec.container.labels
+  const labels = hostname === '' ? others : { ...others, [COPY_OF_LABEL]: hostnameSource }
+  return { ...spec, container: { ...spec.container, hostname, labels } }
+}
 
 /** Returns a task's specification without the constant host name, for a comparison with `wanted`. */
 export function withoutConstantHostname(spec: TaskSpec, wanted: TaskSpec | null, service: Service): TaskSpec {
   const hostname = spec.container?.hostname ?? ''
   if (wanted?.container?.hostname !== '' || !isOfProject(spec) || !isGeneratedHostname(hostname)) return spec
-  return service.hostname === '' || service.hostname === hostname ? withHostname(spec, '') : spec
+  return service.hostname === '' || service.hostname === hostname ? withHostname(spec, '', service) : spec
 }

@@ -1,4 +1,5 @@
 import { MaintenanceAction, type Node, NodeRole, NodeState } from '#proto'
+import { normalArch } from '../../common/architecture.js'
 import { conflict } from '../../common/index.js'
 import type { FeatureName } from '../../common/rules/features.js'
 import { versionNeededFor } from '../../common/rules/features.js'
@@ -72,3 +73,10 @@ export const isResponsive = (node: Node | null): boolean =>
   node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive
 
 export const hostnameOf = (node: Node): string => node.description?.hostname || node.id
+
+/** The architectures of the cluster's nodes, by their names in images. */
+export const clusterArchitectures = (view: Pick<ReadView, 'list'>): string[] => [
+  ...new Set(
+    view.list('node').flatMap(({ description }) => normalArch(description?.platform?.architecture ?? '') || []),
+  ),
+]

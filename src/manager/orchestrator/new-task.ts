@@ -58,7 +58,7 @@ export function newTask(options: {
   return TaskType.create({
     id: options.id,
     meta: Meta.create({ createdAt: now, updatedAt: now }),
-    spec: spec && options.hostname ? withHostname(spec, options.hostname) : spec,
+    spec: spec && options.hostname ? withHostname(spec, options.hostname, service) : spec,
     specVersion: service.specVersion,
     serviceId: service.id,
     quotaConstraints: service.quotaConstraints,

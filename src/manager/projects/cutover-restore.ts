@@ -10,7 +10,6 @@ import { isHomeWorking, pointsOf, VolumeIndex, volumeName, volumeObject, wantVer
 import { restoredMembers, writeInPlace } from '../volumes/begin-point-restore.js'
 import { pointRestoreStatus } from '../volumes/point-restore-plan.js'
 import { markVolumes, volumesOf, withCutover, withState } from './cutover-state.js'
-import { isNodeFailure } from './domain-checks.js'
 import { isOpen, withPhase } from './phases.js'
 import { withRehearsal } from './rehearsal-result.js'
 
@@ -56,7 +55,7 @@ export function beginRestore(
   })
   const failed = withRehearsal(
     { ...deployment, error, project: { ...project, phases } },
-    { isInterrupted: isInterrupted || isNodeFailure(error) || hasLostHome(tx, deployment) },
+    { isInterrupted: isInterrupted || project.rehearsal!.isInterrupted || hasLostHome(tx, deployment) },
   )
   const phase = {
     state: PhaseState.PHASE_RUNNING,

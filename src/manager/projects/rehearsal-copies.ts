@@ -21,7 +21,7 @@ import { beginCopyRemoval, copyOf, isBeingCleared, lostNodeOf, updateCopy } from
 import { clusterMs, hostnameOf, isDeploying, stateOf } from '../objects/index.js'
 import { nameOf, stepsOf, writeEach } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { checkDomains, isNodeFailure } from './domain-checks.js'
+import { type CheckFailure, checkDomains } from './domain-checks.js'
 import { phaseNamed } from './phases.js'
 import { copyIdentity, copyRequestOf, type Revision, rehearsedSpecs } from './rehearsal-request.js'
 import type { PhaseStep, ProjectModules } from './runner.js'
@@ -124,12 +124,13 @@ export class RehearsalAttempt {
       return { type: 'unknown', error: `the deploy of the copy ${stack} was ended by ${ended.error}` }
 
     const checkedMs = clock.monotonic()
-    const error = isSuccess ? await this.#checkCopy(revision) : ended.error
+    const failure = isSuccess ? await this.#checkCopy(revision) : null
+    const error = isSuccess ? (failure?.message ?? '') : ended.error
     const view = store.view()
     const [copy, lost] = [copyOf(view, stack), lostNodeOf(view, stack)]
     if (!copy || isBeingCleared(copy)) return { type: 'unknown', error: `the copy ${stack} was removed` }
     if (error && lost) return { type: 'unknown', error: `node ${hostnameOf(lost)} went down with the copy` }
-    if (error) return { type: isNodeFailure(error) || hasNotRun(view, ended) ? 'unknown' : 'failed', error }
+    if (error) return { type: failure?.code === 'nodeFailed' || hasNotRun(view, ended) ? 'unknown' : 'failed', error }
     const servicesMs = clusterMs(ended.meta?.updatedAt) - clusterMs(phaseNamed(ended, 'services')?.startedAt)
     return { type: 'passed', startMs: Math.max(1, Math.round(servicesMs + clock.monotonic() - checkedMs)) }
   }
@@ -172,7 +173,7 @@ export class RehearsalAttempt {
   }
 
   /** The copy has no domains, so its deployment has not waited for their ports. */
-  #checkCopy(revision: Revision): Promise<string> {
+  #checkCopy(revision: Revision): Promise<CheckFailure | null> {
     const { id, stack: source, options } = this.deployment
     const { stack } = copyIdentity(this.deployment, revision)
     const specs = rehearsedSpecs(this.modules.store.view(), { id, stack: source, steps: this.#steps() }, revision)

@@ -123,10 +123,13 @@ export class RehearsalPhases {
       name: nameOf(spec),
       spec: spec!,
     }))
-    const message = await checkDomains(this.modules, services, { signal })
-    await this.runner.update(id, 'check', () => ({
-      state: message ? PhaseState.PHASE_FAILED : PhaseState.PHASE_SUCCEEDED,
-      message,
+    const failure = await checkDomains(this.modules, services, { signal })
+    await this.runner.update(id, 'check', ({ deployment: { project } }) => ({
+      state: failure ? PhaseState.PHASE_FAILED : PhaseState.PHASE_SUCCEEDED,
+      message: failure?.message ?? '',
+      ...(failure?.code === 'nodeFailed' && {
+        project: { rehearsal: { ...project!.rehearsal!, isInterrupted: true } },
+      }),
     }))
   }
 }

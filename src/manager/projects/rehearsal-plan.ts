@@ -1,12 +1,5 @@
 // Adds the rehearsal to the plan of a deploy (docs/internals/rehearsals.md). Pure.
-import {
-  DeploymentPhase,
-  type DeploymentStep,
-  type DeployRequest,
-  Rehearsal,
-  type ServiceSpec,
-  StepAction,
-} from '#proto'
+import { DeploymentPhase, type DeploymentStep, DeployRequest, Rehearsal, type ServiceSpec, StepAction } from '#proto'
 import type { PhaseName, PlanWarning } from '../../common/api/project-plan.js'
 import { REHEARSALS } from '../../common/api/rehearsal.js'
 import { conflict, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
@@ -70,6 +63,14 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
       rehearsal: Rehearsal.create({ restoreObstacle: obstacle }),
     },
   }
+}
+
+/** Whether a rehearsed deploy of the stack's present services would be accepted, as far as their reservations tell. */
+export function canRehearse(view: ReadView, stack: string): boolean {
+  const specs = servicesOf(view, stack).map(({ spec }) => spec!)
+  const input = { view, request: DeployRequest.create({ stack }), steps: [], memory: new Map() }
+  const hasOlderNode = view.list('node').some((node) => node.description && !hasFeature(node, REHEARSALS))
+  return !hasOlderNode && [...dataObstacles(view, stack, specs)].length === 0 && obstaclesOfCopy(input).length === 0
 }
 
 function obstaclesOfCopy({ view, request: { id, stack }, steps, memory }: RehearsalInput): string[] {

@@ -34,7 +34,12 @@ export function storedRequest(view: ReadView, stored: StoredChange): DeployReque
     stack,
     caller: author === '' ? null : callerNamed(view, author, nowMs),
     options: rehearse ? DeploymentOptions.create({ rehearse, rollbackOnFailure: true }) : null,
-    services: services.map((service) => ({ ...service, dependencies: dependenciesOf(service.spec), isForced: false })),
+    services: services.map((service) => ({
+      ...service,
+      dependencies: dependenciesOf(service.spec),
+      isForced: false,
+      keepsImage: false,
+    })),
     project: ProjectRequest.create({ manifest }),
   })
 }

@@ -74,6 +74,12 @@ export class StackPolicyControl {
     return { stack, isAllowed }
   }
 
+  /** The project whose build has given a name this image, also if that is no stack. Undefined for any other image. */
+  imageProject(name: string, digest: string): string | undefined {
+    const tag = this.modules.store.view().get('imageTag', fullTag(name))
+    return (tag?.digest === digest && tag.project) || undefined
+  }
+
   /** Changes nothing. @throws forbidden, with every setting that the leader would refuse */
   async check(planned: PlannedStack, caller: Caller | null): Promise<void> {
     if (!isRestricted(caller)) return

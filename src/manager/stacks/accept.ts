@@ -29,6 +29,7 @@ import { copiesData } from '../copies/record.js'
 import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
 import { authorizeConversions } from '../projects/convert-phase.js'
 import { requireNoCutover } from '../projects/cutover-restore.js'
+import { withProjectImages } from '../projects/images.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { type Planner, requireNoTakeover } from '../projects/planner.js'
 import { updateRecord } from '../projects/record.js'
@@ -272,7 +273,8 @@ const withoutStart = (step: DeploymentStep): DeploymentStep => ({
 })
 
 function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
-  const { stack, services, prune, retained, options, restorePoint, project } = request
+  const { stack, prune, retained, options, restorePoint, project } = request
+  const services = withProjectImages(view, request)
   // The phase that copies the data removes all services first.
   if (copiesData(request))
     return services.map(({ spec, dependencies }) => ({ ...stepTo(null, withPayloadIds(view, spec!)), dependencies }))

@@ -22,9 +22,11 @@ import {
   withMinAvailableOf,
 } from '../objects/index.js'
 import { beginRestore, hasLostHome, isRestorable, requireNoCutover } from '../projects/cutover-restore.js'
+import { recordImages } from '../projects/images.js'
 import { endProjectDeployment } from '../projects/phases.js'
 import { recordHostPaths } from '../projects/record.js'
 import type { Transaction } from '../store/index.js'
+import { rejectImages } from '../updates/rejections.js'
 import { endImageUpdate } from '../updates/result.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { requestPointsForUpdate } from './deploy-points.js'
@@ -43,6 +45,8 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
   // Its success says nothing about the updates of others, which `stack wait` then has to follow.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
   tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
+  recordImages(tx, deployment)
+  rejectImages(tx, deployment)
   if (!endImageUpdate(tx, deployment)) announceRollback(tx, deployment)
   return recordDeployment(tx, deployment)
 }

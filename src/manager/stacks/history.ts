@@ -22,10 +22,10 @@ import { invalid, notFound, runInSlices, unavailable } from '../../common/index.
 import { printable } from '../../common/printable.js'
 import type { DataRollbackJson } from '../../common/rules/restore-points.js'
 import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
-import { beginCopyRemoval } from '../copies/record.js'
+import { beginCopyRemoval, copyNamesOf } from '../copies/record.js'
 import type { ApiModules, Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
+import { clusterArchitectures, clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
 import { type PlannerModules, preparePlan } from '../projects/planner.js'
 import type { ImageModules } from '../projects/protection-phases.js'
 import { projectRecord } from '../projects/record.js'
@@ -217,7 +217,12 @@ export class StackHistory {
     requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
     const record = projectRecord(view, stack)
     if (!record) throw notFound('projectNotFound', `stack ${printable(stack, 100)} is no project of shoal deploy`)
-    return record
+    return { ...record, copyNames: copyNamesOf(view, stack) }
+  }
+
+  /** The architectures by which the images of projects are compared. */
+  architectures(): string[] {
+    return clusterArchitectures(this.modules.store.view())
   }
 
   async capabilities(): Promise<CapabilitiesJson> {

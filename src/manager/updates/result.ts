@@ -6,6 +6,7 @@ import { updateRecord } from '../projects/record.js'
 import { rehearsalText } from '../projects/rehearsal-result.js'
 import type { Transaction } from '../store/index.js'
 import { notUpdatedProblem, updatedProblem } from './messages.js'
+import { hasRevisionFailed } from './rejections.js'
 
 /** Returns the state after a turn of the schedule. */
 export const withoutTurn = (state: ImageUpdates, nowMs: number): ImageUpdates => ({
@@ -20,23 +21,14 @@ export function endImageUpdate(tx: Transaction, deployment: Deployment): boolean
   const { id, stack, error, rollbackError, project, meta } = deployment
   const state = tx.get('projectRecord', stack)?.updates
   if (state?.deploymentId !== id || !project?.rehearsal) return false
-  const { result, isInterrupted } = project.rehearsal
-  const isSkipped = !isInterrupted && result !== RehearsalResult.REHEARSAL_NOT_REHEARSED
-  const tags = state.tags.map((tag) => {
-    const isTried = (digest: string): boolean => state.planned.some((p) => p.image === tag.image && p.digest === digest)
-    return {
-      ...tag,
-      digests: tag.digests.map((seen) => (isSkipped && isTried(seen.digest) ? { ...seen, isSkipped } : seen)),
-    }
-  })
-  updateRecord(tx, stack, { updates: withoutTurn({ ...state, tags }, millis(tx.now)) })
+  updateRecord(tx, stack, { updates: withoutTurn(state, millis(tx.now)) })
   const subject = { stack, images: state.planned, sinceMs: millis(meta?.createdAt ?? tx.now) }
   const causes = [rehearsalText(deployment), error, rollbackError && `the rollback has failed: ${rollbackError}`]
   announcePastProblem(
     tx,
-    result === RehearsalResult.REHEARSAL_PASSED
+    project.rehearsal.result === RehearsalResult.REHEARSAL_PASSED
       ? updatedProblem(subject)
-      : notUpdatedProblem(subject, causes.filter(Boolean).join('\n'), isSkipped),
+      : notUpdatedProblem(subject, causes.filter(Boolean).join('\n'), hasRevisionFailed(deployment)),
   )
   return true
 }

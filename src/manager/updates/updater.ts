@@ -2,23 +2,33 @@
 import { type ImageUpdates, type ProjectRecord, type ServiceSpec, TrackedTag } from '#proto'
 import { parseCron } from '../../common/cron.js'
 import { isKind, newObjectId, ShoalError, type Timer } from '../../common/index.js'
-import { printable } from '../../common/printable.js'
 import type { UpdateSettings } from '../../common/rules/image-updates.js'
 import { problemText } from '../../common/rules/incidents.js'
 import { announcePastProblem } from '../alerts/index.js'
 import type { ApiModules } from '../feature/index.js'
-import { equal, isDeploying, isStopped, millis, WorkLoop } from '../objects/index.js'
-import { askNode } from '../projects/nodes.js'
+import {
+  clusterArchitectures,
+  equal,
+  isDeploying,
+  isStopped,
+  managersSupport,
+  millis,
+  WorkLoop,
+} from '../objects/index.js'
 import { updateRecord } from '../projects/record.js'
+import { canRehearse } from '../projects/rehearsal-plan.js'
 import type { ProjectModules } from '../projects/runner.js'
 import { storedRequest } from '../projects/stored-request.js'
 import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { availableProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
 import { withoutTurn } from './result.js'
+import { checkTag } from './tag-check.js'
 import {
   type CheckResult,
   dueUpdates,
+  forOlderManagers,
+  isSameImage,
   isTracked,
   newerDigests,
   settingsOf,
@@ -26,6 +36,8 @@ import {
   type TagUse,
   tagUses,
   withCheck,
+  withoutSetting,
+  withUpdate,
 } from './tags.js'
 
 const MINUTE_MS = 60_000
@@ -34,12 +46,10 @@ const PASS_INTERVAL_MS = 15_000
 /** How often a project's tags are checked, and after an error. */
 const CHECK_INTERVAL_MS = 6 * HOUR_MS
 const RETRY_INTERVAL_MS = HOUR_MS
-const CHECK_TIMEOUT_MS = 30_000
 /** After this many failed checks in a row, which take about a day, the receivers are notified. */
 const FAILURES_ANNOUNCED = 24
 /** How long after its time an update may still begin, as after those of other stacks. */
 const WINDOW_MS = 3 * HOUR_MS
-const ERROR_LENGTH_MAX = 300
 
 export interface UpdaterModules
   extends Pick<ApiModules, 'store' | 'clock' | 'logger' | 'selfId' | 'connectToNode' | 'lookUpImage' | 'status'>,
@@ -71,7 +81,8 @@ export class ImageUpdater {
     const record = view.get('projectRecord', stack)
     if (!record || isUpdating(view, record)) return
     const settings = settingsOf(record)
-    if (!settings) return record.updates ? this.#change(stack, () => null) : undefined
+    if (!settings)
+      return equal(withoutSetting(stateOf(record)), record.updates) ? undefined : this.#change(stack, withoutSetting)
     const [state, nowMs] = [stateOf(record), millis(store.now())]
     if (state.schedule !== settings.schedule)
       return this.#change(stack, (present) => ({ ...present, schedule: settings.schedule, turnMs: nowMs }))
@@ -93,42 +104,36 @@ export class ImageUpdater {
 
   /** Asks for one tag at a time. */
   async #check(stack: string, uses: readonly TagUse[], { schedule }: UpdateSettings): Promise<void> {
+    const view = this.modules.store.view()
+    const isSupported = managersSupport(view, 'project-releases')
+    const architectures = isSupported ? clusterArchitectures(view) : []
+    const tagOf = (state: ImageUpdates | null | undefined, image: string): TrackedTag =>
+      state?.tags.find((tag) => tag.image === image) ?? TrackedTag.create({ image })
+    const digestsOf = (image: string): string[] => uses.flatMap((use) => (use.image === image ? use.digest : []))
     const results = new Map<string, CheckResult>()
-    for (const image of new Set(uses.map((use) => use.image))) results.set(image, await this.#digestOf(stack, image))
+    for (const image of new Set(uses.map((use) => use.image))) {
+      const known = tagOf(view.get('projectRecord', stack)?.updates, image)
+      const check = { stack, known, running: digestsOf(image), architectures, signal: this.#abort.signal }
+      results.set(image, await checkTag(this.modules, check))
+    }
     await this.#change(stack, (state, tx) => {
       const nowMs = millis(tx.now)
-      const tags = [...results].map(([image, result]) => {
-        const known = state.tags.find((tag) => tag.image === image) ?? TrackedTag.create({ image })
-        const running = uses.flatMap((use) => (use.image === image ? use.digest : []))
-        return withCheck(known, result, { running, nowMs })
-      })
+      const tags = [...results]
+        .map(([image, result]) => withCheck(tagOf(state, image), result, { running: digestsOf(image), nowMs }))
+        .map((tag) => (isSupported ? tag : forOlderManagers(tag)))
       const next = { ...state, tags, checkedMs: nowMs }
       const images = uses.flatMap((use) => {
-        const digest = newerDigests(next, use).at(-1)?.digest
-        return digest && !isTracked(state, { ...use, digest }) ? { ...use, digest } : []
+        const newest = newerDigests(next, use, architectures).at(-1)
+        const known = tagOf(next, use.image).digests.filter(({ digest }) => isTracked(state, { ...use, digest }))
+        const isNew = newest && !known.some((seen) => isSameImage(seen, newest, architectures))
+        return isNew ? { ...use, digest: newest.digest } : []
       })
       if (schedule === '' && images.length > 0)
-        announcePastProblem(tx, availableProblem({ stack, images, sinceMs: nowMs }))
+        announcePastProblem(tx, availableProblem({ stack, images, sinceMs: nowMs }, canRehearse(tx, stack)))
       const failing = tags.find(({ failures }) => failures === FAILURES_ANNOUNCED)
       if (failing) announcePastProblem(tx, uncheckedProblem({ stack, sinceMs: nowMs }, failing.image, failing.error))
       return next
     })
-  }
-
-  async #digestOf(stack: string, reference: string): Promise<CheckResult> {
-    const { signal } = this.#abort
-    // A registry's image of the same name may be somebody else's.
-    const found = await this.modules.lookUpImage(reference)
-    if (found.digest !== '' && !found.isPublished) return { digest: '' }
-    const path = `/shoal/node/tag-digest/${encodeURIComponent(stack)}?${new URLSearchParams({ reference })}`
-    const request = { nodeId: this.modules.selfId(), path, timeoutMs: CHECK_TIMEOUT_MS, signal }
-    return askNode<{ Digest: string }>(this.modules, request).then(
-      ({ Digest }) => ({ digest: Digest }),
-      (caught: Error) => {
-        signal.throwIfAborted()
-        return { error: printable(caught.message, ERROR_LENGTH_MAX) }
-      },
-    )
   }
 
   /** The turn is over only when its result is stored, so a new leader repeats one that has not begun. */
@@ -138,7 +143,9 @@ export class ImageUpdater {
     const record = view.get('projectRecord', stack)
     if (!record?.manifest || !equal(settingsOf(record), settings)) return
     const sinceMs = millis(store.now())
-    const images = dueUpdates(stateOf(record), tagUses(view, record), sinceMs - settings.minAgeMs)
+    const { minAgeMs } = settings
+    const architectures = clusterArchitectures(view)
+    const images = dueUpdates(stateOf(record), tagUses(view, record), sinceMs - minAgeMs, { architectures, minAgeMs })
     const skip = (cause: string): Promise<void> =>
       this.#change(stack, (state, tx) => {
         if (images.length > 0) announcePastProblem(tx, notUpdatedProblem({ stack, images, sinceMs }, cause))
@@ -149,9 +156,7 @@ export class ImageUpdater {
     const id = newObjectId()
     const change = (spec: ServiceSpec): ServiceSpec => {
       const update = images.find(({ service }) => service === nameOf(spec))
-      if (!update) return spec
-      const container = { ...spec.task!.container!, image: `${update.image}@${update.digest}` }
-      return { ...spec, task: { ...spec.task!, container } }
+      return update ? withUpdate(stateOf(record), spec, update) : spec
     }
     const planned = images.map(({ image, digest }) => ({ image, digest }))
     await this.#change(stack, (state) => ({ ...state, deploymentId: id, planned }))

@@ -1,4 +1,5 @@
 // The checks of what the receiver was sent. Pure.
+import { isNotice } from '../../../src/common/rules/incidents.js'
 import { type Fault, type Interval, type Notification, timeOfDay, type Violation, type Write } from './observations.js'
 
 const OUTAGE_MS = 60_000
@@ -82,7 +83,7 @@ export function checkResolved(
     `${kind.replace('crash_loop', 'tasks_missing')} ${subject?.name}`
   const lasting = new Set(problems.map(keyOf))
   const exempt = new Set(notifications.filter((n) => lasting.has(keyOf(n))).map((n) => n.id))
-  return firingTimes(notifications.filter((n) => !exempt.has(n.id)))
+  return firingTimes(notifications.filter((n) => !exempt.has(n.id) && !isNotice(n)))
     .filter((alert) => alert.endedMs === Infinity)
     .map(({ id, beganMs }) => ({
       check: 'alert-resolved',

@@ -394,7 +394,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     s.labelled('db', { 'shoal.size': '1G', 'shoal.restore-points': '1d' }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
   ),
-  image_available: { problems: () => [availableProblem(IMAGE_UPDATE)] },
+  image_available: { problems: () => [availableProblem(IMAGE_UPDATE, true), availableProblem(IMAGE_UPDATE, false)] },
   image_updated: { problems: () => [updatedProblem(IMAGE_UPDATE)] },
   image_update_failed: {
     problems: () => [

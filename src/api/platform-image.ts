@@ -1,0 +1,29 @@
+// Asks a registry what a digest stands for on one architecture.
+import { isKind, ShoalError } from '../common/index.js'
+import type { PlatformImage } from '../common/rules/platform-images.js'
+import { runsOn } from '../runtime/index.js'
+import type { ApiModules } from './contract.js'
+
+type Options = Omit<Parameters<ApiModules['engine']['images']['describe']>[1], 'platform'>
+
+/** Returns null if the registry does not have the reference. @throws if it does not answer, or refuses the login */
+export async function describePlatformImage(
+  { engine }: Pick<ApiModules, 'engine'>,
+  { reference, architecture }: Record<'reference' | 'architecture', string>,
+  options: Options,
+): Promise<PlatformImage | null> {
+  // The kernel's name of a 32-bit ARM has the variant, as in armv7l.
+  const variant = /^arm(v\d+)/.exec(architecture)?.[1]
+  const platform = { os: 'linux', architecture: variant ? 'arm' : architecture, ...(variant && { variant }) }
+  try {
+    const { id, config } = await engine.images.describe(reference, { ...options, platform })
+    // Only an index is chosen by platform.
+    if (!runsOn(config, platform)) return { architecture, id: '', createdMs: 0 }
+    return { architecture, id, createdMs: Math.max(0, Date.parse(config.created ?? '') || 0) }
+  } catch (caught) {
+    const { code } = ShoalError.from(caught)
+    if (code === 'noPlatform') return { architecture, id: '', createdMs: 0 }
+    if (isKind(caught, 'notFound') && code !== 'pullDenied') return null
+    throw caught
+  }
+}

@@ -1,0 +1,126 @@
+// Decides which services of a project do not follow their tag. The leader chooses their images again when it accepts the deploy.
+import type { ProjectRecordJson } from '../../common/api/project.js'
+import { imageSource } from '../../common/rules/project-images.js'
+import { findImage } from '../../compose/executor/engine.js'
+import type { Project } from '../../compose/index.js'
+import { runsOnce, type Service } from '../../compose/stack/index.js'
+import { swarmServiceName } from '../../compose/translate/index.js'
+import { Exit } from '../command.js'
+import { registryAuthHeader } from '../registry-auth.js'
+import { fetchExisting, type StackDeploy } from '../stack/deploy.js'
+import { stackPath } from '../stack/history.js'
+import { isDeployedWith } from '../stack/images.js'
+import { projectUpdates } from './image-updates.js'
+import { fetchProjectRecord } from './manifest.js'
+import { ifRefused, type ProjectBuilds } from './project-builds.js'
+
+interface Deployed {
+  /** The stack's services before the builds. */
+  readonly existing: readonly Service[]
+  readonly record: ProjectRecordJson | null
+  readonly builds: ProjectBuilds
+}
+
+/**
+ * Whether the build that has an image's name must not reach a stack: that of a copy of it, or that of any other project if the
+ * stack builds the name itself. `builtFor` is the build's project.
+ */
+export function isBuildOfCopy(
+  { flags }: StackDeploy,
+  { stack, record }: { readonly stack: string; readonly record: ProjectRecordJson | null },
+  image: string,
+  builtFor: string | undefined,
+): boolean {
+  if (!record || builtFor === undefined || builtFor === stack) return false
+  if (record.CopyNames?.includes(builtFor)) return true
+  // With --no-build, a project may be given what another one has built.
+  return flags.build !== false && record.Manifest.Images.some(({ Name }) => Name === image)
+}
+
+/**
+ * Fills in `keepsImage`. With `missing`, `never` or the setting `updates`, a service gets the image that the project has under
+ * its name. So it does if a copy's build has moved the tag, or if only the images for other platforms are new.
+ * @throws Exit if the project has no such image, and the tag's must not be used
+ */
+export async function keepImages(run: StackDeploy, p: Project, { existing, record, builds }: Deployed): Promise<void> {
+  const { api, images, flags } = run
+  // A copy with the source's data gets the source's images too.
+  const stack = flags.copyOf ?? ((existing.length === 0 && record?.Copy?.Source) || p.name)
+  const isOwn = stack === p.name
+  // An update may have ended during the builds.
+  const isCurrent = isOwn && images.built.size === 0
+  const services = isCurrent ? existing : (await fetchExisting(api, stack)).services
+  const current =
+    (isCurrent ? record : await fetchProjectRecord(api, stack).catch(ifRefused(null)))?.CurrentImages ?? []
+  const compared = new Map<string, Promise<boolean>>()
+
+  for (const [key, { image, pull_policy: policy }] of Object.entries(p.services)) {
+    if (!image || images.built.has(image)) continue
+    const name = swarmServiceName({ ...p, name: stack }, key)
+    const users = services.filter(({ Spec }) => isDeployedWith(Spec, image)).map(imageUser)
+    const source = imageSource(name, users, current)
+    const found = images.lookupOf(image)
+    const builtFor = found?.project ?? found?.stack
+    const isBuiltHere = Object.values(p.services).some((s) => s.build && s.image === image)
+    const wasBuilt = record?.Manifest.Images.some(({ Name }) => Name === image)
+    const keep = (): unknown => images.keepsImage.set(swarmServiceName(p, key), source!.deployed)
+    const refuse = (field: string, why: string): never => {
+      throw new Exit(1, p.withLocation(['services', key, field], why))
+    }
+
+    if (isBuildOfCopy(run, { stack: p.name, record }, image, builtFor) && !(isBuiltHere && flags.build !== false)) {
+      const cause = `${image} is now a build of ${builtFor}`
+      if (!source || (flags.pull && !wasBuilt))
+        refuse('image', `${cause}: build it for ${p.name}, or pull it on a manager`)
+      run.warn(
+        `${cause}, so ${p.name} keeps its image: for another one, build it for ${p.name}, or pull it on a manager`,
+      )
+      keep()
+      continue
+    }
+    if (found?.isBuilt) {
+      // After a rollback, the tag still names the build that was rolled back.
+      if (source && wasBuilt && !isBuiltHere && flags.build !== false && !(await builds.hasLaterBuild(image))) keep()
+      continue
+    }
+    const isKept = (policy === 'missing' || policy === 'never' || projectUpdates(p) !== null) && !isBuiltHere
+    if (isKept && source && (!flags.requiresDigests || (flags.pull && policy === 'never'))) keep()
+    else if (isKept && !source && policy === 'never' && !found?.isCached && !(await findImage(api, image)))
+      refuse('pull_policy', `the manager does not have ${image}: build, load or pull it there first`)
+    else if (source && found && !found.isCached && (await isSameImage(run, { stack, image, source, compared }))) keep()
+  }
+  // The volumes and users of an image are then looked up in the one that runs.
+  for (const [key, { image }] of flags.requiresDigests ? [] : Object.entries(p.services)) {
+    const kept = images.keepsImage.get(swarmServiceName(p, key))
+    const isFollowed = Object.entries(p.services).some(
+      ([other, s]) => s.image === image && !images.keepsImage.has(swarmServiceName(p, other)),
+    )
+    if (kept && !isFollowed && !runsOnce(kept.Spec)) images.setDeployed(image!, kept)
+  }
+}
+
+const imageUser = (deployed: Service) => ({
+  deployed,
+  service: deployed.Spec.Name,
+  reference: deployed.Spec.TaskTemplate.ContainerSpec.Image,
+  runsOnce: runsOnce(deployed.Spec),
+  hasFailed: deployed.Condition?.State === 'failed',
+})
+
+/** Whether the tag has another digest, and the same image on the cluster's platforms. Managers before 0.7.0 cannot tell. */
+function isSameImage(
+  { api, images }: StackDeploy,
+  input: { stack: string; image: string; source: { reference: string }; compared: Map<string, Promise<boolean>> },
+): Promise<boolean> {
+  const { stack, image, compared } = input
+  const query = { reference: images.pinnedName(image), sameAs: input.source.reference }
+  if (query.reference === query.sameAs || !query.sameAs.includes('@')) return Promise.resolve(false)
+  const isSame =
+    compared.get(query.sameAs) ??
+    api
+      .get<{ IsSame?: boolean }>(`${stackPath(stack)}/image`, query, images.sendsLogin ? registryAuthHeader(image) : {})
+      .then(({ IsSame }) => IsSame ?? false)
+      .catch(ifRefused(false))
+  compared.set(query.sameAs, isSame)
+  return isSame
+}
