@@ -53,34 +53,35 @@ export async function keepImages(run: StackDeploy, p: Project, { existing, recor
   const current =
     (isCurrent ? record : await fetchProjectRecord(api, stack).catch(ifRefused(null)))?.CurrentImages ?? []
   const compared = new Map<string, Promise<boolean>>()
+  const lookups = new Map(Object.values(p.services).map(({ image = '' }) => [image, images.lookupOf(image)]))
 
   for (const [key, { image, pull_policy: policy }] of Object.entries(p.services)) {
     if (!image || images.built.has(image)) continue
     const name = swarmServiceName({ ...p, name: stack }, key)
     const users = services.filter(({ Spec }) => isDeployedWith(Spec, image)).map(imageUser)
     const source = imageSource(name, users, current)
-    const found = images.lookupOf(image)
+    const found = lookups.get(image)
     const builtFor = found?.project ?? found?.stack
     const isBuiltHere = Object.values(p.services).some((s) => s.build && s.image === image)
-    const wasBuilt = record?.Manifest.Images.some(({ Name }) => Name === image)
     const keep = (): unknown => images.keepsImage.set(swarmServiceName(p, key), source!.deployed)
     const refuse = (field: string, why: string): never => {
       throw new Exit(1, p.withLocation(['services', key, field], why))
     }
 
-    if (isBuildOfCopy(run, { stack: p.name, record }, image, builtFor) && !(isBuiltHere && flags.build !== false)) {
-      const cause = `${image} is now a build of ${builtFor}`
-      if (!source || (flags.pull && !wasBuilt))
-        refuse('image', `${cause}: build it for ${p.name}, or pull it on a manager`)
-      run.warn(
-        `${cause}, so ${p.name} keeps its image: for another one, build it for ${p.name}, or pull it on a manager`,
-      )
-      keep()
-      continue
-    }
     if (found?.isBuilt) {
-      // After a rollback, the tag still names the build that was rolled back.
-      if (source && wasBuilt && !isBuiltHere && flags.build !== false && !(await builds.hasLaterBuild(image))) keep()
+      if (isBuiltHere && flags.build !== false) continue
+      const recorded = flags.build === false ? undefined : record?.Manifest.Images.find(({ Name }) => Name === image)
+      const isForeign = isBuildOfCopy(run, { stack: p.name, record }, image, builtFor)
+      const built = recorded && (users.find(({ reference }) => reference.endsWith(recorded.Digest)) ?? source)
+      // The service that builds the image is not selected. The tag may also name a build that was rolled back.
+      if (built && (isForeign || !(await builds.hasLaterBuild(image)))) images.setDeployed(image, built.deployed)
+      else if (isForeign) {
+        const cause = `${image} is now a build of ${builtFor}`
+        const remedy = `build it for ${p.name}, or pull it on a manager`
+        if (!source || flags.pull) refuse('image', `${cause}: ${remedy}`)
+        run.warn(`${cause}, so ${p.name} keeps its image: for another one, ${remedy}`)
+        keep()
+      }
       continue
     }
     const isKept = (policy === 'missing' || policy === 'never' || projectUpdates(p) !== null) && !isBuiltHere

@@ -8,13 +8,14 @@ import { isApplied } from '../stacks/steps.js'
 import type { Transaction } from '../store/index.js'
 import { stateOf, tagUseOf, withRejected } from './tags.js'
 
-const { DEPLOYMENT_FAILED, DEPLOYMENT_ROLLED_BACK, DEPLOYMENT_ROLLBACK_FAILED } = DeploymentState
+const FAILED_STATES: readonly DeploymentState[] = [DeploymentState.DEPLOYMENT_FAILED, DeploymentState.DEPLOYMENT_ROLLED_BACK, DeploymentState.DEPLOYMENT_ROLLBACK_FAILED]
+/** How many tags a record keeps. With the setting `updates`, each check drops those that no service has. */
+const TAGS_MAX = 200
 
 /** Whether a deployment that has ended has failed because of its revision, and not because of the cluster or a cancel. */
 export function hasRevisionFailed({ state, project }: Deployment): boolean {
   const { result, isInterrupted = false } = project?.rehearsal ?? {}
-  const hasFailed = [DEPLOYMENT_FAILED, DEPLOYMENT_ROLLED_BACK, DEPLOYMENT_ROLLBACK_FAILED].includes(state)
-  return hasFailed && !isInterrupted && result !== RehearsalResult.REHEARSAL_NOT_REHEARSED
+  return FAILED_STATES.includes(state) && !isInterrupted && result !== RehearsalResult.REHEARSAL_NOT_REHEARSED
 }
 
 /**
@@ -41,6 +42,3 @@ export function rejectImages(tx: Transaction, deployment: Deployment): void {
   }
   if (tags.size > 0) updateRecord(tx, record.id, { updates: { ...state, tags: [...tags.values()].slice(-TAGS_MAX) } })
 }
-
-/** How many tags a record keeps. With the setting `updates`, each check drops those that no service has. */
-const TAGS_MAX = 200

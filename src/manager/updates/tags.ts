@@ -159,7 +159,9 @@ export function dueUpdates(
     const tag = state.tags.find(({ image }) => image === use.image)
     // The registry may have withdrawn them since its last answer.
     if (tag?.error !== '') return []
-    const candidates = newerDigests(state, use, architectures).filter(({ isSkipped }) => !isSkipped)
+    const newer = newerDigests(state, use, architectures)
+    // A skipped image may have migrated the data, so none before it is deployed.
+    const candidates = newer.slice(newer.findLastIndex(({ isSkipped }) => isSkipped) + 1)
     const due = candidates.findLast(({ firstSeenMs }) => firstSeenMs <= knownBeforeMs)
     if (!due) return []
     const hasWaited = candidates.some(

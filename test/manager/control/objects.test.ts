@@ -60,6 +60,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         appliesExtendedTimeout: false,
         survivalRisk: null,
         addressJob: null,
+        hostnameSource: '',
         hostname: '',
       })
     })

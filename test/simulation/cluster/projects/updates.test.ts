@@ -2,6 +2,7 @@
 import test from 'ava'
 import { unavailable } from '../../../../src/common/index.js'
 import { isDeploying } from '../../../../src/manager/objects/index.js'
+import { canRehearse } from '../../../../src/manager/projects/rehearsal-plan.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
@@ -63,6 +64,10 @@ test.serial('with notify, an image changes only with --pull, and a newer one is 
       `image_available: has a newer image in its registry: ${IMAGE} (${digest.slice(7, 19)})`,
     ])
 
+    t.like(sim.receiver.notifications.filter(({ kind }) => kind === 'image_available'), [{ status: 'firing' }, undefined])
+    t.like(JSON.parse(await project.succeed('status --json')), { ImageUpdates: [{ Newer: { Digest: digest } }] })
+    t.true(canRehearse(sim.view(), 'shop'))
+
     await project.succeed('deploy -p staging --copy-of shop')
     t.is(releaseOf(sim, 'staging'), 'b')
     await project.succeed('stack rm --volumes staging')
@@ -81,7 +86,7 @@ test.serial('with notify, an image changes only with --pull, and a newer one is 
 )
 
 test.serial(
-  'a schedule deploys images that are old enough, and none that has failed, was withdrawn or was rolled back',
+  'a schedule deploys images that are old enough, and none that was replaced, has failed, was withdrawn or was rolled back',
   (t) =>
     simulate({ hosts: ['m1'] }, async (sim) => {
       const project = await firstProject(sim, ` --updates ${EVERY_MINUTE} --min-age 3m`)
@@ -95,8 +100,6 @@ test.serial(
       t.is(releaseOf(sim), 'a')
       const good = publish(sim, 'c')
       t.regex(await next(), /^image_updated: [^\n]*after a rehearsal$/)
-      t.is(releaseOf(sim), 'b')
-      await next()
       const { id } = sim.containers('shop_db')[0]!
       await project.succeed('deploy')
       t.deepEqual([releaseOf(sim), sim.containers('shop_db')[0]!.id], ['c', id])
@@ -114,14 +117,14 @@ test.serial(
       sim.registry.failure = unavailable('registryUnreachable', 'connection refused')
       await sim.clock.sleep(4 * MINUTE_MS)
       t.regex(await project.succeed('status'), /the last check has failed: connection refused/)
-      t.deepEqual([sim.containers('shop_db')[0]!.id, messages(sim).length], [id, 3])
+      t.deepEqual([sim.containers('shop_db')[0]!.id, messages(sim).length], [id, 2])
       sim.registry.failure = null
       await next()
       t.is(releaseOf(sim), 'd')
 
       await project.succeed('stack rollback shop')
       await sim.clock.sleep(2 * MINUTE_MS)
-      t.deepEqual([releaseOf(sim), messages(sim).length], ['c', 4])
+      t.deepEqual([releaseOf(sim), messages(sim).length], ['c', 3])
     }),
 )
 

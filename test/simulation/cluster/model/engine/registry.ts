@@ -76,6 +76,21 @@ export class Registry {
     return digest
   }
 
+  /** Pushes an index of images that the repository has, by their architectures. Returns its digest. */
+  publishIndex(name: string, images: Readonly<Record<string, Digest>>): Digest {
+    const manifests = Object.entries(images).map(([architecture, digest]) => ({
+      ...{ mediaType: MEDIA.dockerManifest, digest, size: this.#blobs.get(digest)!.length },
+      platform: { ...PLATFORM, architecture },
+    }))
+    const mediaType = 'application/vnd.docker.distribution.manifest.list.v2+json'
+    const data = Buffer.from(JSON.stringify({ schemaVersion: 2, mediaType, manifests }))
+    const digest = digestOf(data)
+    this.#blobs.set(digest, data)
+    this.#repositories.get(repositoryOf(parseReference(name)))!.set(digest, digest)
+    this.tag(name, digest)
+    return digest
+  }
+
   /** Gives a tag to an image that its repository has. */
   tag(name: string, digest: Digest): void {
     const reference = withDefaultTag(parseReference(name))
