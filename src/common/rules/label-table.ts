@@ -172,7 +172,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.copy-of': {
     places: ['service'],
     role: 'admin',
-    meaning: 'Marks a service of a [sealed copy](copies.md) that mounts the project files of this stack',
+    meaning:
+      'Marks a service of a [sealed copy](copies.md) that mounts the project files of this stack, and a container with a host name from it',
   },
   'shoal.domain': {
     places: ['service', 'container'],

@@ -8,7 +8,11 @@ import { isApplied } from '../stacks/steps.js'
 import type { Transaction } from '../store/index.js'
 import { stateOf, tagUseOf, withRejected } from './tags.js'
 
-const FAILED_STATES: readonly DeploymentState[] = [DeploymentState.DEPLOYMENT_FAILED, DeploymentState.DEPLOYMENT_ROLLED_BACK, DeploymentState.DEPLOYMENT_ROLLBACK_FAILED]
+const FAILED_STATES: readonly DeploymentState[] = [
+  DeploymentState.DEPLOYMENT_FAILED,
+  DeploymentState.DEPLOYMENT_ROLLED_BACK,
+  DeploymentState.DEPLOYMENT_ROLLBACK_FAILED,
+]
 /** How many tags a record keeps. With the setting `updates`, each check drops those that no service has. */
 const TAGS_MAX = 200
 

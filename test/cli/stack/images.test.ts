@@ -3,7 +3,7 @@ import { type Api, ApiError } from '../../../src/cli/api.js'
 import { ImageResolver, refreshLogin } from '../../../src/cli/stack/images.js'
 import { checkImages } from '../../../src/cli/stack/restore-revision.js'
 import { planRollback, type Service, type ServiceSpec, serviceSpec } from '../../../src/compose/stack/index.js'
-import { stackOf } from '../../compose/support.js'
+import { projectOf, stackOf } from '../../compose/support.js'
 
 process.env.DOCKER_CONFIG = '/nonexistent'
 process.env.DOCKER_AUTH_CONFIG = JSON.stringify({ auths: { 'a.test': { auth: btoa('ann:one') } } })
@@ -38,6 +38,21 @@ test('with --with-registry-auth a private tag is resolved with the login; a fail
   }
   t.deepEqual(await redeploy(registry, true), ['new'])
   t.regex((await redeploy(registry, false)).join(), /^old,.* a newer image is not deployed: unauthorized$/)
+})
+
+test("a deploy that requires digests asks for the stack's login, and names the flag for the user's", async (t) => {
+  const queries: unknown[] = []
+  const get = async (_path: string, query: unknown) => {
+    queries.push(query)
+    throw new ApiError('unauthorized', 401)
+  }
+  const images = new ImageResolver({ get } as unknown as Api, 'always', () => {})
+  images.loginStack = 'shop'
+  await images.resolveDigest(IMAGE)
+  t.deepEqual(queries, [{ stack: 'shop' }])
+  t.throws(() => images.requireResolved(projectOf(`services: {a: {image: '${IMAGE}'}}`), '--pull'), {
+    message: /omit --pull\. For a private image, add --with-registry-auth$/,
+  })
 })
 
 test('an image from an earlier pull does not replace the one that a service runs', async (t) => {

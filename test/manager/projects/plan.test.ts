@@ -66,7 +66,13 @@ function plan(
   view: Transaction,
   { checkout, manifest, record, unreachable = [], specs = [], dataBytes = 0 }: Given,
 ): PlanJson {
-  const services = specs.map((spec) => ({ spec, dependencies: [], isForced: false, unchangedAt: null, keepsImage: false }))
+  const services = specs.map((spec) => ({
+    spec,
+    dependencies: [],
+    isForced: false,
+    unchangedAt: null,
+    keepsImage: false,
+  }))
   const steps = specs.map((spec) =>
     DeploymentStep.create({ name: spec.annotations!.name, action: StepAction.STEP_UPDATE, spec }),
   )

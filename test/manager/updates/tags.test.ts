@@ -74,8 +74,12 @@ for (const [title, events, expected, options] of CASES)
   test(`the schedule deploys ${title}`, (t) => void t.is(deployed(tagAfter(events), options), expected))
 
 test('a rejection outlasts the removal of the setting, and nothing else does', (t) => {
-  const state = (events: string) => withoutSetting(ImageUpdates.create({ tags: [tagAfter(events)], schedule: '@daily' }))!
-  t.like(state('1:new 2:!new 3:next'), { schedule: '', tags: [{ current: '', digests: [{ digest: 'old' }, { digest: 'new' }, undefined] }] })
+  const state = (events: string) =>
+    withoutSetting(ImageUpdates.create({ tags: [tagAfter(events)], schedule: '@daily' }))!
+  t.like(state('1:new 2:!new 3:next'), {
+    schedule: '',
+    tags: [{ current: '', digests: [{ digest: 'old' }, { digest: 'new' }, undefined] }],
+  })
   t.deepEqual(withoutSetting(state('1:!new')), state('1:!new'))
   t.is(withoutSetting(ImageUpdates.create({ schedule: '@daily' })), null)
 })
@@ -86,12 +90,12 @@ test('older managers get a withdrawn digest as a skipped one', (t) => {
 
 test('an updated service may run on the platform that its image has gained', (t) => {
   const spec = ServiceSpec.create({
-      annotations: { name: 'app', labels: { 'com.docker.stack.image': 'app:1' } },
-      task: {
-        ...TaskSpec.create(),
-        container: ContainerSpec.create({ image: 'app:1@old' }),
-        placement: Placement.create({ platforms: [{ architecture: 'amd64', os: 'linux' }] }),
-      },
+    annotations: { name: 'app', labels: { 'com.docker.stack.image': 'app:1' } },
+    task: {
+      ...TaskSpec.create(),
+      container: ContainerSpec.create({ image: 'app:1@old' }),
+      placement: Placement.create({ platforms: [{ architecture: 'amd64', os: 'linux' }] }),
+    },
   })
   const state = ImageUpdates.create({ tags: [tagAfter('1:old+arm')] })
   t.like(withUpdate(state, spec, { ...USE, digest: 'old+arm' }).task, {

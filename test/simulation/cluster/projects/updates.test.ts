@@ -64,7 +64,10 @@ test.serial('with notify, an image changes only with --pull, and a newer one is 
       `image_available: has a newer image in its registry: ${IMAGE} (${digest.slice(7, 19)})`,
     ])
 
-    t.like(sim.receiver.notifications.filter(({ kind }) => kind === 'image_available'), [{ status: 'firing' }, undefined])
+    t.like(
+      sim.receiver.notifications.filter(({ kind }) => kind === 'image_available'),
+      [{ status: 'firing' }, undefined],
+    )
     t.like(JSON.parse(await project.succeed('status --json')), { ImageUpdates: [{ Newer: { Digest: digest } }] })
     t.true(canRehearse(sim.view(), 'shop'))
 
