@@ -168,7 +168,12 @@ async function deploymentRequest(
   if (!hasDeployments) return null
   const written = files.filter((s) => s.id === null)
   const request = {
-    Services: requestedServices(plan.services, p, flags.withRegistryAuth, images.keepsImage),
+    Services: requestedServices(
+      plan.services,
+      p,
+      flags.withRegistryAuth,
+      images.isResolvedByLeader ? images.keepsImage : undefined,
+    ),
     Networks: plan.networks.map((key) => networkBody(stackNetwork(p, key))),
     Secrets: written.filter((s) => s.kind === 'secret').map((s) => s.body),
     Configs: written.filter((s) => s.kind === 'config').map((s) => s.body),

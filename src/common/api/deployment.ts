@@ -93,6 +93,8 @@ export interface StepJson {
 /** What all managers support, beyond the deployments of 0.3.0. */
 export interface CapabilitiesJson {
   readonly LargeDeployments: boolean
+  /** Whether a deployment may have `KeepsImage`, and its built images `NodeID`. Absent before 0.7.0. */
+  readonly ProjectImages?: boolean
   readonly CancelByID: boolean
 }
 

@@ -229,6 +229,7 @@ export class StackHistory {
     const view = await this.#view()
     return {
       LargeDeployments: managersSupport(view, 'large-stacks'),
+      ProjectImages: managersSupport(view, 'project-releases'),
       CancelByID: managersSupport(view, 'deployment-cancel'),
     }
   }

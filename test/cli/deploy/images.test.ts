@@ -40,6 +40,18 @@ test('an image with a build section is built, unless a registry has it', async (
   t.is((await dryRun('build: .', { build: false })).plan, '')
 })
 
+test('the leader is asked to resolve a kept image only if all managers can', async (t) => {
+  const project = projectOf('services: {a: {image: published, pull_policy: missing}}')
+  const old = { Spec: serviceSpec(project, 'a', () => ({ id: '', name: '' })) } as Service
+  for (const ProjectImages of [true, undefined]) {
+    const get = async (path: string) => (path.endsWith('/capabilities') ? { ProjectImages } : api.get(path))
+    const images = new ImageResolver({ ...api, get } as Api, 'always', () => {})
+    const run = { api: images.api, images, flags: { dryRun: true } } as StackDeploy
+    await prepareImages(run, project, { services: [old], networks: [], tasks: [] }, null)
+    t.deepEqual([images.keepsImage.size, images.isResolvedByLeader], [1, Boolean(ProjectImages)])
+  }
+})
+
 test('pull_policy decides whether a service follows its tag in the registry', async (t) => {
   for (const policy of ['always', 'refresh, pull_refresh_after: 1h'])
     t.regex((await dryRun(`image: published, pull_policy: ${policy}`)).image, /sha256:new/)
