@@ -93,16 +93,19 @@ function checkReferences(project: Project, s: Service, fail: Fail): void {
   for (const [i, v] of (s.secrets ?? []).entries()) known('secrets', v.source ?? '', ['secrets', i])
   for (const [i, v] of (s.build?.secrets ?? []).entries()) known('secrets', v.source ?? '', ['build', 'secrets', i])
   for (const [i, v] of (s.configs ?? []).entries()) known('configs', v.source ?? '', ['configs', i])
-  for (const [d, { required }] of Object.entries(s.depends_on ?? {})) {
-    if (d in project.services || (d in project.disabled && !required)) continue
-    const path = d in (s.depends_on ?? {}) ? ['depends_on', d] : ['depends_on']
-    if (d in project.disabled)
-      fail(
-        path,
-        `the service ${d} is in the profile ${project.disabled[d]!.profiles!.join(', ')}, which is not enabled: use --profile, or required: false`,
-      )
-    fail(path, `undefined service ${JSON.stringify(d)}`)
-  }
+  for (const d of Object.keys(s.depends_on ?? {}))
+    if (!(d in project.services || d in project.disabled))
+      fail(['depends_on', d], `undefined service ${JSON.stringify(d)}`)
+}
+
+/** Checks that no enabled service requires one of an inactive profile. @throws invalid `composeFile` */
+export function checkProfiles({ services, disabled, withLocation }: Project): void {
+  for (const [name, s] of Object.entries(services))
+    for (const [d, { required }] of Object.entries(s.depends_on ?? {})) {
+      if (!required || !(d in disabled)) continue
+      const why = `the service ${d} is in the profile ${disabled[d]!.profiles!.join(', ')}, which is not enabled: use --profile, or required: false`
+      throw composeError(withLocation(['services', name, 'depends_on', d], why))
+    }
 }
 
 function checkConflicts(s: Service, fail: Fail): void {

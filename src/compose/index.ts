@@ -15,7 +15,7 @@ export { hookImages, preStartRuns } from './pre-start.js'
 export { loadProject, type Project, type ProjectOptions, projectName, withoutUnused } from './project.js'
 export type { ContainerRef, Containers } from './references.js'
 export { projectJson, projectYaml } from './render.js'
-export { selectServices, withDependents } from './select.js'
+export { selectServices, withDependents, withEnabled } from './select.js'
 export type { FileReference, Mount, Port } from './service-fields.js'
 export {
   type Container,

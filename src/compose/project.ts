@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
-import { checkProject, dropUnknownDependencies, locate } from './consistency.js'
+import { hasActiveProfile } from '../common/rules/active-services.js'
+import { checkProfiles, checkProject, dropUnknownDependencies, locate } from './consistency.js'
 import { parseEnvFile, parseRawEnvFile } from './dotenv.js'
 import type { Lookup } from './interpolation.js'
 import { type Files, Loader } from './loader.js'
@@ -53,6 +54,8 @@ export interface ProjectOptions {
   readonly normalizes?: boolean
   readonly resolvesPaths?: boolean
   readonly isChecked?: boolean
+  /** False leaves `checkProfiles` to the caller, which may enable services by name first. */
+  readonly checksProfiles?: boolean
   /**
    * Whether the project is a stack for a swarm. The rules for names of projects and containers do not apply then, and
    * secrets get no default target.
@@ -92,6 +95,7 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   if (o.isStack) dropUnknownDependencies(model, o.warn)
   const project = assemble(model, name, o)
   if (o.isChecked ?? true) checkProject(project, model, !o.isStack)
+  if ((o.isChecked ?? true) && (o.checksProfiles ?? true)) checkProfiles(project)
   const withServiceFiles = (key: string, service: Service): Service => {
     const at = DocumentPath.top.down(model, 'services').down(model.services as Mapping, key)
     const own = (model.services as Mapping)[key] as Mapping
@@ -168,8 +172,7 @@ function assemble(model: Mapping, name: string, o: ProjectOptions): Project {
     return shape.read(v, at)
   }
   const all = Object.entries(section('services', SECTIONS.services))
-  const isOn = ([, s]: [string, Service]): boolean =>
-    !s.profiles?.length || o.profiles.includes('*') || s.profiles.some((p) => o.profiles.includes(p))
+  const isOn = ([, s]: [string, Service]): boolean => hasActiveProfile(s.profiles ?? [], o.profiles)
   return {
     name,
     directory: o.directory,

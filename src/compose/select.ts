@@ -1,3 +1,4 @@
+import { checkProfiles } from './consistency.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'
 import { composeError } from './tree.js'
@@ -54,4 +55,17 @@ export function selectServices(p: Project, names: readonly string[], withDepende
     services: Object.fromEntries(selected),
     disabled: Object.fromEntries(Object.entries(all).filter(([n]) => !chosen.has(n))),
   }
+}
+
+/**
+ * Enables the named services and their dependencies, whatever their profiles.
+ *
+ * @throws invalid `composeFile` for a name that no service has, or if a required service is still not enabled
+ */
+export function withEnabled(p: Project, names: readonly string[]): Project {
+  const services = { ...p.services, ...selectServices(p, names).services }
+  const disabled = Object.entries(p.disabled).filter(([name]) => !(name in services))
+  const enabled = { ...p, services, disabled: Object.fromEntries(disabled) }
+  checkProfiles(enabled)
+  return enabled
 }

@@ -39,6 +39,7 @@ export const MANIFEST = {
       Name: 'string',
       Service: 'string',
       DependsOn: [{ Service: 'string', Condition: 'string', IsOptional: 'boolean' }],
+      Profiles: 'string[]',
     },
   ],
   Paths: [PATH],

@@ -14,6 +14,7 @@ import {
   type ProjectOptions,
   projectName,
   selectServices,
+  withEnabled,
   withoutUnused,
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
@@ -164,16 +165,28 @@ export class Context {
 
   #fullProject: Project | null = null
 
-  /** The project with all its services. Without `options`, the files are only read once. */
+  /**
+   * The project with all its services. Without `options`, the files are only read once, and a service may require one of an
+   * inactive profile: that matters only to verbs that create services.
+   */
   fullProject(options?: Partial<ProjectOptions>, files = disk): Project {
-    const load = (): Project => loadProject(files, { ...this.#discover(), warn: this.warn, ...options })
-    if (options) return reading(load)
-    this.#fullProject ??= reading(load)
+    const load = (given: Partial<ProjectOptions>): Project =>
+      reading(() => loadProject(files, { ...this.#discover(), warn: this.warn, ...given }))
+    if (options) return load(options)
+    this.#fullProject ??= load({ checksProfiles: false })
     return this.#fullProject
+  }
+
+  /** Enables the named services. @throws Exit if a service requires one that is not enabled then */
+  withEnabled(project: Project, names: readonly string[]): Project {
+    // An unknown name is no mistake in the files, so it keeps its own exit status.
+    selectServices(project, names)
+    return reading(() => withEnabled(project, names))
   }
 
   /** The project with the named services and their dependencies. Without names it has all services. */
   project(services: readonly string[] = [], withDependencies = true): Project {
+    this.withEnabled(this.fullProject(), services)
     return withoutUnused(selectServices(this.fullProject(), services, withDependencies))
   }
 

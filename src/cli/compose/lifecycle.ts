@@ -96,7 +96,12 @@ export function registerLifecycle(parent: Command, context: Context): void {
         const stack = await stackLifecycle(progress, f)
         if (stack) return stack.restart(services, requested)
         const { project, containers } = await context.selectContainers(requested)
-        await inDependencyOrder('dependencies', boundToRestart(project), containers, async (c) => {
+        // A container of an inactive profile that has exited runs again only if it is named.
+        const wanted = containers.filter(({ State, Labels }) => {
+          const service = Labels[LABEL.service]!
+          return State === 'running' || services.includes(service) || !(project && service in project.disabled)
+        })
+        await inDependencyOrder('dependencies', boundToRestart(project), wanted, async (c) => {
           progress.report(`Container ${containerName(c)}`, 'Restarting')
           await api.post(`/containers/${c.Id}/restart`, { query: { t: f.timeout } })
           progress.report(`Container ${containerName(c)}`, 'Started')

@@ -2,14 +2,15 @@
 import type { ProjectRecordJson, ProjectServiceJson } from '../../common/api/project.js'
 import type { ServiceJson } from '../../common/api/service.js'
 import type { TaskJson } from '../../common/api/task.js'
+import { activeServices, type ProfiledService } from '../../common/rules/active-services.js'
 import type { Project } from '../../compose/index.js'
-import { isOneOffService, type Service } from '../../compose/stack/types.js'
+import { isOneOffService, runsOnce, type Service } from '../../compose/stack/types.js'
 import { swarmServiceName } from '../../compose/translate/names.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Context } from './context.js'
 import type { Summary } from './lists.js'
-import { taskContainers } from './task-containers.js'
+import { isUp, taskContainers } from './task-containers.js'
 
 /** A dependency on a service, by its name in the file. */
 export interface Dependency {
@@ -51,6 +52,7 @@ export async function openStack(context: Context): Promise<ProjectStack> {
     project,
     services: deployed,
     recorded: record?.Manifest.Services ?? [],
+    profiles: project?.profiles ?? context.flags().profile ?? [],
   })
 }
 
@@ -60,6 +62,8 @@ interface StackFacts {
   readonly project: Project | null
   readonly services: readonly ServiceJson[]
   readonly recorded: readonly ProjectServiceJson[]
+  /** The active profiles. */
+  readonly profiles: readonly string[]
 }
 
 export class ProjectStack {
@@ -112,6 +116,41 @@ export class ProjectStack {
       if (!this.find(name)) throw new Exit(1, `service "${name}" is not deployed: ${this.deployRemedy(name)}`)
     }
     return this.services.filter(({ name }) => names.includes(name))
+  }
+
+  /** Returns the services that are not active, are not named, and have exited by themselves. No verb may run them again. */
+  async inactiveExited(names: readonly string[]): Promise<StackService[]> {
+    const active = activeServices(this.#profiled(names), this.facts.profiles)
+    const mayExit = ({ json }: StackService): boolean => {
+      const { Spec } = json as ServiceJson & Service
+      const host = Spec.TaskTemplate.ContainerSpec.HostConfig as { Compose?: { MayComplete?: boolean } } | undefined
+      return runsOnce(Spec) || Boolean(host?.Compose?.MayComplete)
+    }
+    const inactive = this.services.filter((service) => !active.has(service.name) && mayExit(service))
+    if (inactive.length === 0) return []
+    const tasks = await this.api.get<TaskJson[]>('/tasks', {
+      filters: { service: inactive.map(({ json }) => json.ID) },
+    })
+    return inactive.filter(({ json }) => {
+      const own = tasks.filter(({ ServiceID }) => ServiceID === json.ID)
+      const newest = own.sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt)).at(-1)
+      return (
+        json.JobStatus?.Imported || (['complete', 'failed'].includes(newest?.Status.State ?? '') && !own.some(isUp))
+      )
+    })
+  }
+
+  /** The services with the profiles of the files, or else of the last deploy. A named service needs no profile. */
+  #profiled(names: readonly string[]): ProfiledService[] {
+    const { recorded } = this.facts
+    return this.services.flatMap(({ name, json }) => {
+      const deployed = recorded.find(({ Service }) => Service === json.Spec.Name)
+      const isNamed = names.includes(name)
+      if (!isNamed && !this.#declared[name] && !deployed && recorded.length > 0) return []
+      const profiles = isNamed ? [] : (this.#declared[name]?.profiles ?? deployed?.Profiles ?? [])
+      const requires = this.dependenciesOf(name).flatMap((dependency) => (dependency.isOptional ? [] : dependency.name))
+      return { name, profiles, requires }
+    })
   }
 
   /** Says how to deploy a service of the files. */

@@ -31,7 +31,7 @@ export class StackLifecycle {
 
   /** Stops each service after those that depend on it. */
   async stop(names: readonly string[]): Promise<void> {
-    const services = this.stack.select(names)
+    const services = await this.#withoutInactive(this.stack.select(names), names)
     const dependents = ({ name }: StackService): StackService[] =>
       services.filter((other) => this.#dependencies(other.name).some((service) => service.name === name))
     await inOrder(services, dependents, async (service) => {
@@ -43,8 +43,8 @@ export class StackLifecycle {
   }
 
   /** Starts the services and what they depend on. As in Compose, one that has exited runs again. */
-  start(names: readonly string[]): Promise<void> {
-    return this.#start(this.stack.select(names), { repeatsCompleted: true })
+  async start(names: readonly string[]): Promise<void> {
+    return this.#start(await this.#withoutInactive(this.stack.select(names), names), { repeatsCompleted: true })
   }
 
   /** Starts what a service depends on, and waits for its conditions. A dependency that has completed does not run again. */
@@ -62,7 +62,7 @@ export class StackLifecycle {
   /** `withDependents` has the named services, and those that restart with them. A scheduled job runs only if it is named. */
   async restart(names: readonly string[], withDependents: readonly string[]): Promise<void> {
     const others = withDependents.flatMap((name) => this.stack.find(name) ?? [])
-    const services = [...new Set([...this.stack.select(names), ...others])]
+    const services = await this.#withoutInactive([...new Set([...this.stack.select(names), ...others])], names)
     await inOrder(
       services,
       ({ name }) => this.#dependencies(name),
@@ -97,6 +97,12 @@ export class StackLifecycle {
         this.progress.report(rowOf(service), 'Started')
       },
     )
+  }
+
+  /** Leaves out what has exited in an inactive profile. `stop` does so too, since `start` would not undo its stop. */
+  async #withoutInactive(services: readonly StackService[], names: readonly string[]): Promise<StackService[]> {
+    const inactive = await this.stack.inactiveExited(names)
+    return services.filter((service) => !inactive.includes(service))
   }
 
   #dependencies(name: string): StackService[] {

@@ -85,6 +85,7 @@ function runningState({ Status, Spec }: TaskJson, nowMs: number): State {
 }
 
 function stoppedState({ json }: StackService, task: TaskJson | null, nowMs: number): State {
+  if (json.JobStatus?.Imported) return { State: 'exited', Status: 'Exited (0)' }
   if (!task) return json.Halt ? { State: 'exited', Status: 'Stopped' } : { State: 'created', Status: 'Created' }
   const { ContainerStatus, Timestamp, Err } = task.Status
   if (isUp(task)) return { State: 'removing', Status: 'Stopping' }

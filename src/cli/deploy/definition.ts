@@ -13,7 +13,6 @@ import type { DataFlags } from './contract.js'
 import { copySettings } from './copy.js'
 import { shoalFilePath } from './load.js'
 import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
-import { withEnabled } from './selection.js'
 
 /** A project, and what the leader compares with its last deploy. */
 export interface Definition {
@@ -80,6 +79,7 @@ function read(
     {
       files,
       warn,
+      checksProfiles: false,
       lookup(name) {
         variables.set(name, lookup(name) !== undefined)
         return lookup(name)
@@ -94,7 +94,7 @@ function read(
       },
     },
   )
-  const full = withEnabled(loaded, services)
+  const full = context.withEnabled(loaded, services)
   const shown = (path: string): string => (path === '-' ? path : relative(directory, path))
   const others = [...contents.keys()].filter((path) => !files.includes(path))
   const names = (isSet: boolean): string[] => [...variables.keys()].filter((n) => variables.get(n) === isSet).sort()

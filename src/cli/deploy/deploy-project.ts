@@ -12,7 +12,7 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { socketOf } from '../dial.js'
-import type { DeploymentBody } from '../stack/capabilities.js'
+import { capabilitiesOf, type DeploymentBody } from '../stack/capabilities.js'
 import { confirm, isInteractive, removalLines } from '../stack/confirm.js'
 import {
   checkStack,
@@ -76,7 +76,13 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const translation = await buildAndTranslate(run, definition.project, definition.record, (all) =>
     selected(all, services),
   )
-  const Manifest = manifestOf(definition, selected(translation.project, services), translation.builtImages)
+  const capabilities = await capabilitiesOf(run.api, name)
+  const Manifest = manifestOf(
+    definition,
+    selected(translation.project, services),
+    translation.builtImages,
+    capabilities,
+  )
   const mounts = await scanMounts(deploy, translation.project, run.images)
   const Checkout = checkoutOf(deploy, definition, mounts)
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {

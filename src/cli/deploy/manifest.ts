@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import type { CapabilitiesJson } from '../../common/api/deployment.js'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import {
   type ManifestJson,
@@ -40,6 +41,7 @@ export function manifestOf(
   { project: declared, manifest }: Definition,
   translated: Project,
   images: readonly ProjectImageJson[],
+  { ServiceProfiles }: Pick<CapabilitiesJson, 'ServiceProfiles'> = {},
 ): Partial<ManifestJson> {
   const { name, extensions, profiles, directory } = declared
   const nameOf = declaredNames(declared)
@@ -51,6 +53,7 @@ export function manifestOf(
     Services: Object.entries(translated.services).map(([key, { depends_on: dependencies = {} }]) => ({
       Name: nameOf(key),
       Service: `${name}_${key}`,
+      ...(ServiceProfiles && { Profiles: declared.services[nameOf(key)]?.profiles ?? [] }),
       DependsOn: Object.entries(dependencies).map(([other, { condition = '', required = true }]) => ({
         Service: `${name}_${other}`,
         Condition: condition,

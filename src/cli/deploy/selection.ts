@@ -5,13 +5,6 @@ import { stableName } from '../compose/stable-name.js'
 import type { Classification } from './classify-mounts.js'
 import { withUsedFiles } from './secrets-configs.js'
 
-/** Enables the named services and their dependencies, whatever their profiles. @throws for a name that no service has */
-export function withEnabled(project: Project, names: readonly string[]): Project {
-  const services = { ...project.services, ...selectServices(project, names).services }
-  const disabled = Object.entries(project.disabled).filter(([name]) => !(name in services))
-  return { ...project, services, disabled: Object.fromEntries(disabled) }
-}
-
 /** A translated project with only the named services of the file, their dependencies, and what those use. Without names it has all. */
 export function selected(project: Project, names: readonly string[]): Project {
   if (names.length === 0) return project

@@ -71,12 +71,15 @@ export async function restoreRevision(
   const changedVolumes = Object.entries(revision.SourceVersions ?? {}).flatMap(([volume, version]) =>
     isRunByLeader && (present[volume] ?? version) !== version ? volume : [],
   )
-  const isEmpty = !data && changedVolumes.length === 0 && plan.services.length + plan.orphans.length === 0
-  if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
-  if (data) printDataRollback(context, data)
   const isProject = services.some(
     ({ Spec }) => (Spec.TaskTemplate.ContainerSpec.HostConfig as { Compose?: object })?.Compose,
   )
+  // Only the leader knows which jobs have completed on the data.
+  const jobs = isProject && isRunByLeader ? await restoredJobs(api, stack, request, planned.skipped) : []
+  const skipped = plan.skipped.filter((name) => !jobs.includes(name))
+  const isEmpty = !data && changedVolumes.length + plan.services.length + plan.orphans.length + jobs.length === 0
+  if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
+  if (data) printDataRollback(context, data)
   if (f.force && !f.withData && !isProject)
     throw new Exit(1, '--force needs --with-data: a rollback of the services alone does not ask')
   const hasPlan = isProject && isRunByLeader && !isEmpty
@@ -90,7 +93,7 @@ export async function restoreRevision(
       if (isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
       context.warn(UNVALIDATED_WARNING)
     }
-    return context.cli.out(planText(plan))
+    return context.cli.out(planText({ ...plan, skipped }, jobs))
   }
 
   if (data && !f.force)
@@ -105,7 +108,7 @@ export async function restoreRevision(
     !(await confirm({ context, progress }, 'Roll back with these removals?'))
   )
     throw new Exit(1, 'nothing was rolled back')
-  for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
+  for (const name of skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
   if (hasDeployments && (isEmpty || tooLarge)) await cancelDeployment(api, stack)
   if (isEmpty) return
   if (!isRunByLeader)
@@ -118,7 +121,21 @@ export async function restoreRevision(
   context.cli.out(`${undoText(stack, await poller.get(`${stackPath(stack)}/deployments/${id}`))}\n`)
 }
 
-/** Adds the removal of the jobs that differ from the revision. A migration must not run again on the restored data. */
+/** Returns those of the jobs that the leader would return to the revision, without running them. */
+async function restoredJobs(
+  api: Api,
+  stack: string,
+  request: DeploymentBody,
+  jobs: readonly string[],
+): Promise<string[]> {
+  const plan = jobs.length > 0 ? await fetchPlan(api, stack, request, () => {}) : undefined
+  return jobs.filter((name) => plan?.Services.some(({ Name, Action }) => Name === name && Action !== 'remove'))
+}
+
+/**
+ * Adds the removal of the jobs that differ from the revision, since a migration must not run again on the restored data. For a
+ * project, the leader restores the revision's jobs instead.
+ */
 function withoutLaterJobs(plan: RollbackPlan, services: readonly Service[]): RollbackPlan {
   const jobs = services.filter(({ Spec }) => plan.skipped.includes(Spec.Name))
   const skipped = plan.skipped.filter((name) => !jobs.some(({ Spec }) => Spec.Name === name))
@@ -213,10 +230,11 @@ export async function checkImages(
   if (errors.length > 0) throw new Exit(1, [...errors, remedy].join('\n'))
 }
 
-const planText = ({ services, orphans, skipped }: RollbackPlan): string =>
+const planText = ({ services, orphans, skipped }: RollbackPlan, jobs: readonly string[]): string =>
   [
-    ...orphans.map((s) => `Service ${s.Spec.Name}  Remove`),
+    ...orphans.filter((s) => !jobs.includes(s.Spec.Name)).map((s) => `Service ${s.Spec.Name}  Remove`),
     ...services.map(serviceText),
+    ...jobs.map((name) => `Service ${name}  Restore: the job does not run`),
     ...skipped.map((name) => `Service ${name}  Skip: jobs are not run again`),
   ]
     .map((line) => `DRY-RUN MODE -  ${printable(line)}\n`)

@@ -3,6 +3,7 @@
 import { BLOCKED_TIMEOUT_MS, type DeploymentJson, type StepJson } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { dataRollbackStep } from '../../common/rules/rollback-steps.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'
@@ -136,9 +137,7 @@ const waitText = ({ Name, Condition: c }: StepJson): string => printable(`servic
 
 /** Returns a line that names the rollback with data, if a failed deployment has a restore point. */
 const dataRemedy = (stack: string, { DataRevision, DataRestore }: DeploymentJson): string =>
-  DataRevision && !DataRestore
-    ? `\nIf the deploy has damaged data, this returns to the data from before it, and discards the writes since then: shoal stack rollback --with-data ${stack} ${DataRevision}`
-    : ''
+  DataRevision && !DataRestore ? `\n${dataRollbackStep(stack, DataRevision).text.replace(/^if/, 'If')}` : ''
 
 /** The leader's messages about writable paths, without those that an error has. */
 export const pathLines = ({ Paths = [], Error: error, RollbackError }: DeploymentJson): string[] =>

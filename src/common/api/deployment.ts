@@ -92,6 +92,8 @@ export interface StepJson {
 
 /** What all managers support, beyond the deployments of 0.3.0. */
 export interface CapabilitiesJson {
+  /** Whether this manager accepts `Profiles` in the services of a `Manifest`. Absent before 0.7.0. */
+  readonly ServiceProfiles?: boolean
   readonly LargeDeployments: boolean
   readonly CancelByID: boolean
 }

@@ -24,6 +24,8 @@ export interface ProjectServiceJson {
   readonly Name: string
   readonly Service: string
   readonly DependsOn: readonly { readonly Service: string; readonly Condition: string; readonly IsOptional: boolean }[]
+  /** Absent before 0.7.0. */
+  readonly Profiles?: readonly string[] | undefined
 }
 
 export interface ProjectPathJson {

@@ -69,7 +69,7 @@ export interface AutoscaleDecisionJson {
 export interface JobStatusJson {
   readonly JobIteration?: VersionJson
   readonly LastExecution?: string
-  /** Whether the job has completed in the cluster that it was imported from, and has no tasks. */
+  /** Whether the job has no tasks, since it has completed in the cluster that it was imported from, or before a rollback. */
   readonly Imported?: boolean
   readonly NextExecution?: string
   readonly Runs?: readonly RunJson[]

@@ -348,7 +348,7 @@ function nextIteration(view: ReadView, service: Service, spec: ServiceSpec, now:
   const { schedule } = spec
   if (!schedule) return newIteration(view.list('node'), spec, before.jobIteration + 1, now)
   const isSame = equal(schedule, service.spec?.schedule ?? null)
-  const status = { ...before, next: isSame ? before.next : dueAfter(schedule, millis(now)) }
+  const status = { ...before, imported: false, next: isSame ? before.next : dueAfter(schedule, millis(now)) }
   const isForced = (spec.task?.forceUpdate ?? 0) > (service.spec?.task?.forceUpdate ?? 0)
   return isForced ? beginRun(status, view.list('node'), spec, { now, dueMs: null }) : status
 }

@@ -51,6 +51,8 @@ export const ranUntilReplaced = (revision: StackRevision): boolean =>
  * A second rollback undoes the first, unless that has replaced a revision that failed.
  */
 export function rollbackRevision(revisions: readonly StackRevision[]): StackRevision | undefined {
+  const stored = revisions.find(({ number }) => number === revisions.at(-1)!.rollbackTarget?.revision)
+  if (stored) return stored
   const previous = revisions.at(-2)
   const isUndecided = previous?.outcome === RevisionOutcome.OUTCOME_PENDING && !previous.isPartial
   if (revisions.at(-1)?.isRollback && isUndecided) return previous

@@ -21,7 +21,7 @@ const isCurrent = (draft: ServiceDraft, task: Task): boolean => !isOfEarlierRun(
  * Removes the tasks of earlier iterations: an update reruns the job, and their results no longer count. Those that have
  * failed, or were stopped in a run that has failed, stay with their logs, within the task history limit.
  */
-function* planOldIterations(draft: ServiceDraft): Steps {
+export function* planOldIterations(draft: ServiceDraft): Steps {
   const runs = draft.service.jobStatus?.runs ?? []
   const failedRuns = new Set(runs.filter((run) => run.result === JobResult.RUN_FAILED).map((run) => run.iteration))
   const isKept = (task: Task): boolean =>

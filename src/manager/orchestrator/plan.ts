@@ -3,7 +3,7 @@ import { forEachInSteps, type Steps, someInSteps } from '../../common/index.js'
 import { awaitsAddresses, isLostNode, stackOf, stateOf } from '../objects/index.js'
 import { planGlobal } from './global.js'
 import { planWithinTimeout } from './job-timeout.js'
-import { planGlobalJob, planReplicatedJob } from './jobs.js'
+import { planGlobalJob, planOldIterations, planReplicatedJob } from './jobs.js'
 import { planReplicas } from './replicated.js'
 import { planPromotions, planRestarts } from './restart.js'
 import { type Outcome, planSchedule } from './scheduled-jobs.js'
@@ -46,7 +46,8 @@ export function* planService(input: {
     const plan = (): Steps<Outcome> =>
       planWithinTimeout(draft, view, () => (mode.globalJob ? planGlobalJob(draft, nodes) : planReplicatedJob(draft)))
     if (service.spec?.schedule) yield* planSchedule(draft, nodes, plan)
-    else if (!service.jobStatus?.imported && !awaitsAddresses(service)) yield* plan()
+    else if (service.jobStatus?.imported) yield* planOldIterations(draft)
+    else if (!awaitsAddresses(service)) yield* plan()
   }
   yield* planDuplicates(draft)
   yield* planPromotions(draft)

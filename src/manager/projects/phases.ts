@@ -21,7 +21,7 @@ import type { Problem } from '../problems/contract.js'
 import { isApplied, servicesOf, stepsOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { markVolumes } from './cutover-state.js'
-import { recordHostPaths, updateRecord } from './record.js'
+import { recordHostPaths, restoredManifest, updateRecord } from './record.js'
 import { endedRehearsal } from './rehearsal-result.js'
 import { removalsOf, specsWith } from './removals.js'
 
@@ -143,14 +143,14 @@ function recordManifest(
     const target = revisions.findLast((revision) => revision.number <= baseRevision && hasSucceeded(revision))
     // A cutover returns to the revision of its data, whether that has worked or not.
     if (target && target.number !== baseRevision && !project?.rehearsal?.cutover)
-      updateRecord(tx, stack, { manifest: target.manifest })
+      updateRecord(tx, stack, { manifest: restoredManifest(tx, stack, target.manifest) })
   } else if (project?.manifest) {
     const isUndone = phaseNamed(deployment, 'undo') !== undefined
     if ((hasChanged && !isUndone) || state === DeploymentState.DEPLOYMENT_SUCCEEDED)
       updateRecord(tx, stack, { manifest: project.manifest, author })
   } else if (hasChanged) {
     const target = revisions.find(({ number }) => number === options?.rollbackTo)
-    updateRecord(tx, stack, { manifest: target?.manifest ?? null, author })
+    updateRecord(tx, stack, { manifest: restoredManifest(tx, stack, target?.manifest), author })
   }
 }
 

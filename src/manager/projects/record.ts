@@ -13,6 +13,7 @@ import {
   type ServiceSpec,
 } from '#proto'
 import { PROJECT_RECORDS } from '../../common/api/project.js'
+import { MIN_AGE_KEY, UPDATES_KEY } from '../../common/rules/image-updates.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { isSystemPath } from '../../common/rules/mount-paths.js'
 import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'
@@ -75,6 +76,31 @@ function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectM
     })),
     paths: [...new Map(paths.map((path) => [path.source, path])).values()],
   })
+}
+
+/** The manifest after a rollback to a revision with this one. The settings of image updates belong to the project, and stay. */
+export function restoredManifest(
+  view: ReadView,
+  stack: string,
+  earlier: ProjectManifest | null | undefined,
+): ProjectManifest | null {
+  if (!earlier) return null
+  const present = view.get('projectRecord', stack)?.manifest ?? ProjectManifest.create()
+  const [then, now] = [settingsIn(earlier), settingsIn(present)]
+  const keys = [UPDATES_KEY, MIN_AGE_KEY]
+  if (keys.every((key) => then[key] === now[key])) return earlier
+  const settings = JSON.stringify({ ...then, ...Object.fromEntries(keys.map((key) => [key, now[key]])) })
+  // A deploy from a checkout without compose.shoal.yaml reads the record's text, which has these settings too.
+  return { ...earlier, settings, shoalFile: present.shoalFile, shoalFileText: present.shoalFileText }
+}
+
+function settingsIn({ settings }: ProjectManifest): Record<string, unknown> {
+  try {
+    return { ...JSON.parse(settings) }
+  } catch {
+    // The project has no settings, or another client has sent invalid ones.
+    return {}
+  }
 }
 
 /** Changes a record, or creates it. Nothing is stored while a manager would drop it. */

@@ -42,7 +42,7 @@ export function rehearsedSpecs(view: ReadView, { stack, steps }: Rehearsed, revi
   return specsWith(view, stack, changes, 'spec').filter((spec) => {
     const change = changes.find(({ name }) => name === nameOf(spec))
     const isStopped = serviceNamed(view, stack, nameOf(spec))?.halt?.all && !change?.starts
-    return !isStopped && (change !== undefined || !runsOnce(spec))
+    return !isStopped && (change?.isComplete === false || !runsOnce(spec))
   })
 }
 

@@ -20,6 +20,7 @@ import { advanceRemoval } from '../copies/removal.js'
 import { activeCutover, equal, hasSucceeded, isDeploying, runsOnce, WorkLoop } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
+import { jobRepairSteps } from '../stacks/job-steps.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { runningDeployment } from '../stacks/steps.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
@@ -39,6 +40,8 @@ import { TakeoverAttempt } from './takeover.js'
 const CHECK_INTERVAL_MS = 1000
 /** After a pending standby was refused, the next attempt follows this much later, in ms. */
 const STANDBY_RETRY_MS = 10_000
+/** How long after one repair of a project's jobs the next may begin, in ms. */
+const REPAIR_RETRY_MS = 10 * 60_000
 
 /** What a phase may read and change. */
 export interface PhaseContext {
@@ -123,7 +126,7 @@ export class ProjectRunner {
       if (record.takeover) await this.#advanceTakeover(record)
       else if (record.copy && isBeingCleared(record.copy))
         this.#run(`copy/${record.id}`, (signal) => advanceRemoval(this.modules, record.id, signal))
-      else if (!isObsolete(store.view(), record)) this.#beginStandby(record)
+      else if (!isObsolete(store.view(), record)) this.#amend(record)
       else
         await store.update((tx) => {
           const present = tx.get('projectRecord', record.id)
@@ -238,6 +241,25 @@ export class ProjectRunner {
     this.#run(state === TakeoverState.TAKEOVER_COPYING ? `${key}/copy` : key, (signal) =>
       new TakeoverAttempt(this.modules, stack, takeover!, signal).run(),
     )
+  }
+
+  /** Starts the deployment that a project needs without a command, if there is one. The repair of its jobs comes first. */
+  #amend(record: ProjectRecord): void {
+    const { store, clock, logger, deploy } = this.modules
+    const [view, { id: stack, manifest }] = [store.view(), record]
+    const isDue = manifest && !runningDeployment(view, stack) && jobRepairSteps(view, stack).length > 0
+    if (!isDue || !haveSameDefinitions(revisionsOf(view, stack).at(-1)!.services, specsOf(view, stack)))
+      return this.#beginStandby(record)
+    this.#run(`jobs/${stack}`, async (signal) => {
+      try {
+        const stored = { id: newObjectId(), stack, manifest, nowMs: clock.now() }
+        await deploy({ ...storedRequest(view, { ...stored, change: (spec) => spec }), repairsJobs: true }, view)
+        logger.info('restoring the jobs of the revision to which a project was rolled back', { stack })
+      } catch (caught) {
+        logger.warn('failed to restore the jobs of a project', { stack, error: ShoalError.from(caught).message })
+      }
+      await clock.sleep(REPAIR_RETRY_MS, signal)
+    })
   }
 
   /** Gives a project the standby that has waited for its hosts. */

@@ -1,8 +1,11 @@
 // Makes the request for a deployment from what the cluster has stored, without a client. Pure.
 import { DeploymentOptions, DeployRequest, type ProjectManifest, ProjectRequest, type ServiceSpec } from '#proto'
 import { callerNamed } from '../access/index.js'
-import { nameOf, servicesOf } from '../stacks/steps.js'
+import { runsOnce } from '../objects/index.js'
+import { jobState } from '../stacks/completed-jobs.js'
+import { nameOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
+import { managedServices } from './active-services.js'
 
 export interface StoredChange {
   readonly id: string
@@ -20,8 +23,11 @@ export interface StoredChange {
 export function storedRequest(view: ReadView, stored: StoredChange): DeployRequest {
   const { id, stack, manifest, change, nowMs, rehearse = false } = stored
   const author = view.get('projectRecord', stack)?.author ?? ''
-  const services = servicesOf(view, stack).flatMap(({ spec: old, meta }) => {
+  const services = managedServices(view, stack, manifest).flatMap((service) => {
+    const { spec: old, meta } = service
     const spec = change(old!)
+    // An unchanged job runs neither on the copy nor in production, so its earlier failure must not fail this deployment.
+    if (spec === old && runsOnce(spec) && jobState(view, service) === 'failed') return []
     return spec !== old || rehearse ? { spec, unchangedAt: spec === old ? meta!.version : null } : []
   })
   const names = new Set(services.map(({ spec }) => nameOf(spec)))

@@ -21,6 +21,7 @@ import {
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
 import { errorLimitOf, errorsText, limitText } from './error-limit.js'
+import { dataRollbackAdvice } from './rollback-advice.js'
 import { rateOf, totalOf } from './statistics.js'
 
 /** How many mounts a remedy names. */
@@ -75,7 +76,12 @@ function problemOf(view: ReadView, release: ServiceRelease, service: Service): P
     kind: 'release_failing',
     subject: { type: 'service', name },
     cause: `has failed ${counts}${where} with ${since}${limit}${before}`,
-    ...remedy(step`see shoal service logs ${name}`, 'then correct the service or what it depends on', rollback),
+    ...remedy(
+      step`see shoal service logs ${name}`,
+      'then correct the service or what it depends on',
+      rollback,
+      dataRollbackAdvice(view, target),
+    ),
   }
 }
 

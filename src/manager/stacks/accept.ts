@@ -26,7 +26,7 @@ import { IMAGE_UPDATES } from '../../common/rules/image-updates.js'
 import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { checkCopy, recordCopy } from '../copies/plan.js'
 import { copiesData } from '../copies/record.js'
-import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
+import { equal, requireManagers, runsOnce, stackOf, withPayloadIds } from '../objects/index.js'
 import { authorizeConversions } from '../projects/convert-phase.js'
 import { requireNoCutover } from '../projects/cutover-restore.js'
 import type { ProjectPlan } from '../projects/plan.js'
@@ -39,10 +39,12 @@ import { settingsOf } from '../updates/tags.js'
 import { changesFilesOf } from '../volume-model/index.js'
 import { ServiceBatch } from './apply.js'
 import { auditedUpdate } from './audit.js'
+import { tracksJobs } from './completed-jobs.js'
 import type { DeploymentModules, Resource, StackWriter } from './contract.js'
 import { keepStep } from './convergence.js'
 import { beginDataRestore } from './data-rollback.js'
 import { interrupt } from './end.js'
+import { jobRepairSteps, jobRollbackSteps, withCompletedJobs } from './job-steps.js'
 import { changedPaths } from './path-versions.js'
 import { historyWarnings, updateWithSpecs } from './revision-specs.js'
 import { record, revisionsOf, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
@@ -204,7 +206,8 @@ export async function validateDeployment(
   requireNoTakeover(tx, stack)
   checkCopy(tx, request)
   // The command needs the plan of its paths to make the specifications.
-  if (request.project && request.services.length === 0) return { warnings: [], plan: planner(tx, []) }
+  if (request.project && request.services.length === 0 && !request.repairsJobs)
+    return { warnings: [], plan: planner(tx, []) }
   if (request.restorePoint) beginDataRestore(store.dryRun(), request, newObjectId())
   const check = checker(clock)
   const warnings: string[] = []
@@ -234,6 +237,10 @@ export async function validateDeployment(
   authorizeConversions(tx, caller, conversions)
   for (const step of steps.filter(({ spec, action }) => spec && action !== StepAction.STEP_KEEP))
     await checkService(step, () => writer.serviceWarnings(tx, serviceNamed(tx, stack, step.name)!))
+  for (const { name } of steps.filter(({ isComplete }) => isComplete && !request.options?.rollbackTo))
+    warnings.push(
+      `${name} does not run again, since it has completed on this data. To run it: shoal service restart ${name}`,
+    )
   return { warnings: [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))], plan }
 }
 
@@ -276,6 +283,7 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
   // The phase that copies the data removes all services first.
   if (copiesData(request))
     return services.map(({ spec, dependencies }) => ({ ...stepTo(null, withPayloadIds(view, spec!)), dependencies }))
+  if (request.repairsJobs) return jobRepairSteps(view, stack)
   const names = new Set([...services.map((s) => nameOf(s.spec)), ...retained])
   const pruned = prune ? servicesOf(view, stack).filter((s) => !names.has(nameOf(s.spec))) : []
   const needed = new Set(services.flatMap((s) => s.dependencies.map((d) => d.name)))
@@ -299,5 +307,15 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
     const isRestarted = restorePoint || changesFilesOf(view, spec, revision)
     return options?.rollbackTo && !isRestarted && step.wasStable && !needed.has(step.name) ? [] : step
   })
-  return [...pruned.map((service) => stepTo(service, null)), ...(project?.noStart ? steps.map(withoutStart) : steps)]
+  const all = [
+    ...pruned.map((service) => stepTo(service, null)),
+    ...(project?.noStart ? steps.map(withoutStart) : steps),
+  ]
+  if (!revision || !tracksJobs(view, revision.services)) return withCompletedJobs(view, stack, all)
+  // The leader decides about a project's jobs, whatever the client has planned for them.
+  const jobs = new Set(revision.services.filter(runsOnce).map(nameOf))
+  return [
+    ...all.filter(({ name }) => !jobs.has(name) || needed.has(name)),
+    ...jobRollbackSteps(view, { target: revision, hasData: restorePoint !== '' }).filter((s) => !needed.has(s.name)),
+  ]
 }

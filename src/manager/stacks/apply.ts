@@ -69,12 +69,18 @@ export class ServiceBatch {
     this.#unwritten.delete(step.name)
     try {
       const warnings = this.#write(step)
+      if (step.isComplete) this.#markComplete(step)
       if (step.stops || step.starts) this.#stopOrStart(step)
       return warnings
     } catch (cause) {
       const { kind, code, message } = ShoalError.from(cause)
       throw new ShoalError(kind, code, message, { step: step.name }, { cause })
     }
+  }
+
+  #markComplete({ name }: DeploymentStep): void {
+    const service = serviceNamed(this.#tx, this.context.stack, name)!
+    this.#tx.update('service', { ...service, jobStatus: { ...service.jobStatus!, imported: true } })
   }
 
   /** A service that somebody has stopped meanwhile stays stopped. */

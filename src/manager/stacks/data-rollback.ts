@@ -1,13 +1,5 @@
 // Chooses the restore point for `stack rollback --with-data`, and begins its restore. Pure.
-import {
-  DataRestore,
-  type Deployment,
-  DeploymentState,
-  type DeployRequest,
-  type RestorePoint,
-  RestorePointReason,
-  type StackRevision,
-} from '#proto'
+import { DataRestore, type DeployRequest, RestorePointReason, type StackRevision } from '#proto'
 import { conflict, invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import {
@@ -16,7 +8,8 @@ import {
   RESTORE_POINTS_LABEL,
   shortPointId,
 } from '../../common/rules/restore-points.js'
-import { hasSucceeded, millis, ranUntilReplaced, requireManagers, rollbackRevision } from '../objects/index.js'
+import { millis, requireManagers } from '../objects/index.js'
+import { latestPointOf } from '../releases/index.js'
 import { authorizePointRestore, isRestricted } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import {
@@ -34,7 +27,8 @@ import {
 } from '../volume-model/index.js'
 import { beginInPlace, requireRestorable, restoredMembers, type VolumePoint } from '../volumes/begin-point-restore.js'
 import { revisionsOf } from './revisions.js'
-import { currentDeployment, servicesOf } from './steps.js'
+import { defaultDataRevision } from './rollback-target.js'
+import { servicesOf } from './steps.js'
 import { haveSameDefinitions } from './stored-spec.js'
 
 /** Returns what a rollback to a revision, or with 0 to the default one, would restore. @throws notFound; conflict */
@@ -43,7 +37,7 @@ export function describeDataRollback(
   { stack, number, nowMs }: { readonly stack: string; readonly number: number; readonly nowMs: number },
 ): DataRollbackJson {
   requireManagers(view, RESTORE_POINTS, '--with-data')
-  const revision = requireRevision(view, stack, number || defaultRevision(view, stack))
+  const revision = requireRevision(view, stack, number || defaultDataRevision(view, stack))
   const restored = choosePoints(view, revision)
   for (const { volume } of restored) requireRestorable(view, volume)
   const names = new Set(restored.map(({ volume }) => volumeName(volume)))
@@ -98,19 +92,6 @@ export function beginDataRestore(
   return DataRestore.create({ id, volumes: restored.map(({ volume }) => volumeName(volume)) })
 }
 
-/** Returns the latest point that was taken when the stack left the revision, or one that differs only by scaling. */
-export function latestPointOf(view: ReadView, { stack, number, services }: StackRevision): RestorePoint | undefined {
-  const ids = new Set<string>()
-  for (const later of revisionsOf(view, stack).filter((revision) => revision.number >= number)) {
-    if (!haveSameDefinitions(later.services, services)) break
-    ids.add(later.id)
-  }
-  return stackVolumes(new VolumeIndex(view), stack)
-    .flatMap((volume) => pointsOf(view, volume))
-    .filter(({ revisionId }) => ids.has(revisionId))
-    .sort((a, b) => b.createdMs - a.createdMs)[0]
-}
-
 /** Returns the volumes with the revision's point. Refuses if one that should have it does not, since they would not agree. */
 function choosePoints(view: ReadView, revision: StackRevision): VolumePoint[] {
   const { stack, number } = revision
@@ -138,28 +119,6 @@ function choosePoints(view: ReadView, revision: StackRevision): VolumePoint[] {
     'noRestorePoints',
     `stack ${stack} has no restore points, which need the volume labels shoal.size and ${RESTORE_POINTS_LABEL}. Nothing was changed; omit --with-data, and restore a backup with \`shoal volume restore\``,
   )
-}
-
-/** Returns the number of the default revision. If only the services were rolled back, their data is still to follow. */
-function defaultRevision(view: ReadView, stack: string): number {
-  const revisions = revisionsOf(view, stack)
-  const last = currentDeployment(view, stack)
-  // As without data, a second rollback undoes the first.
-  const isUndone = last?.dataRestore?.isComplete && last.baseRevision !== revisions.at(-1)?.number
-  if (last?.options?.rollbackTo && !isUndone) return last.options.rollbackTo
-  const hasLeftNoRevision =
-    last && last.state !== DeploymentState.DEPLOYMENT_SUCCEEDED && last.baseRevision === revisions.at(-1)?.number
-  return hasLeftNoRevision ? (revisionBefore(view, last)?.number ?? 0) : (rollbackRevision(revisions)?.number ?? 0)
-}
-
-/** Returns the revision that undoes a deployment. Before a deploy, failed ones are skipped: they may have damaged the data. */
-export function revisionBefore(
-  view: ReadView,
-  { stack, baseRevision, dataRestore }: Deployment,
-): StackRevision | undefined {
-  const earlier = revisionsOf(view, stack).filter(({ number }) => number <= baseRevision)
-  const working = earlier.findLast((revision) => hasSucceeded(revision) || ranUntilReplaced(revision))
-  return dataRestore ? earlier.at(-1) : (working ?? earlier.at(-1))
 }
 
 /** Warns if an earlier deploy from the same revision has run on this data, as one that was rolled back automatically. */

@@ -29,9 +29,12 @@ import { endImageUpdate } from '../updates/result.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { requestPointsForUpdate } from './deploy-points.js'
 import { announceRollback } from './failure-alert.js'
+import { jobsAfterRollback } from './job-steps.js'
 import { judgePaths } from './path-results.js'
 import { confirmVersions } from './path-versions.js'
 import { record, revisionsOf, specsOf } from './revisions.js'
+import { projectRollback } from './rollback.js'
+import { storeRollbackTarget } from './rollback-target.js'
 import { currentDeployment, hasFailed, isApplied, nameOf, runningDeployment, serviceNamed, stepsOf } from './steps.js'
 import { isRevised } from './stored-spec.js'
 
@@ -43,8 +46,11 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
   // Its success says nothing about the updates of others, which `stack wait` then has to follow.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
   tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
+  const base = revisionsOf(tx, ended.stack).find(({ number }) => number === ended.baseRevision)
   if (!endImageUpdate(tx, deployment)) announceRollback(tx, deployment)
-  return recordDeployment(tx, deployment)
+  const last = recordDeployment(tx, deployment)
+  storeRollbackTarget(tx, deployment, base?.rollbackTarget ?? null)
+  return last
 }
 
 /** Records the stack's services as the deployment's one revision, in place of what was recorded for it before. */
@@ -70,9 +76,11 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   const amended =
     works && deployment.project?.isAmendment ? revisionsOf(tx, stack).find((r) => r.number === baseRevision) : undefined
   if (amended) return record(tx, { ...amended, services, countsReplicas: true, after: baseRevision - 1 })
+  const rollback = projectRollback(tx, deployment, firstStep > 0)
   return record(tx, {
     stack,
     services,
+    jobs: rollback ? jobsAfterRollback(tx, deployment, rollback) : undefined,
     description:
       (options?.rollbackTo
         ? `rollback to ${options.rollbackTo}${deployment.dataRestore ? ' with data' : ''}`
@@ -97,11 +105,13 @@ const isServicesRestored = (tx: Transaction, deployment: Deployment): boolean =>
   deployment.state === DeploymentState.DEPLOYMENT_ROLLED_BACK ||
   (deployment.state === DeploymentState.DEPLOYMENT_ROLLBACK_FAILED && !stepsOf(tx, deployment).some(hasFailed))
 
-/** A rollback leaves jobs that run once as they are, so its revision still has one that failed in the deploy. */
+/** Whether the rollback has left a job that failed in the deploy, as it does outside projects. */
 const hasFailedJob = (tx: Transaction, deployment: Deployment): boolean =>
   stepsOf(tx, { ...deployment, firstStep: 0, stepCount: deployment.firstStep }).some(({ name, state }) => {
     const service = serviceNamed(tx, deployment.stack, name)
-    return state === StepState.STEP_FAILED && service !== null && runsOnce(service.spec!)
+    return (
+      state === StepState.STEP_FAILED && service !== null && runsOnce(service.spec!) && !service.jobStatus?.imported
+    )
   })
 
 /**

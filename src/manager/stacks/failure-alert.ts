@@ -5,8 +5,10 @@ import { millis } from '../objects/index.js'
 import type { Problem } from '../problems/contract.js'
 import { serviceOutage } from '../problems/problem-key.js'
 import { isUndoneWithData } from '../projects/rehearsal-result.js'
+import { dataRollbackAdvice } from '../releases/index.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack } from './convergence.js'
+import { dataRevisionOf } from './rollback-target.js'
 import { hasFailed, serviceNamed, stepsOf } from './steps.js'
 
 /**
@@ -45,6 +47,7 @@ export function rollbackProblem(
     ...remedy(
       step`see the logs of its failed tasks with \`shoal timeline --logs --stack ${stack}\``,
       state !== DeploymentState.DEPLOYMENT_ROLLED_BACK && step`see what runs now with \`shoal stack status ${stack}\``,
+      !deployment.dataRestore && dataRollbackAdvice(tx, dataRevisionOf(tx, deployment)),
       'then correct the cause and deploy again',
     ),
     sinceMs: millis(meta?.createdAt ?? tx.now),

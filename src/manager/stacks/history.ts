@@ -25,23 +25,23 @@ import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { beginCopyRemoval } from '../copies/record.js'
 import type { ApiModules, Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
+import { clusterMs, managersSupport, requireManagers } from '../objects/index.js'
 import { type PlannerModules, preparePlan } from '../projects/planner.js'
 import type { ImageModules } from '../projects/protection-phases.js'
 import { projectRecord } from '../projects/record.js'
-import { leavesData } from '../projects/rehearsal-result.js'
 import { ProjectRunner } from '../projects/runner.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { ImageUpdater } from '../updates/updater.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import type { DeploymentModules } from './contract.js'
-import { describeDataRollback, latestPointOf, revisionBefore } from './data-rollback.js'
+import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
 import { RevisionRecorder } from './recorder.js'
 import { deployInParts, partsHandler } from './request-parts.js'
 import { updateWithSpecs } from './revision-specs.js'
 import { revisionsOf, specsOf } from './revisions.js'
+import { dataRevisionOf } from './rollback-target.js'
 import { DeploymentRunner } from './runner.js'
 import { type DeploymentStatus, deploymentStatus } from './status.js'
 import { runningDeployment } from './steps.js'
@@ -203,12 +203,7 @@ export class StackHistory {
 
   /** Returns the revision to which a rollback with data would undo a deployment that has ended, if it has a restore point. */
   dataRevision(deployment: Deployment): number | undefined {
-    if (isDeploying(deployment) || leavesData(deployment)) return undefined
-    const { dataRestore } = deployment
-    const view = this.modules.store.view()
-    const base = revisionBefore(view, deployment)
-    const point = base && latestPointOf(view, base)
-    return point && (!dataRestore || dataRestore.id === point.id) ? base.number : undefined
+    return dataRevisionOf(this.modules.store.view(), deployment)?.number
   }
 
   /** The record of a project. @throws notFound for any other stack; conflict `managersTooOld` */
@@ -223,6 +218,7 @@ export class StackHistory {
   async capabilities(): Promise<CapabilitiesJson> {
     const view = await this.#view()
     return {
+      ServiceProfiles: true,
       LargeDeployments: managersSupport(view, 'large-stacks'),
       CancelByID: managersSupport(view, 'deployment-cancel'),
     }

@@ -2,6 +2,7 @@ import {
   type Caller,
   type ProjectManifest,
   RevisionOutcome,
+  RollbackTarget,
   type Service,
   type ServiceSpec,
   StackRevision,
@@ -21,6 +22,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { wantedVersions } from '../volume-model/index.js'
+import { completedJobs, type Jobs, tracksJobs } from './completed-jobs.js'
 import { hasFailedSince, isRunningWithoutFailure, outcomeOf } from './convergence.js'
 import { historyLimit, storedRevision, storeSpecs } from './revision-specs.js'
 import { nameOf, servicesOf, specNamed } from './steps.js'
@@ -69,6 +71,8 @@ export interface NewRevision {
   readonly outcome: RevisionOutcome
   readonly isPartial?: boolean
   readonly isRollback?: boolean
+  /** The completed jobs of a project, if a rollback has decided them. */
+  readonly jobs?: Jobs | undefined
   /** If another change is about to replace it: the state at that time. */
   readonly replacedIn?: ReadView | undefined
 }
@@ -126,14 +130,32 @@ export function record(tx: Transaction, revision: NewRevision): number {
   else if (!isCleared && limit > 0) kept.push(...append(tx, kept, revision, all[kept.length]))
   const target = rollbackRevision(kept)
   const stable = kept.findLast(hasSucceeded)
+  const dataTarget = kept.at(-1)?.rollbackTarget?.dataRevision
   const excess = limit === 0 ? 0 : Math.max(0, kept.length - limit)
-  const trimmed = kept.filter((r) => r !== target && r !== stable).slice(0, excess)
+  const trimmed = kept.filter((r) => r !== target && r !== stable && r.number !== dataTarget).slice(0, excess)
   for (const { id } of [...trimmed, ...all.slice(kept.length)]) tx.remove('stackRevision', id)
   return kept.at(-1)?.number ?? 0
 }
 
 const versionFields = (view: ReadView, { services }: NewRevision): Partial<Pick<StackRevision, 'sourceVersions'>> =>
   managersSupport(view, SOURCE_REPORTS) ? { sourceVersions: wantedVersions(view, services) } : {}
+
+function jobFields(
+  view: ReadView,
+  kept: readonly StackRevision[],
+  revision: NewRevision,
+): Partial<Pick<StackRevision, 'completedJobs'>> {
+  if (!tracksJobs(view, revision.services)) return {}
+  return { completedJobs: { jobs: [...(revision.jobs ?? completedJobs(revision.replacedIn ?? view, revision, kept))] } }
+}
+
+/** The target of a new revision that only records the scaling of the last one: it stays where it was. */
+function keptTarget(view: ReadView, kept: readonly StackRevision[], revision: NewRevision): RollbackTarget | null {
+  const last = kept.at(-1)
+  const isScaled = last && revision.description === '' && haveSameDefinitions(last.services, revision.services)
+  if (!isScaled || !tracksJobs(view, revision.services)) return null
+  return RollbackTarget.create({ ...last.rollbackTarget, revision: rollbackRevision(kept)?.number ?? 0 })
+}
 
 /** Stores what is now known about the last revision, which has the same services. */
 function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: NewRevision): void {
@@ -147,6 +169,7 @@ function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: N
     ...last,
     ...((outcome === OUTCOME_SUCCEEDED || last.outcome !== OUTCOME_SUCCEEDED) && versionFields(tx, revision)),
     manifest: manifestOf(tx, last.stack),
+    ...jobFields(tx, kept, revision),
     ...(managersSupport(tx, 'deployments') && isDecided && mayChange && { outcome }),
     ...(replacedIn && isOpen && !isPartial && { ranUntilReplaced: isReplacedRunning(revision, kept.slice(0, -1)) }),
   }
@@ -173,6 +196,8 @@ function append(
     specIds,
     ...versionFields(tx, revision),
     manifest: manifestOf(tx, stack),
+    ...jobFields(tx, kept, revision),
+    rollbackTarget: keptTarget(tx, kept, revision),
     authors: [...authors],
     ranUntilReplaced: isReplacedRunning(revision, kept),
     ...(managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }),

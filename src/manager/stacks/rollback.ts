@@ -1,19 +1,12 @@
-import {
-  type Deployment,
-  type DeploymentStep,
-  HostOptions,
-  Schedule,
-  type Service,
-  type ServiceSpec,
-  type StackRevision,
-  StepAction,
-} from '#proto'
+import { CutoverState, type Deployment, type DeploymentStep, type StackRevision, StepAction } from '#proto'
 import { activeCutover, equal, hasSucceeded, runsOnce } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { changesFilesOf } from '../volume-model/index.js'
+import { tracksJobs } from './completed-jobs.js'
 import { keepStep } from './convergence.js'
+import { jobRollbackSteps, type Rollback } from './job-steps.js'
 import { revisionsOf } from './revisions.js'
-import { isApplied, nameOf, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'
+import { isApplied, nameOf, restorable, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'
 import { isRevised, storedSpec } from './stored-spec.js'
 
 /** The revision to which a failed deployment returns: the last that has succeeded or, after a cutover, that of the data. */
@@ -22,6 +15,18 @@ export const fallbackRevision = (
   { stack, baseRevision, project }: Deployment,
 ): StackRevision | undefined =>
   revisionsOf(view, stack).findLast((r) => r.number <= baseRevision && (project?.rehearsal?.cutover || hasSucceeded(r)))
+
+/** The rollback of a project that a deployment is, or that follows its failure. Null for any other stack. */
+export function projectRollback(view: ReadView, deployment: Deployment, hasFailed: boolean): Rollback | null {
+  const { stack, options, dataRestore, project } = deployment
+  const target = hasFailed
+    ? fallbackRevision(view, deployment)
+    : revisionsOf(view, stack).find(({ number }) => number === options?.rollbackTo)
+  if (!target || !tracksJobs(view, target.services)) return null
+  const { cutover, restoreObstacle } = project?.rehearsal ?? {}
+  const isUndone = cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && restoreObstacle === ''
+  return { target, hasData: isUndone || Boolean(dataRestore?.committedAt), isStopped: Boolean(cutover) }
+}
 
 /**
  * The services outside a deployment that differ from its fallback revision. A deploy of only some services neither rolls them
@@ -53,10 +58,12 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
   ]
   const names = new Set(target.map(nameOf))
   const isStopped = activeCutover(deployment) !== null
+  const ofProject = projectRollback(view, deployment, true)
+  const jobs = ofProject ? jobRollbackSteps(view, ofProject) : []
   const restored = target.flatMap((spec) => {
-    // Running the previous job again would not undo what the new one did.
-    // On restored data, it has to replace the new job, which must not run there.
-    if (runsOnce(spec) && !isStopped) return []
+    // Running the previous job again would not undo what the new one did. While a manager is older than 0.7.0, a cutover has
+    // to run it, since the new job must not stay on the restored data.
+    if (runsOnce(spec) && (ofProject || !isStopped)) return []
     const service = serviceNamed(view, stack, nameOf(spec))
     const change = changes.get(nameOf(spec))
     if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change)))
@@ -67,7 +74,7 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
     return { ...stepTo(service, restorable(spec, service, change)), stops }
   })
   const removed = services.filter((s) => !names.has(nameOf(s.spec))).map((s) => stepTo(s, null))
-  const steps = [...removed, ...restored].filter((step) => !deployment.updatedByOthers.includes(step.name))
+  const steps = [...removed, ...restored, ...jobs].filter((step) => !deployment.updatedByOthers.includes(step.name))
   return isStopped ? withStartOrder(steps, stepsOf(view, deployment)) : steps
 }
 
@@ -79,18 +86,4 @@ function withStartOrder(steps: readonly DeploymentStep[], deployed: readonly Dep
     ...step,
     dependencies: (needs.get(step.name) ?? []).map((dependency) => ({ ...dependency, isOptional: true })),
   }))
-}
-
-/** A revision has no registry credentials. And an update keeps the extensions that are absent, instead of empty. */
-function restorable(spec: ServiceSpec, service: Service | null, change: DeploymentStep | undefined): ServiceSpec {
-  const container = spec.task!.container!
-  const known = [service?.spec, change?.previousSpec, service?.stableSpec, service?.previousSpec].map(
-    (s) => s?.task?.container,
-  )
-  const pullOptions = known.find((c) => c?.image === container.image && c.pullOptions)?.pullOptions ?? null
-  return {
-    ...spec,
-    schedule: spec.schedule ?? Schedule.create(),
-    task: { ...spec.task!, container: { ...container, pullOptions, host: container.host ?? HostOptions.create() } },
-  }
 }

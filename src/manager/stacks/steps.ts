@@ -1,6 +1,8 @@
 import {
   type Deployment,
   DeploymentStep,
+  HostOptions,
+  Schedule,
   type Service,
   type ServiceSpec,
   type StackRevision,
@@ -62,6 +64,20 @@ export function stepTo(service: Service | null, spec: ServiceSpec | null): Deplo
     spec,
     previousSpec,
   })
+}
+
+/** Returns a revision's specification for an update. A revision has no registry credentials. And an update keeps the extensions that are absent, instead of empty. */
+export function restorable(spec: ServiceSpec, service: Service | null, change?: DeploymentStep): ServiceSpec {
+  const container = spec.task!.container!
+  const known = [service?.spec, change?.previousSpec, service?.stableSpec, service?.previousSpec].map(
+    (s) => s?.task?.container,
+  )
+  const pullOptions = known.find((c) => c?.image === container.image && c.pullOptions)?.pullOptions ?? null
+  return {
+    ...spec,
+    schedule: spec.schedule ?? Schedule.create(),
+    task: { ...spec.task!, container: { ...container, pullOptions, host: container.host ?? HostOptions.create() } },
+  }
 }
 
 function actionOf(from: ServiceSpec | null, to: ServiceSpec | null): StepAction {

@@ -4,7 +4,8 @@ import type { ImageUpdateJson } from '../../common/api/status.js'
 import { rfc3339 } from '../../common/index.js'
 import { type UpdateSettings, updateSettings } from '../../common/rules/image-updates.js'
 import { stackOfImage } from '../../common/rules/stack-image.js'
-import { nameOf, servicesOf } from '../stacks/steps.js'
+import { managedServices } from '../projects/active-services.js'
+import { nameOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 
 /** How many digests are kept for a tag, beside those that services run. */
@@ -48,7 +49,7 @@ export function tagUses(view: ReadView, { id, manifest }: ProjectRecord): TagUse
     (manifest?.services ?? []).some(
       (known) => known.service === service && manifest!.images.some((image) => image.service === known.name),
     )
-  return servicesOf(view, id)
+  return managedServices(view, id, manifest)
     .flatMap(({ spec }) => tagUseOf(spec!) ?? [])
     .filter((use) => !isBuilt(use))
 }
