@@ -186,7 +186,8 @@ export class Context {
 
   /** The project with the named services and their dependencies. Without names it has all services. */
   project(services: readonly string[] = [], withDependencies = true): Project {
-    this.withEnabled(this.fullProject(), services)
+    // The check needs no env files, and those of dependencies that are left out need not exist.
+    this.withEnabled({ ...this.fullProject(), withServiceFiles: (_, service) => service }, services)
     return withoutUnused(selectServices(this.fullProject(), services, withDependencies))
   }
 

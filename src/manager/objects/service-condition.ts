@@ -65,7 +65,11 @@ export function* serviceCondition(view: View, service: Service, scope: Condition
   const summary = new SlotSummary(view, service, scope)
   yield* summary.read()
   const [reason, message = ''] = judge(service, summary, scope)
-  const { desired, started, running, stable, serving, completed, stopping, lastError } = summary
+  const { desired, serving, stopping, lastError } = summary
+  // A job that has completed earlier has no tasks to count.
+  const { started, running, stable, completed } = service.jobStatus?.imported
+    ? { started: desired, running: desired, stable: desired, completed: desired }
+    : summary
   const specVersion = service.specVersion?.index ?? 0
   return {
     state: stateOfReason(reason),

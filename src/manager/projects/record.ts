@@ -73,6 +73,7 @@ function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectM
       name: nameOf(spec).slice(stack.length + 1),
       service: nameOf(spec),
       dependsOn: [],
+      profiles: [],
     })),
     paths: [...new Map(paths.map((path) => [path.source, path])).values()],
   })

@@ -126,8 +126,9 @@ export class ProjectRunner {
       if (record.takeover) await this.#advanceTakeover(record)
       else if (record.copy && isBeingCleared(record.copy))
         this.#run(`copy/${record.id}`, (signal) => advanceRemoval(this.modules, record.id, signal))
-      else if (!isObsolete(store.view(), record)) this.#amend(record)
-      else
+      else if (!isObsolete(store.view(), record)) {
+        if (!this.#beginJobRepair(record)) this.#beginStandby(record)
+      } else
         await store.update((tx) => {
           const present = tx.get('projectRecord', record.id)
           if (present && isObsolete(tx, present)) tx.remove('projectRecord', record.id)
@@ -243,13 +244,12 @@ export class ProjectRunner {
     )
   }
 
-  /** Starts the deployment that a project needs without a command, if there is one. The repair of its jobs comes first. */
-  #amend(record: ProjectRecord): void {
+  /** Begins to restore the jobs that a project's last rollback has left wrong. Returns whether it has any. */
+  #beginJobRepair({ id: stack, manifest }: ProjectRecord): boolean {
     const { store, clock, logger, deploy } = this.modules
-    const [view, { id: stack, manifest }] = [store.view(), record]
-    const isDue = manifest && !runningDeployment(view, stack) && jobRepairSteps(view, stack).length > 0
-    if (!isDue || !haveSameDefinitions(revisionsOf(view, stack).at(-1)!.services, specsOf(view, stack)))
-      return this.#beginStandby(record)
+    const view = store.view()
+    if (!manifest || runningDeployment(view, stack) || jobRepairSteps(view, stack).length === 0) return false
+    if (!haveSameDefinitions(revisionsOf(view, stack).at(-1)!.services, specsOf(view, stack))) return false
     this.#run(`jobs/${stack}`, async (signal) => {
       try {
         const stored = { id: newObjectId(), stack, manifest, nowMs: clock.now() }
@@ -260,6 +260,7 @@ export class ProjectRunner {
       }
       await clock.sleep(REPAIR_RETRY_MS, signal)
     })
+    return true
   }
 
   /** Gives a project the standby that has waited for its hosts. */
