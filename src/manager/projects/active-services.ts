@@ -1,4 +1,4 @@
-// The services of a project that the leader's own deployments may change. Pure.
+// The services of a project that a scheduled update may change. Pure.
 import type { ProjectManifest, Service } from '#proto'
 import { activeServices } from '../../common/rules/active-services.js'
 import { isTerminal, runsOnce } from '../objects/index.js'
@@ -17,8 +17,10 @@ export function managedServices(view: ReadView, stack: string, manifest: Project
     })),
     manifest.profiles,
   )
-  const hasExited = ({ id, spec }: Service): boolean =>
-    (runsOnce(spec!) || Boolean(spec!.task?.container?.host?.compose?.mayComplete)) &&
-    view.tasksOfService(id).every(isTerminal)
-  return servicesOf(view, stack).filter((service) => active.has(nameOf(service.spec)) || !hasExited(service))
+  return servicesOf(view, stack).filter((service) => active.has(nameOf(service.spec)) || !hasExited(view, service))
 }
+
+/** Whether a service may exit by itself, and has no task that runs or is about to. */
+export const hasExited = (view: ReadView, { id, spec }: Service): boolean =>
+  (runsOnce(spec!) || Boolean(spec!.task?.container?.host?.compose?.mayComplete)) &&
+  view.tasksOfService(id).every(isTerminal)

@@ -15,6 +15,7 @@ import { runsOnce } from '../objects/index.js'
 import { mayDeploy } from '../stack-policy/caller.js'
 import { nameOf, serviceNamed } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
+import { hasExited } from './active-services.js'
 import { specsWith } from './removals.js'
 
 /** The revision that a copy runs: the deployment's own, or for comparison the one that production has. */
@@ -41,7 +42,10 @@ export function rehearsedSpecs(view: ReadView, { stack, steps }: Rehearsed, revi
   const changes = revision === 'new' ? steps.filter(({ action }) => action !== StepAction.STEP_KEEP) : []
   return specsWith(view, stack, changes, 'spec').filter((spec) => {
     const change = changes.find(({ name }) => name === nameOf(spec))
-    const isStopped = serviceNamed(view, stack, nameOf(spec))?.halt?.all && !change?.starts
+    const service = serviceNamed(view, stack, nameOf(spec))
+    // A service that the deploy leaves out, as of an inactive profile, does not run again in production either.
+    if (service && !steps.some(({ name }) => name === nameOf(spec)) && hasExited(view, service)) return false
+    const isStopped = service?.halt?.all && !change?.starts
     return !isStopped && (change?.isComplete === false || !runsOnce(spec))
   })
 }

@@ -3,7 +3,7 @@ import { DeploymentOptions, DeployRequest, type ProjectManifest, ProjectRequest,
 import { callerNamed } from '../access/index.js'
 import { runsOnce } from '../objects/index.js'
 import { jobState } from '../stacks/completed-jobs.js'
-import { nameOf } from '../stacks/steps.js'
+import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { managedServices } from './active-services.js'
 
@@ -23,7 +23,8 @@ export interface StoredChange {
 export function storedRequest(view: ReadView, stored: StoredChange): DeployRequest {
   const { id, stack, manifest, change, nowMs, rehearse = false } = stored
   const author = view.get('projectRecord', stack)?.author ?? ''
-  const services = managedServices(view, stack, manifest).flatMap((service) => {
+  const candidates = rehearse ? managedServices(view, stack, manifest) : servicesOf(view, stack)
+  const services = candidates.flatMap((service) => {
     const { spec: old, meta } = service
     const spec = change(old!)
     // An unchanged job runs neither on the copy nor in production, so its earlier failure must not fail this deployment.

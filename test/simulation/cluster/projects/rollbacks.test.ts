@@ -211,7 +211,8 @@ testShop('a service of an inactive profile that has exited runs only if it is na
   const image = () => sim.service('shop_web')!.spec!.task!.container!.image
   const digest = sim.registry.publish(IMAGE, { files: { '/release': 'next' } })
   await sim.until('the update has ended', () => image().endsWith(digest) && !runningDeployment(sim.view(), 'shop'), 600_000)
-  t.deepEqual([shop.runs, sim.containers('shop_web').length], [['1'], 1])
+  await shop.succeed('stack rollback --with-data -f shop')
+  t.deepEqual([shop.runs, shop.copyRuns, sim.containers('shop_web').length], [['1'], [], 1])
   await shop.succeed('compose restart seed')
   await sim.clock.sleep(10_000)
   await shop.succeed('compose --profile setup restart')
