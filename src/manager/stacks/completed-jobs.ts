@@ -16,6 +16,7 @@ import {
   serviceCondition,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { stackVolumes, VolumeIndex } from '../volume-model/index.js'
 import { nameOf, serviceNamed } from './steps.js'
 
 /** How many versions of one job a revision lists. That is more than the revisions to which a rollback can return. */
@@ -108,8 +109,17 @@ export function completedJobs(
   const names = new Set(services.map(nameOf))
   const removed = new Set(revisions.at(-1)?.services.flatMap((spec) => (names.has(nameOf(spec)) ? [] : nameOf(spec))))
   const kept = recordedJobs(view, revisions).filter(({ service }) => !removed.has(service))
-  return withRuns(kept, completedNow(view, stack, services))
+  // Data that was replaced since may lack what the jobs have done, so each runs when it changes.
+  const recordedIds = revisions.at(-1)?.completedJobs?.dataIds ?? []
+  const presentIds = recordedIds.length > 0 ? dataIdsOf(view, stack) : []
+  const isSameData = recordedIds.every((id) => presentIds.includes(id))
+  const jobs = isSameData ? kept : kept.map((job) => ({ ...job, isSuperseded: true }))
+  return withRuns(jobs, completedNow(view, stack, services))
 }
+
+/** Returns an id for each of the stack's volumes, which changes whenever its data is replaced. */
+export const dataIdsOf = (view: ReadView, stack: string): string[] =>
+  stackVolumes(new VolumeIndex(view), stack).map(({ copyId, pointRestore }) => `${copyId}/${pointRestore?.id ?? ''}`)
 
 /** The jobs of the last of these revisions. For one from before 0.7.0 they follow from the outcomes of the history. */
 export function recordedJobs(view: ReadView, revisions: readonly StackRevision[]): Jobs {

@@ -22,7 +22,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { wantedVersions } from '../volume-model/index.js'
-import { completedJobs, type Jobs, tracksJobs } from './completed-jobs.js'
+import { completedJobs, dataIdsOf, type Jobs, tracksJobs } from './completed-jobs.js'
 import { hasFailedSince, isRunningWithoutFailure, outcomeOf } from './convergence.js'
 import { historyLimit, storedRevision, storeSpecs } from './revision-specs.js'
 import { nameOf, servicesOf, specNamed } from './steps.js'
@@ -146,7 +146,8 @@ function jobFields(
   revision: NewRevision,
 ): Partial<Pick<StackRevision, 'completedJobs'>> {
   if (!tracksJobs(view, revision.services)) return {}
-  return { completedJobs: { jobs: [...(revision.jobs ?? completedJobs(revision.replacedIn ?? view, revision, kept))] } }
+  const jobs = [...(revision.jobs ?? completedJobs(revision.replacedIn ?? view, revision, kept))]
+  return { completedJobs: { jobs, dataIds: jobs.length > 0 ? dataIdsOf(view, revision.stack) : [] } }
 }
 
 /** The target of a new revision that only records the scaling of the last one: it stays where it was. */

@@ -123,6 +123,14 @@ testShop('if the data stays, neither release runs its job again', async (t, shop
   await shop.deploy('4')
   await shop.deploy('2')
   t.deepEqual(shop.runs.slice(2), ['3web', '4', '2'])
+
+  // Data from a restore may lack what a job has done.
+  await shop.succeed('stack rollback shop')
+  await shop.deploy('4')
+  const [point] = (await shop.succeed('volume points -q shop_data.group')).split('\n')
+  await shop.succeed(`volume restore --force --point ${point} shop_data.group`)
+  await shop.deploy('2')
+  t.deepEqual(shop.runs.slice(5), ['2'])
 })
 
 testShop('a job that a rollback has removed runs again only on restored data', async (t, shop) => {
