@@ -49,7 +49,9 @@ class Shop extends Checkout {
 
   /** The releases of the job and of the server. */
   releases(): (string | undefined)[] {
-    return ['migrate', 'web'].map((name) => this.cluster.service(`shop_${name}`)?.spec?.task?.container?.env[0]?.slice(2))
+    return ['migrate', 'web'].map((name) =>
+      this.cluster.service(`shop_${name}`)?.spec?.task?.container?.env[0]?.slice(2),
+    )
   }
 
   /** The releases whose servers have written to the present data. */
@@ -84,7 +86,10 @@ testShop('past a failed job, and with data, the earlier job returns as complete'
   t.deepEqual(shop.releases(), ['1', '1'])
   t.is(await shop.succeed('stack history -q shop'), '1\n')
   await sim.until('the receiver has the alert', () => sim.receiver.notifications.length > 0, 120_000)
-  t.regex(JSON.stringify(sim.receiver.notifications), /discards the writes since then: shoal stack rollback --with-data shop 1/)
+  t.regex(
+    JSON.stringify(sim.receiver.notifications),
+    /discards the writes since then: shoal stack rollback --with-data shop 1/,
+  )
   await shop.succeed('compose stop')
   await shop.succeed('compose start')
   await shop.deploy('1')
@@ -162,7 +167,11 @@ testShop('a rollback interrupts no job, and completes none that has not run', as
 
 for (const [what, leave, left] of [
   ['a failed job', (shop: Shop) => shop.deploy('2job'), '2job'],
-  ['no job', (shop: Shop) => shop.deploy('2').then(() => shop.succeed('stack rollback --with-data -f shop')), undefined],
+  [
+    'no job',
+    (shop: Shop) => shop.deploy('2').then(() => shop.succeed('stack rollback --with-data -f shop')),
+    undefined,
+  ],
 ] as const)
   testShop(`the leader repairs a project in which an older version has left ${what}`, async (t, shop, sim) => {
     await shop.setVersion(true)
@@ -218,7 +227,11 @@ testShop('a service of an inactive profile that has exited runs only if it is na
   for (const verb of ['restart', 'stop', 'start']) await shop.succeed(`compose ${verb}`)
   const image = () => sim.service('shop_web')!.spec!.task!.container!.image
   const digest = sim.registry.publish(IMAGE, { files: { '/release': 'next' } })
-  await sim.until('the update has ended', () => image().endsWith(digest) && !runningDeployment(sim.view(), 'shop'), 600_000)
+  await sim.until(
+    'the update has ended',
+    () => image().endsWith(digest) && !runningDeployment(sim.view(), 'shop'),
+    600_000,
+  )
   await shop.succeed('stack rollback --with-data -f shop')
   t.deepEqual([shop.runs, shop.copyRuns, sim.containers('shop_web').length], [['1'], [], 1])
   await shop.succeed('compose restart seed')
