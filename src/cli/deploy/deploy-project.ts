@@ -9,7 +9,7 @@ import { withLiteralText } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
-import type { DeploymentBody } from '../stack/capabilities.js'
+import { capabilitiesOf, type DeploymentBody } from '../stack/capabilities.js'
 import { confirm, removalLines } from '../stack/confirm.js'
 import {
   checkStack,
@@ -136,7 +136,13 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const translation = await buildAndTranslate(run, definition.project, definition.record, (all) =>
     selected(all, services),
   )
-  const Manifest = manifestOf(definition, selected(translation.project, services), translation.builtImages)
+  const capabilities = await capabilitiesOf(run.api, name)
+  const Manifest = manifestOf(
+    definition,
+    selected(translation.project, services),
+    translation.builtImages,
+    capabilities,
+  )
   const mounts = await scanMounts(deploy, translation.project, run.images)
   const body = { Manifest, Checkout: await checkoutOf(deploy, definition, mounts), Copy }
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {

@@ -1,4 +1,5 @@
 // The manifest of a project: what the cluster stores about a deploy (docs/internals/projects.md).
+import type { CapabilitiesJson } from '../../common/api/deployment.js'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import {
   type ManifestJson,
@@ -38,6 +39,7 @@ export function manifestOf(
   { project: declared, manifest }: Definition,
   translated: Project,
   images: readonly ProjectImageJson[],
+  { ServiceProfiles }: Pick<CapabilitiesJson, 'ServiceProfiles'> = {},
 ): Partial<ManifestJson> {
   const { name, extensions, profiles, directory } = declared
   const nameOf = declaredNames(declared)
@@ -49,6 +51,7 @@ export function manifestOf(
     Services: Object.entries(translated.services).map(([key, { depends_on: dependencies = {} }]) => ({
       Name: nameOf(key),
       Service: `${name}_${key}`,
+      ...(ServiceProfiles && { Profiles: declared.services[nameOf(key)]?.profiles ?? [] }),
       DependsOn: Object.entries(dependencies).map(([other, { condition = '', required = true }]) => ({
         Service: `${name}_${other}`,
         Condition: condition,

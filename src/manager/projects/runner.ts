@@ -20,6 +20,7 @@ import { advanceRemoval } from '../copies/removal.js'
 import { activeCutover, equal, hasSucceeded, isDeploying, runsOnce, WorkLoop } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
+import { jobRepairSteps } from '../stacks/job-steps.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { runningDeployment } from '../stacks/steps.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
@@ -39,6 +40,8 @@ import { TakeoverAttempt } from './takeover.js'
 const CHECK_INTERVAL_MS = 1000
 /** After a pending standby was refused, the next attempt follows this much later, in ms. */
 const STANDBY_RETRY_MS = 10_000
+/** How long after one repair of a project's jobs the next may begin, in ms. */
+const REPAIR_RETRY_MS = 10 * 60_000
 
 /** What a phase may read and change. */
 export interface PhaseContext {
@@ -123,8 +126,9 @@ export class ProjectRunner {
       if (record.takeover) await this.#advanceTakeover(record)
       else if (record.copy && isBeingCleared(record.copy))
         this.#run(`copy/${record.id}`, (signal) => advanceRemoval(this.modules, record.id, signal))
-      else if (!isObsolete(store.view(), record)) this.#beginStandby(record)
-      else
+      else if (!isObsolete(store.view(), record)) {
+        if (!this.#beginJobRepair(record)) this.#beginStandby(record)
+      } else
         await store.update((tx) => {
           const present = tx.get('projectRecord', record.id)
           if (present && isObsolete(tx, present)) tx.remove('projectRecord', record.id)
@@ -238,6 +242,25 @@ export class ProjectRunner {
     this.#run(state === TakeoverState.TAKEOVER_COPYING ? `${key}/copy` : key, (signal) =>
       new TakeoverAttempt(this.modules, stack, takeover!, signal).run(),
     )
+  }
+
+  /** Begins to restore the jobs that a project's last rollback has left wrong. Returns whether it has any. */
+  #beginJobRepair({ id: stack, manifest }: ProjectRecord): boolean {
+    const { store, clock, logger, deploy } = this.modules
+    const view = store.view()
+    if (!manifest || runningDeployment(view, stack) || jobRepairSteps(view, stack).length === 0) return false
+    if (!haveSameDefinitions(revisionsOf(view, stack).at(-1)!.services, specsOf(view, stack))) return false
+    this.#run(`jobs/${stack}`, async (signal) => {
+      try {
+        const stored = { id: newObjectId(), stack, manifest, nowMs: clock.now() }
+        await deploy({ ...storedRequest(view, { ...stored, change: (spec) => spec }), repairsJobs: true }, view)
+        logger.info('restoring the jobs of the revision to which a project was rolled back', { stack })
+      } catch (caught) {
+        logger.warn('failed to restore the jobs of a project', { stack, error: ShoalError.from(caught).message })
+      }
+      await clock.sleep(REPAIR_RETRY_MS, signal)
+    })
+    return true
   }
 
   /** Gives a project the standby that has waited for its hosts. */

@@ -7,7 +7,8 @@ import { haveSameImages, imageFor, type PlatformImage } from '../../common/rules
 import { DECLARED_IMAGE_LABEL, taggedName } from '../../common/rules/project-images.js'
 import { stackOfImage } from '../../common/rules/stack-image.js'
 import { clusterArchitectures } from '../objects/index.js'
-import { nameOf, servicesOf } from '../stacks/steps.js'
+import { managedServices } from '../projects/active-services.js'
+import { nameOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 
 /** How many digests are kept for a tag, beside those that services run. */
@@ -47,7 +48,12 @@ export function tagUseOf(spec: ServiceSpec): TagUse | null {
 export function tagUses(view: ReadView, { id, manifest }: ProjectRecord): TagUse[] {
   const isBuilt = ({ image }: TagUse): boolean =>
     (manifest?.images ?? []).some(({ name }) => taggedName(name) === image)
-  return servicesOf(view, id)
+  return managedServices(view, id, manifest)
+  const isBuilt = ({ service }: TagUse): boolean =>
+    (manifest?.services ?? []).some(
+      (known) => known.service === service && manifest!.images.some((image) => image.service === known.name),
+    )
+  return managedServices(view, id, manifest)
     .flatMap(({ spec }) => tagUseOf(spec!) ?? [])
     .filter((use) => !isBuilt(use))
 }
