@@ -35,6 +35,7 @@ import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { volumeWarnings } from '../convert/service-volumes.js'
 import { configSpecFrom, DATA_SPEC_BODY, secretSpecFrom } from '../convert/swarm.js'
+import { bool, type Query } from '../query.js'
 import { CREATE, type CreateBody, checkConfig, PREDEFINED, swarmSpec } from './networks.js'
 import { unnamedVolumeWarnings, warnings, withNetworks } from './services.js'
 
@@ -138,13 +139,13 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
     return { Validated: ofLeader !== null, ...answerJson(ofLeader, found) }
   })
 
-  app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller }, reply) => {
-    await stacks().cancelDeployment(params.name, caller)
+  app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller, query }, reply) => {
+    await stacks().cancelDeployment(params.name, caller, undefined, bool(query as Query, 'force'))
     return reply.code(204).send()
   })
 
-  app.post<P>('/shoal/stacks/:name/deployments/:id/cancel', async ({ params, caller }, reply) => {
-    await stacks().cancelDeployment(params.name, caller, params.id)
+  app.post<P>('/shoal/stacks/:name/deployments/:id/cancel', async ({ params, caller, query }, reply) => {
+    await stacks().cancelDeployment(params.name, caller, params.id, bool(query as Query, 'force'))
     return reply.code(204).send()
   })
 }

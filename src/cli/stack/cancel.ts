@@ -1,7 +1,7 @@
 // Ends a deployment where it is, without a rollback.
 
 import { constants } from 'node:os'
-import type { DeploymentJson } from '../../common/api/deployment.js'
+import { type DeploymentJson, notAwaitedText } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import type { Api } from '../api.js'
@@ -45,7 +45,7 @@ function awaitRollback(api: Api, { stack, id }: Target): Promise<DeploymentJson>
 }
 
 /** `stack cancel`. */
-export async function cancelStack(cli: Cli, stack: string): Promise<void> {
+export async function cancelStack(cli: Cli, stack: string, isForced = false): Promise<void> {
   const api = await cli.api()
   const deployments = await listDeployments(api, stack)
   if (!deployments)
@@ -58,8 +58,16 @@ export async function cancelStack(cli: Cli, stack: string): Promise<void> {
     if (deployments.length === 0 && !(await hasServices(api, stack))) throw stackNotFound(stack)
     return cli.err(`No deploy of stack ${printable(stack)} is in progress\n`)
   }
-  const { CancelByID } = await capabilitiesOf(api, stack)
-  await api.post(`${stackPath(stack)}/deployments/${CancelByID ? `${id}/` : ''}cancel`)
+  const { CancelByID, ForcedCancel } = await capabilitiesOf(api, stack)
+  if (isForced && !ForcedCancel)
+    throw new Exit(
+      1,
+      `--force needs ${versionNeededFor('operation-scopes')} on all managers, and a finalized upgrade: until then, leave it out, and end a job that hangs with shoal service stop. Nothing was cancelled.`,
+    )
+  await api.post(
+    `${stackPath(stack)}/deployments/${CancelByID ? `${id}/` : ''}cancel`,
+    isForced ? { query: { force: true } } : {},
+  )
   if (deployments.find(isInProgress)?.Rehearsal) await awaitRollback(api, { stack, id })
   cli.out(await resultText(api, { stack, id }))
 }
@@ -138,9 +146,11 @@ async function resultText(api: Api, { stack, id }: Target): Promise<string> {
   const deployment = await api.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
   const { State, Services = [] } = deployment
   if (deployment.Rehearsal && isInProgress(deployment))
-    return `The leader brings stack ${stack} and its data to one revision. To follow that: shoal stack wait ${stack}\n`
-  if (State === 'rolled_back' && deployment.Rehearsal)
-    return `Rolled back the deploy of stack ${stack}\n${printable(deployment.Rehearsal.Message)}\n`
+    return `The leader brings stack ${stack} and its data to one revision. To follow that: shoal stack wait ${stack}\nTo wait only for the data: shoal stack cancel --force ${stack}\n`
+  if (State === 'rolled_back' && deployment.Rehearsal) {
+    const notAwaited = Services.flatMap(({ Name, Message }) => (Message === notAwaitedText(Name) ? Message : []))
+    return textOf([`Rolled back the deploy of stack ${stack}`, deployment.Rehearsal.Message, ...notAwaited])
+  }
   const changes = Services.filter((step) => step.Action !== 'keep')
   const line = (label: string, isChanged: boolean): string[] => {
     const names = changes.filter((step) => isWritten(step) === isChanged).map((step) => step.Name)
@@ -154,5 +164,9 @@ async function resultText(api: Api, { stack, id }: Target): Promise<string> {
           ...line('Not changed', false),
         ]
       : [`The deploy of stack ${stack} had already ended: ${State.replace('_', ' ')}`]
-  return [...lines, ...pathLines(deployment)].map((text) => `${printable(text)}\n`).join('')
+  // This says whether the standby has the new data.
+  const release = deployment.Phases?.find(({ Name }) => Name === 'release')?.Message
+  return textOf([...lines, ...(release ? [release] : []), ...pathLines(deployment)])
 }
+
+const textOf = (lines: readonly string[]): string => lines.map((text) => `${printable(text)}\n`).join('')

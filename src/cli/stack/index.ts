@@ -163,7 +163,11 @@ function registerOperations(parent: Command, cli: Cli): void {
     .command('cancel')
     .description('Cancel the deploy or rollback of a stack that is in progress, without undoing its changes')
     .argument('<stack>')
-    .action((stack: string) => cancelStack(cli, named(stack)))
+    .option(
+      '--force',
+      'open a stack that a rehearsed deploy has closed, without waiting for its services or its standby',
+    )
+    .action((stack: string, f: { force?: boolean }) => cancelStack(cli, named(stack), f.force))
   parent
     .command('history')
     .description('List the revisions of a stack')

@@ -94,7 +94,13 @@ export interface StepJson {
 export interface CapabilitiesJson {
   readonly LargeDeployments: boolean
   readonly CancelByID: boolean
+  /** Absent before 0.7.0. */
+  readonly ForcedCancel?: boolean
 }
+
+/** Returns the warning of a step whose service a forced cancel has not waited for. */
+export const notAwaitedText = (service: string): string =>
+  `${service} has its earlier specification, but was not ready yet: see shoal service ps ${service}`
 
 /** Which of the limits the deployment is past; "" if none. */
 export function exceededStackLimit(

@@ -179,6 +179,8 @@ export type WarningCode =
   | 'standby_pending'
   | 'failover_pending'
   | 'restore_unavailable'
+  | 'volume_not_restored'
+  | 'failover_disarmed'
 
 export interface PlanWarning {
   readonly Code: WarningCode

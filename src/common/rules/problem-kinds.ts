@@ -642,6 +642,14 @@ const DEFINITIONS = {
     meaning: 'It is not in the group that its `shoal.group` names, or the members of a group disagree on a label',
     remedy: 'Convert it with `shoal volume move VOLUME NODE`, or give all members the same labels',
   },
+  operation_overdue: {
+    subjects: ['stack', 'volume'],
+    severity: 'warning',
+    criticalIf: 'the stack is closed to clients',
+    meaning:
+      'A step of a rehearsed deploy, a scheduled update or a scheduled backup has passed its [deadline](rehearsals.md#deadlines)',
+    remedy: 'The message names the step, and the command that ends it, such as `shoal stack cancel --force STACK`',
+  },
   copy_incomplete: {
     subjects: ['stack'],
     severity: 'warning',

@@ -1,4 +1,4 @@
-// When a backup is sent to its node: one replica of a service at a time, and never below shoal.min-available. Pure.
+// When a backup is sent to its node: not during a deploy, one replica of a service at a time, and never below shoal.min-available. Pure.
 
 import type { BackupRun, Task } from '#proto'
 import { ShoalError } from '../../common/index.js'
@@ -8,6 +8,7 @@ import type { Problem, ProblemRule } from '../problems/contract.js'
 import { serviceFailure } from '../problems/problem-key.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume } from '../volume-model/index.js'
+import { backupBlockers, repeatOverlappedBackups } from './deploy-overlap.js'
 import { activeRun, endRun, isRestoreSource, updateRun, volumeOfJob } from './jobs.js'
 import { BLOCKED_MS } from './options.js'
 import { REPLICA_BACKUPS, VolumeCatalog } from './volume-catalog.js'
@@ -30,6 +31,7 @@ const activeBackups = (view: ReadView): Backup[] =>
 /** Admits the backups that need not wait any longer, and ends those whose tasks have become indispensable. */
 export function reconcileAdmissions(tx: Transaction, catalog: VolumeCatalog, nowMs: number): void {
   if (!managersSupport(tx, REPLICA_BACKUPS)) return
+  repeatOverlappedBackups(tx, nowMs)
   for (const backup of activeBackups(tx)) if (backup.run.waitingFor === '') recheck(tx, catalog, backup, nowMs)
   for (const backup of activeBackups(tx)) if (backup.run.waitingFor !== '') admit(tx, catalog, backup, nowMs)
 }
@@ -49,6 +51,11 @@ export function admit(tx: Transaction, catalog: VolumeCatalog, { volume, run }: 
     place = { nodeId: node.id, hostname: hostnameOf(node) }
   } catch (e) {
     endRun(tx, jobId, run.id, { error: ShoalError.from(e).message, isRetryable: true }, nowMs)
+    return
+  }
+  const [blocker] = backupBlockers(tx, volume, run)
+  if (blocker) {
+    updateRun(tx, jobId, run.id, { waitingFor: blocker.message })
     return
   }
   const tasks = disruptedTasks(tx, catalog, { volume, run: { ...run, ...place } }, nowMs)

@@ -4,6 +4,7 @@ import type { Logger } from '../../common/log.js'
 import { hasMinAvailable, millis, restoreBlocker, WorkLoop } from '../objects/index.js'
 import type { Commit, StoreEvent } from '../store/index.js'
 import { findVolume, mountsNamedVolume } from '../volume-model/index.js'
+import { attemptId, isReplacedAttempt, repeatIfOutdated } from './deploy-overlap.js'
 import { activeRun, endRun, isOnNode, type Outcome, volumeOfJob } from './jobs.js'
 import { RECONNECT_DELAY_MS, SCHEDULE_POLL_MS } from './options.js'
 import { RunExecutor, type RunModules } from './run-executor.js'
@@ -34,7 +35,7 @@ export const concernsBackups = (e: StoreEvent): boolean =>
 /** On the leader: begins the backups that are due, and carries out the runs that the store has in progress. */
 export class BackupCoordinator {
   readonly #loop: WorkLoop
-  /** By run id. */
+  /** By `attemptId`. */
   readonly #executions = new Map<string, Execution>()
   readonly #stopping = new AbortController()
   #timer: Timer | null = null
@@ -73,7 +74,7 @@ export class BackupCoordinator {
   /** The job with the progress of its active run, and the reason why a restore waits. */
   withProgress(job: BackupJob): BackupJob {
     const run = activeRun(job)
-    const progress = run && this.#executions.get(run.id)?.executor.progress
+    const progress = run && this.#executions.get(attemptId(run))?.executor.progress
     if (!progress) return job
     const view = this.modules.store.view()
     const name = volumeOfJob(job.id) ?? ''
@@ -83,6 +84,7 @@ export class BackupCoordinator {
   }
 
   #concernsAdmission(e: StoreEvent): boolean {
+    if (e.kind === 'deployment' || e.kind === 'projectRecord') return this.#hasActiveRuns
     return (
       this.#hasActiveRuns &&
       e.kind === 'task' &&
@@ -99,8 +101,8 @@ export class BackupCoordinator {
     for (const job of jobs) {
       const run = activeRun(job)
       if (!run || !isOnNode(run)) continue
-      active.add(run.id)
-      if (!this.#executions.has(run.id) && !this.#stopping.signal.aborted) this.#begin(job.id, run)
+      active.add(attemptId(run))
+      if (!this.#executions.has(attemptId(run)) && !this.#stopping.signal.aborted) this.#begin(job.id, run)
     }
     for (const [id, { abort }] of this.#executions) if (!active.has(id)) abort.abort()
 
@@ -116,10 +118,10 @@ export class BackupCoordinator {
     const signal = AbortSignal.any([abort.signal, this.#stopping.signal])
     const executor = new RunExecutor(jobId, run, this.modules, signal)
     const done = this.#execute(jobId, run, executor, signal).finally(() => {
-      this.#executions.delete(run.id)
+      this.#executions.delete(attemptId(run))
       this.#loop.kick()
     })
-    this.#executions.set(run.id, { executor, abort, done })
+    this.#executions.set(attemptId(run), { executor, abort, done })
   }
 
   /** If the outcome cannot be stored, the run stays in progress, and the next pass asks the node again. */
@@ -131,7 +133,12 @@ export class BackupCoordinator {
         if (signal.aborted || LEADERSHIP_CODES.has(code)) throw e
         return { error: message, isRetryable: !PERMANENT_CODES.has(code) }
       })
-      await store.update((tx) => endRun(tx, jobId, run.id, outcome, clock.now()))
+      const hasEnded = await store.update((tx) => {
+        if (isReplacedAttempt(tx, jobId, run) || repeatIfOutdated(tx, jobId, run)) return false
+        endRun(tx, jobId, run.id, outcome, clock.now())
+        return true
+      })
+      if (!hasEnded) return
       const what = run.restore ? 'restore' : run.repair ? 'backup repair' : 'backup'
       const fields = { volume: volumeOfJob(jobId) ?? undefined, target: run.target, nodeId: run.nodeId }
       if (outcome.error) logger.warn(`${what} failed`, { ...fields, error: outcome.error })
@@ -144,7 +151,8 @@ export class BackupCoordinator {
         ?.runs.find((r) => r.id === run.id)
       const { signal: stopping } = this.#stopping
       // If the node cannot be reached, it ends the operation by itself; nothing uses the result.
-      if (stored?.result === JobResult.RUN_FAILED) await executor.cancelOnNode(stopping).catch(() => {})
+      if (stored?.result === JobResult.RUN_FAILED || isReplacedAttempt(store.view(), jobId, run))
+        await executor.cancelOnNode(stopping).catch(() => {})
       else await clock.sleep(RECONNECT_DELAY_MS, stopping).catch(() => {})
     }
   }

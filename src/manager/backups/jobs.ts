@@ -10,6 +10,8 @@ import {
   millis,
   restorableEntries,
   restorableFromRun,
+  STATE_JOB,
+  stateJobId,
   timestamp,
   VOLUME_JOB,
   volumeJobId,
@@ -18,23 +20,19 @@ import type { ReadView, Transaction } from '../store/index.js'
 import { afterRestore, failedRestoreAfter } from './failed-restores.js'
 import { ATTEMPTS_MAX, LOCK_EXPIRY_MS, RETRY_DELAY_MS, RUNS_KEPT } from './options.js'
 
-const STATE = 'swarm/'
-
 /** The name in `common/rules/features.ts` for `restorable` and `failedRestore` of jobs. */
 export const RESTORABLE_BACKUPS = 'restorable-backups'
-
-export const stateJobId = (target: string): string => STATE + target
 
 /** The volume of a job; null if it is that of the swarm's state. */
 export const volumeOfJob = (jobId: string): string | null =>
   jobId.startsWith(VOLUME_JOB) ? jobId.slice(VOLUME_JOB.length) : null
-export const targetOfStateJob = (jobId: string): string => jobId.slice(STATE.length)
+export const targetOfStateJob = (jobId: string): string => jobId.slice(STATE_JOB.length)
 
 /** The job as it is stored, or a new one. */
 export const jobOf = (view: Pick<ReadView, 'get'>, id: string): BackupJob =>
   view.get('backupJob', id) ?? BackupJob.create({ id, confirmed: ConfirmedLabels.create() })
 
-export { activeRun }
+export { activeRun, stateJobId }
 
 /** Whether the run has a node, and nothing to wait for. */
 export const isOnNode = (run: BackupRun | null): boolean => run !== null && run.nodeId !== '' && run.waitingFor === ''

@@ -39,6 +39,7 @@ import {
 } from '../volume-model/index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
 import { requireSafeBackup } from './damage.js'
+import { attemptId, isReplacedAttempt } from './deploy-overlap.js'
 import { runDumps } from './dump-run.js'
 import { dumpCommands } from './dumps.js'
 import { outstandingRestore } from './failed-restores.js'
@@ -127,7 +128,7 @@ export class RunExecutor {
       {
         ...{ store, clock, signal: this.signal, group },
         call: (suffix, saveDump) => {
-          const id = `${this.run.id}-${suffix}`
+          const id = `${attemptId(this.run)}-${suffix}`
           this.#dumpId = id
           const repository = volumeRepository(this.#access(), group)
           return this.#call(() => ({ id, repository, saveDump }))
@@ -157,7 +158,7 @@ export class RunExecutor {
   /** Ends whatever the node does for this run. */
   async cancelOnNode(signal: AbortSignal): Promise<void> {
     const loads = Math.max(1, this.run.restore?.members.filter(isDump).length ?? 0)
-    const ids = [this.run.id, ...Array.from({ length: loads }, (_, i) => this.#loadId(i))]
+    const ids = [attemptId(this.run), ...Array.from({ length: loads }, (_, i) => this.#loadId(i))]
     for (const id of this.#dumpId === null ? ids : [this.#dumpId]) {
       const operation = (): BackupOperation => BackupOperation.create({ id, cancel: {} })
       await callNode(this.modules, { nodeId: this.run.nodeId, operation, signal })
@@ -232,7 +233,8 @@ export class RunExecutor {
       // An older node does not add the tag.
       if (answer.snapshots[0]?.isForRepair === false) answer = await this.#applyRetention(repository, answer, retention)
       // Earlier backups may be complete again.
-      const list = (): Promise<BackupResult> => this.#call(() => ({ id: `${this.run.id}-list`, repository, list: {} }))
+      const list = (): Promise<BackupResult> =>
+        this.#call(() => ({ id: `${attemptId(this.run)}-list`, repository, list: {} }))
       await listAndRecord(this.modules, { name: volume, target }, list)
     }
     const snapshots = answer.snapshots.map((backup) => ({
@@ -320,7 +322,7 @@ export class RunExecutor {
   ): Promise<BackupResult> {
     this.#step('Applying the retention')
     const applyRetention = { snapshotId: result.snapshots[0]!.id, retention }
-    const operation = BackupOperation.create({ id: `${this.run.id}-retention`, repository, applyRetention })
+    const operation = BackupOperation.create({ id: `${attemptId(this.run)}-retention`, repository, applyRetention })
     try {
       const call = { nodeId: this.modules.selfId(), operation: () => operation, signal: this.signal }
       const { snapshots, warning, shrinkage } = await callNode(this.modules, call)
@@ -534,7 +536,7 @@ export class RunExecutor {
   }
 
   #call(fields: (isRepeated: boolean) => Partial<BackupOperation>): Promise<BackupResult> {
-    const { id, nodeId } = this.run
+    const [id, nodeId] = [attemptId(this.run), this.run.nodeId]
     const [first, repeated] = [false, true].map((isRepeated) => BackupOperation.create({ id, ...fields(isRepeated) }))
     return callNode(this.modules, {
       nodeId,
@@ -551,7 +553,9 @@ export class RunExecutor {
   }
 
   async #save(change: Partial<BackupRun>): Promise<void> {
-    const run = await this.modules.store.update((tx) => updateRun(tx, this.jobId, this.run.id, change))
+    const run = await this.modules.store.update((tx) =>
+      isReplacedAttempt(tx, this.jobId, this.run) ? null : updateRun(tx, this.jobId, this.run.id, change),
+    )
     if (!run) throw conflict('cancelled', 'cancelled')
     this.run = run
   }

@@ -1,5 +1,6 @@
 // Decides which data a copy gets, and on which node (docs/internals/copies.md, "The plan"). Pure.
 import { type Caller, type DeployRequest, type Node, PlannedCopy, type Task, type Volume } from '#proto'
+import type { PlanWarning } from '../../common/api/project-plan.js'
 import { binarySize, labelledSizeBytes, SIZE_LABEL, STACK_LABEL, withSizeLabel } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
@@ -17,6 +18,7 @@ import {
   findPoint,
   isHomeWorking,
   memberNames,
+  NodeCapacity,
   newVolume,
   sampleTask,
   stackVolumes,
@@ -27,17 +29,24 @@ import {
   wantedSizeBytes,
 } from '../volume-model/index.js'
 import { homeObstacle } from '../volumes/prepare-groups.js'
-import { MemoryEstimate } from './memory.js'
+import { failoverTasks, MemoryEstimate } from './memory.js'
 import { dataOfStack } from './record.js'
 
 /** How many nodes a refusal names. */
 const NODES_LISTED_MAX = 3
+
+const FAILOVER_WARNING: PlanWarning = {
+  Code: 'failover_disarmed',
+  Message:
+    'the copy takes memory or CPUs that production needs to fail over, since no other node has room. Until the copy is removed, a failover may be impossible: add a node, or lower the reservations',
+}
 
 export interface DataPlan {
   /** Its `volume` is empty if the services mount none of the source's data. */
   readonly planned: PlannedCopy
   /** Why the data cannot be copied, each with its remedy. */
   readonly obstacles: readonly string[]
+  readonly warnings: readonly PlanWarning[]
 }
 
 /** @throws notFound for a restore point that does not exist; forbidden */
@@ -57,10 +66,11 @@ export function planData(view: ReadView, request: DeployRequest, measured: Measu
   const [volume] = found
   if (!volume) {
     const noPoint = reference ? [`--point ${reference}: the services mount no volume of ${source}: leave it out`] : []
-    return { planned: none, obstacles: [...noPoint, ...[memory.obstacle([], null) ?? []].flat()] }
+    const warnings = memory.leavesFailoverRoom([], null) ? [] : [FAILOVER_WARNING]
+    return { planned: none, obstacles: [...noPoint, ...[memory.obstacle([], null) ?? []].flat()], warnings }
   }
   const name = volumeName(volume)
-  const refused = (...obstacles: string[]): DataPlan => ({ planned: none, obstacles })
+  const refused = (...obstacles: string[]): DataPlan => ({ planned: none, obstacles, warnings: [] })
   if (found.length > 1 || (!isGroup(volume) && usesOf(volume).some(({ isPerSlot }) => isPerSlot)))
     return refused(
       `no restore point has all of ${listOf(found.map(volumeName))} at one instant: give the volumes of ${source} the same ${GROUP_LABEL} and no size of their own, and deploy it`,
@@ -90,7 +100,9 @@ export function planData(view: ReadView, request: DeployRequest, measured: Measu
 
   const users = tasks.filter((task) => volumeUses(task).some((use) => usesOf(volume).includes(use)))
   const choice = chooseNode(view, { stack, volume, planned, users, memory })
-  return 'id' in choice ? { planned: { ...planned, nodeId: choice.id }, obstacles: [] } : refused(...choice)
+  if (!('id' in choice)) return refused(...choice)
+  const warnings = keepsFailovers(view, { users, memory }, choice) ? [] : [FAILOVER_WARNING]
+  return { planned: { ...planned, nodeId: choice.id }, obstacles: [], warnings }
 }
 
 /** @throws forbidden unless the user may read all data that is copied */
@@ -138,7 +150,18 @@ interface NodeChoice {
   readonly memory: MemoryEstimate
 }
 
-/** Prefers the standby's node, which production's tasks do not use, and then the home. Returns the reasons if no node suits. */
+/** Whether all volumes could still fail over, if the copy had its data on this node. */
+function keepsFailovers(view: ReadView, { users, memory }: Pick<NodeChoice, 'users' | 'memory'>, node: Node): boolean {
+  const capacity = NodeCapacity.of(view, node, 'failover')
+  const isDisplaced = (tasks: readonly Task[]): boolean =>
+    capacity.firstUnfit(tasks) === null && capacity.firstUnfit([...users, ...tasks]) !== null
+  return memory.leavesFailoverRoom(users, node) && !failoverTasks(view, node).some(isDisplaced)
+}
+
+/**
+ * Chooses a node that leaves room for failovers, if there is one. It prefers the standby's node, which production's tasks do
+ * not use, and then the home. Returns the reasons if no node suits.
+ */
 function chooseNode(view: ReadView, { stack, volume, planned, users, memory }: NodeChoice): Node | string[] {
   const destination = newVolume('', planned.destination, planned.labels)
   const former = dataOfStack(view, stack).copies
@@ -155,6 +178,7 @@ function chooseNode(view: ReadView, { stack, volume, planned, users, memory }: N
   const rank = ({ id }: Node): number => (id === volume.standby?.nodeId ? 0 : id === volume.home ? 1 : 2)
   const nodes = view.list('node').toSorted((a, b) => rank(a) - rank(b))
   return (
+    nodes.find((node) => obstacleOf(node) === null && keepsFailovers(view, { users, memory }, node)) ??
     nodes.find((node) => obstacleOf(node) === null) ??
     nodes.slice(0, NODES_LISTED_MAX).map((node) => `no node can have ${planned.destination}: ${obstacleOf(node)}`)
   )

@@ -7,13 +7,15 @@ import { reservationsOf, totalsOf } from '../placement/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
-import { sampleTask } from '../volume-model/index.js'
+import { listHomed, requiredTasks, sampleTask, VolumeIndex, volumeName } from '../volume-model/index.js'
 
 /** A task counts with its reservation, or with the most that a task of its service has used in the last hour if that is more. */
 export class MemoryEstimate {
   /** For each task of the copy: its service's name, and what the same service needs in the source. */
   readonly #needs: readonly { readonly service: string; readonly bytes: number }[]
   readonly #freeBytes = new Map<string, number>()
+  /** What is left of that after a failover to each node. */
+  readonly #spareBytes = new Map<string, number>()
 
   constructor(view: ReadView, { stack, services, project }: DeployRequest, measured: MeasuredMemory) {
     const { source } = project!.copy!
@@ -37,13 +39,27 @@ export class MemoryEstimate {
           (task) => isWanted(task) && holdsNode(task) && stackOf({ annotations: task.serviceAnnotations }) !== stack,
         )
         .reduce((sum, task) => sum + bytesOf(task, task.serviceId), 0)
-      this.#freeBytes.set(node.id, Math.max(0, totalsOf(node).memoryBytes - usedBytes))
+      const freeBytes = Math.max(0, totalsOf(node).memoryBytes - usedBytes)
+      const failoverBytes = failoverTasks(view, node).map((tasks) =>
+        tasks.reduce((sum, task) => sum + bytesOf(task, task.serviceId), 0),
+      )
+      this.#freeBytes.set(node.id, freeBytes)
+      // A failover that does not fit already has nothing to lose.
+      this.#spareBytes.set(node.id, freeBytes - Math.max(0, ...failoverBytes.filter((bytes) => bytes <= freeBytes)))
     }
   }
 
   /** Why the copy does not fit if the services of `users` run on `home`, and each other task on the emptiest node. */
   obstacle(users: readonly Task[], home: Node | null): string | null {
-    const free = new Map(this.#freeBytes)
+    return this.#shortage(new Map(this.#freeBytes), users, home)
+  }
+
+  /** Whether the copy also fits beside the tasks that would fail over to each node. */
+  leavesFailoverRoom(users: readonly Task[], home: Node | null): boolean {
+    return this.#shortage(new Map(this.#spareBytes), users, home) === null
+  }
+
+  #shortage(free: Map<string, number>, users: readonly Task[], home: Node | null): string | null {
     const isUser = ({ service }: { readonly service: string }): boolean => users.some((t) => t.serviceId === service)
     const remedy = 'add memory or a node, or remove another copy'
     if (home) {
@@ -60,4 +76,15 @@ export class MemoryEstimate {
     }
     return null
   }
+}
+
+/** Returns the tasks that would fail over to the node: one list for each host that can fail. */
+export function failoverTasks(view: ReadView, node: Node): Task[][] {
+  const index = new VolumeIndex(view)
+  const standbys = listHomed(view).filter(({ standby }) => standby?.nodeId === node.id)
+  return [...new Set(standbys.map(({ home }) => home))].map((home) =>
+    standbys
+      .filter((volume) => volume.home === home)
+      .flatMap((volume) => requiredTasks(view, index, volumeName(volume), 'failover')),
+  )
 }

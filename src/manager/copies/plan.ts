@@ -97,7 +97,7 @@ export function withCopy(
   if (services.length === 0) return { json, deployment: null, takeover: null }
   const obstacles = copyObstacles(view, request, measured)
   if (obstacles.length > 0) throw refusal(`cannot make ${stack} a sealed copy of ${source}:${listReasons(obstacles)}`)
-  const { planned } = planData(view, request, measured)
+  const { planned, warnings } = planData(view, request, measured)
   const copied = new Set([planned.destination, ...Object.values(planned.members)])
   const mounted = services.flatMap(({ spec }) => volumeUses(sampleTask({ id: '', spec })).map(({ name }) => name))
   const volume = findVolume(view, planned.volume)
@@ -114,7 +114,7 @@ export function withCopy(
     phases: json.Phases.map((name) => DeploymentPhase.create({ name })),
     copy: planned,
   })
-  return { json: { ...json, Copy }, deployment, takeover: null }
+  return { json: { ...json, Copy, Warnings: [...json.Warnings, ...warnings] }, deployment, takeover: null }
 }
 
 const replacedData = (stack: string): Removal => ({

@@ -7,6 +7,11 @@ export const VOLUME_JOB = 'volume/'
 
 export const volumeJobId = (volume: string): string => VOLUME_JOB + volume
 
+export const STATE_JOB = 'swarm/'
+
+/** The id of the job that saves the swarm's state to a target. */
+export const stateJobId = (target: string): string => STATE_JOB + target
+
 const endedMs = ({ ended }: BackupRun): number => (ended ? millisOf(ended.seconds, ended.nanos) : 0)
 
 /** The last run that has saved the volume, its own or a group's; null if there is none. Its backup may be lost by now. */

@@ -1,5 +1,5 @@
 // The deployments that have closed their stack to clients (docs/internals/rehearsals.md). Pure.
-import { type Cutover, CutoverState, type Deployment } from '#proto'
+import { type Cutover, CutoverState, type Deployment, type Service } from '#proto'
 import { isDeploying } from './stack.js'
 import type { ReadView } from './store-contract.js'
 
@@ -18,3 +18,12 @@ export function needsCompletion(deployment: Deployment | null | undefined): bool
   const cutover = activeCutover(deployment)
   return cutover !== null && (cutover.state >= CutoverState.CUTOVER_UPDATING || cutover.isRepeated)
 }
+
+/** Whether the service runs on a schedule. It does not in a cutover, since a restore cannot undo what it does elsewhere. */
+export const isScheduled = ({ spec }: Service): boolean => Boolean(spec?.schedule?.cron)
+
+/** Whether each volume still has the copy on which the cutover has begun. */
+export const hasSameCopies = (view: Pick<ReadView, 'list'>, { volumes }: Cutover): boolean =>
+  volumes.every(({ name, copyId }) =>
+    view.list('volume').some((volume) => volume.copyId === copyId && volume.spec?.annotations?.name === name),
+  )

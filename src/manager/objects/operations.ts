@@ -1,5 +1,4 @@
-// Long operations, and what they claim (docs/reference/maintenance.md, "Concurrent operations"). Both are derived from the
-// operations' own records, so a claim cannot outlive its operation. Pure.
+// Declares the operations of the cluster, and finds those that another has to wait for (docs/internals/operations.md). Pure.
 
 import {
   type BackupRun,
@@ -7,6 +6,7 @@ import {
   JobResult,
   MaintenanceKind,
   type MaintenanceStep,
+  MovePhase,
   type Node,
   type NodeAvailability,
   NodeState,
@@ -18,39 +18,21 @@ import {
 import { conflict } from '../../common/index.js'
 import { isRestore } from '../../common/rules/move-kind.js'
 import { VOLUME_JOB } from './backup-jobs.js'
+import { backupOperations } from './backup-operations.js'
 import { activeCutover } from './cutover.js'
+import { changedServiceIds, deploymentParts } from './deployment-operations.js'
 import { hostnameOf } from './nodes.js'
+import {
+  type Operation,
+  type OperationClaim,
+  type OperationKind,
+  volumeClaims,
+  WAITS_FOR,
+} from './operation-contract.js'
 import { isDeploying } from './stack.js'
 import type { ReadView } from './store-contract.js'
 
-export type OperationKind = 'deploy' | 'move' | 'restore' | 'rebalance' | 'reboot' | 'upgrade'
-
-/** A stack or a volume by its name, or a node by its id. */
-export type OperationClaim = `${'stack' | 'volume' | 'node'}/${string}`
-
-export interface Operation {
-  readonly id: string
-  readonly kind: OperationKind
-  /** The name of its stack or volume; "" for the other kinds. */
-  readonly subject: string
-  readonly state: 'running' | 'paused' | 'completed' | 'failed' | 'cancelled'
-  /** What it does, or why it has not completed. */
-  readonly message: string
-  /** They hold while it is running. */
-  readonly claims: readonly OperationClaim[]
-}
-
-type View = Pick<ReadView, 'get' | 'list' | 'cluster'>
-
-/** Whose claims each kind respects. A deploy may be the repair that the others wait for, so nothing holds it up. */
-const YIELDS_TO: Readonly<Record<OperationKind, readonly OperationKind[]>> = {
-  deploy: [],
-  move: ['deploy', 'move', 'restore', 'reboot', 'upgrade'],
-  restore: ['move', 'reboot', 'upgrade'],
-  rebalance: ['deploy', 'reboot', 'upgrade'],
-  reboot: ['deploy', 'move', 'restore'],
-  upgrade: ['move', 'restore'],
-}
+type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'cluster'>
 
 /** The running operations that keep one of this kind from changing the objects. */
 export function claimHolders(view: View, kind: OperationKind, wanted: readonly OperationClaim[]): Operation[] {
@@ -60,9 +42,10 @@ export function claimHolders(view: View, kind: OperationKind, wanted: readonly O
     claims.has(claim) && (!claim.startsWith('node/') || isMaintenance(kind) || isMaintenance(other))
   // The protection pass asks this for the nodes of each volume, so the moves of all volumes are not listed for it.
   const needsAll = isMaintenance(kind) || wanted.some((claim) => !claim.startsWith('node/'))
-  return (needsAll ? listOperations(view) : [...maintenance(view)]).filter(
+  const backups = WAITS_FOR[kind].includes('backup') ? backupOperations(view) : []
+  return (needsAll ? [...deploymentParts(view), ...listOperations(view), ...backups] : [...maintenance(view)]).filter(
     (o) =>
-      o.state === 'running' && YIELDS_TO[kind].includes(o.kind) && o.claims.some((claim) => excludes(o.kind, claim)),
+      o.state === 'running' && WAITS_FOR[kind].includes(o.kind) && o.claims.some((claim) => excludes(o.kind, claim)),
   )
 }
 
@@ -89,7 +72,7 @@ const volumeClaim = ({ spec }: Volume): OperationClaim => `volume/${spec?.annota
 
 /** The restore or cutover that a move of the volumes has to wait for. */
 export const restoreOf = (view: View, volumes: readonly Volume[]): Operation | undefined =>
-  claimHolders(view, 'move', volumes.map(volumeClaim)).find(({ kind }) => kind === 'restore' || kind === 'deploy')
+  claimHolders(view, 'move', volumes.map(volumeClaim)).find(({ kind }) => kind === 'restore' || kind === 'cutover')
 
 /** Whether the reboot of its home waits for the volume to move. */
 export function isMovedByReboot(view: View, { id, home }: Volume): boolean {
@@ -144,8 +127,8 @@ export function afterMaintenance(view: View, node: Node): Node {
 }
 
 /**
- * All that the store has a record of, with one entry for each volume of a move. Rebalances are left out: they claim
- * nothing, and finding them means reading all tasks.
+ * Returns the operations that the API lists, also those that have ended, with one entry for each volume of a move.
+ * Rebalances are left out: they claim nothing, and finding them means reading all tasks.
  */
 export const listOperations = (view: View): Operation[] => [
   ...deploys(view),
@@ -168,8 +151,7 @@ function* deploys(view: View): Iterable<Operation> {
     const { id, stack, error } = deployment
     const state = isDeploying(deployment) ? 'running' : (DEPLOY_RESULTS[deployment.state] ?? 'failed')
     const message = state === 'running' ? `stack ${stack} is being deployed` : error
-    // A move would leave the restore point of a cutover behind.
-    const volumes = (activeCutover(deployment)?.volumes ?? []).map(({ name }): OperationClaim => `volume/${name}`)
+    const volumes = volumeClaims((activeCutover(deployment)?.volumes ?? []).map(({ name }) => name))
     yield { id, kind: 'deploy', subject: stack, state, message, claims: [`stack/${stack}`, ...volumes] }
   }
 }
@@ -194,7 +176,8 @@ function* restores(view: View): Iterable<Operation> {
 }
 
 function* moves(view: View): Iterable<Operation> {
-  for (const { spec, home, move, queuedMove, lastMove } of view.list('volume')) {
+  for (const volume of view.list('volume')) {
+    const { spec, move, queuedMove, lastMove } = volume
     const subject = spec?.annotations?.name ?? ''
     if (lastMove)
       yield {
@@ -209,18 +192,53 @@ function* moves(view: View): Iterable<Operation> {
       const message = `the move of volume ${subject} is queued`
       yield { id: queuedMove.id, kind: 'move', subject, state: 'running', message, claims: [] }
     }
-    if (!move) continue
-    const target = view.get('node', move.target)
-    const message = `volume ${subject} is being ${move.point || move.isFromPoint ? 'restored on' : 'moved to'} ${target ? hostnameOf(target) : 'another node'}`
-    yield {
-      id: move.id,
-      kind: 'move',
-      subject,
-      state: 'running',
-      message,
-      claims: [`volume/${subject}`, `node/${home}`, `node/${move.target}`],
-    }
+    if (move) yield moveOperation(view, volume)
   }
+}
+
+/** Declares the move that a volume has. While it switches, the volume is unavailable to new tasks. */
+export function moveOperation(view: View, { spec, home, move }: Volume): Operation {
+  const subject = spec?.annotations?.name ?? ''
+  const { id, target, point, isFromPoint, phase } = move!
+  const node = view.get('node', target)
+  // In a rollback with data, a task of the later release must not reach the restored data over the network either.
+  const rollback = view.get('deployment', point?.deploymentId ?? '')
+  return {
+    id,
+    kind: 'move',
+    subject,
+    state: 'running',
+    message: `volume ${subject} is being ${point || isFromPoint ? 'restored on' : 'moved to'} ${node ? hostnameOf(node) : 'another node'}`,
+    claims: [`volume/${subject}`, `node/${home}`, `node/${target}`],
+    ...(phase === MovePhase.MOVE_SWITCHING && {
+      stops: { volumes: [subject], serviceIds: rollback ? changedServiceIds(view, rollback) : [] },
+    }),
+  }
+}
+
+/** Returns the operations that keep tasks from starting. The scheduler asks in each pass, so it does not read all volumes. */
+export const holdingOperations = (view: View & Pick<ReadView, 'volumesWithPointRequests'>): Operation[] => [
+  ...deploymentParts(view).filter(({ holds }) => holds),
+  ...restorePoints(view),
+]
+
+/** The restore points that are due before a stack's next task starts, since that may change the data over the network. */
+function* restorePoints(view: Pick<ReadView, 'volumesWithPointRequests'>): Iterable<Operation> {
+  for (const { spec, pointRequests } of view.volumesWithPointRequests())
+    for (const { id, stack, dueAt } of pointRequests) {
+      const subject = spec?.annotations?.name ?? ''
+      const reason = `volume ${subject} is getting a restore point`
+      if (dueAt)
+        yield {
+          id,
+          kind: 'restorePoint',
+          subject,
+          state: 'running',
+          message: reason,
+          claims: [],
+          holds: { stack, reason },
+        }
+    }
 }
 
 const MAINTENANCE_STATES = {

@@ -20,6 +20,13 @@ export const stackOf = (spec: LabelledSpec | null | undefined): string => spec?.
 export const isDeploying = ({ state }: Deployment): boolean =>
   state === DeploymentState.DEPLOYMENT_RUNNING || state === DeploymentState.DEPLOYMENT_ROLLING_BACK
 
+/** Whether the deployment has stored the steps of its rollback. */
+export const hasRollback = ({ firstStep }: Deployment): boolean => firstStep > 0
+
+/** Whether the leader has started the deployment for a project's schedule of updates, so that nobody waits for it. */
+export const isScheduledUpdate = (view: Pick<ReadView, 'get'>, { id, stack }: Deployment): boolean =>
+  view.get('projectRecord', stack)?.updates?.deploymentId === id
+
 /** Older commands and managers have only the description to say that a deploy has not succeeded. */
 export const describesFailure = (description: string): boolean => /\((failed|unfinished)\)$/.test(description)
 

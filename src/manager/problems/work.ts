@@ -21,15 +21,26 @@ import { replacesData } from '../../common/rules/move-kind.js'
 import type { ProblemKind } from '../../common/rules/problem-kinds.js'
 import {
   clusterMs,
+  deploymentParts,
   isDeploying,
   isResponsive,
   maintenanceDeadlineMs,
   millis,
+  type Operation,
   stackOf,
+  transferLimitMs,
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, sampleTask, standbyStatus, volumeName, volumeObject, volumeUses } from '../volume-model/index.js'
+import {
+  findVolume,
+  isInScope,
+  sampleTask,
+  standbyStatus,
+  volumeName,
+  volumeObject,
+  volumeUses,
+} from '../volume-model/index.js'
 import type { Work } from './contract.js'
 import type { Present } from './incident-state.js'
 import { nodeName } from './node-rules.js'
@@ -41,11 +52,8 @@ const MINUTE_MS = 60_000
 export const RECOVERY_MAX_MS = 10 * MINUTE_MS
 /** How long the effects of an operation may take to end or to begin after it, in ms. */
 const SETTLE_MS = MINUTE_MS
-/** How long `shoal deploy` may take to begin a conversion after its deployment, or the leader to arm a volume, in ms. */
+/** How long an older `shoal deploy` may take to begin a conversion after its deployment, or the leader to arm a volume, in ms. */
 const NEXT_STEP_MS = 2 * MINUTE_MS
-/** A transfer of data is stuck after this time, in ms, and that for its bytes at the lowest rate. */
-const TRANSFER_MIN_MS = 15 * MINUTE_MS
-const TRANSFER_BYTES_PER_MS = 2000
 /** How long an operator may take to replace the hosts after a rebuild, in ms. */
 const REBUILD_MS = 30 * MINUTE_MS
 
@@ -75,7 +83,7 @@ interface Candidate extends Work {
   /** Set if it ends the problem whatever has caused that. Otherwise the cause needs an operation too. */
   readonly overridesCause?: boolean
   /** Set if an outage may last as long as it does. */
-  readonly restoresData?: boolean
+  readonly allowsLongOutage?: boolean
 }
 
 interface Context {
@@ -83,6 +91,8 @@ interface Context {
   readonly now: Timestamp
   /** The latest deployment of each stack. */
   readonly deployments: ReadonlyMap<string, Deployment>
+  /** The parts of deployments that keep tasks from running. */
+  readonly outages: readonly Operation[]
   /** The projects with data that has to be converted. */
   readonly unconverted: ReadonlySet<string>
   readonly rebuild: ReturnType<typeof lastRebuild>
@@ -116,7 +126,7 @@ export function findWork(present: ReadonlyMap<string, Present>, view: ReadView, 
     const shared = ofCause && target.is(EFFECT_KINDS) && problem.needsOperator !== true ? [ofCause] : []
     // Otherwise one deploy after another would hide an outage for ever.
     const isOverdue = isOutage(member) && clusterMs(now) - member.severitySinceMs >= RECOVERY_MAX_MS
-    const work = [...own, ...shared].find((c) => clusterMs(now) < c.deadlineMs && (!isOverdue || c.restoresData))
+    const work = [...own, ...shared].find((c) => clusterMs(now) < c.deadlineMs && (!isOverdue || c.allowsLongOutage))
     found.set(member.key, work)
     return work
   }
@@ -139,6 +149,7 @@ function contextOf(present: ReadonlyMap<string, Present>, view: ReadView, now: T
     view,
     now,
     deployments: new Map(deployments.sort((a, b) => +isDeploying(a) - +isDeploying(b)).map((d) => [d.stack, d])),
+    outages: deploymentParts(view).filter(({ holds, step }) => holds && step),
     unconverted: new Set(unconverted),
     rebuild: lastRebuild(view.list('backupJob'), now),
   }
@@ -161,7 +172,6 @@ function targetOf(entry: Present, view: ReadView): Target {
 /** Converts a wall time to cluster time. */
 const fromWall = (ms: number, now: Timestamp): number => ms - millis(now) + clusterMs(now)
 const changedMs = ({ meta }: Pick<Volume, 'meta'>): number => clusterMs(meta?.updatedAt)
-const transferMs = (bytes: number): number => TRANSFER_MIN_MS + bytes / TRANSFER_BYTES_PER_MS
 const sizeOf = ({ spec }: Volume): number => labelledSizeBytes(spec?.annotations?.labels ?? {}) ?? 0
 
 /** Whether the tasks of a service only have to start. One that has exited, or that no node suits, is not starting. */
@@ -177,6 +187,13 @@ function deadlineAfter(endedMs: number, target: Target): number {
   if (is('domain_failing') && (isLeftBehind || incidentKey !== member.key))
     return Math.min(endedMs + RECOVERY_MAX_MS, Math.max(endedMs, member.withoutCauseSinceMs) + SETTLE_MS)
   return isLeftBehind && isStarting(target) ? endedMs + RECOVERY_MAX_MS : 0
+}
+
+/** The outage of the tasks that an operation holds is planned, until the deadline of its present step. */
+function* declaredOutages({ is, services }: Target, { view, outages }: Context): Iterable<Candidate> {
+  for (const { message, holds, step } of is(SERVICE_KINDS) ? outages : [])
+    if (services.some((service) => isInScope(view, holds!, sampleTask(service))))
+      yield { kind: 'deploy', message, deadlineMs: clusterMs(step!.since) + step!.limitMs, allowsLongOutage: true }
 }
 
 function* deploys(target: Target, { view, deployments }: Context): Iterable<Candidate> {
@@ -206,7 +223,10 @@ function* deploys(target: Target, { view, deployments }: Context): Iterable<Cand
   }
 }
 
-/** `shoal deploy` begins these after its deployment, so the store knows nothing of them before. */
+/**
+ * Covers the problems that a project's conversions will end, before their moves have begun. The leader begins the moves
+ * during the deployment. A command of 0.5.0 or earlier begins them itself afterwards, so they are also expected then.
+ */
 function* plannedConversions({ is, problem }: Target, context: Context): Iterable<Candidate> {
   const { view, deployments, unconverted } = context
   const project = is(CONVERSION_KINDS, PROTECTION_KINDS) ? projectOfVolume(view, problem.subject.name) : ''
@@ -221,7 +241,7 @@ function* plannedConversions({ is, problem }: Target, context: Context): Iterabl
   // One conversion follows another, after the tasks of that have started.
   const others = view.list('volume').filter((volume) => stackOf(volume.spec) === project)
   const deadlines = others.map(({ move, lastMove, ...volume }) => {
-    if (move) return clusterMs(volume.meta?.updatedAt) + TRANSFER_MIN_MS
+    if (move) return clusterMs(volume.meta?.updatedAt) + transferLimitMs(0)
     const endedMs = lastMove?.error === '' ? clusterMs(lastMove.ended) : 0
     return endedMs > changedMs(deployment) ? endedMs + RECOVERY_MAX_MS : 0
   })
@@ -244,8 +264,8 @@ function* moves(target: Target, { view }: Context): Iterable<Candidate> {
       : [move.target, ''].includes(volume.home)
         ? (['conversion', 'converted'] as const)
         : (['move', 'moved'] as const)
-    const deadlineMs = changedMs(volume) + transferMs(sizeOf(volume))
-    yield { kind, message: `${subject()} is being ${verb}`, deadlineMs, restoresData: kind === 'restore' }
+    const deadlineMs = changedMs(volume) + transferLimitMs(sizeOf(volume))
+    yield { kind, message: `${subject()} is being ${verb}`, deadlineMs, allowsLongOutage: kind === 'restore' }
   }
 }
 
@@ -259,11 +279,11 @@ function* arming({ is, volumes }: Target, { view }: Context): Iterable<Candidate
       kind: 'arming',
       message: `the standby of ${volumeText(view, volumeName(volume))} is being set up`,
     } as const
-    if (!status?.hasSnapshot) yield { ...work, deadlineMs: changedMs(volume) + transferMs(sizeOf(volume)) }
+    if (!status?.hasSnapshot) yield { ...work, deadlineMs: changedMs(volume) + transferLimitMs(sizeOf(volume)) }
     // Otherwise it has been protected with this standby, and has lost that since.
     else if (protection?.lostSince && clusterMs(protection.lostSince) < clusterMs(protection.since)) {
       const isCatchingUp = status.isBehind || status.failoverRefusal !== ''
-      yield { ...work, deadlineMs: clusterMs(protection.since) + (isCatchingUp ? TRANSFER_MIN_MS : NEXT_STEP_MS) }
+      yield { ...work, deadlineMs: clusterMs(protection.since) + (isCatchingUp ? transferLimitMs(0) : NEXT_STEP_MS) }
     }
   }
 }
@@ -282,14 +302,14 @@ function* restores(target: Target, { view, now }: Context): Iterable<Candidate> 
       kind: millis(run.started) === job.rebuiltMs ? 'rebuild' : 'restore',
       message: `${volumeText(view, name)} ${isRunning(run) ? 'is being' : 'has just been'} restored`,
       overridesCause: true,
-      restoresData: true,
+      allowsLongOutage: true,
     } as const
     if (run.result === JobResult.RUN_COMPLETE)
       yield { ...work, deadlineMs: deadlineAfter(fromWall(millis(run.ended), now), target) }
     if (!isRunning(run)) continue
     if (!is(SERVICE_KINDS, PROTECTION_KINDS, UNAVAILABLE_KINDS, 'volume_mount_failed', 'restore_waiting')) continue
     const deadlineMs = run.nodeId
-      ? fromWall(millis(run.started), now) + transferMs(run.snapshot?.sizeBytes ?? 0)
+      ? fromWall(millis(run.started), now) + transferLimitMs(run.snapshot?.sizeBytes ?? 0)
       : member.observedMs + SETTLE_MS
     yield { ...work, deadlineMs }
   }
@@ -300,7 +320,7 @@ function lastRebuild(jobs: readonly BackupJob[], now: Timestamp): { beganMs: num
   const beganMs = jobs.reduce((ms, job) => Math.max(ms, job.rebuiltMs), 0)
   const runs = beganMs ? jobs.flatMap((job) => job.runs.filter(({ started }) => millis(started) === beganMs)) : []
   const endOf = ({ ended, snapshot }: BackupRun): number =>
-    millis(ended) || Math.min(millis(now), beganMs + transferMs(snapshot?.sizeBytes ?? 0))
+    millis(ended) || Math.min(millis(now), beganMs + transferLimitMs(snapshot?.sizeBytes ?? 0))
   return { beganMs, endedMs: runs.reduce((ms, run) => Math.max(ms, endOf(run)), beganMs) }
 }
 
@@ -339,4 +359,13 @@ function* maintenance({ is, problem, services, volumes }: Target, { view, now }:
   if (isAffected) yield workOn(step.hostname, step.deadlineClusterMs || fromWall(step.deadlineMs, now))
 }
 
-const FINDERS: readonly Finder[] = [restores, moves, maintenance, deploys, plannedConversions, arming, rebuilds]
+const FINDERS: readonly Finder[] = [
+  restores,
+  moves,
+  maintenance,
+  deploys,
+  declaredOutages,
+  plannedConversions,
+  arming,
+  rebuilds,
+]

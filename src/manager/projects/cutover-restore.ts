@@ -29,11 +29,16 @@ export function hasLostHome(view: ReadView, deployment: Deployment): boolean {
 
 /** @throws conflict `cutoverInProgress` if the stack has a deployment that must not be superseded */
 export function requireNoCutover(view: ReadView, stack: string): void {
-  if (needsCompletion(closingDeployment(view, stack)))
-    throw conflict(
-      'cutoverInProgress',
-      `a rehearsed deploy is updating stack ${stack} and its data: wait for it with \`shoal stack wait ${stack}\`, or undo it with \`shoal stack cancel ${stack}\``,
-    )
+  const closing = closingDeployment(view, stack)
+  if (!closing || !needsCompletion(closing)) return
+  const cancel =
+    isRestorable(closing) && !activeCutover(closing)!.isRepeated
+      ? `undo it with \`shoal stack cancel ${stack}\``
+      : `end its waits with \`shoal stack cancel --force ${stack}\``
+  throw conflict(
+    'cutoverInProgress',
+    `a rehearsed deploy is updating stack ${stack} and its data: wait for it with \`shoal stack wait ${stack}\`, or ${cancel}`,
+  )
 }
 
 /** Begins to undo a cutover. Returns the deployment to store. */

@@ -28,12 +28,16 @@ import { HOLD_DRAIN_MAX_MS } from '../gateway/options.js'
 import {
   activeCutover,
   clusterMs,
+  deploymentPart,
+  hasSameCopies,
   holdsNode,
   hostnameOf,
   isDirty,
   isLostNode,
   isTerminal,
   isWanted,
+  managersSupport,
+  OPERATION_SCOPES,
   oneOffTasks,
   runsOnce,
   stackOf,
@@ -42,12 +46,13 @@ import { revisionsOf } from '../stacks/revisions.js'
 import { stepsOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import {
-  hasSameCopies,
   isHomeWorking,
   memberNames,
   pointReport,
   pointsOf,
+  type StopPlan,
   standbyStatus,
+  stopWriters,
   VolumeIndex,
   volumeName,
 } from '../volume-model/index.js'
@@ -56,7 +61,8 @@ import { advanceRestore, beginRestore } from './cutover-restore.js'
 import { markVolumes, volumesOf, withCutover, withState } from './cutover-state.js'
 import { phaseNamed, withPhase } from './phases.js'
 import { withRehearsal } from './rehearsal-result.js'
-import { networkIdsOf, restoreObstacle, writtenVolumes } from './restore-obstacles.js'
+import { specsWith } from './removals.js'
+import { networkIdsOf, restoredVolumes, restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
 
 const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED, PHASE_FAILED } = PhaseState
 /** How long the gateways may take to confirm, and the tasks to stop, in ms. */
@@ -81,13 +87,15 @@ export function beginCutover(tx: Transaction, deployment: Deployment, id: string
       'restoreUnavailable',
       `a failed update could not be undone with its data any more, since ${obstacle}`,
     )
-  const volumes = writtenVolumes(tx, stack, specs)
+  const volumes = restoredVolumes(tx, stack, specs)
+  const next = specsWith(tx, stack, stepsOf(tx, deployment), 'spec')
   for (const volume of volumes) requireRestorable(tx, volume)
   const cutover = Cutover.create({
     id,
     since: tx.now,
     volumes: volumes.map(copyOf),
     networkIds: networkIdsOf(tx, stack, specs),
+    unrestoredVolumes: managersSupport(tx, OPERATION_SCOPES) ? unrestoredVolumes(tx, stack, next) : [],
   })
   const message = 'Holding the requests, and stopping the services'
   tx.update('deployment', withPhase(withRehearsal(deployment, { cutover }), 'stop', { message }))
@@ -100,40 +108,9 @@ const copyOf = (volume: Volume): Cutover['volumes'][number] => ({ name: volumeNa
 export const failedToStop = (deployment: Deployment, cause: string): Deployment =>
   withPhase(deployment, 'stop', { state: PHASE_FAILED, message: `${cause}\nNo service and no data was changed.` })
 
-/** The running tasks of the stack, and of all other users of its volumes. */
-function writers(view: ReadView, deployment: Deployment): Task[] {
-  const isOwn = ({ serviceAnnotations }: Task): boolean =>
-    stackOf({ annotations: serviceAnnotations }) === deployment.stack
-  const services = view.list('service').filter(({ spec }) => stackOf(spec) === deployment.stack)
-  const index = new VolumeIndex(view)
-  const tasks = [
-    ...services.flatMap(({ id }) => view.tasksOfService(id)),
-    ...oneOffTasks(view).filter(isOwn),
-    ...volumesOf(view, deployment).flatMap((volume) => index.users(volume)),
-  ]
-  return [...new Set(tasks)].filter(holdsNode)
-}
-
-/** A task on a node that is down cannot report its end. It has no volume of the cutover, whose homes have to work. */
-const runningWriters = (view: ReadView, deployment: Deployment): Task[] =>
-  writers(view, deployment).filter((task) => !isLostNode(view.get('node', task.nodeId)))
-
-/** Returns the tasks that the cutover has to replace now. Their replacements wait (volume-model/cutover-waits.ts). */
-export function tasksToReplace(view: ReadView, deployment: Deployment): Task[] {
-  const state = activeCutover(deployment)?.state
-  if (state === CutoverState.CUTOVER_STOPPING || state === CutoverState.CUTOVER_RESTORING)
-    return writers(view, deployment).filter(isWanted)
-  if (state !== CutoverState.CUTOVER_ROLLING_BACK) return []
-  // A pending task of the new revision would start on the restored data when the deployment ends.
-  return view
-    .list('service')
-    .filter(({ spec }) => stackOf(spec) === deployment.stack)
-    .flatMap((service) =>
-      view
-        .tasksOfService(service.id)
-        .filter((task) => isWanted(task) && !isTerminal(task) && isDirty(task, service, null)),
-    )
-}
+/** Plans the stop of the tasks that the cutover declares in its present state. */
+export const stopForCutover = (view: ReadView, deployment: Deployment): StopPlan =>
+  stopWriters(view, [deploymentPart(view, deployment, 'cutover')])
 
 /** Returns the steps that have to run again, since a volume has failed over after the checks. */
 export function stepsToRepeat(view: ReadView, deployment: Deployment): DeploymentStep[] {
@@ -171,13 +148,15 @@ export function advanceCutover(tx: Transaction, deployment: Deployment, newId: (
           error: "the stack's data has failed over or was replaced",
           isInterrupted: true,
         })
+      // A cancel has arrived while the update was about to be repeated.
+      if (cutover.isForced) return beginRestore(tx, deployment, { error: 'it was cancelled', isInterrupted: true })
       if (phaseNamed(deployment, 'release')?.state !== PHASE_RUNNING) return deployment
       markVolumes(tx, deployment, { id: cutover.id, isCommitted: true })
       return withState(tx, deployment, CutoverState.CUTOVER_SYNCING)
     case CutoverState.CUTOVER_SYNCING:
       return hasSameCopies(tx, cutover) ? awaitStandbys(tx, deployment, elapsedMs) : repeat(tx, deployment, newId())
     case CutoverState.CUTOVER_RESTORING:
-      return runningWriters(tx, deployment).length > 0 ? deployment : advanceRestore(tx, deployment, newId)
+      return stopForCutover(tx, deployment).running.length > 0 ? deployment : advanceRestore(tx, deployment, newId)
     default:
       return deployment
   }
@@ -197,7 +176,7 @@ function awaitGateways(tx: Transaction, deployment: Deployment, elapsedMs: numbe
 function awaitWriters(tx: Transaction, deployment: Deployment, elapsedMs: number): Deployment {
   const cutover = activeCutover(deployment)!
   const [index, volumes] = [new VolumeIndex(tx), volumesOf(tx, deployment)]
-  const [running] = runningWriters(tx, deployment)
+  const [running] = stopForCutover(tx, deployment).running
   if (cutover.isRepeated) {
     if (running || !volumes.every((volume) => isHomeWorking(index, volume))) return deployment
   } else if (!hasSameCopies(tx, cutover) || !volumes.every((volume) => isHomeWorking(index, volume)))
@@ -242,16 +221,16 @@ function awaitPoint(tx: Transaction, deployment: Deployment): Deployment {
 
 /** Opens the routes once no failover could bring back the earlier revision's data. */
 function awaitStandbys(tx: Transaction, deployment: Deployment, elapsedMs: number): Deployment {
-  const { id } = activeCutover(deployment)!
+  const { id, isForced } = activeCutover(deployment)!
   const index = new VolumeIndex(tx)
   const behind = volumesOf(tx, deployment).filter((volume) => {
     const status = standbyStatus(tx, volume)
     return status?.hasSnapshot && status.cutoverId !== id
   })
+  const hasFailed = (volume: Volume): boolean =>
+    isLostNode(tx.get('node', volume.standby!.nodeId)) || standbyStatus(tx, volume)!.error !== ''
   const isGivenUp = (volume: Volume): boolean =>
-    elapsedMs > STANDBY_TIMEOUT_MS &&
-    isHomeWorking(index, volume) &&
-    (isLostNode(tx.get('node', volume.standby!.nodeId)) || standbyStatus(tx, volume)!.error !== '')
+    isHomeWorking(index, volume) && (isForced || (elapsedMs > STANDBY_TIMEOUT_MS && hasFailed(volume)))
   const names = behind.map(volumeName).join(', ')
   if (!behind.every(isGivenUp))
     return withPhase(deployment, 'release', { message: `Waiting until the standby of ${names} has the new data` })
@@ -269,7 +248,10 @@ function repeat(tx: Transaction, deployment: Deployment, id: string): Deployment
   const message = "The stack's data has failed over, so the update runs again"
   const next = (['services', 'check', 'release'] satisfies PhaseName[]).reduce(
     (changed, name) => withPhase(changed, name, { state: PHASE_PENDING, message: '', startedAt: null }),
-    withPhase(withCutover(deployment, { id, isRepeated: true }), 'stop', { state: PHASE_RUNNING, message }),
+    withPhase(withCutover(deployment, { id, isRepeated: true, isForced: false }), 'stop', {
+      state: PHASE_RUNNING,
+      message,
+    }),
   )
   const restoreObstacle = 'it had failed over during the update, and points do not follow a failover'
   return withState(tx, withRehearsal(next, { restoreObstacle }), CutoverState.CUTOVER_STOPPING)

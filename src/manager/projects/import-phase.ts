@@ -4,9 +4,9 @@ import { type Deployment, DeploymentState, type PlannedImport, type Task } from 
 import { conflict, ShoalError } from '../../common/index.js'
 import type { SourceContents } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
-import { clusterMs, isLostNode, isTerminal, oneOffTasks } from '../objects/index.js'
+import { clusterMs, deploymentPart, isLostNode, isTerminal, oneOffTasks } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
-import { replaceTask } from '../volume-model/index.js'
+import { type StopPlan, stopWriters } from '../volume-model/index.js'
 import { locateSource } from '../volumes/locate-source.js'
 import { askNode, hostPathRoute, type NodeModules, pipeBetweenNodes, sourcePath } from './nodes.js'
 import { phaseNamed } from './phases.js'
@@ -26,7 +26,7 @@ interface Attempt {
 }
 
 /**
- * Stops the tasks that mount the paths, one-off ones too, and copies those. The scheduler holds the new tasks (volume-model/point-waits.ts).
+ * Stops the tasks that mount the paths, and copies the paths. The scheduler holds the new tasks.
  *
  * @throws conflict if the phase has failed; any other error if it should be repeated
  */
@@ -72,20 +72,14 @@ function requireImportable(view: ReadView, deploymentId: string, { nodeId, hostn
 
 async function stopUsers({ store, clock }: Modules, { deployment, signal, report }: Attempt): Promise<void> {
   const names = [...new Set(deployment.project!.imports.flatMap(({ services }) => services))]
-  const tasksOf = (view: ReadView, serviceId = ''): Task[] => [
-    ...view.tasksOfService(serviceId),
-    ...oneOffTasks(view).filter(({ oneOff }) => oneOff?.serviceId === serviceId),
-  ]
-  const running = (view: ReadView): Task[] =>
-    names
-      .flatMap((name) => tasksOf(view, view.byName('service', name)?.id))
-      .filter((task) => task.nodeId !== '' && !isTerminal(task) && !isLostNode(view.get('node', task.nodeId)))
+  const planOf = (view: ReadView): StopPlan =>
+    stopWriters(view, [deploymentPart(view, view.get('deployment', deployment.id)!, 'import')])
   const startedMs = clusterMs(phaseNamed(deployment, 'import')!.startedAt)
-  while (running(store.view()).length > 0) {
+  while (planOf(store.view()).running.length > 0) {
     signal.throwIfAborted()
     await report(`Stopping ${names.join(', ')}`)
     await store.update((tx) => {
-      for (const task of running(tx)) replaceTask(tx, task)
+      for (const write of planOf(tx).writes) write(tx)
     })
     if (clusterMs(store.now()) - startedMs > STOP_TIMEOUT_MS)
       throw conflict('stopTimeout', `the tasks of ${names.join(', ')} have not stopped`)

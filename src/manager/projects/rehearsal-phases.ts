@@ -6,7 +6,7 @@ import { activeCutover, equal, isDeploying } from '../objects/index.js'
 import { nameOf, servicesOf, writeEach } from '../stacks/steps.js'
 import type { Transaction } from '../store/index.js'
 import { replaceTask } from '../volume-model/index.js'
-import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, tasksToReplace } from './cutover.js'
+import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, stopForCutover } from './cutover.js'
 import { checkDomains } from './domain-checks.js'
 import { currentPhase } from './phases.js'
 import { isRehearsing, RehearsalAttempt, removeEndedCopies } from './rehearsal-copies.js'
@@ -95,11 +95,7 @@ export class RehearsalPhases {
   async #advanceCutover(deployment: Deployment): Promise<void> {
     const { store } = this.modules
     const isUnchanged = (tx: Transaction): boolean => tx.get('deployment', deployment.id)?.meta === deployment.meta
-    await writeEach(
-      store,
-      tasksToReplace(store.view(), deployment),
-      (tx, task) => isUnchanged(tx) && replaceTask(tx, task),
-    )
+    await writeEach(store, stopForCutover(store.view(), deployment).writes, (tx, write) => isUnchanged(tx) && write(tx))
     await writeEach(
       store,
       stepsToRepeat(store.view(), deployment),

@@ -10,22 +10,31 @@ import {
 import type { PhaseName, PlanWarning } from '../../common/api/project-plan.js'
 import { REHEARSALS } from '../../common/api/rehearsal.js'
 import { conflict, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
+import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { POINT_USAGE_PERCENT_MAX } from '../../common/rules/restore-points.js'
 import { shellWord } from '../../common/shell-word.js'
+import { planData } from '../copies/data-plan.js'
 import { copyObstacles } from '../copies/plan.js'
 import { copyOf } from '../copies/record.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
-import { bindDataPaths, currentCopy, pointObstacle, VolumeIndex, volumeName } from '../volume-model/index.js'
+import {
+  bindDataPaths,
+  currentCopy,
+  findVolume,
+  pointObstacle,
+  VolumeIndex,
+  volumeName,
+} from '../volume-model/index.js'
 import { requireRestorable } from '../volumes/begin-point-restore.js'
 import { externalDatabases } from './external-databases.js'
 import type { ProjectPlan } from './plan.js'
 import { copyRequestOf, nameObstacles } from './rehearsal-request.js'
 import { specsWith } from './removals.js'
-import { restoreObstacle, writtenVolumes } from './restore-obstacles.js'
+import { restoredVolumes, restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
 
 interface RehearsalInput {
   readonly view: ReadView
@@ -60,6 +69,15 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
         },
       ]
     : []
+  // A volume that does not exist yet has no data to lose.
+  const kept = RestoresData ? unrestoredVolumes(view, stack, specs).filter((name) => findVolume(view, name)) : []
+  if (kept.length > 0)
+    warnings.push({
+      Code: 'volume_not_restored',
+      Message: `a failure in production does not restore ${listOf(kept)}, which the stack does not own`,
+    })
+  if (steps.length > 0)
+    warnings.push(...planData(view, copyRequestOf(view, { ...request, steps }, 'new'), input.memory).warnings)
   return {
     ...plan,
     json: { ...plan.json, Phases, Rehearsal: { RestoresData }, Warnings: [...plan.json.Warnings, ...warnings] },
@@ -97,7 +115,7 @@ function* dataObstacles(view: ReadView, stack: string, specs: readonly ServiceSp
     for (const path of bindDataPaths(spec.task))
       yield `${nameOf(spec)} writes to ${path}, which is outside the project's data: bring it in with \`shoal protect --import ${shellWord(path)}\`, and deploy`
   const index = new VolumeIndex(view)
-  for (const volume of writtenVolumes(view, stack, specs)) {
+  for (const volume of restoredVolumes(view, stack, specs)) {
     const [name, size] = [volumeName(volume), currentCopy(index, volume)?.size]
     const obstacle = pointObstacle(index, volume)
     if (obstacle)

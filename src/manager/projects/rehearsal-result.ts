@@ -2,7 +2,8 @@
 import { CutoverState, type Deployment, DeploymentState, PhaseState, type Rehearsal, RehearsalResult } from '#proto'
 import { REHEARSAL_RESULTS, type RehearsalJson } from '../../common/api/rehearsal.js'
 import { secondsText } from '../../common/index.js'
-import { activeCutover } from '../objects/index.js'
+import { listOf } from '../../common/list-of.js'
+import { activeCutover, hasRollback } from '../objects/index.js'
 
 /** Returns the deployment with a changed rehearsal. */
 export const withRehearsal = (deployment: Deployment, change: Partial<Rehearsal>): Deployment => ({
@@ -11,11 +12,13 @@ export const withRehearsal = (deployment: Deployment, change: Partial<Rehearsal>
 })
 
 /** Returns the rehearsal of a deployment that has its final state, with its result. */
-export function endedRehearsal({ project, state, firstStep }: Deployment): Rehearsal | null {
+export function endedRehearsal(deployment: Deployment): Rehearsal | null {
+  const { project, state } = deployment
   const rehearsal = project?.rehearsal ?? null
   if (!rehearsal || rehearsal.result !== RehearsalResult.REHEARSAL_PENDING) return rehearsal
   if (state === DeploymentState.DEPLOYMENT_SUCCEEDED) return { ...rehearsal, result: RehearsalResult.REHEARSAL_PASSED }
-  if (firstStep === 0) return { ...rehearsal, result: RehearsalResult.REHEARSAL_INTERRUPTED, isInterrupted: true }
+  if (!hasRollback(deployment))
+    return { ...rehearsal, result: RehearsalResult.REHEARSAL_INTERRUPTED, isInterrupted: true }
   const result =
     rehearsal.cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && rehearsal.restoreObstacle === ''
       ? RehearsalResult.REHEARSAL_UNDONE_WITH_DATA
@@ -36,7 +39,8 @@ export const leavesData = (deployment: Deployment): boolean =>
 
 /** Returns one sentence about the result; "" while there is none. */
 export function rehearsalText({ project }: Deployment): string {
-  const { result, startMs, restoreObstacle } = project!.rehearsal!
+  const { result, startMs, restoreObstacle, cutover } = project!.rehearsal!
+  const unrestored = cutover?.unrestoredVolumes ?? []
   switch (result) {
     case RehearsalResult.REHEARSAL_PENDING:
       return ''
@@ -47,7 +51,9 @@ export function rehearsalText({ project }: Deployment): string {
     case RehearsalResult.REHEARSAL_NOT_REHEARSED:
       return 'The revision was not rehearsed. Production was not changed.'
     case RehearsalResult.REHEARSAL_UNDONE_WITH_DATA:
-      return 'The data is as before the deploy, and no request has reached the new revision.'
+      return unrestored.length > 0
+        ? `The data was restored, except for ${listOf(unrestored)}, which may have writes of the new revision. No request has reached that revision.`
+        : 'The data is as before the deploy, and no request has reached the new revision.'
     case RehearsalResult.REHEARSAL_ROLLED_BACK_WITHOUT_DATA:
       return `The data was not restored${restoreObstacle && `, since ${restoreObstacle}`}.`
     case RehearsalResult.REHEARSAL_INTERRUPTED:

@@ -1,10 +1,19 @@
-// Finds the ways in which a client could write during a cutover. Then the data must not be restored. Pure.
-import { type Network, NodeState, type ServiceSpec, type Volume } from '#proto'
+// Lists the volumes that a cutover restores, and finds the ways in which others could write to them meanwhile. Pure.
+import { MountType, type Network, NodeState, type ServiceSpec, type Volume } from '#proto'
 import { closureObstacle } from '../gateway/closures.js'
-import { hostnameOf, isTerminal, networksOf, stackOf, usesGateway } from '../objects/index.js'
+import { hostnameOf, isJob, isStopped, isTerminal, networksOf, stackOf, usesGateway } from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, homeUses, sampleTask } from '../volume-model/index.js'
+import {
+  homeUses,
+  isLocalVolume,
+  memberNames,
+  sampleTask,
+  stackVolumes,
+  VolumeIndex,
+  volumeName,
+  volumeUses,
+} from '../volume-model/index.js'
 
 /** The stack's specifications before and after a deployment. */
 const allSpecs = (view: ReadView, stack: string, next: readonly ServiceSpec[]): ServiceSpec[] => [
@@ -15,11 +24,25 @@ const allSpecs = (view: ReadView, stack: string, next: readonly ServiceSpec[]): 
 const networkOf = (view: ReadView, target: string): Network | null =>
   view.get('network', target) ?? view.byName('network', target)
 
-/** The volumes and groups with a home that the stack writes to, before or after the deployment. */
-export function writtenVolumes(view: ReadView, stack: string, next: readonly ServiceSpec[]): Volume[] {
+/** Returns the volumes and groups that a cutover restores: the stack's own that it writes to, before or after the deployment. */
+export function restoredVolumes(view: ReadView, stack: string, next: readonly ServiceSpec[]): Volume[] {
   const uses = allSpecs(view, stack, next).flatMap((spec) => homeUses(view, sampleTask({ id: '', spec })))
   const names = new Set(uses.flatMap(({ name, isWritable }) => (isWritable ? name : [])))
-  return [...names].flatMap((name) => findVolume(view, name) ?? []).filter(({ home }) => home !== '')
+  return stackVolumes(new VolumeIndex(view), stack).filter(
+    (volume) => volume.home !== '' && names.has(volumeName(volume)),
+  )
+}
+
+/** Returns the other named volumes that these services can write to: those of other stacks, new ones, and those without a home. */
+export function unrestoredVolumes(view: ReadView, stack: string, specs: readonly ServiceSpec[]): string[] {
+  const restored = restoredVolumes(view, stack, specs).flatMap((volume) => memberNames(view, volume))
+  const written = specs.flatMap((spec) => [
+    ...volumeUses(sampleTask({ id: '', spec })).flatMap(({ name, isWritable }) => (isWritable ? name : [])),
+    ...(spec.task?.container?.mounts ?? []).flatMap((mount) =>
+      mount.type === MountType.VOLUME && !mount.readonly && !isLocalVolume(mount) ? mount.source || [] : [],
+    ),
+  ])
+  return [...new Set(written)].filter((name) => !restored.includes(name)).sort()
 }
 
 /** The ids of the stack's networks, before or after the deployment. */
@@ -34,6 +57,7 @@ export function restoreObstacle(view: ReadView, stack: string, next: readonly Se
   const [found = ''] = [
     ...specs.flatMap((spec) => exposures(view, spec)),
     ...networkPeers(view, stack, networkIdsOf(view, stack, next)),
+    ...volumePeers(view, stack, restoredVolumes(view, stack, next)),
     ...(specs.some((spec) => usesGateway({ spec })) ? [closureObstacle(view)] : []),
   ]
   return found
@@ -69,4 +93,17 @@ function* networkPeers(view: ReadView, stack: string, ids: readonly string[]): I
       if (network)
         yield `a container on ${hostnameOf(node)} is on the network ${nameOf(network.spec)}, and can write meanwhile: stop it`
     }
+}
+
+/** The services of other stacks that use the volumes. A cutover never stops them, but it holds the next run of a job. */
+function* volumePeers(view: ReadView, stack: string, volumes: readonly Volume[]): Iterable<string> {
+  const index = new VolumeIndex(view)
+  for (const volume of volumes) {
+    const servers = index.services(volumeName(volume)).filter(({ service }) => !isJob(service) && !isStopped(service))
+    for (const { serviceAnnotations: annotations } of [...servers.map(({ task }) => task), ...index.users(volume)]) {
+      const owner = stackOf({ annotations })
+      if (owner !== '' && owner !== stack)
+        yield `service ${annotations!.name} of stack ${owner} uses ${volumeName(volume)}, and a deploy stops no other stack: stop that service for the deploy`
+    }
+  }
 }

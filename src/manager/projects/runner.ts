@@ -17,7 +17,17 @@ import { callerNamed } from '../access/index.js'
 import { advanceCopy } from '../copies/copy-phase.js'
 import { isBeingCleared } from '../copies/record.js'
 import { advanceRemoval } from '../copies/removal.js'
-import { activeCutover, equal, hasSucceeded, isDeploying, runsOnce, WorkLoop } from '../objects/index.js'
+import {
+  activeCutover,
+  clusterMs,
+  deploymentPart,
+  equal,
+  hasSucceeded,
+  isDeploying,
+  type Operation,
+  runsOnce,
+  WorkLoop,
+} from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
@@ -34,6 +44,7 @@ import { isObsolete, updateRecord } from './record.js'
 import { RehearsalPhases } from './rehearsal-phases.js'
 import { storedRequest } from './stored-request.js'
 import { TakeoverAttempt } from './takeover.js'
+import { UPDATE_WAIT_MS, updateBlocker } from './update-waits.js'
 
 /** How often timeouts are checked while something is in progress, and a failed job is repeated, in ms. */
 const CHECK_INTERVAL_MS = 1000
@@ -157,7 +168,9 @@ export class ProjectRunner {
   }
 
   #start({ id, stack }: Deployment, name: PhaseName): Promise<void> {
-    return this.#update(id, name, ({ tx }) => {
+    return this.#update(id, name, ({ tx, deployment }) => {
+      const blocker = deploymentPart(tx, deployment, 'update') && updateBlocker(tx, stack)
+      if (blocker) return waitingStep(blocker, clusterMs(tx.now) - clusterMs(deployment.meta?.createdAt))
       const takeover = tx.get('projectRecord', stack)?.takeover
       if (name === 'cleanup' && takeover?.deploymentId === id)
         updateRecord(tx, stack, { takeover: { ...takeover, state: TakeoverState.TAKEOVER_REMOVING } })
@@ -174,7 +187,8 @@ export class ProjectRunner {
       const caller = (): Caller | null => this.#caller(tx, deployment)
       const { project, ...change } = step({ tx, deployment, caller, newId: newObjectId })
       const changed = { ...deployment, project: { ...deployment.project!, ...project } }
-      const next = withPhase(changed, name, { ...change, startedAt: phase.startedAt ?? tx.now })
+      const startedAt = change.state === PhaseState.PHASE_PENDING ? null : (phase.startedAt ?? tx.now)
+      const next = withPhase(changed, name, { ...change, startedAt })
       if (!equal(next, deployment)) tx.update('deployment', next)
     })
   }
@@ -288,6 +302,12 @@ export class ProjectRunner {
     this.#jobs.set(key, { abort, ended })
   }
 }
+
+/** Returns the state of the phase in which a scheduled update would change production, while it has to wait. */
+const waitingStep = ({ message }: Operation, elapsedMs: number): PhaseStep =>
+  elapsedMs < UPDATE_WAIT_MS
+    ? { state: PhaseState.PHASE_PENDING, message: `Waiting, since ${message}` }
+    : { state: PhaseState.PHASE_FAILED, message: `timeout: ${message}\nNo service and no data was changed.` }
 
 const hasOpenPhase = ({ project }: Deployment): boolean => project?.phases.some(isOpen) ?? false
 

@@ -206,7 +206,10 @@ export class TakeoverAttempt {
         )
       const earlier = phase === 'undo' ? tx.get('projectRecord', this.stack)!.staleVersions : []
       updateRecord(tx, this.stack, { staleVersions: [...earlier, ...stale.map(({ version }) => version)] })
-      this.#setPhase(tx, phase, state, message + replaced.join(''))
+      const deployment = this.#deployment(tx)
+      const mayHaveRun = phase === 'undo' && deployment && phaseNamed(deployment, 'takeover')?.state === PHASE_SUCCEEDED
+      const left = mayHaveRun ? copies.map(unreturnedWritesLine) : []
+      this.#setPhase(tx, phase, state, message + [...left, ...replaced].join(''))
       return null
     })
   }
@@ -254,6 +257,10 @@ export class TakeoverAttempt {
     })
   }
 }
+
+/** Says where the writes of the stack's tasks are after an undo. The containers mount what they had before the copy. */
+const unreturnedWritesLine = ({ description, volume }: TakeoverCopy): string =>
+  `\n${description} is as it was before the deploy. What the new tasks have written there is only in volume ${volume}. Save it before the next deploy: shoal volume cp ${volume}:/ DIRECTORY`
 
 /** Groups containers so that each group depends only on earlier ones. */
 const byStartOrder = (containers: readonly TakeoverContainer[]): TakeoverContainer[][] =>

@@ -86,18 +86,30 @@ export const protectionToStore = (context: Context, volume: Volume): VolumeProte
   !isMember(volume) && context.isStored ? decideProtection(context, volume) : null
 
 function decideProtection(context: Context, volume: Volume): VolumeProtection {
-  const { view, now } = context
+  const { now } = context
   const last = volume.protection
-  const { state, reason, isPrevented } = afterFailure(context, volume) ?? beforeFailure(context, volume)
-  const isAsLabelled = !wantsStandby(volume) || state === PROTECTED || (state === MANUAL && !wantsFailover(volume))
-  const hasLasted = last?.lostSince && clusterMs(now) - clusterMs(last.lostSince) >= LASTING_LOSS_MS
-  const isLost = !isAsLabelled && (hasLasted || (isPrevented && !isInMaintenance(view, volume)))
+  const verdict = afterFailure(context, volume) ?? beforeFailure(context, volume)
+  const { state, reason } = verdict
   return VolumeProtection.create({
     state,
     reason: printable(reason, REASON_CHARS_MAX),
     since: last?.state === state ? last.since : now,
-    lostSince: isLost ? (last?.lostSince ?? now) : null,
+    lostSince: hasLostProtection(context, volume, verdict) ? (last?.lostSince ?? now) : null,
   })
+}
+
+/** Whether the volume has less protection than its labels ask for, for a reason that does not end by itself. */
+function hasLostProtection({ view, now }: Context, volume: Volume, { state, isPrevented }: Verdict): boolean {
+  if (!wantsStandby(volume) || state === PROTECTED) return false
+  // Its labels ask only for a failover by hand.
+  if (state === MANUAL && !wantsFailover(volume)) return false
+  // A loss that has lasted ends only when the protection is back, whatever its present reason.
+  const lostSince = volume.protection?.lostSince
+  if (lostSince && clusterMs(now) - clusterMs(lostSince) >= LASTING_LOSS_MS) return true
+  // Nothing prevents the protection, which is being set up.
+  if (!isPrevented) return false
+  // A reboot or an upgrade brings its node back.
+  return !isInMaintenance(view, volume)
 }
 
 /** Decides the condition of a volume whose home has failed. Null while the home works. */

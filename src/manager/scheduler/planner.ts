@@ -21,7 +21,7 @@ import { placeGroup } from '../placement/placement.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import { claimGeneric, fits, isEmptyReservation, reservationsOf } from '../placement/resources.js'
 import {
-  concernsCutover,
+  mayEndHold,
   mountsNamedVolume,
   StackAffinity,
   type VolumeAssignment,
@@ -148,12 +148,7 @@ export class Planner {
         this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
     } else if (event.kind === 'node') this.#noteNode(event.action, event.object)
     else if (event.kind === 'volume' || event.kind === 'cluster') this.#retryUnschedulable()
-    else if (
-      event.kind === 'deployment' &&
-      (event.object.dataRestore || event.object.project?.conversions.length || event.object.project?.imports.length)
-    )
-      this.#retryUnschedulable()
-    else if (concernsCutover(this.#modules.view(), event)) this.#retryUnschedulable()
+    else if (mayEndHold(this.#modules.view(), event)) this.#retryUnschedulable()
     else if (event.kind === 'service' && mountsNamedVolume(event.object.spec)) this.#retryUnschedulable()
   }
 

@@ -32,6 +32,11 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
       const choice = bestOf(nodesOfSet(all, [task], state), task, state)
       return choice.node === null ? bestOf(all, task, state) : choice
     }
+    case 'avoid': {
+      const others = all.filter(({ node }) => !constraint.nodeIds.includes(node.id))
+      const choice = bestOf(others, task, state)
+      return choice.node === null ? bestOf(all, task, state) : choice
+    }
     case 'wait':
       return { node: null, reason: constraint.reason }
     case 'home': {

@@ -1,8 +1,18 @@
 // Decides what a rollback does next while it restores data (docs/internals/restore-points.md, "With a rollback"). Pure.
 import type { Deployment, DeploymentStep, Timestamp } from '#proto'
-import { clusterMs, isDirty, isJob, isRunning, isTerminal, isWanted, millis } from '../objects/index.js'
+import {
+  changedServiceIds,
+  clusterMs,
+  deploymentPart,
+  isDirty,
+  isJob,
+  isRunning,
+  isTerminal,
+  isWanted,
+  millis,
+} from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { changedServices, findVolume, replaceTask, VolumeIndex } from '../volume-model/index.js'
+import { findVolume, stopWriters, VolumeIndex } from '../volume-model/index.js'
 import { cancelMove } from '../volumes/commands.js'
 import { pointRestoreStatus } from '../volumes/point-restore-plan.js'
 import { isWaiting, stepsOf } from './steps.js'
@@ -39,23 +49,18 @@ export function planDataRestore(view: ReadView, deployment: Deployment, now: Tim
 
   const steps = stepsOf(view, deployment).filter(isWaiting)
   if (steps.length > 0) return { type: 'apply', steps }
-  // A rolling update would let the pending tasks of the later release start on the restored data.
-  const changed = changedServices(view, deployment)
-  const outdated = changed.flatMap((service) =>
-    view
-      .tasksOfService(service.id)
-      .filter((task) => isWanted(task) && !isTerminal(task) && isDirty(task, service, view.get('node', task.nodeId))),
-  )
-  if (outdated.length > 0) return { type: 'write', writes: outdated.map((task) => (tx) => replaceTask(tx, task)) }
+  const { writes, running } = stopWriters(view, [deploymentPart(view, deployment, 'dataRollback')])
+  if (writes.length + running.length > 0) return { type: 'write', writes }
   if (error) return { type: 'fail', error }
   const pending = statuses.find(({ State }) => State === 'running')
   if (pending) return isLate ? { type: 'fail', error: `timeout: volume ${pending.name} is still being restored` } : WAIT
 
   // A revision has no dependencies, and a task that fails for lack of its database would fail the rollback.
   const index = new VolumeIndex(view)
+  const changed = changedServiceIds(view, deployment)
   const isStarting = restore.volumes
     .flatMap((name) => index.services(name))
-    .filter(({ service }) => !changed.includes(service) && !isJob(service))
+    .filter(({ service }) => !changed.includes(service.id) && !isJob(service))
     .some(({ service }) => view.tasksOfService(service.id).some((task) => isWanted(task) && !isRunning(task)))
   if (isStarting && !isLate && clusterMs(now) - clusterMs(restore.committedAt) < START_WAIT_MS) return WAIT
   const complete = { ...deployment, dataRestore: { ...restore, isComplete: true } }

@@ -9,7 +9,7 @@ import {
   StepState,
 } from '#proto'
 import { newObjectId } from '../../common/index.js'
-import { stackOf } from '../objects/index.js'
+import { hasRollback, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { mayNeedPoints, requestPoints, requirePointsBefore } from '../volumes/point-requests.js'
 import { revisionsOf, specsOf } from './revisions.js'
@@ -22,13 +22,13 @@ const newSpecs = (steps: readonly DeploymentStep[]): ServiceSpec[] =>
 
 /** Requests the points of a deployment with its first change. Call it before the `ready` steps are applied. */
 export function requestPointsForSteps(tx: Transaction, deployment: Deployment, ready: readonly DeploymentStep[]): void {
-  const { id, stack, baseRevision, firstStep, dataRestore } = deployment
+  const { id, stack, baseRevision, dataRestore } = deployment
   if (dataRestore || deployment.project?.isAmendment || deployment.project?.rehearsal?.cutover || !ready.some(isChange))
     return
   const changes = stepsOf(tx, deployment).filter(isChange)
   const specs = newSpecs(changes)
   const isFirst =
-    firstStep === 0 &&
+    !hasRollback(deployment) &&
     changes.every(({ state }) => state === StepState.STEP_PENDING || state === StepState.STEP_SKIPPED)
   if (isFirst && mayNeedPoints(tx, specs)) {
     const base = revisionsOf(tx, stack).find(({ number }) => number === baseRevision)

@@ -14,6 +14,7 @@ import {
 import { notFound } from '../../common/index.js'
 import {
   activeCutover,
+  equal,
   isDeploying,
   isOneOffService,
   needsCompletion,
@@ -22,6 +23,7 @@ import {
   withMinAvailableOf,
 } from '../objects/index.js'
 import { beginRestore, hasLostHome, isRestorable, requireNoCutover } from '../projects/cutover-restore.js'
+import { withCutover } from '../projects/cutover-state.js'
 import { endProjectDeployment } from '../projects/phases.js'
 import { recordHostPaths } from '../projects/record.js'
 import type { Transaction } from '../store/index.js'
@@ -131,10 +133,15 @@ export function interrupt(
   return null
 }
 
-/** Undoes the update with its data, unless that has begun or the checks have passed. The deployment goes on either way. */
-function cancelCutover(tx: Transaction, deployment: Deployment, by: string): void {
-  if (isRestorable(deployment) && !activeCutover(deployment)!.isRepeated)
-    tx.update('deployment', beginRestore(tx, deployment, { error: `it was cancelled by ${by}`, isInterrupted: true }))
+/**
+ * Undoes the update with its data, unless that has begun or the checks have passed. The deployment goes on either way.
+ * With `isForced`, it then waits only for the restore.
+ */
+function cancelCutover(tx: Transaction, deployment: Deployment, by: string, isForced = false): void {
+  const marked = isForced ? withCutover(deployment, { isForced }) : deployment
+  const undoes = isRestorable(deployment) && !activeCutover(deployment)!.isRepeated
+  const next = undoes ? beginRestore(tx, marked, { error: `it was cancelled by ${by}`, isInterrupted: true }) : marked
+  if (!equal(next, deployment)) tx.update('deployment', next)
 }
 
 const causeText = (by: string, caller: Caller | null): string => (caller ? `${by} (user ${caller.user})` : by)
@@ -143,17 +150,20 @@ const causeText = (by: string, caller: Caller | null): string => (caller ? `${by
  * Cancels the deployment with this id or, without one, the one in progress. An unknown id is stored as cancelled, since
  * its request may still be on its way. @throws notFound if it belongs to another stack
  */
-export function cancelDeployment(tx: Transaction, { stack, id, caller }: CancelDeploymentRequest): void {
+export function cancelDeployment(tx: Transaction, request: CancelDeploymentRequest): void {
+  const { stack, id, caller, isForced } = request
   const state = DeploymentState.DEPLOYMENT_CANCELLED
   const known = id === '' ? null : tx.get('deployment', id)
   if (known && known.stack !== stack) throw notFound('deploymentNotFound', `stack ${stack} has no deployment ${id}`)
-  if (id === '') interrupt(tx, stack, state, 'another command', caller)
+  const target = id === '' ? runningDeployment(tx, stack) : known
+  if (target && needsCompletion(target))
+    cancelCutover(tx, target, causeText(id === '' ? 'another command' : 'a request', caller), isForced)
+  else if (id === '') interrupt(tx, stack, state, 'another command', caller)
   else if (!known)
     tx.create(
       'deployment',
       Deployment.create({ id, stack, state, author: caller?.user ?? '', error: causeText('a request', caller) }),
     )
-  else if (needsCompletion(known)) cancelCutover(tx, known, causeText('a request', caller))
   // It stays the stack's last change, so that `stack wait` does not report a release that was never completed.
   else if (isDeploying(known)) endDeployment(tx, { ...known, state, error: causeText('a request', caller) })
 }

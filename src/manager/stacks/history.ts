@@ -25,7 +25,7 @@ import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { beginCopyRemoval } from '../copies/record.js'
 import type { ApiModules, Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
+import { clusterMs, isDeploying, managersSupport, OPERATION_SCOPES, requireManagers } from '../objects/index.js'
 import { type PlannerModules, preparePlan } from '../projects/planner.js'
 import type { ImageModules } from '../projects/protection-phases.js'
 import { projectRecord } from '../projects/record.js'
@@ -181,13 +181,14 @@ export class StackHistory {
   }
 
   /** Cancels the deployment with this id, or else the one in progress. */
-  async cancelDeployment(stack: string, caller: Caller | null, id?: string): Promise<void> {
+  async cancelDeployment(stack: string, caller: Caller | null, id?: string, isForced = false): Promise<void> {
     const view = await this.#viewOfDeployments()
+    if (isForced) requireManagers(view, OPERATION_SCOPES, 'a forced cancel')
     if (id !== undefined) {
       checkId(id)
       requireManagers(view, 'deployment-cancel', 'cancelling a deployment by its ID')
     }
-    await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '' })
+    await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '', isForced })
   }
 
   /** Has the leader remove a sealed copy. Its record is the last object to go. */
@@ -225,6 +226,7 @@ export class StackHistory {
     return {
       LargeDeployments: managersSupport(view, 'large-stacks'),
       CancelByID: managersSupport(view, 'deployment-cancel'),
+      ForcedCancel: managersSupport(view, OPERATION_SCOPES),
     }
   }
 

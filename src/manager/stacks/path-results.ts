@@ -12,10 +12,10 @@ import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { PATH_LABEL } from '../../common/rules/project-labels.js'
 import { formerFilesName, NO_VERSION, SOURCE_REPORTS } from '../../common/rules/source-label.js'
-import { hasFeature, isLostNode, managersSupport } from '../objects/index.js'
+import { hasFeature, hasRollback, isLostNode, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { homedObject, sourceReport, volumeName, volumeObject } from '../volume-model/index.js'
-import { hasRollback, targetVersions } from './path-versions.js'
+import { targetVersions } from './path-versions.js'
 
 const { PATH_PENDING, PATH_INSTALLED, PATH_UNCHANGED, PATH_NOT_ROLLED_BACK, PATH_FAILED, PATH_UNKNOWN } = PathResult
 

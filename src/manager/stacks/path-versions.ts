@@ -2,15 +2,12 @@
 import { type Deployment, DeploymentPath, type DeploymentStep, type ServiceSpec, StepAction } from '#proto'
 import { PATH_LABEL } from '../../common/rules/project-labels.js'
 import { NO_VERSION, SOURCE_LABEL, SOURCE_REPORTS } from '../../common/rules/source-label.js'
-import { managersSupport } from '../objects/index.js'
+import { hasRollback, managersSupport } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { namedVersions, revisionVersions, type Versions, volumeObject, wantVersion } from '../volume-model/index.js'
 import { revisionsOf } from './revisions.js'
 import { fallbackRevision } from './rollback.js'
 import { serviceNamed, stepsOf } from './steps.js'
-
-/** Whether the deployment has failed, and its rollback has begun. */
-export const hasRollback = ({ firstStep }: Deployment): boolean => firstStep > 0
 
 /** Returns the versions that the deployment leads to or, once that has begun, its rollback. */
 export function targetVersions(view: ReadView, deployment: Deployment): Versions {

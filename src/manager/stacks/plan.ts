@@ -12,7 +12,7 @@ import {
   StepState,
   TaskState,
 } from '#proto'
-import { BLOCKED_TIMEOUT_MS } from '../../common/api/deployment.js'
+import { BLOCKED_TIMEOUT_MS, notAwaitedText } from '../../common/api/deployment.js'
 import { someOf } from '../../common/list-of.js'
 import { awaitsPort, isOfProject } from '../../common/rules/listening.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
@@ -21,6 +21,7 @@ import {
   hostnameOf,
   isJob,
   isLostNode,
+  isScheduled,
   isTerminal,
   isWanted,
   stackOf,
@@ -28,9 +29,9 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { isScheduled } from '../volume-model/index.js'
 import { type Conditions, judged } from './convergence.js'
 import { hasFailed, isApplied, isWaiting, serviceNamed } from './steps.js'
+import { unattendedLimitMs } from './time-limit.js'
 import { EndpointClaims } from './transfers.js'
 
 /** The longest wait for the tasks of removed services, in ms. */
@@ -148,6 +149,8 @@ function checked(
   const next = judged(step, condition)
   const isIncomplete = mustComplete && (reason === 'job_running' || reason === 'stable')
   if (next !== step && !isIncomplete) return next
+  if (!isDeploy(input.deployment) && activeCutover(input.deployment)?.isForced)
+    return { ...step, state: StepState.STEP_CONVERGED, message: notAwaitedText(step.name) }
   const isBlocked = input.blockedMs(step.name) > BLOCKED_TIMEOUT_MS
   const hasTimeout = timeoutMsOf(input.deployment) < Number.POSITIVE_INFINITY
   const isStillStarting =
@@ -170,11 +173,12 @@ function isServer(service: Service, mustBeHealthy: boolean): boolean {
 
 const isDeploy = ({ state }: Deployment): boolean => state === DeploymentState.DEPLOYMENT_RUNNING
 
-/** A rollback has no timeout. */
+/** The timeout that the client has set. It does not apply to the rollback. */
 const timeoutMsOf = (deployment: Deployment): number =>
   (isDeploy(deployment) ? deployment.options?.timeoutMs : null) ?? Number.POSITIVE_INFINITY
 
-const isLate = ({ deployment, elapsedMs }: PlanInput): boolean => elapsedMs > timeoutMsOf(deployment)
+const isLate = ({ view, deployment, elapsedMs }: PlanInput): boolean =>
+  elapsedMs > Math.min(timeoutMsOf(deployment), unattendedLimitMs(view, deployment))
 
 function meets(step: DeploymentStep, present: ServiceCondition | undefined, { condition }: StepDependency): boolean {
   if (step.state === StepState.STEP_CONVERGED) return true

@@ -14,7 +14,8 @@ import { isKind, KeyedMutex, Mutex, matchesStack, runInSlices, ShoalError, type 
 import { truncated } from '../../common/printable.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { callerNamed } from '../access/index.js'
-import { activeCutover, clusterMs, isDeploying, WorkLoop } from '../objects/index.js'
+import { activeCutover, clusterMs, hasRollback, isDeploying, WorkLoop } from '../objects/index.js'
+import { stopForCutover } from '../projects/cutover.js'
 import { beginRestore, isRestorable } from '../projects/cutover-restore.js'
 import { beginUndo, needsUndo, phaseNamed, phaseObstacle, recordSteps, withServicesDone } from '../projects/phases.js'
 import type { Planner } from '../projects/planner.js'
@@ -136,7 +137,7 @@ export class DeploymentRunner {
     if (deployment.dataRestore?.isComplete === false) return this.#restoreData(deployment)
     const cutover = activeCutover(deployment)
     if (cutover?.state === CutoverState.CUTOVER_RESTORING) return
-    if (cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && deployment.firstStep === 0)
+    if (cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && !hasRollback(deployment))
       return this.#rollBack(deployment, deployment.error)
     const obstacle = phaseObstacle(deployment)
     if (obstacle?.error && deployment.project?.rehearsal) {
@@ -153,7 +154,7 @@ export class DeploymentRunner {
     if (watched.length === 0 && !steps.some(isWaiting)) return this.#finishSteps(deployment, steps)
     const conditions = await runInSlices(conditionsOf(view, deployment.stack, watched), { clock })
     const started = phaseNamed(deployment, 'services')?.startedAt ?? deployment.meta?.createdAt
-    const began = deployment.firstStep === 0 ? started : deployment.meta?.updatedAt
+    const began = hasRollback(deployment) ? deployment.meta?.updatedAt : started
     const elapsedMs = clusterMs(store.now()) - clusterMs(began)
     const blockedMs = this.#timeBlocked(watched, conditions)
     const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
@@ -164,6 +165,8 @@ export class DeploymentRunner {
   /** Waits for the homes of the writable paths, unless a service has failed. */
   async #finishSteps(deployment: Deployment, steps: readonly DeploymentStep[]): Promise<void> {
     const { store } = this.modules
+    // The end of a cutover would let the pending tasks of an undone revision start.
+    if (stopForCutover(store.view(), deployment).writes.length > 0) return
     const error = errorOfSteps(steps)
     if (error) return this.#finish(deployment, error, steps)
     await this.#update(deployment, (tx) => applyVersions(tx, deployment, []))

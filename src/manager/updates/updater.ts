@@ -12,6 +12,7 @@ import { askNode } from '../projects/nodes.js'
 import { updateRecord } from '../projects/record.js'
 import type { ProjectModules } from '../projects/runner.js'
 import { storedRequest } from '../projects/stored-request.js'
+import { UPDATE_WAIT_MS } from '../projects/update-waits.js'
 import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { availableProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
@@ -27,6 +28,7 @@ import {
   tagUses,
   withCheck,
 } from './tags.js'
+import { criticalObstacle, runningUpdates, waitReason } from './waits.js'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
@@ -37,8 +39,6 @@ const RETRY_INTERVAL_MS = HOUR_MS
 const CHECK_TIMEOUT_MS = 30_000
 /** After this many failed checks in a row, which take about a day, the receivers are notified. */
 const FAILURES_ANNOUNCED = 24
-/** How long after its time an update may still begin, as after those of other stacks. */
-const WINDOW_MS = 3 * HOUR_MS
 const ERROR_LENGTH_MAX = 300
 
 export interface UpdaterModules
@@ -49,6 +49,8 @@ export class ImageUpdater {
   readonly #loop: WorkLoop
   readonly #timer: Timer
   readonly #abort = new AbortController()
+  /** The stacks whose rehearsal was refused during another stack's update. They try again after it. */
+  readonly #refused = new Set<string>()
 
   constructor(private readonly modules: UpdaterModules) {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
@@ -76,12 +78,25 @@ export class ImageUpdater {
     if (state.schedule !== settings.schedule)
       return this.#change(stack, (present) => ({ ...present, schedule: settings.schedule, turnMs: nowMs }))
     const dueMs = state.schedule === '' ? Number.POSITIVE_INFINITY : nextTurnMs(state)
-    const mayBegin = dueMs <= nowMs && !view.list('projectRecord').some((other) => isUpdating(view, other))
-    // A deploy in progress may still be rolled back, so its images do not count as having run.
-    if (runningDeployment(view, stack)) return
+    const wait = dueMs <= nowMs ? this.#waitReason(stack) : null
+    const isTooLate = nowMs - dueMs > UPDATE_WAIT_MS
     const uses = tagUses(view, record)
-    if (mayBegin || isCheckDue(state, uses, nowMs)) await this.#check(stack, uses, settings)
-    if (mayBegin) await this.#takeTurn(stack, settings, nowMs - dueMs)
+    // A deploy in progress may still be rolled back, so its images do not count as having run.
+    if (!runningDeployment(view, stack) && (wait === '' || isCheckDue(state, uses, nowMs)))
+      await this.#check(stack, uses, settings)
+    if (isTooLate)
+      await this.#takeTurn(
+        stack,
+        settings,
+        `the update could not begin within 3 hours of its time${wait && `, since ${wait}`}`,
+      )
+    else if (wait === '' && this.#waitReason(stack) === '') await this.#takeTurn(stack, settings, this.#obstacle(stack))
+  }
+
+  #waitReason(stack: string): string {
+    const { store, status } = this.modules
+    const wasRefused = this.#refused.has(stack)
+    return waitReason({ view: store.view(), now: store.now(), stack, problems: status().problems, wasRefused })
   }
 
   #change(stack: string, change: (state: ImageUpdates, tx: Transaction) => ImageUpdates | null): Promise<void> {
@@ -132,7 +147,8 @@ export class ImageUpdater {
   }
 
   /** The turn is over only when its result is stored, so a new leader repeats one that has not begun. */
-  async #takeTurn(stack: string, settings: UpdateSettings, lateMs: number): Promise<void> {
+  async #takeTurn(stack: string, settings: UpdateSettings, obstacle: string): Promise<void> {
+    this.#refused.delete(stack)
     const { store, clock, deploy } = this.modules
     const view = store.view()
     const record = view.get('projectRecord', stack)
@@ -144,8 +160,7 @@ export class ImageUpdater {
         if (images.length > 0) announcePastProblem(tx, notUpdatedProblem({ stack, images, sinceMs }, cause))
         return withoutTurn(state, millis(tx.now))
       })
-    const obstacle = images.length === 0 ? 'it has no update' : this.#obstacle(stack, lateMs)
-    if (obstacle) return skip(obstacle)
+    if (obstacle || images.length === 0) return skip(obstacle)
     const id = newObjectId()
     const change = (spec: ServiceSpec): ServiceSpec => {
       const update = images.find(({ service }) => service === nameOf(spec))
@@ -164,15 +179,15 @@ export class ImageUpdater {
       const { code, message } = ShoalError.from(caught)
       if (code === 'stackChanged') return
       if (isKind(caught, 'unavailable') || code === 'outOfSequence') throw caught
-      await skip(message)
+      if (code === 'notRehearsed' && runningUpdates(store.view()).length > 0) this.#refused.add(stack)
+      else await skip(message)
     }
   }
 
   /** Says why a stack skips its turn; "" if it does not. */
-  #obstacle(stack: string, lateMs: number): string {
-    if (lateMs > WINDOW_MS) return 'the update could not begin within 3 hours of its time'
-    const critical = this.modules.status().problems.find(({ severity }) => severity === 'critical')
-    if (critical) return `the cluster has a critical problem: ${problemText(critical)}`
+  #obstacle(stack: string): string {
+    const critical = criticalObstacle(this.modules.status().problems)
+    if (critical) return critical
     const stopped = servicesOf(this.modules.store.view(), stack).find(isStopped)
     return stopped ? `service ${nameOf(stopped.spec)} is stopped` : ''
   }

@@ -159,17 +159,6 @@ export function requireNoMove(view: ReadView, volume: Volume): void {
   requireUnclaimed(view, 'restore', [`volume/${volumeName(volume)}`])
 }
 
-/** Has the orchestrator stop and replace the tasks that use the volume, whatever their restart policy. */
-export function restartUsers(tx: Transaction, volume: Volume): void {
-  for (const task of new VolumeIndex(tx).users(volume)) replaceTask(tx, task)
-}
-
-export function replaceTask(tx: Transaction, { id }: Task): void {
-  const task = tx.get('task', id)
-  if (task !== null && isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST)
-    tx.update('task', { ...task, replace: UpdateOrder.STOP_FIRST })
-}
-
 /** Ends a task that can no longer reach the volume's data, without waiting for its node. */
 export function orphanTask(tx: Transaction, { id }: Task, cause: string): void {
   const task = tx.get('task', id)

@@ -1,8 +1,10 @@
 import { MovePhase, type Node, type Service, type Task, TaskState, type Volume, VolumeOrigin } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
+import { COPY_OF_LABEL } from '../../common/rules/sealed-copy.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
+import { isEmptyReservation, reservationsOf } from '../placement/index.js'
 import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
 import { bindDataPaths, hasBindData } from './bind-data.js'
 import { type ColocatedTasks, Colocation } from './colocation.js'
@@ -12,7 +14,7 @@ import { groupHomeObstacle, isChangingGroup } from './groups.js'
 import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
 import { importedPathWait } from './imported-paths.js'
 import { findVolume, volumeName } from './lookup.js'
-import { pointWaits } from './point-waits.js'
+import { operationWaits } from './operation-tasks.js'
 import { HomePolicy } from './policy.js'
 import { isChangingSource } from './sources.js'
 import { unknownCopyObstacle, unreportedNode } from './unknown-copies.js'
@@ -28,6 +30,8 @@ export type VolumeConstraint =
   /** Only on this node, because of the volume `name`. */
   | { readonly kind: 'home'; readonly node: Node; readonly name: string }
   | NewHomeConstraint
+  /** On none of these nodes, if another can take it. */
+  | { readonly kind: 'avoid'; readonly nodeIds: readonly string[] }
   /** On one of these nodes, which have the volume or the bind mount's source `name`, if any of them can take it. */
   | {
       readonly kind: 'prefer'
@@ -75,24 +79,24 @@ export class VolumePlacement {
   readonly #index: VolumeIndex
   readonly #policy: HomePolicy
   readonly #colocation: Colocation
-  readonly #pointWait: ReturnType<typeof pointWaits>
+  readonly #operationWait: ReturnType<typeof operationWaits>
   /** The homes chosen in this pass, by volume name, and the object that each replaces. */
   readonly #chosen = new Map<string, { readonly volume: Volume; readonly stored: Volume | null }>()
 
   constructor(private readonly view: ReadView) {
     this.#index = new VolumeIndex(view)
-    this.#pointWait = pointWaits(view)
+    this.#operationWait = operationWaits(view)
     this.#policy = new HomePolicy(view, this.#index)
     this.#colocation = new Colocation(view, this.#index, this.#policy)
   }
 
   constraintOf(task: Task): VolumeConstraint {
     // Only stored tasks wait, and not those of a forecast or another check.
-    const reason = this.#pointWait(task)
+    const reason = this.#operationWait(task)
     if (reason && this.view.get('task', task.id)) return { kind: 'wait', reason, isRoutine: true }
     const imported = importedPathWait(this.view, task)
     if (imported && this.view.get('task', task.id)) return { kind: 'wait', reason: imported }
-    if (volumeUses(task).length === 0) return this.#bindPreference(task)
+    if (volumeUses(task).length === 0) return this.#standbyAvoidance(task) ?? this.#bindPreference(task)
     const service = this.view.get('service', task.serviceId)
     const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))
     if (changing) return wait(changing.name, { cause: 'is changing its group', remedy: '' })
@@ -234,6 +238,13 @@ export class VolumePlacement {
     const sizeBytes = volumes.reduce((sum, { labels }) => sum + (labelledSizeBytes(labels) ?? 0), 0)
     const nodeIds = [...new Set([...volumeNodeIds, ...bindNodeIds])].filter(Boolean)
     return { nodeIds, tasks, sizeBytes, volumes: sizeBytes ? this.#allVolumes() : [] }
+  }
+
+  /** Keeps the reservations of a sealed copy off the standbys' nodes, where production needs the resources to fail over. */
+  #standbyAvoidance(task: Task): VolumeConstraint | null {
+    if (task.nodeId !== '' || !task.serviceAnnotations?.labels[COPY_OF_LABEL]) return null
+    if (isEmptyReservation(reservationsOf(task))) return null
+    return { kind: 'avoid', nodeIds: this.view.list('volume').flatMap(({ standby }) => standby?.nodeId ?? []) }
   }
 
   /** The node of the slot's last task, if the task writes to a bind mount. */

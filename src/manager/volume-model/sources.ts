@@ -3,9 +3,9 @@ import { type ServiceSpec, type SourceReport, SourceState, type StackRevision, t
 import { labelledVersion, SOURCE_LABEL } from '../../common/rules/source-label.js'
 import { equal, runsOnce, stackOf, stackRevisions } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
-import { restartUsers } from './homes.js'
 import { homedObject, volumeName, volumeObject } from './lookup.js'
 import { sourcesByVolumeId } from './node-reports.js'
+import { restartUsers } from './operation-tasks.js'
 import { type ServiceUse, VolumeIndex } from './volume-index.js'
 
 /** Versions by the names of their volumes. */

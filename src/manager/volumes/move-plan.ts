@@ -22,6 +22,7 @@ import {
   isLostNode,
   isWanted,
   moveBlocker,
+  moveOperation,
   stopRefusal,
   timestamp,
 } from '../objects/index.js'
@@ -31,9 +32,9 @@ import {
   hasGroupData,
   memberNames,
   objectionTo,
-  replaceTask,
   restartUsers,
   standbyStatus,
+  stopWriters,
   VolumeIndex,
   volumeName,
   withNewCopy,
@@ -84,23 +85,18 @@ export function planMove(
     const objection = objectionTo(view, index, volumes, target)
     if (objection) return fail(`node ${hostnameOf(target)} is no longer suitable: ${objection.cause}`)
   }
-  const users = volumes.flatMap((volume) => index.users(volume))
-  const stopUsers = users
-    .filter(
-      (task) => move.phase === MovePhase.MOVE_SWITCHING && isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST,
-    )
-    .map(
-      (task): Write =>
-        (tx) =>
-          replaceTask(tx, task),
-    )
+  const stop = stopWriters(
+    view,
+    volumes.map((volume) => moveOperation(view, volume)),
+    index,
+  )
 
   // A move's copy is staged only after the source was sealed, so the source is not needed any more.
   if (
     move.phase === MovePhase.MOVE_SWITCHING &&
     volumes.every((volume) => hasAllData(index, target, volume, volumes))
   ) {
-    if (users.some((task) => !isLostNode(view.get('node', task.nodeId)))) return stopUsers
+    if (stop.running.length > 0) return stop.writes
     const complete = update((volume) => withMoveCompleted(index, volume, { target, nowMs, newId }))
     const group = volumes.find((volume) => isGroup(volume) && isRestore(move))
     if (!group) return [complete]
@@ -130,7 +126,7 @@ export function planMove(
     const again = { phase: MovePhase.MOVE_COPYING, attempt: move.attempt + 1, sourceAddress: '', sourcePort: null }
     return [update((volume, own) => ({ ...volume, move: { ...own, ...again, copyId: newId() } }))]
   }
-  if (move.phase === MovePhase.MOVE_SWITCHING) return stopUsers
+  if (move.phase === MovePhase.MOVE_SWITCHING) return stop.writes
 
   if (move.sourcePort === null) {
     if (!transfers.every(({ volume, source }) => transferOf(source, volume))) return []

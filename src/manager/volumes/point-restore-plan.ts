@@ -8,12 +8,13 @@ import {
   isLostNode,
   isTerminal,
   isWanted,
+  moveOperation,
   moveWaitReason,
   oneOffTasks,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import type { VolumeIndex } from '../volume-model/index.js'
-import { changedServices, isMissing, pointReport, replaceTask } from '../volume-model/index.js'
+import { isMissing, pointReport, stopWriters } from '../volume-model/index.js'
 import { transferOf, withMoveEnded } from './move-plan.js'
 
 type Write = (tx: Transaction) => void
@@ -47,15 +48,12 @@ export function planPointRestore(
     return [update((volume) => ({ ...volume, move: { ...volume.move!, phase: MovePhase.MOVE_SWITCHING } }))]
   }
 
-  // A task of the release that is being undone must not reach the restored data over the network either.
-  const replaced = (deployment ? changedServices(view, deployment) : []).flatMap(({ id }) => [
-    ...view.tasksOfService(id),
-    ...oneOffTasks(view).filter(({ oneOff }) => oneOff?.serviceId === id),
-  ])
-  const tasks = [...new Set([...volumes.flatMap((volume) => index.users(volume)), ...replaced.filter(holdsNode)])]
-  const toStop = tasks.filter((task) => isWanted(task) && !isTerminal(task) && task.replace !== UpdateOrder.STOP_FIRST)
-  if (toStop.length > 0) return toStop.map((task) => (tx) => replaceTask(tx, task))
-  if (tasks.some((task) => !isLostNode(view.get('node', task.nodeId)))) return []
+  const { writes, running } = stopWriters(
+    view,
+    volumes.map((volume) => moveOperation(view, volume)),
+    index,
+  )
+  if (writes.length + running.length > 0) return writes
   if (!volumes.every((volume) => pointReport(view, volume)?.preparedRestoreId === volume.move!.id)) return []
 
   const commit = update((volume) => {

@@ -1,0 +1,97 @@
+// The steps of deployments, with their time limits (docs/internals/operations.md, "Deadlines"). Pure.
+import { type Cutover, CutoverState, type Deployment, PhaseState } from '#proto'
+import { labelledSizeBytes } from '../../common/index.js'
+import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
+import { type OperationStep, transferLimitMs } from './operation-contract.js'
+import { isDeploying } from './stack.js'
+import type { ReadView } from './store-contract.js'
+
+type View = Pick<ReadView, 'get' | 'list' | 'byName'>
+
+/** The limit of a step that neither transfers data nor has been rehearsed, in ms. */
+const STEP_LIMIT_MS = 10 * 60_000
+/** In production, the services may take this many times as long as on the copy. */
+const REHEARSED_TIME_FACTOR = 3
+
+/** Returns how long the services of a rehearsed deployment may take to start in production, with their jobs, in ms. */
+export const startLimitMs = ({ project, options }: Deployment): number =>
+  Math.max(STEP_LIMIT_MS, REHEARSED_TIME_FACTOR * (project?.rehearsal?.startMs ?? 0), options?.timeoutMs ?? 0)
+
+/** Returns a step that may take as long as a transfer of these volumes. */
+export function outageStep(
+  view: View,
+  begun: Pick<OperationStep, 'name' | 'since'>,
+  volumes: readonly string[],
+): OperationStep {
+  const sizeOf = (name: string): number =>
+    labelledSizeBytes(view.byName('volume', name)?.spec?.annotations?.labels) ?? 0
+  return { ...begun, limitMs: transferLimitMs(volumes.reduce((sum, name) => sum + sizeOf(name), 0)) }
+}
+
+/** Returns the step of a rehearsal. Each of its steps changes the deployment's message, and so its time of update. */
+export function rehearsalStep(view: View, { id, stack, options, meta }: Deployment): OperationStep {
+  const copy = view
+    .list('deployment')
+    .find((other) => isDeploying(other) && view.get('projectRecord', other.stack)?.copy?.ownerDeploymentId === id)
+  const isCopying = copy?.project?.phases.some(
+    ({ name, state }) => name === 'copy' && state === PhaseState.PHASE_RUNNING,
+  )
+  const name = isCopying ? 'copying the data for a rehearsal' : 'rehearsing an update on a copy'
+  const begun = outageStep(
+    view,
+    { name, since: meta?.updatedAt ?? null },
+    isCopying ? [copy!.project!.copy!.volume] : [],
+  )
+  return {
+    ...begun,
+    limitMs: Math.max(begun.limitMs, options?.timeoutMs ?? 0),
+    remedy: remedy(
+      step`see what it waits for with \`shoal stack wait ${copy?.stack ?? stack}\``,
+      step`or end the rehearsal, which has not changed production, with \`shoal stack cancel ${stack}\``,
+    ),
+  }
+}
+
+/** Returns the step of a scheduled update that has no cutover. Its data cannot be restored, so only an operator ends it. */
+export function scheduledRolloutStep(deployment: Deployment): OperationStep {
+  const { stack, meta } = deployment
+  return {
+    name: 'starting the services of a scheduled update',
+    since: meta?.updatedAt ?? null,
+    limitMs: startLimitMs(deployment),
+    remedy: remedy(
+      step`see what it waits for with \`shoal stack wait ${stack}\``,
+      step`or end the update where it is with \`shoal stack cancel ${stack}\``,
+    ),
+  }
+}
+
+/** Returns the step of a cutover. */
+export function cutoverStep(view: View, deployment: Deployment, cutover: Cutover): OperationStep {
+  const { stack } = deployment
+  const { state, since, volumes, isRepeated } = cutover
+  const follow = step`see what it waits for with \`shoal stack wait ${stack}\``
+  const forced = step`or run \`shoal stack cancel --force ${stack}\``
+  const force = (effect: string): Remedy => remedy(follow, { ...forced, text: `${forced.text} to ${effect}` })
+  const repairHome = remedy(
+    follow,
+    'if the home of its data is down, start that host or fail over; otherwise reboot it',
+  )
+  const limitMs = startLimitMs(deployment)
+  switch (state) {
+    case CutoverState.CUTOVER_UPDATING:
+      return { name: 'starting the new revision', since, limitMs, remedy: force('undo the update') }
+    case CutoverState.CUTOVER_ROLLING_BACK:
+      return { name: 'starting the earlier revision', since, limitMs, remedy: force('open the stack as it is') }
+    case CutoverState.CUTOVER_SYNCING:
+      return { name: 'waiting for its standby', since, limitMs: STEP_LIMIT_MS, remedy: force('go on without that') }
+    case CutoverState.CUTOVER_RESTORING: {
+      const names = volumes.map(({ name }) => name)
+      return { ...outageStep(view, { name: 'restoring the data', since }, names), remedy: repairHome }
+    }
+    default: {
+      const cancel = remedy(follow, step`or end the update with \`shoal stack cancel ${stack}\``)
+      return { name: 'stopping the services', since, limitMs: STEP_LIMIT_MS, remedy: isRepeated ? repairHome : cancel }
+    }
+  }
+}

@@ -1,0 +1,207 @@
+// Declares the parts of the deployments in progress (docs/internals/operations.md). Pure.
+import {
+  type Cutover,
+  CutoverState,
+  type Deployment,
+  DeploymentState,
+  type DeploymentStep,
+  PhaseState,
+  StepAction,
+  StepState,
+  type Task,
+} from '#proto'
+import type { PhaseName } from '../../common/api/project-plan.js'
+import { groupOf } from '../../common/rules/volume-kind.js'
+import { activeCutover, hasSameCopies, isScheduled } from './cutover.js'
+import { cutoverStep, outageStep, rehearsalStep, scheduledRolloutStep } from './deployment-deadlines.js'
+import { type DeploymentPartKind, type Operation, type TaskHold, volumeClaims } from './operation-contract.js'
+import { isDirty } from './outdated-task.js'
+import { hasRollback, isDeploying, isScheduledUpdate, stackOf } from './stack.js'
+import type { ReadView } from './store-contract.js'
+
+type View = Pick<ReadView, 'get' | 'list' | 'byName'>
+/** What a part declares beside its identity. Null while it does not run. */
+type Declaration = (view: View, deployment: Deployment) => Partial<Operation> | null
+
+const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED } = PhaseState
+const APPLIED: readonly StepState[] = [StepState.STEP_APPLIED, StepState.STEP_CONVERGED, StepState.STEP_FAILED]
+
+const PARTS: Readonly<Record<DeploymentPartKind, Declaration>> = {
+  cutover,
+  dataRollback,
+  import: importPaths,
+  conversion,
+  rollout,
+  update,
+  rehearsal: (view, deployment) =>
+    phaseState(deployment, 'rehearse') === PHASE_RUNNING ? { claims: [], step: rehearsalStep(view, deployment) } : null,
+  // The nodes stop the containers, which are no tasks.
+  takeover: (_, deployment) => (phaseState(deployment, 'takeover') === PHASE_RUNNING ? {} : null),
+  copy: (_, deployment) =>
+    phaseState(deployment, 'copy') === PHASE_RUNNING
+      ? { claims: volumeClaims([deployment.project!.copy!.volume]) }
+      : null,
+}
+
+/** Returns the running parts of all deployments. */
+export const deploymentParts = (view: View): Operation[] =>
+  view
+    .list('deployment')
+    .filter(isDeploying)
+    .flatMap((deployment) =>
+      (Object.keys(PARTS) as DeploymentPartKind[]).flatMap((kind) => deploymentPart(view, deployment, kind) ?? []),
+    )
+
+/** Returns one part of a deployment, or null if it is not running. By default a part claims the stack. */
+export function deploymentPart(view: View, deployment: Deployment, kind: DeploymentPartKind): Operation | null {
+  const { id, stack } = deployment
+  const declared = isDeploying(deployment) ? PARTS[kind](view, deployment) : null
+  const message = `stack ${stack} is being deployed`
+  return declared && { id, kind, subject: stack, state: 'running', message, claims: [`stack/${stack}`], ...declared }
+}
+
+/** Returns the ids of the existing services that a deployment changes or removes. */
+export const changedServiceIds = (view: View, deployment: Deployment): string[] => [
+  ...stepsByService(view, deployment, isChange).keys(),
+]
+
+const phaseState = ({ project }: Deployment, name: PhaseName): PhaseState | undefined =>
+  project?.phases.find((phase) => phase.name === name)?.state
+
+const isChange = ({ action }: DeploymentStep): boolean => action !== StepAction.STEP_KEEP
+
+const storedSteps = (view: View, { id, firstStep, stepCount }: Deployment): DeploymentStep[] =>
+  Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`) ?? []).flat()
+
+/** Returns the chosen steps by the ids of their services. It leaves out those whose service does not exist. */
+function stepsByService(
+  view: View,
+  deployment: Deployment,
+  isChosen: (step: DeploymentStep) => boolean,
+): Map<string, DeploymentStep> {
+  const entries = storedSteps(view, deployment).flatMap((step) => {
+    const service = isChosen(step) && view.byName('service', step.name)
+    return service ? [[service.id, step] as const] : []
+  })
+  return new Map(entries)
+}
+
+/** Whether the task lacks the present specification of its service. A one-off task never does. */
+export function isOutdatedTask(view: Pick<View, 'get'>, task: Task): boolean {
+  const service = view.get('service', task.serviceId)
+  return service !== null && isDirty(task, service, view.get('node', task.nodeId))
+}
+
+/** Holds the tasks of the chosen steps' services, until these have their new specifications. */
+function holdUntilUpdated(
+  view: View,
+  deployment: Deployment,
+  { reason, isChosen }: { readonly reason: string; readonly isChosen: (step: DeploymentStep) => boolean },
+): TaskHold {
+  const steps = stepsByService(view, deployment, isChosen)
+  const mayStart = (task: Task): boolean => {
+    const { state } = steps.get(task.oneOff?.serviceId ?? task.serviceId)!
+    return state === StepState.STEP_APPLIED ? !isOutdatedTask(view, task) : state !== StepState.STEP_PENDING
+  }
+  return { reason, serviceIds: [...steps.keys()], mayStart }
+}
+
+function update(view: View, deployment: Deployment): Partial<Operation> | null {
+  const isReady =
+    phaseState(deployment, 'rehearse') === PHASE_SUCCEEDED && phaseState(deployment, 'services') === PHASE_PENDING
+  return isReady && !activeCutover(deployment) && isScheduledUpdate(view, deployment) ? {} : null
+}
+
+function rollout(view: View, deployment: Deployment): Partial<Operation> | null {
+  if (phaseState(deployment, 'services') === PHASE_PENDING || deployment.project?.rehearsal?.cutover) return null
+  const { stack, paths } = deployment
+  if (paths.length === 0 && !storedSteps(view, deployment).some(isChange)) return null
+  return {
+    claims: [`stack/${stack}`, ...volumeClaims(paths.map(({ volume }) => volume))],
+    ...(isScheduledUpdate(view, deployment) && { step: scheduledRolloutStep(deployment) }),
+  }
+}
+
+function cutover(view: View, deployment: Deployment): Partial<Operation> | null {
+  const active = activeCutover(deployment)
+  if (!active) return null
+  const { stack } = deployment
+  const { state, networkIds } = active
+  const volumes = active.volumes.map(({ name }) => name)
+  const isStopping = state === CutoverState.CUTOVER_STOPPING || state === CutoverState.CUTOVER_RESTORING
+  const waiting = mayRunServices(view, deployment, active)
+    ? stepsByService(view, deployment, (step) => !APPLIED.includes(step.state))
+    : null
+  const mayStart = (task: Task): boolean => {
+    // A one-off task has no service.
+    const service = view.get('service', task.serviceId)
+    if (!waiting || !service || stackOf(service.spec) !== stack || isScheduled(service)) return false
+    return !waiting.has(service.id) && !isOutdatedTask(view, task)
+  }
+  return {
+    claims: [`stack/${stack}`, ...volumeClaims(volumes)],
+    ...(isStopping && { stops: { stack, volumes } }),
+    // A pending task of the new revision would start on the restored data when the deployment ends.
+    ...(state === CutoverState.CUTOVER_ROLLING_BACK && { stops: { stack, isOutdatedOnly: true } }),
+    holds: { stack, volumes, networkIds, reason: `stack ${stack} is being updated`, mayStart },
+    step: cutoverStep(view, deployment, active),
+  }
+}
+
+/** Whether the data belongs to the revision of the deployment's present steps, so that their services may start. */
+function mayRunServices(view: View, deployment: Deployment, active: Cutover): boolean {
+  const { state } = active
+  // The data is restored. The steps are those of the failed revision until the rollback has stored its own.
+  if (state === CutoverState.CUTOVER_ROLLING_BACK) return hasRollback(deployment)
+  // The data has no restore point yet, or is being restored.
+  if (state !== CutoverState.CUTOVER_UPDATING && state !== CutoverState.CUTOVER_SYNCING) return false
+  // After a failover the data may be the earlier revision's, and the deployment has yet to react.
+  return hasSameCopies(view, active)
+}
+
+/** The moves of its volumes stop the tasks before the data is replaced (./operations.ts). */
+function dataRollback(view: View, deployment: Deployment): Partial<Operation> | null {
+  const { stack, dataRestore, meta } = deployment
+  if (!dataRestore || dataRestore.isComplete) return null
+  const serviceIds = changedServiceIds(view, deployment)
+  return {
+    claims: [`stack/${stack}`, ...volumeClaims(dataRestore.volumes)],
+    // A rolling update would let the pending tasks of the later release start on the restored data.
+    ...(dataRestore.committedAt && { stops: { serviceIds, isOutdatedOnly: true } }),
+    holds: { serviceIds, reason: "the stack's data is being restored" },
+    step: outageStep(view, { name: 'restoring the data', since: meta?.createdAt ?? null }, dataRestore.volumes),
+  }
+}
+
+function importPaths(view: View, deployment: Deployment): Partial<Operation> | null {
+  const { state, project, meta } = deployment
+  const phase = phaseState(deployment, 'import') ?? PHASE_PENDING
+  if (state !== DeploymentState.DEPLOYMENT_RUNNING || phase === PHASE_PENDING) return null
+  const names = project!.imports.flatMap(({ services }) => services)
+  const reason = 'its path on the host is being copied into a volume'
+  const holds = holdUntilUpdated(view, deployment, { reason, isChosen: ({ name }) => names.includes(name) })
+  if (phase !== PHASE_RUNNING) return { claims: [], holds }
+  return {
+    claims: volumeClaims(project!.imports.map(({ volume }) => volume)),
+    stops: { serviceIds: names.flatMap((name) => view.byName('service', name)?.id ?? []) },
+    holds,
+    // Each report of its progress changes the deployment.
+    step: outageStep(view, { name: 'importing the data', since: meta?.updatedAt ?? null }, []),
+  }
+}
+
+/** The moves that convert the volumes stop the tasks. This keeps the changed services from starting twice. */
+function conversion(view: View, deployment: Deployment): Partial<Operation> | null {
+  const moveIds = deployment.project?.conversions.map(({ moveId }) => moveId) ?? []
+  if (deployment.state !== DeploymentState.DEPLOYMENT_RUNNING || moveIds.length === 0) return null
+  const converted = view
+    .list('volume')
+    .filter(({ lastMove }) => lastMove?.error === '' && moveIds.includes(lastMove.id))
+  const names = new Set(converted.map(({ spec }) => spec?.annotations?.name))
+  const isConverted = (name: string): boolean => names.has(groupOf(view.byName('volume', name)) ?? name)
+  const isChosen = (step: DeploymentStep): boolean =>
+    isChange(step) &&
+    (view.byName('service', step.name)?.spec?.task?.container?.mounts ?? []).some(({ source }) => isConverted(source))
+  const reason = 'its data has been converted, and the service is being updated'
+  return { claims: [], holds: holdUntilUpdated(view, deployment, { reason, isChosen }) }
+}

@@ -1,0 +1,106 @@
+// What an operation declares, and which kinds wait for each other (docs/internals/operations.md).
+import type { Task, Timestamp } from '#proto'
+import type { Remedy } from '../../common/rules/remedy.js'
+
+/** The name in `common/rules/features.ts` for the fields that operations have stored since 0.7.0. */
+export const OPERATION_SCOPES = 'operation-scopes'
+
+/** The kinds that the API lists. A move may also be a conversion, or a restore from a restore point. */
+export type ListedKind = 'deploy' | 'move' | 'restore' | 'rebalance' | 'reboot' | 'upgrade'
+
+/** The parts of a deployment. They have its id, and several can run at once. */
+export type DeploymentPartKind =
+  | 'rehearsal'
+  /** A scheduled update that is ready to change production. */
+  | 'update'
+  /** The update of services and of their files, or its rollback, outside a cutover. */
+  | 'rollout'
+  | 'cutover'
+  | 'dataRollback'
+  | 'import'
+  | 'takeover'
+  | 'conversion'
+  | 'copy'
+
+export type OperationKind = ListedKind | DeploymentPartKind | 'backup' | 'restorePoint'
+
+/** A stack or a volume by its name, or a node by its id. */
+export type OperationClaim = `${'stack' | 'volume' | 'node'}/${string}`
+
+/** A long operation. It is derived from its stored record, so nothing that it declares outlives it. */
+export interface Operation {
+  readonly id: string
+  readonly kind: OperationKind
+  /** The name of its stack or volume; "" for the other kinds. */
+  readonly subject: string
+  readonly state: 'running' | 'paused' | 'completed' | 'failed' | 'cancelled'
+  /** What it does, or why it has not completed. */
+  readonly message: string
+  /** What it reads or changes. The claims hold while it is running. */
+  readonly claims: readonly OperationClaim[]
+  /** The tasks that have to stop now. With `isOutdatedOnly`, only those that lack their service's present specification. */
+  readonly stops?: TaskScope & { readonly isOutdatedOnly?: boolean }
+  /** The tasks that the scheduler must not assign. */
+  readonly holds?: TaskHold
+  readonly step?: OperationStep
+}
+
+/** A set of tasks, including one-off tasks. A task belongs to it if it matches any field. */
+export interface TaskScope {
+  readonly stack?: string
+  readonly serviceIds?: readonly string[]
+  /** The names of volumes or groups. */
+  readonly volumes?: readonly string[]
+}
+
+/** The tasks that wait for an operation. */
+export interface TaskHold extends TaskScope {
+  /** The tasks on these networks wait too. */
+  readonly networkIds?: readonly string[]
+  /** The status message of a task that waits. */
+  readonly reason: string
+  /** Whether a task of the scope may start already. By default none may. */
+  readonly mayStart?: (task: Task) => boolean
+}
+
+/** What an operation is doing at present. */
+export interface OperationStep {
+  /** It follows the words "has been": "restoring the data". */
+  readonly name: string
+  readonly since: Timestamp | null
+  /** The step is overdue after this long, in ms. Until then, the outage of the tasks that it holds is no problem. */
+  readonly limitMs: number
+  /** How to end the step. With a remedy, an overdue step is the problem `operation_overdue`. */
+  readonly remedy?: Remedy
+}
+
+/** The kinds that change which release a stack's data belongs to. A backup that overlaps with one is repeated. */
+export const RELEASE_CHANGES: readonly OperationKind[] = ['rollout', 'cutover', 'dataRollback', 'import', 'takeover']
+
+/** Whose claims each kind respects. A deploy may be the repair that the others wait for, so only a scheduled one waits. */
+export const WAITS_FOR: Readonly<Record<OperationKind, readonly OperationKind[]>> = {
+  deploy: [],
+  rehearsal: [],
+  rollout: [],
+  cutover: [],
+  dataRollback: [],
+  import: [],
+  takeover: [],
+  conversion: [],
+  copy: [],
+  restorePoint: [],
+  update: ['backup', 'move', 'restore', 'copy'],
+  backup: [...RELEASE_CHANGES, 'update', 'move', 'restore'],
+  // A move would leave the restore point of a cutover behind.
+  move: ['cutover', 'move', 'restore', 'reboot', 'upgrade'],
+  restore: ['move', 'reboot', 'upgrade'],
+  rebalance: ['deploy', 'reboot', 'upgrade'],
+  reboot: ['deploy', 'move', 'restore'],
+  upgrade: ['move', 'restore'],
+}
+
+export const volumeClaims = (names: readonly string[]): OperationClaim[] =>
+  names.map((name): OperationClaim => `volume/${name}`)
+
+/** Returns how long a transfer of data may take, in ms: 15 minutes, and one second for each 2 MB. */
+export const transferLimitMs = (bytes: number): number => 15 * 60_000 + bytes / 2000
