@@ -13,7 +13,6 @@ import {
   RELEASE_CHANGES,
   stackOf,
   timestamp,
-  volumeJobId,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { VolumeIndex } from '../volume-model/index.js'

@@ -9,6 +9,7 @@ export { PlacementPolicies } from './placement-policies.js'
 export {
   addResources,
   fits,
+  isEmptyReservation,
   type Reservation,
   reservationsOf,
   reservedBeyond,

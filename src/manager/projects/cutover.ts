@@ -16,7 +16,6 @@ import {
   type ServiceSpec,
   StepAction,
   StepState,
-  type Task,
   type Volume,
 } from '#proto'
 import type { PhaseName } from '../../common/api/project-plan.js'
@@ -30,17 +29,11 @@ import {
   clusterMs,
   deploymentPart,
   hasSameCopies,
-  holdsNode,
   hostnameOf,
-  isDirty,
   isLostNode,
-  isTerminal,
-  isWanted,
   managersSupport,
   OPERATION_SCOPES,
-  oneOffTasks,
   runsOnce,
-  stackOf,
 } from '../objects/index.js'
 import { revisionsOf } from '../stacks/revisions.js'
 import { stepsOf } from '../stacks/steps.js'

@@ -1,10 +1,10 @@
 // The phase of a deployment that copies absolute paths into volumes (docs/internals/project-data.md, "Imports").
 // Each request can be repeated, so a new leader starts it over.
-import { type Deployment, DeploymentState, type PlannedImport, type Task } from '#proto'
+import { type Deployment, DeploymentState, type PlannedImport } from '#proto'
 import { conflict, ShoalError } from '../../common/index.js'
 import type { SourceContents } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
-import { clusterMs, deploymentPart, isLostNode, isTerminal, oneOffTasks } from '../objects/index.js'
+import { clusterMs, deploymentPart, isLostNode } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { type StopPlan, stopWriters } from '../volume-model/index.js'
 import { locateSource } from '../volumes/locate-source.js'

@@ -1,16 +1,6 @@
 // Decides what a rollback does next while it restores data (docs/internals/restore-points.md, "With a rollback"). Pure.
 import type { Deployment, DeploymentStep, Timestamp } from '#proto'
-import {
-  changedServiceIds,
-  clusterMs,
-  deploymentPart,
-  isDirty,
-  isJob,
-  isRunning,
-  isTerminal,
-  isWanted,
-  millis,
-} from '../objects/index.js'
+import { changedServiceIds, clusterMs, deploymentPart, isJob, isRunning, isWanted, millis } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume, stopWriters, VolumeIndex } from '../volume-model/index.js'
 import { cancelMove } from '../volumes/commands.js'

@@ -7,7 +7,6 @@ import {
   TaskEndReason,
   TaskState,
   TaskStatus,
-  UpdateOrder,
   Volume,
   VolumeMove,
   VolumeOrigin,
@@ -19,7 +18,7 @@ import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { moveFields } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { hasFeature, holdsNode, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
+import { hasFeature, holdsNode, hostnameOf, requireManagers, requireUnclaimed } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { isHomeWorking } from './availability.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'

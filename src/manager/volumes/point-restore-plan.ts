@@ -1,17 +1,8 @@
 // The leader's steps in the restore of volumes from their own points (docs/internals/restore-points.md, "A restore"). Pure.
-import { MovePhase, PointRestore, UpdateOrder, type Volume, VolumeState } from '#proto'
+import { MovePhase, PointRestore, type Volume, VolumeState } from '#proto'
 import { isRestorePending } from '../../common/rules/move-kind.js'
 import type { PointRestoreStatusJson } from '../../common/rules/restore-points.js'
-import {
-  holdsNode,
-  isDeploying,
-  isLostNode,
-  isTerminal,
-  isWanted,
-  moveOperation,
-  moveWaitReason,
-  oneOffTasks,
-} from '../objects/index.js'
+import { isDeploying, isLostNode, moveOperation, moveWaitReason } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import type { VolumeIndex } from '../volume-model/index.js'
 import { isMissing, pointReport, stopWriters } from '../volume-model/index.js'
