@@ -491,6 +491,10 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     s.backedUp('data.group', { dumpFailures: [{ service: 'web', error: 'it has 1kB', pinnedId: '4f2a91c7' }] }),
   ),
   image_backup_failed: all(s.target('main'), s.backedUp('swarm/main', { imageErrors: ['missing'] })),
+  operation_overdue: all(
+    DB,
+    job('db', { lastBackup: s.endedRun(), runs: [s.activeRun({ due: minutesAgo(600), started: minutesAgo(600) })] }),
+  ),
   restore_failed: all(DB, job('db', { runs: [s.endedRun({ error: 'EIO', ...s.restoreOf('db') })] })),
   restore_waiting: all(DB, s.inProgress('db', { nodeId: '', ...s.restoreOf('db') })),
 }

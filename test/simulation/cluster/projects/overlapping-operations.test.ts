@@ -42,7 +42,7 @@ testOn('m1', 'a hung rehearsal holds up no other stack, and a hung migration is 
   const shop = await deployed(sim, { name: 'shop', services }, UPDATES)
   await deployed(sim, { name: 'blog', services: { db: { ...DB, tag: '3' } } }, UPDATES)
   await shop.succeed(`alert add ops --webhook ${WEBHOOK_URL}`)
-  sim.programs.unshift(({ service, files }) => {
+  sim.programs.push(({ service, files }) => {
     if (!service.endsWith('_migrate') || files.read('/RELEASE') !== 'new') return undefined
     return { runMs: service === 'shop_migrate' ? 1000 * MINUTE_MS : 3 * MINUTE_MS }
   })
@@ -60,9 +60,9 @@ testOn('m1', 'a hung rehearsal holds up no other stack, and a hung migration is 
 })
 
 testOn('m1', 'a second cancel does nothing, and a forced one opens a stack whose earlier revision does not start', async (t, sim) => {
-  const project = (tag: string): Project => ({ name: 'shop', services: { db: { ...DB, tag }, web: { dependsOn: 'db' } } })
+  const project = (tag: string): Project => ({ name: 'shop', services: { db: { ...DB, tag, more: { healthcheck: { test: 'true' } } }, web: { more: { depends_on: { db: { condition: 'service_healthy' } } } } } })
   const shop = await deployed(sim, project('1'))
-  sim.programs.unshift(({ service }) => (service === 'shop_db' ? { startMs: 1000 * MINUTE_MS } : undefined))
+  sim.programs.push(({ service }) => (service === 'shop_db' ? { startMs: 1000 * MINUTE_MS } : undefined))
   shop.write({ 'compose.yaml': composeFile(project('2')) })
   const deploy = shop.start('deploy --rehearse')
   await sim.until('the update runs', () => sim.containers('shop_db')[0]?.image.includes(':2') ?? false, 5 * MINUTE_MS)

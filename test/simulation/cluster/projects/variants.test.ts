@@ -97,7 +97,7 @@ testOn(
     append('a')
     const failed = await checkout(sim, { app: { ...app, tag: 'no-shell' } }, files, 'bob').run('deploy')
     t.is(failed.status, 1)
-    t.regex(failed.stderr, /Service shop_app.*The takeover was undone/s)
+    t.regex(failed.stderr, /Service shop_app.*The takeover was undone.*is only in volume shop_\w+/s)
     append('b')
 
     await project.succeed('deploy')
