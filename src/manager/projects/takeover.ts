@@ -95,7 +95,9 @@ export class TakeoverAttempt {
       }))
     }
     await this.#write((tx, takeover) => {
-      this.#setPhase(tx, 'takeover', PHASE_SUCCEEDED, '')
+      const { containers, hostname } = this.#host
+      const message = containers.length > 0 ? `Stopped the containers of "compose up" on ${hostname}` : ''
+      this.#setPhase(tx, 'takeover', PHASE_SUCCEEDED, message)
       return { ...takeover, state: TAKEOVER_DEPLOYING }
     })
   }
