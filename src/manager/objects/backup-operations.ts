@@ -2,7 +2,7 @@
 import type { BackupJob, BackupRun, Timestamp } from '#proto'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { activeBackupRun, stateJobId, VOLUME_JOB } from './backup-jobs.js'
-import type { Operation, OperationStep } from './operation-contract.js'
+import { type Operation, type OperationStep, volumeClaims } from './operation-contract.js'
 import type { ReadView } from './store-contract.js'
 import { clusterMs, millis } from './time.js'
 
@@ -11,26 +11,34 @@ type View = Pick<ReadView, 'get' | 'list'>
 /** A scheduled backup is overdue after this long, in ms, or after this many times as long as the last one if that is more. */
 const BACKUP_LIMIT_MIN_MS = 3 * 3_600_000
 const BACKUP_TIME_FACTOR = 3
+/** How long after its time a backup also claims the volumes that were due with it, in ms. */
+const SHARED_STATE_MS = 3_600_000
 
 /** A volume's backup runs from its admission until the swarm's state has been saved after it. One that waits claims nothing. */
-export function* backupOperations(view: View): Iterable<Operation> {
-  for (const job of view.list('backupJob')) {
-    if (!job.id.startsWith(VOLUME_JOB)) continue
-    const subject = job.id.slice(VOLUME_JOB.length)
-    const run = activeBackupRun(job)
-    const isSaving = run !== null && !run.restore && !run.repair && run.waitingFor === ''
+export function* backupOperations(view: View, nowMs: number): Iterable<Operation> {
+  const jobs = view.list('backupJob').filter(({ id }) => id.startsWith(VOLUME_JOB))
+  const nameOf = ({ id }: BackupJob): string => id.slice(VOLUME_JOB.length)
+  for (const job of jobs) {
+    const active = activeBackupRun(job)
+    const isSaving = active !== null && !active.restore && !active.repair && active.waitingFor === ''
     if (!isSaving && !awaitsState(view, job)) continue
+    const [subject, run] = [nameOf(job), isSaving ? active : job.lastBackup!]
+    const others = jobs.filter(({ lastBackup }) => lastBackup && sharesState(run, lastBackup, nowMs))
     yield {
-      id: (isSaving ? run : job.lastBackup!).id,
+      id: run.id,
       kind: 'backup',
       subject,
       state: 'running',
       message: `volume ${subject} is being backed up`,
-      claims: [`volume/${subject}`],
+      claims: volumeClaims([subject, ...others.map(nameOf)]),
       ...(isSaving && run.due && job.lastBackup && { step: backupStep(subject, run, job.lastBackup) }),
     }
   }
 }
+
+/** Whether the state that follows a run also belongs to another volume's backup, since both were due together. */
+const sharesState = ({ due, target }: BackupRun, other: BackupRun, nowMs: number): boolean =>
+  target === other.target && millis(due) === millis(other.due) && nowMs - millis(due) < SHARED_STATE_MS
 
 /** Whether the job's last backup has made the swarm's state due, and that has not been saved yet. */
 export function awaitsState(view: View, { lastBackup }: BackupJob): boolean {

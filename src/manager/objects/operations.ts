@@ -34,15 +34,20 @@ import type { ReadView } from './store-contract.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'cluster'>
 
-/** The running operations that keep one of this kind from changing the objects. */
-export function claimHolders(view: View, kind: OperationKind, wanted: readonly OperationClaim[]): Operation[] {
+/** Returns the running operations that keep one of this kind from changing the objects. A kind that waits for backups needs `nowMs`. */
+export function claimHolders(
+  view: View,
+  kind: OperationKind,
+  wanted: readonly OperationClaim[],
+  nowMs = 0,
+): Operation[] {
   const claims = new Set(wanted)
   // Moves and restores share nodes with each other, but not with maintenance.
   const excludes = (other: OperationKind, claim: OperationClaim): boolean =>
     claims.has(claim) && (!claim.startsWith('node/') || isMaintenance(kind) || isMaintenance(other))
   // The protection pass asks this for the nodes of each volume, so the moves of all volumes are not listed for it.
   const needsAll = isMaintenance(kind) || wanted.some((claim) => !claim.startsWith('node/'))
-  const backups = WAITS_FOR[kind].includes('backup') ? backupOperations(view) : []
+  const backups = WAITS_FOR[kind].includes('backup') ? backupOperations(view, nowMs) : []
   return (needsAll ? [...deploymentParts(view), ...listOperations(view), ...backups] : [...maintenance(view)]).filter(
     (o) =>
       o.state === 'running' && WAITS_FOR[kind].includes(o.kind) && o.claims.some((claim) => excludes(o.kind, claim)),

@@ -7,7 +7,7 @@ import type { Problem, ProblemRule } from '../problems/contract.js'
 const GRACE_MS = 15_000
 
 export const overdueProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) =>
-  [...deploymentParts(view), ...backupOperations(view)].flatMap(({ kind, subject: name, step }): Problem[] => {
+  [...deploymentParts(view), ...backupOperations(view, nowMs)].flatMap(({ kind, subject: name, step }): Problem[] => {
     if (!step?.remedy || clusterNowMs < clusterMs(step.since) + step.limitMs + GRACE_MS) return []
     const isClosed = kind === 'cutover'
     const limit = secondsText(step.limitMs)

@@ -169,7 +169,7 @@ export class ProjectRunner {
 
   #start({ id, stack }: Deployment, name: PhaseName): Promise<void> {
     return this.#update(id, name, ({ tx, deployment }) => {
-      const blocker = deploymentPart(tx, deployment, 'update') && updateBlocker(tx, stack)
+      const blocker = deploymentPart(tx, deployment, 'update') && updateBlocker(tx, stack, tx.now)
       if (blocker) return waitingStep(blocker, clusterMs(tx.now) - clusterMs(deployment.meta?.createdAt))
       const takeover = tx.get('projectRecord', stack)?.takeover
       if (name === 'cleanup' && takeover?.deploymentId === id)

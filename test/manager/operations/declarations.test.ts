@@ -4,12 +4,7 @@ import * as proto from '#proto'
 import { CutoverState, DeploymentState, PhaseState, StepAction, StepState } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { reconcileJobs } from '../../../src/manager/backups/schedules.js'
-import {
-  claimHolders,
-  deploymentParts,
-  type OperationKind,
-  WAITS_FOR,
-} from '../../../src/manager/objects/index.js'
+import { claimHolders, deploymentParts, type OperationKind, WAITS_FOR } from '../../../src/manager/objects/index.js'
 import { ONE_OFF_TASKS } from '../../../src/manager/objects/store-contract.js'
 import { overdueProblems } from '../../../src/manager/operations/problems.js'
 import type { ActiveProblem } from '../../../src/manager/problems/contract.js'
@@ -27,7 +22,8 @@ import { type Cases, newId, problemsOf, testTable } from '../support/table.js'
 const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED } = PhaseState
 const MINUTE_MS = 60_000
 
-const owned = (name: string, stack: string): Change => all(s.home(name, 'w1'), s.labelled(name, { [STACK_LABEL]: stack }))
+const owned = (name: string, stack: string): Change =>
+  all(s.home(name, 'w1'), s.labelled(name, { [STACK_LABEL]: stack }))
 /** The stack shop has the volume db. Its deployment changes shop_web, and keeps shop_db. */
 const SHOP = [
   owned('db', 'shop'),
@@ -40,7 +36,11 @@ const SHOP = [
 const steps = (state: StepState): Change =>
   all(
     put('deploymentStep', proto.DeploymentStep.create({ id: 'd/0', name: 'shop_db' }), () => ({ state })),
-    put('deploymentStep', proto.DeploymentStep.create({ id: 'd/1', name: 'shop_web', action: StepAction.STEP_UPDATE }), () => ({ state })),
+    put(
+      'deploymentStep',
+      proto.DeploymentStep.create({ id: 'd/1', name: 'shop_web', action: StepAction.STEP_UPDATE }),
+      () => ({ state }),
+    ),
   )
 const deployment = (fields: Partial<proto.Deployment> = {}): Change =>
   all(
@@ -51,7 +51,9 @@ const deployment = (fields: Partial<proto.Deployment> = {}): Change =>
 const project = (phases: Record<string, PhaseState>, fields: Partial<proto.ProjectDeployment> = {}): Change =>
   deployment({
     project: proto.ProjectDeployment.create({
-      phases: Object.entries({ services: PHASE_PENDING, ...phases }).map(([name, state]) => proto.DeploymentPhase.create({ name, state })),
+      phases: Object.entries({ services: PHASE_PENDING, ...phases }).map(([name, state]) =>
+        proto.DeploymentPhase.create({ name, state }),
+      ),
       ...fields,
     }),
   })
@@ -71,12 +73,18 @@ const IMPORT = project(
 )
 const dataRollback = (fields: Partial<proto.DataRestore> = {}): Change =>
   deployment({ dataRestore: proto.DataRestore.create({ volumes: ['db'], ...fields }) })
-const POINT_DUE = s.volume('db', { pointRequests: [proto.RestorePointRequest.create({ stack: 'shop', dueAt: minutesAgo(0) })] })
+const POINT_DUE = s.volume('db', {
+  pointRequests: [proto.RestorePointRequest.create({ stack: 'shop', dueAt: minutesAgo(0) })],
+})
 const maintenance =
   (kind: proto.MaintenanceKind): Change =>
   (tx) => {
     const step = proto.MaintenanceStep.create({ nodeId: 'w1', phase: proto.StepPhase.STEP_REBOOTING })
-    const operation = proto.MaintenanceOperation.create({ kind, state: proto.OperationState.OPERATION_RUNNING, steps: [step] })
+    const operation = proto.MaintenanceOperation.create({
+      kind,
+      state: proto.OperationState.OPERATION_RUNNING,
+      steps: [step],
+    })
     tx.update('cluster', { ...tx.cluster()!, maintenance: proto.MaintenanceState.create({ operation }) })
   }
 
@@ -90,7 +98,10 @@ const KINDS: Record<OperationKind, [waiting: string, running: Change]> = {
   dataRollback: ['backup', dataRollback()],
   import: ['backup', IMPORT],
   takeover: ['backup', project({ takeover: PHASE_RUNNING })],
-  conversion: ['', project({ convert: PHASE_RUNNING }, { conversions: [proto.PlannedConversion.create({ name: 'db' })] })],
+  conversion: [
+    '',
+    project({ convert: PHASE_RUNNING }, { conversions: [proto.PlannedConversion.create({ name: 'db' })] }),
+  ],
   copy: ['update', project({ copy: PHASE_RUNNING }, { copy: proto.PlannedCopy.create({ volume: 'db' }) })],
   restorePoint: ['', POINT_DUE],
   backup: ['update', s.inProgress('db')],
@@ -103,7 +114,13 @@ const KINDS: Record<OperationKind, [waiting: string, running: Change]> = {
 }
 
 for (const [running, [waiting, change]] of Object.entries(KINDS)) {
-  const waitsFor = (tx: Parameters<Change>[0], kind: OperationKind, stack: string, volume: string, node: string): boolean =>
+  const waitsFor = (
+    tx: Parameters<Change>[0],
+    kind: OperationKind,
+    stack: string,
+    volume: string,
+    node: string,
+  ): boolean =>
     claimHolders(tx, kind, [`stack/${stack}`, `volume/${volume}`, `node/${node}`]).some((o) => o.kind === running)
   const kinds = Object.keys(WAITS_FOR).sort() as OperationKind[]
   testTable(
@@ -131,7 +148,9 @@ testTable(
   'an operation stops and holds the tasks that it declares, also one-off tasks',
   [...SHOP, oneOff, service('blog_web'), task('blog_web.1', 'w1')],
   (tx) => {
-    const held = ['run', 'shop_db.1', 'shop_web.1', 'blog_web.1'].filter((id) => operationWaits(tx)(tx.get('task', id)!))
+    const held = ['run', 'shop_db.1', 'shop_web.1', 'blog_web.1'].filter((id) =>
+      operationWaits(tx)(tx.get('task', id)!),
+    )
     const stopped = stopWriters(tx, deploymentParts(tx)).running.map(({ id }) => id)
     return [stopped.sort().join(' '), held.join(' ')]
   },
@@ -140,9 +159,18 @@ testTable(
     'restore point': [['', 'run shop_db.1 shop_web.1'], POINT_DUE],
     closing: [['', 'run shop_db.1 shop_web.1'], cutover(CutoverState.CUTOVER_CLOSING)],
     stopping: [['run shop_db.1 shop_web.1', 'run shop_db.1 shop_web.1'], cutover(CutoverState.CUTOVER_STOPPING)],
-    'on a node that is down': [['shop_db.1', 'run shop_db.1 shop_web.1'], cutover(CutoverState.CUTOVER_RESTORING), s.down('w2')],
+    'on a node that is down': [
+      ['shop_db.1', 'run shop_db.1 shop_web.1'],
+      cutover(CutoverState.CUTOVER_RESTORING),
+      s.down('w2'),
+    ],
     updating: [['', 'run'], cutover(CutoverState.CUTOVER_UPDATING), steps(StepState.STEP_APPLIED)],
-    'an outdated task': [['', 'run shop_web.1'], cutover(CutoverState.CUTOVER_UPDATING), steps(StepState.STEP_APPLIED), NEW_WEB],
+    'an outdated task': [
+      ['', 'run shop_web.1'],
+      cutover(CutoverState.CUTOVER_UPDATING),
+      steps(StepState.STEP_APPLIED),
+      NEW_WEB,
+    ],
     'after a failover': [
       ['', 'run shop_db.1 shop_web.1'],
       cutover(CutoverState.CUTOVER_UPDATING),
@@ -176,9 +204,16 @@ testTable(
     'read-only': ['db; ; ', owned('posts', 'blog'), service('shop_web', [s.readOnly('posts')])],
     'a new volume': ['db; cache; ', service('shop_web', [mount('cache')])],
     'a plugin': ['db; nfs; ', service('shop_web', [mount('nfs', {}, { volumeDriver: { name: 'nfs', options: {} } })])],
-    'a server of another stack': [/^db; ; service blog_web of stack blog uses db/, service('blog_web', [s.readOnly('db')])],
+    'a server of another stack': [
+      /^db; ; service blog_web of stack blog uses db/,
+      service('blog_web', [s.readOnly('db')]),
+    ],
     'a job of another stack': ['db; ; ', service('blog_job', [mount('db')], s.JOB)],
-    'while it runs': [/service blog_job of stack blog/, service('blog_job', [mount('db')], s.JOB), task('blog_job.1', 'w1')],
+    'while it runs': [
+      /service blog_job of stack blog/,
+      service('blog_job', [mount('db')], s.JOB),
+      task('blog_job.1', 'w1'),
+    ],
     'a service outside all stacks': ['db; ; ', service('report', [mount('db')])],
   },
 )
@@ -193,7 +228,9 @@ test('the verdict names the volumes that were not restored', (t) => {
 })
 
 const POINT = s.reports('w1', {
-  restorePoints: [proto.RestorePointReport.create({ copyId: 'db-copy', points: [proto.RestorePoint.create({ id: 'point' })] })],
+  restorePoints: [
+    proto.RestorePointReport.create({ copyId: 'db-copy', points: [proto.RestorePoint.create({ id: 'point' })] }),
+  ],
 })
 const UPDATING = cutover(CutoverState.CUTOVER_UPDATING)
 const NEVER = Number.POSITIVE_INFINITY
@@ -222,7 +259,10 @@ testTable(
 
 const closedSince = (state: CutoverState, minutes: number): Change => cutover(state, { since: minutesAgo(minutes) })
 const scheduledBackup = (minutes: number): Change =>
-  s.job('db', { lastBackup: s.endedRun(), runs: [s.activeRun({ due: minutesAgo(minutes), started: minutesAgo(minutes) })] })
+  s.job('db', {
+    lastBackup: s.endedRun(),
+    runs: [s.activeRun({ due: minutesAgo(minutes), started: minutesAgo(minutes) })],
+  })
 
 testTable('an overdue step is a problem that names it', SHOP, problemsOf([overdueProblems]), {
   'in time': ['', closedSince(CutoverState.CUTOVER_UPDATING, 9)],
@@ -231,31 +271,44 @@ testTable('an overdue step is a problem that names it', SHOP, problemsOf([overdu
     closedSince(CutoverState.CUTOVER_UPDATING, 11),
   ],
   'a long migration': ['', cutover(CutoverState.CUTOVER_UPDATING, { since: minutesAgo(50) }, 20 * MINUTE_MS)],
-  'rolling back': [/starting the earlier revision.*cancel --force shop/, closedSince(CutoverState.CUTOVER_ROLLING_BACK, 11)],
+  'rolling back': [
+    /starting the earlier revision.*cancel --force shop/,
+    closedSince(CutoverState.CUTOVER_ROLLING_BACK, 11),
+  ],
   syncing: [/waiting for its standby.*cancel --force shop/, closedSince(CutoverState.CUTOVER_SYNCING, 11)],
   restoring: [/restoring the data(?!.*cancel)/, closedSince(CutoverState.CUTOVER_RESTORING, 16)],
-  rehearsal: [/^operation_overdue shop: has been rehearsing.*stack cancel shop/, earlier(16, project({ rehearse: PHASE_RUNNING }))],
+  rehearsal: [
+    /^operation_overdue shop: has been rehearsing.*stack cancel shop/,
+    earlier(16, project({ rehearse: PHASE_RUNNING })),
+  ],
   'an ordinary deploy': ['', earlier(600, deployment())],
   'a scheduled one': [/starting the services of a scheduled update/, earlier(11, deployment()), SCHEDULED],
   backup: [/^operation_overdue db: has been saving the files.*backup cancel db/, scheduledBackup(181)],
   'a backup in time': ['', scheduledBackup(179)],
 })
 
-const cancelled = (isForced: boolean): Change => (tx) => {
-  const request = proto.CancelDeploymentRequest.create({ stack: 'shop', isForced })
-  cancelDeployment(tx, request)
-  const first = tx.get('deployment', 'd')!
-  cancelDeployment(tx, request)
-  const { state, isForced: isStored } = first.project!.rehearsal!.cutover!
-  return tx.get('deployment', 'd') === first ? [state, isStored] : 'the second cancel has changed the deployment'
-}
+const cancelled =
+  (isForced: boolean): Change =>
+  (tx) => {
+    const request = proto.CancelDeploymentRequest.create({ stack: 'shop', isForced })
+    cancelDeployment(tx, request)
+    const first = tx.get('deployment', 'd')!
+    cancelDeployment(tx, request)
+    const { state, isForced: isStored } = first.project!.rehearsal!.cutover!
+    return tx.get('deployment', 'd') === first ? [state, isStored] : 'the second cancel has changed the deployment'
+  }
 
 for (const isForced of [false, true])
-  testTable(`a ${isForced ? 'forced ' : ''}cancel acts once, and never interrupts a restore`, SHOP, cancelled(isForced), {
-    updating: [[CutoverState.CUTOVER_RESTORING, isForced], UPDATING],
-    restoring: [[CutoverState.CUTOVER_RESTORING, isForced], cutover(CutoverState.CUTOVER_RESTORING)],
-    syncing: [[CutoverState.CUTOVER_SYNCING, isForced], cutover(CutoverState.CUTOVER_SYNCING)],
-  })
+  testTable(
+    `a ${isForced ? 'forced ' : ''}cancel acts once, and never interrupts a restore`,
+    SHOP,
+    cancelled(isForced),
+    {
+      updating: [[CutoverState.CUTOVER_RESTORING, isForced], UPDATING],
+      restoring: [[CutoverState.CUTOVER_RESTORING, isForced], cutover(CutoverState.CUTOVER_RESTORING)],
+      syncing: [[CutoverState.CUTOVER_SYNCING, isForced], cutover(CutoverState.CUTOVER_SYNCING)],
+    },
+  )
 
 const HOURLY = service('shop_db', [mount('db', { 'shoal.backup': '0 * * * *' })])
 const schedule = proto.Schedule.create({ cron: '0 * * * *' })
@@ -270,7 +323,9 @@ testTable(
   (tx) => {
     reconcileJobs(tx, { nowMs: NOW, newId, selfId: 'm1' })
     const { waitingFor, isOutdated, repeats, ended } = tx.get('backupJob', 'volume/db')!.runs.at(-1)!
-    return ended ? 'ended' : `${waitingFor || 'runs'}${isOutdated ? ', outdated' : ''}${repeats > 0 ? ', repeated' : ''}`
+    return ended
+      ? 'ended'
+      : `${waitingFor || 'runs'}${isOutdated ? ', outdated' : ''}${repeats > 0 ? ', repeated' : ''}`
   },
   {
     'due in a cutover': [WAITS, DUE, UPDATING],
@@ -281,7 +336,10 @@ testTable(
     'by hand in a cutover': [WAITS, earlier(5, UPDATING), s.inProgress('db', { waitingFor: 'admission' })],
     'files are saved to the end': ['runs, outdated', s.inProgress('db'), deployment()],
     'a dump is interrupted': [`${WAITS}, repeated`, DUMPING, deployment()],
-    'the deploy has ended before the dump': ['runs, repeated', s.inProgress('db', { snapshot: s.snapshot(), isOutdated: true })],
+    'the deploy has ended before the dump': [
+      'runs, repeated',
+      s.inProgress('db', { snapshot: s.snapshot(), isOutdated: true }),
+    ],
     'not by a scheduled update': ['runs', DUMPING, KINDS.update[1]],
     'nor by another stack': ['runs', DUMPING, deployment({ stack: 'blog' })],
     'nor with an older manager': ['runs', DUMPING, deployment(), s.lacks('m1', 'operation-scopes')],
@@ -290,12 +348,28 @@ testTable(
   },
 )
 
-const BLOG_UPDATE = all(deployment({ stack: 'blog' }), record('blog', { updates: proto.ImageUpdates.create({ deploymentId: 'd' }) }))
+const BLOG_UPDATE = all(
+  deployment({ stack: 'blog' }),
+  record('blog', { updates: proto.ImageUpdates.create({ deploymentId: 'd' }) }),
+)
 const critical = (work?: ActiveProblem['work']): ActiveProblem[] => [
-  { kind: 'tasks_missing', severity: 'critical', subject: { type: 'service', name: 'blog_web' }, cause: 'is down', work } as ActiveProblem,
+  {
+    kind: 'tasks_missing',
+    severity: 'critical',
+    subject: { type: 'service', name: 'blog_web' },
+    cause: 'is down',
+    work,
+  } as ActiveProblem,
 ]
+const dueTogether = (minutes: number): Change =>
+  all(s.backedUp('db', { due: minutesAgo(minutes) }), s.inProgress('posts', { due: minutesAgo(minutes) }))
 const testUpdateWaits = (title: string, problems: readonly ActiveProblem[], cases: Cases): void =>
-  testTable(title, SHOP, (tx) => waitReason({ view: tx, now: tx.now, stack: 'shop', problems, wasRefused: false }), cases)
+  testTable(
+    title,
+    SHOP,
+    (tx) => waitReason({ view: tx, now: tx.now, stack: 'shop', problems, wasRefused: false }),
+    cases,
+  )
 
 testUpdateWaits('a scheduled update waits for the work on its own data', [], {
   idle: [''],
@@ -304,6 +378,8 @@ testUpdateWaits('a scheduled update waits for the work on its own data', [], {
   'that has been saved': ['', s.backedUp('db'), s.job('swarm/main', { next: minutesAgo(-600) })],
   'a backup that waits': ['', s.inProgress('db', { waitingFor: 'replicas' })],
   "another stack's backup": ['', s.inProgress('posts')],
+  'one that was due with its own': ['volume posts is being backed up', dueTogether(20)],
+  'and takes long': ['', dueTogether(61)],
   'an update that has just begun': ['stack blog is being updated', BLOG_UPDATE],
   'an update that takes long': ['', earlier(2, BLOG_UPDATE)],
 })
