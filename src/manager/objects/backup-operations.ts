@@ -18,27 +18,31 @@ const SHARED_STATE_MS = 3_600_000
 export function* backupOperations(view: View, nowMs: number): Iterable<Operation> {
   const jobs = view.list('backupJob').filter(({ id }) => id.startsWith(VOLUME_JOB))
   const nameOf = ({ id }: BackupJob): string => id.slice(VOLUME_JOB.length)
+  // The state that follows a run also belongs to the backups that were due together with it.
+  const byDueTime = new Map<string, string[]>()
+  for (const job of jobs) {
+    const last = job.lastBackup
+    if (last?.due && nowMs - millis(last.due) < SHARED_STATE_MS)
+      byDueTime.set(dueKey(last), [...(byDueTime.get(dueKey(last)) ?? []), nameOf(job)])
+  }
   for (const job of jobs) {
     const active = activeBackupRun(job)
     const isSaving = active !== null && !active.restore && !active.repair && active.waitingFor === ''
     if (!isSaving && !awaitsState(view, job)) continue
     const [subject, run] = [nameOf(job), isSaving ? active : job.lastBackup!]
-    const others = jobs.filter(({ lastBackup }) => lastBackup && sharesState(run, lastBackup, nowMs))
     yield {
       id: run.id,
       kind: 'backup',
       subject,
       state: 'running',
       message: `volume ${subject} is being backed up`,
-      claims: volumeClaims([subject, ...others.map(nameOf)]),
+      claims: volumeClaims([subject, ...(byDueTime.get(dueKey(run)) ?? [])]),
       ...(isSaving && run.due && job.lastBackup && { step: backupStep(subject, run, job.lastBackup) }),
     }
   }
 }
 
-/** Whether the state that follows a run also belongs to another volume's backup, since both were due together. */
-const sharesState = ({ due, target }: BackupRun, other: BackupRun, nowMs: number): boolean =>
-  target === other.target && millis(due) === millis(other.due) && nowMs - millis(due) < SHARED_STATE_MS
+const dueKey = ({ target, due }: BackupRun): string => `${target}/${millis(due)}`
 
 /** Whether the job's last backup has made the swarm's state due, and that has not been saved yet. */
 export function awaitsState(view: View, { lastBackup }: BackupJob): boolean {
