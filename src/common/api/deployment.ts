@@ -100,7 +100,13 @@ export interface CapabilitiesJson {
   readonly CancelByID: boolean
   /** Whether this manager accepts `Origin` in a deployment's `Checkout`. Absent before 0.7.0. */
   readonly CheckoutOrigins?: boolean
+  /** Absent before 0.7.0. */
+  readonly ForcedCancel?: boolean
 }
+
+/** Returns the warning of a step whose service a forced cancel has not waited for. */
+export const notAwaitedText = (service: string): string =>
+  `${service} has its earlier specification, but was not ready yet: see shoal service ps ${service}`
 
 /** Which of the limits the deployment is past; "" if none. */
 export function exceededStackLimit(

@@ -120,6 +120,7 @@ const SINCE_0_7_0 = [
   'raft-format-3', // format 3 of the Raft log
   'backup-removal', // `backup rm`
   'retired-copy-restore', // a retired copy is restored into another volume
+  'operation-scopes', // stack cancel --force, the volumes that a cutover does not restore, and repeated backups
 ] as const
 
 /** The features by the release that added them, the oldest first. */

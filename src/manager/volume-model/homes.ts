@@ -7,7 +7,6 @@ import {
   TaskEndReason,
   TaskState,
   TaskStatus,
-  UpdateOrder,
   Volume,
   VolumeMove,
   VolumeOrigin,
@@ -19,7 +18,7 @@ import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { moveFields } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { hasFeature, holdsNode, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
+import { hasFeature, holdsNode, hostnameOf, requireManagers, requireUnclaimed } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { isHomeWorking } from './availability.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
@@ -157,17 +156,6 @@ export function requireVolumeNode(node: Node): void {
 /** @throws conflict `volumeMoving` */
 export function requireNoMove(view: ReadView, volume: Volume): void {
   requireUnclaimed(view, 'restore', [`volume/${volumeName(volume)}`])
-}
-
-/** Has the orchestrator stop and replace the tasks that use the volume, whatever their restart policy. */
-export function restartUsers(tx: Transaction, volume: Volume): void {
-  for (const task of new VolumeIndex(tx).users(volume)) replaceTask(tx, task)
-}
-
-export function replaceTask(tx: Transaction, { id }: Task): void {
-  const task = tx.get('task', id)
-  if (task !== null && isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST)
-    tx.update('task', { ...task, replace: UpdateOrder.STOP_FIRST })
 }
 
 /** Ends a task that can no longer reach the volume's data, without waiting for its node. */
