@@ -6,6 +6,7 @@ import {
   autoscalePolicy,
   byCreation,
   clusterMs,
+  dependencyWait,
   desiredReplicas,
   hasFailedByItself,
   hasFinalExit,
@@ -265,6 +266,9 @@ function explainState(view: View, service: Service, task: Task, nowMs: number): 
   const startMs = clusterMs(task.startAfter)
   if (task.predecessorId !== '' && startMs <= nowMs && state < TaskState.TASK_READY)
     return `on ${node}; pulling the image and creating the container, before the old task is stopped`
+  const wait = task.desiredState === TaskState.TASK_READY ? dependencyWait(view, service, task, nowMs) : null
+  if (wait && state === TaskState.TASK_READY)
+    return `on ${node}; waits for ${wait.service.spec?.annotations?.name}, which is in its depends_on, for up to ${Math.ceil((wait.untilMs - nowMs) / 1000)} s`
   if (task.desiredState === TaskState.TASK_READY)
     return startMs > nowMs
       ? `on ${node}; starts in ${Math.ceil((startMs - nowMs) / 1000)} s, when the restart delay is over`

@@ -48,6 +48,7 @@ export function newTask(options: {
   /** In cluster time. Without it, the task may start at once. */
   readonly startAfterMs?: number
   readonly predecessorId?: string
+  readonly awaitsDependencies?: boolean
   /** The task of the same specification that it replaces. */
   readonly restarts?: Task | undefined
   /** The result of `constantHostname`. */
@@ -73,6 +74,7 @@ export function newTask(options: {
     jobIteration: isJob(service) ? { index: service.jobStatus?.jobIteration ?? 0 } : null,
     startAfter: options.startAfterMs === undefined ? null : addMs(now, options.startAfterMs - clusterMs(now)),
     predecessorId: options.predecessorId ?? '',
+    awaitsDependencies: options.awaitsDependencies ?? false,
     earlierFailures: restarts ? failuresInRow(restarts) : 0,
     monitor: Math.round(Math.max(monitorMsOf(service), restarts ? recoveryMs(restarts) : 0) * NANOS_PER_MS),
   })

@@ -3,7 +3,7 @@ import { ErrorLimitCheck, TaskState } from '#proto'
 import type { Clock, Rng, Steps, Timer } from '../../common/index.js'
 import { isKind, mapInSteps, runAtOnce, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { awaitsPort } from '../../common/rules/listening.js'
+import { awaitsPort, isOfProject } from '../../common/rules/listening.js'
 import {
   changesAvailability,
   clusterMs,
@@ -41,6 +41,8 @@ const TIMER_MAX_MS = 3_600_000
 const SERVICES_PER_PASS = 256
 /** How many tasks a pass reads, of nodes and of services each. Larger services are planned in the background. */
 export const TASKS_PER_PASS = 1000
+/** How often a large service is planned while it waits for a dependency, in ms. */
+const DEPENDENCY_POLL_MS = 5_000
 /** A service with at most this many tasks is planned in its pass even then. */
 const SMALL_SERVICE_TASKS = 10
 
@@ -66,6 +68,8 @@ export class Orchestrator {
   readonly #updateProgress = new Map<string, UpdateProgress>()
   /** By service id, from its last plan. Missing while it is planned or updated: then every task counts. */
   readonly #awaitedTasks = new Map<string, ReadonlySet<string>>()
+  /** By service id: the services with a task that waits for it because of `depends_on`. */
+  readonly #dependents = new Map<string, Set<string>>()
   /** The services with shoal.min-available. */
   readonly #withMinimum = new Set<string>()
   readonly #timers = new Map<string, Timer>()
@@ -160,7 +164,7 @@ export class Orchestrator {
   #onEvent(event: StoreEvent): void {
     switch (event.kind) {
       case 'service':
-        this.#dirtyServices.add(event.object.id)
+        this.#markDirty(event.object.id)
         if (event.action === 'remove') {
           this.#updateProgress.delete(event.object.id)
           this.#timers.get(event.object.id)?.cancel()
@@ -175,7 +179,7 @@ export class Orchestrator {
         )
           break
         if (event.object.serviceId === '') this.#dirtyAttachments.add(event.object.id)
-        else this.#dirtyServices.add(event.object.serviceId)
+        else this.#markDirty(event.object.serviceId)
         // The global tasks of a drained node wait for its other tasks.
         if (hasLeftNode(event) && isDrained(this.#modules.store.view().get('node', event.object.nodeId)))
           this.#dirtyNodes.add(event.object.nodeId)
@@ -204,6 +208,13 @@ export class Orchestrator {
           for (const service of this.#modules.store.view().list('service')) this.#dirtyServices.add(service.id)
         break
     }
+  }
+
+  /** Marks a service that has changed, and those that wait for it. */
+  #markDirty(serviceId: string): void {
+    this.#dirtyServices.add(serviceId)
+    for (const id of this.#dependents.get(serviceId) ?? []) this.#dirtyServices.add(id)
+    this.#dependents.delete(serviceId)
   }
 
   /** Whether the task has become stable, and a plan waits for that. One that is being made may. */
@@ -294,6 +305,11 @@ export class Orchestrator {
     })
     const units = yield* draft.units()
     if (!isUpdating(service)) this.#awaitedTasks.set(id, draft.awaitedTasks)
+    for (const awaited of draft.awaitedServices) {
+      this.#dependents.set(awaited, (this.#dependents.get(awaited) ?? new Set<string>()).add(id))
+      // A plan in the background may have missed the change.
+      if (this.#background.has(id)) draft.wakeAt(draft.nowMs + DEPENDENCY_POLL_MS)
+    }
     if (draft.wakeAtMs !== Number.POSITIVE_INFINITY) this.#setTimer(id, draft.wakeAtMs - clusterMs(store.now()))
     return { units, size: draft.storedCount }
   }
@@ -349,9 +365,11 @@ function concernsPlans(old: Task, task: Task): boolean {
   if (old.status?.readiness !== task.status?.readiness || awaitsPort(old) !== awaitsPort(task)) return true
   if (old.hold?.isDrained !== task.hold?.isDrained) return true
   if (isWaitingForVolume(task)) return true
-  // A stop-first update waits until this task is prepared.
-  if (task.predecessorId !== '' && stateOf(old) < TaskState.TASK_READY && stateOf(task) >= TaskState.TASK_READY)
-    return true
+  // A stop-first update or a drain waits until this task is prepared. Its wait for dependencies is timed from then.
+  const isAwaited = task.predecessorId !== '' || task.awaitsDependencies
+  if (isAwaited && stateOf(old) < TaskState.TASK_READY && stateOf(task) >= TaskState.TASK_READY) return true
+  // Its container has started, which the condition service_started waits for.
+  if (isOfProject(task.spec) && old.status?.container?.containerId !== task.status?.container?.containerId) return true
   // An update reports why a new task has no address or node.
   if (stateOf(old) < TaskState.TASK_ASSIGNED && old.status?.err !== task.status?.err) return true
   return stateOf(old) !== stateOf(task) && stateOf(task) >= TaskState.TASK_RUNNING

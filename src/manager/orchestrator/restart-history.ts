@@ -23,15 +23,17 @@ export function attemptsBefore(task: Task, slot: readonly Task[]): number {
 /**
  * The history that a task inherits from the `earlier` tasks of its slot, oldest first: those of the same version that
  * used an attempt. Since each task carries it, old tasks can be deleted and a new leader counts the same.
+ *
+ * @param uncounted one of those tasks whose end uses no attempt
  */
-export function restartHistory(task: Task, earlier: readonly Task[]): RestartHistory {
+export function restartHistory(task: Task, earlier: readonly Task[], uncounted?: Task): RestartHistory {
   const ends: (Timestamp | null)[] = []
   let records: readonly RestartRecord[] = []
   for (const t of earlier.toReversed()) {
     if (t.specVersion?.index !== task.specVersion?.index || t.jobIteration?.index !== task.jobIteration?.index) break
     // The task was restarted by hand, so earlier attempts do not count.
     if (t.replace !== null) break
-    if (hasEndedByItself(t)) ends.push(t.status!.appliedAt ?? t.status!.timestamp)
+    if (hasEndedByItself(t) && t.id !== uncounted?.id) ends.push(t.status!.appliedAt ?? t.status!.timestamp)
     if (t.restartHistory !== null) {
       records = t.restartHistory.records
       break

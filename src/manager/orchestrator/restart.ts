@@ -21,6 +21,7 @@ import {
   stateOf,
   statusMs,
 } from '../objects/index.js'
+import { keepsRunningForSuccessor } from './prepared-eviction.js'
 import { attemptsBefore, endedWithoutShutdown } from './restart-history.js'
 import type { ServiceDraft } from './service-draft.js'
 
@@ -31,6 +32,8 @@ const DRAIN_MONITOR_MAX_MS = 5 * 60_000
  * not hold a slot for ever.
  */
 export const PREDECESSOR_TIMEOUT_MS = 60_000
+/** How long a replacement with dependencies waits after a host has gone down, in ms. Its tasks' ends are reported one by one. */
+const REPORTS_WAIT_MS = 2_000
 
 /** A restart policy, with its defaults filled in. */
 export interface RestartRules {
@@ -83,7 +86,10 @@ export function* planRestarts(draft: ServiceDraft): Steps {
       const order = draft.evictionOrder(task)
       if (!ended && order === null) continue
       const rules = restartRules(task.spec, job)
-      const isReplaced = task.replace !== null || mayRestart(task, slot, rules)
+      // A task that fails for lack of its database must not have used up its attempts when that returns.
+      const keepsAttempts = !job && rules.maxAttempts > 0 && hasEndedByItself(task) && draft.hasUnavailableDependency()
+      const isReplaced =
+        task.replace !== null || mayRestart(task, slot, keepsAttempts ? { ...rules, maxAttempts: 0 } : rules)
       if (order === UpdateOrder.START_FIRST && !job && isReplaced && stateOf(task) === TaskState.TASK_RUNNING) {
         handOver(draft, key, task, slot.slice(position + 1), rules)
         continue
@@ -96,22 +102,31 @@ export function* planRestarts(draft: ServiceDraft): Steps {
         continue
       }
       if (!draft.mayEvict(task)) continue
+      if (isReplaced && keepsRunningForSuccessor(draft, key, task, slot.slice(position + 1))) continue
       draft.setDesired(task, TaskState.TASK_SHUTDOWN)
       const hasSuccessor = slot.slice(position + 1).some(isWanted)
       if (hasSuccessor || !isReplaced || draft.slot(key).some(isMoving)) continue
-      const skipsDefaultDelay = task.spec?.restart?.delay == null && endReason(task) === TaskEndReason.END_HOST_DOWN
-      const delayMs = ended && !isInvalidNode(node) && !skipsDefaultDelay ? rules.delayMs : 0
+      const awaitsDependencies = draft.hasDependencies()
+      const delayMs = ended && !isInvalidNode(node) ? restartDelayMs(task, rules, awaitsDependencies) : 0
       const predecessor = draft.predecessorOf(task)
-      const mustWait = predecessor !== undefined || draft.isStopping(key)
+      const mustWait = awaitsDependencies || predecessor !== undefined || draft.isStopping(key)
       draft.create({
         key,
         replaces: task,
         predecessor,
+        awaitsDependencies,
+        keepsAttempts,
         desiredState: delayMs > 0 || mustWait ? TaskState.TASK_READY : wantedState,
         ...(delayMs > 0 ? { startAfterMs: draft.nowMs + delayMs } : {}),
       })
     }
   }
+}
+
+/** Returns how long the replacement of a task that has ended waits, in ms. */
+function restartDelayMs(task: Task, rules: RestartRules, awaitsDependencies: boolean): number {
+  if (endReason(task) !== TaskEndReason.END_HOST_DOWN) return rules.delayMs
+  return Math.max(task.spec?.restart?.delay == null ? 0 : rules.delayMs, awaitsDependencies ? REPORTS_WAIT_MS : 0)
 }
 
 /**
@@ -138,7 +153,10 @@ function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly 
   }
 }
 
-/** Lets tasks run whose delay is over, and whose predecessors in the slot have stopped or take too long to. */
+/**
+ * Lets tasks run whose delay is over, whose predecessors in the slot have stopped or take too long to, and whose
+ * dependencies have started.
+ */
 export function* planPromotions(draft: ServiceDraft): Steps {
   const wantedState = isJob(draft.service) ? TaskState.TASK_COMPLETE : TaskState.TASK_RUNNING
   for (const [key, slot] of draft.slots) {
@@ -152,8 +170,9 @@ export function* planPromotions(draft: ServiceDraft): Steps {
         continue
       }
       const predecessor = draft.predecessorOf(task)
-      // No update stops a predecessor that has become up to date.
-      if (predecessor && !draft.isDirty(predecessor)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+      // Nothing stops a predecessor that has become up to date, or whose drain was cancelled.
+      if (predecessor && !draft.isDirty(predecessor) && draft.evictionOrder(predecessor) !== UpdateOrder.STOP_FIRST)
+        draft.setDesired(task, TaskState.TASK_SHUTDOWN)
       if (predecessor) continue
       const stopping = draft.stopping(key)
       // A second writer is worse than a slot that waits.
@@ -162,7 +181,7 @@ export function* planPromotions(draft: ServiceDraft): Steps {
       const sinceMs = Math.max(createdMs(task), ...stopping.map((t) => clusterMs(t.meta?.updatedAt)))
       const giveUpMs = sinceMs + Math.max(0, ...stopping.map(graceMs)) + PREDECESSOR_TIMEOUT_MS
       if (stopping.length > 0 && giveUpMs > draft.nowMs) draft.wakeAt(giveUpMs)
-      else draft.setDesired(task, wantedState)
+      else if (!draft.waitsForDependency(task)) draft.setDesired(task, wantedState)
     }
   }
 }

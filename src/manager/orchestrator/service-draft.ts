@@ -17,8 +17,11 @@ import {
   byCreation,
   clusterMs,
   constantHostname,
+  dependenciesOf,
+  dependencyWait,
   hasFullDisk,
   hasMinAvailable,
+  hasUnavailableDependency,
   holdsNode,
   hostnameOf,
   isDirty,
@@ -109,6 +112,8 @@ export class ServiceDraft {
   #hasAvailableNode: boolean | undefined
   /** The tasks that the plan could change for by becoming stable, apart from an update's. */
   readonly awaitedTasks = new Set<string>()
+  /** The ids of the services in `depends_on` that a task waits for. */
+  readonly awaitedServices = new Set<string>()
   readonly stops: PlannedStops
   /** How many tasks the store has. */
   storedCount = 0
@@ -262,6 +267,29 @@ export class ServiceDraft {
     return serviceInSetup(this.view, this.service, task) !== undefined
   }
 
+  /** Whether the service is a project's, and has a `depends_on`. */
+  hasDependencies(): boolean {
+    return dependenciesOf(this.view, this.service).length > 0
+  }
+
+  hasUnavailableDependency(): boolean {
+    return hasUnavailableDependency(this.view, this.service)
+  }
+
+  /** Whether the task has to wait for a service in its `depends_on`. The plan is then repeated when that changes. */
+  waitsForDependency(task: Task): boolean {
+    const wait = dependencyWait(this.view, this.service, task, this.nowMs)
+    if (wait === null) return false
+    this.awaitedServices.add(wait.service.id)
+    this.wakeAt(wait.untilMs)
+    return true
+  }
+
+  /** Whether the task mounts a volume at its home, so that a successor can only run there. */
+  isAtHome(task: Task): boolean {
+    return usesAtHome(this.view, task).length > 0
+  }
+
   /** The task that keeps running while this one is prepared; undefined once it is being stopped. */
   predecessorOf(task: Task): Task | undefined {
     if (task.predecessorId === '') return undefined
@@ -301,7 +329,7 @@ export class ServiceDraft {
     // A global task has no successor. `planGlobal` stops it.
     if (order === UpdateOrder.START_FIRST && this.service.spec?.mode?.global) return null
     // No successor can start before the volume has moved.
-    return order === UpdateOrder.START_FIRST && usesAtHome(this.view, task).length > 0 ? null : order
+    return order === UpdateOrder.START_FIRST && this.isAtHome(task) ? null : order
   }
 
   /** The constraint enforcer leaves the running tasks of a service with a minimum to the plan. */
@@ -344,6 +372,10 @@ export class ServiceDraft {
     startAfterMs?: number
     replaces?: Task | undefined
     predecessor?: Task | undefined
+    /** The task starts after the services in its `depends_on`. Its desired state has to be READY. */
+    awaitsDependencies?: boolean
+    /** The end of the task that it replaces uses no restart attempt. */
+    keepsAttempts?: boolean
   }): Task {
     const global = isGlobal(this.service)
     const old = this.#oldVersionFor(options.key, options.replaces)
@@ -359,11 +391,13 @@ export class ServiceDraft {
       now: this.now,
       restarts: options.replaces && (old || !this.isDirty(options.replaces)) ? options.replaces : undefined,
       predecessorId: options.predecessor?.id ?? '',
+      awaitsDependencies: options.awaitsDependencies ?? false,
       ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
     })
     const hasLimit = (bare.spec?.restart?.maxAttempts ?? 0) > 0
     const slot = this.slot(options.key).filter((t) => !old || t.specVersion?.index === old.specVersion?.index)
-    const limited = hasLimit ? { ...bare, restartHistory: restartHistory(bare, slot) } : bare
+    const uncounted = options.keepsAttempts ? options.replaces : undefined
+    const limited = hasLimit ? { ...bare, restartHistory: restartHistory(bare, slot, uncounted) } : bare
     const followsData = !global && (mountsNamedVolume(service.spec) || hasBindData(service.spec?.task))
     const previous = options.predecessor ?? options.replaces ?? slot.at(-1)
     const task = withRecoveryOf(previous, followsData ? { ...limited, ...inheritedLocation(previous) } : limited)

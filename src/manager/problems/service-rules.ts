@@ -65,7 +65,7 @@ const BEFORE_START: ReadonlyMap<TaskState, string> = new Map([
   [TaskState.TASK_ASSIGNED, 'waiting for the node to accept the task'],
   [TaskState.TASK_ACCEPTED, 'waiting for secrets or configs'],
   [TaskState.TASK_PREPARING, 'pulling the image and creating the container'],
-  [TaskState.TASK_READY, 'waiting for the restart delay, or for the previous task to stop'],
+  [TaskState.TASK_READY, 'waiting for the restart delay, for a dependency, or for the previous task to stop'],
   [TaskState.TASK_STARTING, 'waiting for the container to start and pass its health check'],
 ])
 

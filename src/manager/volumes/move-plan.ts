@@ -13,6 +13,7 @@ import {
 } from '#proto'
 import { internal } from '../../common/index.js'
 import { isRestore, moveKind, replacesData, targetGroup } from '../../common/rules/move-kind.js'
+import { imagesOfTask } from '../../common/rules/task-images.js'
 import { isGroup, isMember, withKind } from '../../common/rules/volume-kind.js'
 import {
   blockedStop,
@@ -20,6 +21,7 @@ import {
   equal,
   hostnameOf,
   isLostNode,
+  isRunning,
   isWanted,
   moveBlocker,
   stopRefusal,
@@ -134,11 +136,12 @@ export function planMove(
 
   if (move.sourcePort === null) {
     if (!transfers.every(({ volume, source }) => transferOf(source, volume))) return []
+    const images = [...new Set(users.filter(isRunning).flatMap((task) => imagesOfTask(task.spec)))].sort()
     return [
       update((volume, own) => {
         const source = transfers.find((transfer) => transfer.volume === volume)?.source ?? null
         const sourcePort = transferOf(source, volume)?.port ?? 0
-        return { ...volume, move: { ...own, sourceAddress: directAddressOf(source), sourcePort } }
+        return { ...volume, move: { ...own, sourceAddress: directAddressOf(source), sourcePort, images } }
       }),
     ]
   }

@@ -481,8 +481,10 @@ export class TaskRunner {
       this.#task = { ...this.#task, status: before }
       throw error
     }
-    // A stop-first update waits for READY before it stops the predecessor, and `service run` before it attaches.
-    const isAwaited = state === TaskState.TASK_READY && (next.predecessorId !== '' || next.oneOff !== null)
+    // The managers wait for READY before they stop a predecessor or time a wait for dependencies, and `service run`
+    // before it attaches.
+    const isAwaited =
+      state === TaskState.TASK_READY && (next.predecessorId !== '' || next.awaitsDependencies || next.oneOff !== null)
     if (state >= TaskState.TASK_RUNNING || isAwaited) this.#reportStatus()
     else if (!this.#isReleased)
       this.#reportTimer ??= this.modules.clock.after(TRANSIENT_STATUS_DELAY_MS, () => this.#reportTransientStatus())

@@ -4,12 +4,13 @@ import type { Logger } from '../../common/log.js'
 import { isRestorePending, moveKind, moveType, readsSource, targetGroup } from '../../common/rules/move-kind.js'
 import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { VolumeCopies, VolumeRecord } from '../../runtime/index.js'
+import type { ImagePrefetcherModules } from '../images/index.js'
 import { LIVE_PASSES_MAX, SHORT_PASS_MS } from './options.js'
 import type { Standbys } from './standby/standbys.js'
 import type { ReceiveJob, SendJob, TransferProgress, VolumeTransport } from './transport.js'
 import { identityOf, nameOf, type VolumeState, wantedSizeBytes } from './volume-state.js'
 
-export interface TransferModules {
+export interface TransferModules extends Pick<ImagePrefetcherModules, 'ensureImage'> {
   readonly clock: Clock
   readonly logger: Logger
   readonly standbys: Pick<Standbys, 'sync'>
@@ -323,12 +324,30 @@ export class Transfers {
     }
   }
 
-  #receiveFiles(
+  /** Fetches the images of the tasks that will run here, while they still run at the source. */
+  async #fetchImages({ move }: Volume, { abort }: Transfer): Promise<void> {
+    const { ensureImage, logger } = this.modules
+    for (const reference of move!.images)
+      await ensureImage(reference, abort.signal).catch((caught: unknown) => {
+        abort.signal.throwIfAborted()
+        const { kind, message } = ShoalError.from(caught)
+        if (move!.needsSuitableTarget)
+          throw new ShoalError(
+            kind,
+            'imageMissing',
+            `failed to fetch image ${reference}: ${message}: correct that, or move the volume with --force`,
+          )
+        logger.warn('failed to fetch an image for a move', { reference, error: message })
+      })
+  }
+
+  async #receiveFiles(
     volume: Volume,
     transfer: Transfer,
     sizeBytes: number,
     directory: ReceiveJob['directory'],
-  ): ReturnType<VolumeTransport['receive']> {
+  ): Promise<Awaited<ReturnType<VolumeTransport['receive']>>> {
+    await this.#fetchImages(volume, transfer)
     const { signal } = transfer.abort
     const { home, homeHostname } = this.#sourceOf(volume)
     return this.modules.transport.receive(
@@ -373,6 +392,7 @@ export class Transfers {
   async #receiveAsStandby(volume: Volume, transfer: Transfer): Promise<void> {
     const { clock, standbys } = this.modules
     const { signal } = transfer.abort
+    await this.#fetchImages(volume, transfer)
     for (let pass = 0; pass < LIVE_PASSES_MAX; pass++) {
       const beganMs = clock.monotonic()
       await unlessAborted(standbys.sync(volume), signal)
