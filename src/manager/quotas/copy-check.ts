@@ -1,9 +1,18 @@
 import { type Caller, CopyState } from '#proto'
-import { forbidden, matchesStack } from '../../common/index.js'
+import { forbidden, matchesStack, standbyIntervalMs } from '../../common/index.js'
 import { QUOTA_RESOURCES } from '../../common/rules/quota.js'
+import type { ServiceChange } from '../feature/index.js'
 import { isLostNode } from '../objects/index.js'
 import { isRestricted, ownCopyFilter, requireOwnVolume, VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
+import {
+  effectiveLabels,
+  findVolume,
+  indexWith,
+  sampleTask,
+  volumeName,
+  wantedHomeUses,
+} from '../volume-model/index.js'
 import { storedSpecs, usageOf } from './usage.js'
 
 const VOLUME_SIZE = QUOTA_RESOURCES.find(({ key }) => key === 'volumeBytes')!
@@ -18,7 +27,7 @@ export function checkCopyQuota(
   view: ReadView,
   caller: Caller | null,
   name: string,
-  operation: 'restore' | 'conversion' | 'replacement',
+  operation: 'restore' | 'conversion' | 'replacement' | 'removal of the standby',
 ): void {
   if (!isRestricted(caller)) return
   const stack = requireOwnVolume(view, caller, name)
@@ -43,6 +52,22 @@ export function checkCopyQuota(
       'quotaExceeded',
       `stack ${stack} is above its quota of volumes (${format(amount)} of ${format(limit)}), and a ${operation} would add to that: ${remedy}, or ask an admin to run the ${operation}`,
     )
+  }
+}
+
+/**
+ * Checks a change of a service that ends the standby of a volume, since the standby's copy is then retired. A rollback is
+ * never refused.
+ *
+ * @throws forbidden `quotaExceeded`
+ */
+export function checkStandbyQuota(view: ReadView, { old, next, caller, isRollback, deployment }: ServiceChange): void {
+  if (!old || !isRestricted(caller) || isRollback || deployment?.isNewFile === false) return
+  for (const { name } of wantedHomeUses(view, sampleTask(old))) {
+    const volume = findVolume(view, name)
+    if (!volume?.standby || !standbyIntervalMs(volume.spec?.annotations?.labels)) continue
+    if (!standbyIntervalMs(effectiveLabels(indexWith(view, next), volume)))
+      checkCopyQuota(view, caller, volumeName(volume), 'removal of the standby')
   }
 }
 
