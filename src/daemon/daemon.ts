@@ -1,6 +1,8 @@
+import { join } from 'node:path'
 import type { Api, SystemInfo } from '../api/index.js'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
+import { diskUsageAt } from '../common/disk-usage.js'
 import { type Clock, unavailable } from '../common/index.js'
 import type { Logger, RootLogger } from '../common/log.js'
 import type { Engine, EngineOptions, PluginService } from '../engine/index.js'
@@ -14,6 +16,7 @@ import type {
   MaintenanceAgent,
   NodeBackups,
   NodeLogs,
+  SpareImages,
   VolumeAgent,
 } from '../worker/index.js'
 import type { Authorizers } from './authorizers.js'
@@ -28,6 +31,7 @@ import type { Metrics } from './metrics.js'
 import type { DaemonOptions } from './options.js'
 import { planReload } from './reload.js'
 import { takeShutdownPolicy } from './shutdown-policy.js'
+import { startSpareImages } from './spare-images.js'
 import { createDaemonApi, startMetrics } from './start-api.js'
 import { type EngineParts, startEngine } from './start-engine.js'
 import { type Host, type Mutable, type NodeLink, prepareHost } from './start-host.js'
@@ -82,11 +86,23 @@ export class Daemon {
     await listenAll(api, o, logger)
     api.serveUsers()
     const imageGc = startImageGc(() => running.o, o.dataRoot, { ...modules('image'), engine, images, protectedImages })
+    const spareImages = startSpareImages({
+      ...modules('image'),
+      file: join(o.dataRoot, 'swarm', 'spare-images.json'),
+      images,
+      containers: engine.containers,
+      distribution: node.nodeImages,
+      imageGc,
+      swarm: () => cluster.place(),
+      diskUsage: () => diskUsageAt(o.dataRoot),
+      warningPercent: () => running.o.diskWarningThreshold,
+    })
     const running: RunningState = {
       ...node,
       o,
       metrics,
       imageGc,
+      spareImages,
       stopManagerImages: keepManagerImages({ ...modules('image'), cluster }),
       volumeMonitor: volumes.copies.monitor,
       failover,
@@ -156,6 +172,7 @@ export class Daemon {
       api: () => api.close(),
       metrics: () => metrics?.stop(),
       imageGc,
+      spareImages: running.spareImages,
       managerImages: running.stopManagerImages,
       disk: running.disk,
       maintenance: running.maintenance,
@@ -197,6 +214,7 @@ interface RunningState {
   readonly failover: FailoverAgent
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc
+  readonly spareImages: SpareImages
   readonly stopManagerImages: () => void
   readonly disk: DiskMonitor
   readonly maintenance: MaintenanceAgent

@@ -66,9 +66,17 @@ export class ImageGc {
   }
 
   async #collect(): Promise<void> {
-    const { clock, logger, threshold, usedPercent, unused, remove } = this.deps
+    const { logger, threshold, usedPercent } = this.deps
     const isFull = async (): Promise<boolean> => threshold() > 0 && (await usedPercent()) > threshold()
     if (!(await isFull())) return
+    await this.removeUnused(isFull, 'disk usage exceeded image-gc-threshold')
+    if (await isFull()) logger.warn('disk usage still exceeds image-gc-threshold and no unused images are left', {})
+  }
+
+  /** Removes unused images, oldest first, while `isFull` holds. Resolves with whether it has removed any; never without a threshold. */
+  async removeUnused(isFull: () => Promise<boolean>, cause: string): Promise<boolean> {
+    const { clock, logger, threshold, unused, remove } = this.deps
+    if (threshold() === 0 || !(await isFull())) return false
     // An image without a time may have arrived just before the upgrade.
     const old = (await unused())
       .filter((i) => (ageStartMs(i) || this.#startedMs) <= clock.now() - MIN_IMAGE_AGE_MS)
@@ -86,7 +94,7 @@ export class ImageGc {
           },
         )
     }
-    if (removed.length > 0) logger.info('disk usage exceeded image-gc-threshold: removed unused images', { removed })
-    if (await isFull()) logger.warn('disk usage still exceeds image-gc-threshold and no unused images are left', {})
+    if (removed.length > 0) logger.info(`${cause}: removed unused images`, { removed })
+    return removed.length > 0
   }
 }

@@ -129,6 +129,8 @@ export interface PullOptions {
   readonly allTags?: boolean
   readonly onProgress?: OnProgress
   readonly signal?: AbortSignal
+  /** Called with the estimated disk space of the missing layers, in place of the store's `reclaimSpace`. It may refuse the pull. */
+  readonly checkSpace?: (bytes: number) => Promise<void>
 }
 
 /** What a registry has under a name. */

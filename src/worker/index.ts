@@ -9,7 +9,13 @@ export { isInitContainer } from './executor/lifecycle-hooks.js'
 export * from './failover/index.js'
 export { createGateway, type GatewaySupervisor, type RouteStats } from './gateway/index.js'
 export { ImagePrefetcher, type ImagePrefetcherModules } from './images/image-prefetcher.js'
-export { ImageDistribution, listServiceImages, type SwarmContext } from './images/index.js'
+export {
+  askForSpareImages,
+  ImageDistribution,
+  listServiceImages,
+  SpareImages,
+  type SwarmContext,
+} from './images/index.js'
 export { NodeLogs } from './logs/index.js'
 export { MaintenanceAgent, PackageUploads, SystemdHost, withMaintenance } from './maintenance/index.js'
 export { PressureMonitor, withPressure } from './pressure/index.js'

@@ -1,11 +1,11 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { RegistryLogin } from '#proto'
-import { hasLogin } from '../../common/api/registry-login.js'
+import { hasLogin, withClusterLogin } from '../../common/api/registry-login.js'
 import { forbidden, ShoalError } from '../../common/index.js'
 import type { RegistryAuth } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
-import { decodedAuth, registryAuth } from '../registry-auth.js'
+import { clientAgent, decodedAuth, registryAuth } from '../registry-auth.js'
 import { resolveBuiltImage, resolveImage } from '../resolve-image.js'
 import { clientGone } from '../streams.js'
 import { split } from './images.js'
@@ -43,30 +43,41 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
 
   app.get<{ Params: { name: string } }>('/shoal/node/tag-digest/:name', async (request) => {
     const reference = text(request.query as Query, 'reference')
-    const auth = await stackLogin(m, request, reference)
-    return { Digest: await m.engine.images.remoteDigest(reference, { auth, signal: clientGone(request) }) }
+    const service = text(request.query as Query, 'service')
+    const logins = service ? [m.cluster.features().registries.ofService(service, reference)] : undefined
+    const signal = clientGone(request)
+    const ask = (auth?: RegistryAuth): Promise<string> => m.engine.images.remoteDigest(reference, { auth, signal })
+    return { Digest: await withStackLogin(m, request, reference, ask, logins) }
   })
 
   app.get<{ Params: { name: string } }>('/shoal/stacks/:name/image', async (request) => {
     const reference = text(request.query as Query, 'reference')
-    const auth = await stackLogin(m, request, reference)
     if ((await m.cluster.nodeProxy()!.queryImage(reference)).digest !== '') return { Error: '' }
-    return m.engine.images.resolveRemote(reference, { auth, signal: clientGone(request) }).then(
+    const signal = clientGone(request)
+    return withStackLogin(m, request, reference, (auth) =>
+      m.engine.images.resolveRemote(reference, { auth, signal }),
+    ).then(
       () => ({ Error: '' }),
       (e: unknown) => ({ Error: ShoalError.from(e).message }),
     )
   })
 }
 
-/** The login for an image of the stack in the path: the request's, that of the stack's services, or the cluster's. */
-export function stackLogin(
+/**
+ * Sends a request for an image of the stack in the path, with the request's login or that of the stack's services. Without
+ * one, or after a refusal, it uses the cluster's.
+ */
+export function withStackLogin<T>(
   m: ApiModules,
   request: FastifyRequest<{ Params: { name: string } }>,
   reference: string,
-): Promise<RegistryAuth> {
-  const stored = m.cluster.features().registries.ofStack(request.params.name, reference).map(decodedAuth).find(hasLogin)
+  send: (auth: RegistryAuth | undefined) => Promise<T>,
+  logins: readonly string[] = m.cluster.features().registries.ofStack(request.params.name, reference),
+): Promise<T> {
+  const stored = logins.map(decodedAuth).find(hasLogin)
   const own = registryAuth(request)
-  return chooseLogin(m, reference, hasLogin(own) ? own : { ...own, ...stored })
+  const ofCluster = (): Promise<RegistryAuth> => chooseLogin(m, reference, clientAgent(request))
+  return withClusterLogin(hasLogin(own) ? own : { ...own, ...stored }, ofCluster, send)
 }
 
 /** The given login, or else the cluster's. */

@@ -8,7 +8,7 @@ import type { Image } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { list, type Query, text } from '../query.js'
 import { clientGone } from '../streams.js'
-import { stackLogin } from './distribution.js'
+import { withStackLogin } from './distribution.js'
 
 type StackRequest = FastifyRequest<{ Params: { name: string } }>
 
@@ -40,7 +40,7 @@ async function localImage(m: ApiModules, request: StackRequest, reference: strin
   const signal = clientGone(request)
   const { digest, isPublished } = await m.cluster.nodeProxy()!.queryImage(reference)
   if (digest === '' || isPublished)
-    return images.pull(reference, { auth: await stackLogin(m, request, reference), signal })
+    return withStackLogin(m, request, reference, (auth) => images.pull(reference, { auth, signal }))
   const pinned = digestIn(reference) ? reference : `${reference}@${digest}`
   await m.cluster.fetchImage(pinned, { digest, onProgress: () => {}, signal })
   return images.get(pinned)

@@ -10,7 +10,7 @@ import type { Image } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { list, type Query, text } from '../query.js'
 import { clientGone } from '../streams.js'
-import { stackLogin } from './distribution.js'
+import { withStackLogin } from './distribution.js'
 import { imageUser } from './image-user.js'
 
 type StackRoute = { Params: { name: string } }
@@ -82,13 +82,14 @@ async function imageConfig(
   const { digest, isPublished } = await m.cluster.nodeProxy()!.queryImage(reference)
   if (digest === '' || isPublished) {
     try {
-      const auth = await stackLogin(m, request, reference)
-      const described = await images.describe(reference, { auth, signal }).catch(async (error: { code?: string }) => {
-        if (error.code !== 'noPlatform') throw error
-        // The image is for other nodes than this one.
-        const { platforms } = await images.resolveRemote(reference, { auth, signal })
-        return images.describe(reference, { auth, signal, platform: platforms[0] })
-      })
+      const described = await withStackLogin(m, request, reference, (auth) =>
+        images.describe(reference, { auth, signal }).catch(async (error: { code?: string }) => {
+          if (error.code !== 'noPlatform') throw error
+          // The image is for other nodes than this one.
+          const { platforms } = await images.resolveRemote(reference, { auth, signal })
+          return images.describe(reference, { auth, signal, platform: platforms[0] })
+        }),
+      )
       return described.config
     } catch (error) {
       if (digest === '') throw error

@@ -114,6 +114,7 @@ const SINCE_0_6_0 = [
 ] as const
 
 const SINCE_0_7_0 = [
+  'spare-images', // a node keeps spare copies of the images that run on one other node
   'project-releases', // a project's images, jobs and rollback target in its record
 ] as const
 

@@ -4,6 +4,7 @@ import {
   Forecasts,
   ImageQuery,
   type LocateImageRequest,
+  type Node,
   type NodeAnswer,
   type Service,
   TunnelEndpoint,
@@ -20,12 +21,16 @@ import { digestIn } from '../images/source-selector.js'
 import { LeaderCalls } from '../leader/index.js'
 import { lookUp, stackOf } from '../objects/index.js'
 import { type MeasuredMemory, readMeasuredMemory } from '../usage/index.js'
-import { isSilent, readBaseline } from './baseline.js'
+import { type Baseline, isSilent, readBaseline } from './baseline.js'
 import { forecastFailures } from './forecast.js'
 import { type ImageLocations, imageRequests } from './image-reasons.js'
+import { withRegistryErrors } from './registry-checks.js'
 
-/** How many images are located at a time. */
-const LOOKUPS_MAX = 8
+/**
+ * How many images are located at a time, and how many queries to nodes that may cause. A busy node delays each batch by
+ * seconds, so a small cluster has only one.
+ */
+const LOOKUPS = { min: 8, max: 256, queriesMax: 2048 }
 
 export interface ForecastRequest {
   /** The ids or host names of nodes that fail together. Without any, each node fails alone. */
@@ -62,7 +67,7 @@ export class ForecastControl {
     const includes = ({ spec }: Service): boolean => isAdmin || matchesAnyStack(caller.stacks, stackOf(spec))
     const baseline = await runInSlices(readBaseline(view, store.now(), includes, memory), { clock, signal })
     const [images, directories] = await Promise.all([
-      this.locateImages(imageRequests(baseline), signal),
+      this.locateImages(baseline, failing, signal),
       known ?? this.findDirectories(),
     ])
     const forecast = await runInSlices(forecastFailures(baseline, images, failing, directories), { clock, signal })
@@ -86,7 +91,9 @@ export class ForecastControl {
     return readMeasuredMemory(new SampleStore(history, clock), clock.now())
   }
 
-  async locateImages(requests: readonly LocateImageRequest[], signal?: AbortSignal): Promise<ImageLocations> {
+  /** Asks the nodes which images they have, and the registries for those that the failure would leave on no node. */
+  async locateImages(baseline: Baseline, failing: readonly Node[], signal?: AbortSignal): Promise<ImageLocations> {
+    const requests = await runInSlices(imageRequests(baseline, failing.length), { clock: this.modules.clock, signal })
     const images = new Map<string, readonly NodeAnswer[]>()
     const queue = requests.values()
     const locate = async (): Promise<void> => {
@@ -95,8 +102,9 @@ export class ForecastControl {
         images.set(request.reference, (await this.#calls.read('LocateImage', request)).answers)
       }
     }
-    await Promise.all(Array.from({ length: LOOKUPS_MAX }, locate))
-    return images
+    const length = Math.max(LOOKUPS.min, Math.min(LOOKUPS.max, LOOKUPS.queriesMax / baseline.view.list('node').length))
+    await Promise.all(Array.from({ length }, locate))
+    return withRegistryErrors(this.modules, baseline, images, failing)
   }
 
   handlers(): grpc.UntypedServiceImplementation {
@@ -109,12 +117,11 @@ export class ForecastControl {
     const ask = async (ids: readonly string[]): Promise<NodeAnswer[]> =>
       (await queryNodesForImage(ids, query, BUSY_NODE_TIMEOUT_MS)).filter(({ answer }) => answer?.isWhole)
     const first = await ask(nodeIds)
-    if (first.some(({ answer }) => answer?.isPublished)) return first
-    return ask(
-      store
-        .view()
-        .list('node')
-        .flatMap((node) => (isSilent(node) ? [] : node.id)),
-    )
+    if (first.filter(({ answer }) => answer?.isPublished).length > 1) return first
+    const others = store
+      .view()
+      .list('node')
+      .filter((node) => !isSilent(node) && !nodeIds.includes(node.id))
+    return [...first, ...(await ask(others.map(({ id }) => id)))]
   }
 }

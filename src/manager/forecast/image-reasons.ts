@@ -2,9 +2,11 @@
 import type { LocateImageRequest, NodeAnswer, Task, Volume } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
 import { splitDomain } from '../../common/image-reference.js'
+import type { Steps } from '../../common/index.js'
 import { isProjectFiles } from '../../common/rules/project-files.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
 import { digestIn } from '../images/source-selector.js'
+import { planSpareImages } from '../images/spare-plan.js'
 import { IMAGES_LABEL, resolveTag } from '../images/tag-resolution.js'
 import { activeAddressJobs, hostnameOf, isGlobal } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
@@ -14,7 +16,10 @@ import type { Failure } from './failure.js'
 import { locateServer, serverState } from './servers.js'
 
 /** By reference: the answers of the nodes that have the image. */
-export type ImageLocations = ReadonlyMap<string, readonly NodeAnswer[]>
+export interface ImageLocations extends ReadonlyMap<string, readonly NodeAnswer[]> {
+  /** By reference, if its registry was asked: why that does not serve the image, or "" if it does. */
+  readonly registryErrors?: ReadonlyMap<string, string>
+}
 
 const registryOf = (reference: string): string => `https://${splitDomain(reference).domain}`
 
@@ -22,24 +27,45 @@ const registryOf = (reference: string): string => `https://${splitDomain(referen
 export const hasOutsideRegistry = (view: ReadView, reference: string): boolean =>
   locateServer(view, registryOf(reference)).type === 'outside'
 
-/** One for each image that a replacement may need. Standbys are asked too, and all nodes if its registry can fail with a host. */
-export function imageRequests({ view, services }: Baseline): LocateImageRequest[] {
-  const nodeByImage = new Map<string, string | undefined>()
-  for (const { spec } of activeAddressJobs(view))
-    for (const image of imagesOfTask(spec?.task)) nodeByImage.set(image, undefined)
-  for (const { service, ready } of services) {
-    if (isGlobal(service)) continue
-    for (const image of imagesOfTask(service.spec?.task)) nodeByImage.set(image, nodeByImage.get(image))
-    for (const task of ready) for (const image of imagesOfTask(task.spec)) nodeByImage.set(image, task.nodeId)
-  }
+/**
+ * Returns a request for each image that a replacement may need. It names the nodes that should have the image. All nodes are
+ * asked at once if its registry can fail with a host, or if several nodes fail together.
+ */
+export function* imageRequests({ view, services }: Baseline, failingCount = 1): Steps<LocateImageRequest[]> {
+  const references = new Set(activeAddressJobs(view).flatMap(({ spec }) => imagesOfTask(spec?.task)))
+  for (const { service, ready } of services)
+    for (const spec of isGlobal(service) ? [] : [service.spec?.task, ...ready.map((task) => task.spec)]) {
+      for (const reference of imagesOfTask(spec)) references.add(reference)
+      yield
+    }
+  const { holders, spares } = yield* planSpareImages(view)
   const standbys = view.list('volume').flatMap(({ standby }) => standby ?? [])
-  const standbyIds = (reference: string): string[] =>
-    standbys.flatMap(({ nodeId, images }) => (images.includes(reference) ? nodeId : []))
-  return [...nodeByImage].map(([reference, nodeId]) => ({
+  const expectedIds = (reference: string): string[] => [
+    ...(holders.get(reference) ?? []),
+    ...(spares.has(reference) ? [spares.get(reference)!] : []),
+    ...standbys.flatMap(({ nodeId, images }) => (images.includes(reference) ? nodeId : [])),
+  ]
+  return [...references].map((reference) => ({
     reference,
-    nodeIds: nodeId && hasOutsideRegistry(view, reference) ? [...new Set([nodeId, ...standbyIds(reference)])] : [],
+    nodeIds: failingCount < 2 && hasOutsideRegistry(view, reference) ? [...new Set(expectedIds(reference))] : [],
   }))
 }
+
+/** The images that a replacement would pull from their registry, since no remaining node has them. */
+export const registryPullReasons = (
+  { lost, images }: Pick<Failure, 'lost'> & { readonly images: ImageLocations },
+  task: Task,
+): Reason[] =>
+  imagesOfTask(task.spec)
+    .filter((reference) => images.registryErrors?.get(reference) === '')
+    .filter((reference) => images.get(reference)!.every(({ nodeId }) => lost.has(nodeId)))
+    .map((reference) =>
+      reason(
+        'image_pull',
+        `no other node has image ${reference.split('@')[0]} yet, so it depends on its registry`,
+        `wait for the spare copy, which needs disk space on a second node, or run \`shoal image distribute ${reference}\``,
+      ),
+    )
 
 /** The reasons why a replacement could not get its container's image, or one that it mounts. */
 export const imageReasons = (failure: Failure, images: ImageLocations, task: Task): Reason[] =>
@@ -71,7 +97,11 @@ export function unpulledImageReasons(
 function reasonsForImage({ view, lost }: Failure, images: ImageLocations, task: Task, reference: string): Reason[] {
   const answers = images.get(reference) ?? []
   const isPublished = answers.some(({ answer }) => answer?.isPublished)
-  const registry = isPublished ? registryObstacle({ view, lost }, reference) : 'no registry is known to have it'
+  const error = images.registryErrors?.get(reference)
+  const refusal = error ? `its registry does not serve it (${error})` : null
+  const registry = isPublished
+    ? (registryObstacle({ view, lost }, reference) ?? refusal)
+    : 'no registry is known to have it'
   if (registry === null) return []
   const left = answers.filter(({ nodeId }) => !lost.has(nodeId))
   if (digestIn(reference) ? left.length > 0 : resolveTag(view, task, left)) return []
@@ -94,7 +124,7 @@ function reasonsForImage({ view, lost }: Failure, images: ImageLocations, task: 
     reason(
       'image',
       `image ${reference.split('@')[0]} ${where}, and ${registry}`,
-      `run \`shoal image distribute ${reference}\`, or use a registry outside the swarm`,
+      `run \`shoal image distribute ${reference}\`, or ${registry === refusal ? 'check the registry and `shoal swarm logins`' : 'use a registry outside the swarm'}`,
     ),
   ]
 }

@@ -1,4 +1,4 @@
-import type { LocateImageRequest, Service, SurvivalRisk } from '#proto'
+import type { Service, SurvivalRisk } from '#proto'
 import { FORECAST, type Forecast, type Reason } from '../../common/api/forecast.js'
 import { runInSlices, ShoalError, type Timer } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
@@ -8,10 +8,10 @@ import { equal, isUpdating, managersSupport } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import type { Commit, Kind } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
-import { readBaseline } from './baseline.js'
+import { type Baseline, readBaseline } from './baseline.js'
 import { forecastFailures } from './forecast.js'
 import type { ForecastControl } from './forecast-control.js'
-import { type ImageLocations, imageRequests } from './image-reasons.js'
+import type { ImageLocations } from './image-reasons.js'
 import { mustSurvive } from './problems.js'
 
 /** How long changes are collected before a forecast, in ms. */
@@ -22,7 +22,7 @@ const DELAY_FACTOR = 20
 const CONFIRM_MS = 20_000
 /** The same while any service is being updated, since its tasks may take room twice. */
 const CONFIRM_IN_UPDATE_MS = 10 * 60_000
-/** No commit shows that a node has got or removed an image. In ms. */
+/** No commit shows that a node or a registry has got or lost an image. In ms. */
 const IMAGE_POLL_MS = 60_000
 /** Nor does a commit show how much memory tasks use. In ms. */
 const MEMORY_POLL_MS = 5 * 60_000
@@ -105,14 +105,11 @@ export class SurvivalReconciler {
     const memory = await this.control.measuredMemory()
     this.#pollMemory(memory)
     const baseline = await runInSlices(readBaseline(store.view(), store.now(), mustSurvive, memory), { clock, signal })
-    const requests = imageRequests(baseline)
-    const images = await this.control.locateImages(requests, signal)
+    const images = await this.control.locateImages(baseline, [], signal)
     const beganMs = clock.monotonic()
     this.#risks = risksOf(await runInSlices(forecastFailures(baseline, images), { clock, signal }))
     this.#delayMs = Math.max(DELAY_MS, DELAY_FACTOR * (clock.monotonic() - beganMs))
-    const dependsOnNodes = ({ reference, nodeIds }: LocateImageRequest): boolean =>
-      nodeIds.length === 0 || !images.get(reference)!.some(({ answer }) => answer?.isPublished)
-    this.#pollImages(requests.filter(dependsOnNodes), images)
+    this.#pollImages(baseline, images)
   }
 
   #pollMemory(known: MeasuredMemory): void {
@@ -125,23 +122,21 @@ export class SurvivalReconciler {
     })
   }
 
-  #pollImages(requests: readonly LocateImageRequest[], known: ImageLocations): void {
+  #pollImages(baseline: Baseline, known: ImageLocations): void {
     const { signal } = this.#abort
     this.#imageTimer?.cancel()
     this.#imageTimer = null
-    if (requests.length === 0 || signal.aborted) return
+    if (known.size === 0 || signal.aborted) return
     const holders = (images: ImageLocations): string[][] =>
-      requests.map(({ reference }) =>
-        images
-          .get(reference)!
-          .map(({ nodeId, answer }) => `${nodeId} ${answer?.isPublished}`)
-          .sort(),
-      )
+      [...known.keys()].map((reference) => [
+        ...(images.get(reference) ?? []).map(({ nodeId, answer }) => `${nodeId} ${answer?.isPublished}`).sort(),
+        String(!!images.registryErrors?.get(reference)),
+      ])
     const timer = this.modules.clock.after(IMAGE_POLL_MS, async () => {
       // The next forecast logs an error that lasts.
-      const images = await this.control.locateImages(requests, signal).catch(() => null)
+      const images = await this.control.locateImages(baseline, [], signal).catch(() => null)
       if (this.#imageTimer !== timer) return
-      if (images && equal(holders(images), holders(known))) this.#pollImages(requests, known)
+      if (images && equal(holders(images), holders(known))) this.#pollImages(baseline, known)
       else this.#invalidate()
     })
     this.#imageTimer = timer

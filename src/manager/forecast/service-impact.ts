@@ -27,9 +27,17 @@ import { dataLeftBehind, failoverReason, missingSources, volumeReason } from './
 import type { DryRun } from './dry-run.js'
 import { type Failure, startMs } from './failure.js'
 import { fileServerReasons } from './file-servers.js'
-import { type ImageLocations, imageReasons, PULL_MS, registryReasons, unpulledImageReasons } from './image-reasons.js'
+import {
+  type ImageLocations,
+  imageReasons,
+  PULL_MS,
+  registryPullReasons,
+  registryReasons,
+  unpulledImageReasons,
+} from './image-reasons.js'
 import { memoryReasons } from './memory-reasons.js'
 import { addressReasons, placementReason } from './placement-reasons.js'
+import { startAllowedMs } from './start-order.js'
 import { quorumReason } from './swarm-reasons.js'
 
 /** A service with a volume for each replica can have a reason for each. */
@@ -181,7 +189,8 @@ function* verdictOf(
       ),
     )
   const pulls = first ? unpulledImageReasons(context, first, state.volumes) : []
-  const downtimeMs = waitMs + startMs(ready) + (pulls.length > 0 ? PULL_MS : 0)
+  const downtimeMs = startAllowedMs(context, run, service, waitMs) + startMs(ready) + (pulls.length > 0 ? PULL_MS : 0)
+  if (first && pulls.length === 0) reasons.push(...registryPullReasons(context, first))
   return { outcome: 'returns', reasons: [...reasons, ...pulls], downtimeMs }
 }
 

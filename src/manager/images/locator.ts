@@ -10,6 +10,7 @@ import {
   NodeAnswer,
   type PermitImageRequest,
   ServiceImagesResponse,
+  type SpareImagesRequest,
 } from '#proto'
 import {
   callUnary,
@@ -28,6 +29,7 @@ import type { Store } from '../store/index.js'
 import { QUERY_TIMEOUT_MS } from './options.js'
 import { imagesOfServices } from './service-images.js'
 import { ImageSourceSelector } from './source-selector.js'
+import { SpareAssignments } from './spare-assignments.js'
 
 export interface ImageLocatorModules {
   readonly store: Store
@@ -50,12 +52,15 @@ const FIND_TIMEOUT_MS = 20_000
  */
 export class ImageLocator {
   readonly #directory: ImageSourceSelector
+  readonly #spares: SpareAssignments
 
   constructor(private readonly modules: ImageLocatorModules) {
+    this.#spares = new SpareAssignments(modules)
     this.#directory = new ImageSourceSelector({
       store: modules.store,
       clock: modules.clock,
       ask: (nodeIds, query, waitMs) => this.queryNodes(nodeIds, query, waitMs),
+      keepsSpare: (nodeId, reference) => this.#spares.isAssigned(nodeId, reference),
     })
   }
 
@@ -106,6 +111,16 @@ export class ImageLocator {
         return link.read(
           async () => ServiceImagesResponse.create({ references: imagesOfServices(this.modules.store.view()) }),
           (client, signal) => callUnary(client, Images.ServiceImages, request, { deadlineMs: FIND_TIMEOUT_MS, signal }),
+        )
+      }),
+      SpareImages: unary(async (given: SpareImagesRequest, call) => {
+        const peer = authorise(peerOf(call), 'any')
+        const isForwarded = peer.role === 'manager' && given.nodeId !== ''
+        if (isForwarded && !link.leading) throw unavailable('notLeader', 'this manager is not the leader')
+        const request = isForwarded ? given : { ...given, nodeId: peer.nodeId }
+        return link.read(
+          () => this.#spares.answer(request),
+          (client, signal) => callUnary(client, Images.SpareImages, request, { deadlineMs: FIND_TIMEOUT_MS, signal }),
         )
       }),
       Ask: unary(async ({ query, nodeIds, waitMs }: AskNodesRequest, call) => {

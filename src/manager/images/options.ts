@@ -19,3 +19,11 @@ export const STORED_TAGS_MAX = 1_000
 export const PLATFORMS_MAX = 32
 /** How long after an election or a change of services their images' names are looked up, in ms. Nodes connect meanwhile. */
 export const RECORD_DELAY_MS = 5_000
+/** How often a node asks which spare copies it has to keep, in ms. */
+export const SPARE_POLL_MS = 15_000
+/** In a large cluster that interval is this long for each node, in ms, which bounds the rate of requests. */
+export const SPARE_POLL_MS_PER_NODE = 300
+/** How long the leader answers those requests from one plan, in ms. */
+export const SPARE_PLAN_TTL_MS = 5_000
+/** How many references are read from each list in such a request. */
+export const SPARE_REFERENCES_MAX = 1_000

@@ -42,6 +42,8 @@ export interface SourceSelectorModules {
    * that did not answer in time are in it without an answer.
    */
   readonly ask: (nodeIds: readonly string[] | null, query: ImageQuery, waitMs: number) => Promise<readonly NodeAnswer[]>
+  /** Whether the node is to keep a spare copy of the image. It may then fetch that from other nodes. */
+  readonly keepsSpare?: (nodeId: string, reference: string) => boolean
 }
 
 /** A node's request to locate an image. */
@@ -218,13 +220,13 @@ export class ImageSourceSelector {
     }
   }
 
-  /** `granted`: to a manager, or by an operator's command. `needed`: by a task of the node. */
+  /** `granted`: to a manager, or by an operator's command. `needed`: by a task of the node, or for a spare copy. */
   #authorize({ nodeId, reference }: ImageLookup): 'granted' | 'needed' {
     if (reference === '') throw invalid('noReference', 'an image reference is required')
     const view = this.modules.store.view()
     const isPermitted = (this.#permits.get(`${nodeId} ${reference}`) ?? 0) > this.modules.clock.monotonic()
     if (isPermitted || view.get('node', nodeId)?.role === NodeRole.MANAGER) return 'granted'
-    if (needsImage(view, nodeId, reference)) return 'needed'
+    if (needsImage(view, nodeId, reference) || this.modules.keepsSpare?.(nodeId, reference)) return 'needed'
     throw forbidden('notManager', `node ${nodeId} is not a manager, and none of its tasks needs the image ${reference}`)
   }
 
@@ -360,7 +362,13 @@ function recordAnswer(entry: Entry, nodeId: string, { isWhole, isPublished, from
 
 export const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? ''
 
-/** Whether a task that is assigned to the node, and is not being shut down, uses the image, or would after a failover. */
+/** Whether a task that is assigned to the node, and is not being shut down, uses the image, or would after a failover or a move. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>
   view.tasksOfNode(nodeId).some((t) => isWanted(t) && imagesOfTask(t.spec).includes(reference)) ||
-  view.list('volume').some(({ standby }) => standby?.nodeId === nodeId && standby.images.includes(reference))
+  view
+    .list('volume')
+    .some(
+      ({ standby, move }) =>
+        (standby?.nodeId === nodeId && standby.images.includes(reference)) ||
+        (move?.target === nodeId && move.images.includes(reference)),
+    )

@@ -2,6 +2,7 @@ import type * as grpc from '@grpc/grpc-js'
 import { type CredentialsRequest, Empty, Registries, RegistryLogin } from '#proto'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { forbidden, invalid, notFound, unavailable } from '../../common/index.js'
+import { registryAuthFor } from '../../common/rules/task-images.js'
 import { needsImage } from '../images/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { stackOf } from '../objects/index.js'
@@ -75,6 +76,11 @@ export class RegistryLogins {
       .flatMap(({ spec }) => (stackOf(spec) === stack && spec?.task?.container) || [])
       .filter(({ image }) => registryOf(image) === registryOf(reference))
       .flatMap(({ pullOptions }) => pullOptions?.registryAuth || [])
+  }
+
+  /** The login for an image that a service has from `--with-registry-auth`, as it was sent; "" without one. */
+  ofService(id: string, reference: string): string {
+    return registryAuthFor(this.modules.store.view().get('service', id)?.spec?.task, reference)
   }
 
   async #save(login: RegistryLogin): Promise<Empty> {

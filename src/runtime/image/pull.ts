@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { invalid, notFound, ShoalError } from '../../common/index.js'
+import { invalid, isOutOfSpace, notFound, ShoalError } from '../../common/index.js'
 import type {
   DescribedImage,
   Descriptor,
@@ -39,6 +39,9 @@ import type { ImageStore, Lease } from './store.js'
 
 /** Tags of what belongs to another image, such as signatures and attestations (cosign, referrers of OCI). */
 const COMPANION = /^sha256-[0-9a-f]{64}(\.[a-z]+)?$/
+
+/** How many times larger than its blob a compressed layer is assumed to be. */
+const COMPRESSION_RATIO = 3
 
 interface ChosenManifest {
   /** What the name stands for. It may be an index. */
@@ -157,9 +160,13 @@ async function pullOne(
   emit({ status: `Pulling from ${ref.path}`, id: ref.digest ?? ref.tag! })
   const id = chosen.manifest.config.digest
   const before = store.findReference(ref)?.image ?? null
-  await store.leased((lease) =>
-    store.imports.run(id, () => installPulled(store, repository, ref, chosen, lease, o, emit)),
-  )
+  const install = (): Promise<void> =>
+    store.leased((lease) => store.imports.run(id, () => installPulled(store, repository, ref, chosen, lease, o, emit)))
+  await install().catch(async (error: unknown) => {
+    // The layers have taken more than was estimated, or something else has filled the disk meanwhile.
+    if (!isOutOfSpace(error) || o.checkSpace || !(await store.reclaimSpace(Number.POSITIVE_INFINITY))) throw error
+    await install()
+  })
   emit({ status: `Digest: ${chosen.top.descriptor.digest}` })
   emit({
     status: `Status: ${before === id ? 'Image is up to date' : 'Downloaded newer image'} for ${familiarString(ref)}`,
@@ -192,6 +199,8 @@ async function installPulled(
       'badConfig',
       `the image's config lists ${chain.length} layers and its manifest ${manifest.layers.length}`,
     )
+  const missing = manifest.layers.filter((_, i) => !store.db.layers.has(chain[i]!))
+  if (missing.length > 0) await (o.checkSpace ?? store.reclaimSpace)(estimatedBytes(missing))
   const progress = manifest.layers.map((l) => new LayerProgress(l.digest.slice(7, 19), store.modules.clock, emit))
   const isFlushedLater = hasNewLayers(store, chain)
   await store.blobs.put(own.data, own.descriptor.digest, isFlushedLater)
@@ -259,6 +268,10 @@ async function pullConfig(
 }
 
 /** Whether layers are missing. Then all blobs of the image are flushed together, before a record names it. */
+/** Estimates the disk space of layers, which are kept both as blobs and unpacked. */
+const estimatedBytes = (layers: readonly Descriptor[]): number =>
+  layers.reduce((sum, { mediaType, size }) => sum + size * (mediaType.endsWith('tar') ? 2 : 1 + COMPRESSION_RATIO), 0)
+
 const hasNewLayers = (store: ImageStore, chain: readonly Digest[]): boolean =>
   chain.some((chainId) => !store.db.layers.has(chainId))
 

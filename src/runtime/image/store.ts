@@ -74,6 +74,8 @@ export class ImageStore {
   readonly imports = new KeyedMutex()
   readonly downloads: Limiter
   readonly uploads: Limiter
+  /** Removes images until so many bytes are available, and resolves with whether it has removed any. The daemon sets it. */
+  reclaimSpace: (bytes: number) => Promise<boolean> = async () => false
   readonly #exclusive = new Mutex()
   readonly #leases = new Set<Lease>()
   readonly #running = new Set<Promise<unknown>>()

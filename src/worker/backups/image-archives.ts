@@ -1,6 +1,7 @@
 import { statfs } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
 import type { BackupImage } from '#proto'
+import { withClusterLogin } from '../../common/api/registry-login.js'
 import { type Clock, humanSize, notFound, type Timer, unavailable } from '../../common/index.js'
 import type { NamedImage } from '../../common/rules/backup-images.js'
 import type { ContainerService } from '../../engine/index.js'
@@ -57,9 +58,10 @@ export class ImageArchives {
         this.#timeoutsMs.set(domain, clock.monotonic())
         timeout.abort()
       })
-      const auth = await this.#auth(image)
       const both = AbortSignal.any([signal, timeout.signal])
-      return await isInRegistry(this.modules.images.store, reference, { ...(auth && { auth }), signal: both })
+      return await this.#withLogin(image, (auth) =>
+        isInRegistry(this.modules.images.store, reference, { auth, signal: both }),
+      )
     } catch {
       // A registry that is down, or refuses the login, cannot be relied on.
       signal.throwIfAborted()
@@ -117,10 +119,9 @@ export class ImageArchives {
     const both = AbortSignal.any([signal, full.signal])
     try {
       both.throwIfAborted()
-      await distribution.fetch(image.reference, { signal: both }, async () => {
-        const auth = await this.#auth(image)
-        return images.pull(image.reference, { ...(auth && { auth }), signal: both })
-      })
+      await distribution.fetch(image.reference, { signal: both }, () =>
+        this.#withLogin(image, (auth) => images.pull(image.reference, { auth, signal: both })),
+      )
     } catch (e) {
       both.throwIfAborted()
       throw e
@@ -151,8 +152,10 @@ export class ImageArchives {
     if (isPulled) await images.share.markPublished(nameOf(image))
   }
 
-  async #auth({ reference, registryAuth }: BackupImage): Promise<RegistryAuth | undefined> {
-    if (registryAuth === '') return this.modules.distribution.credentials(reference)
-    return JSON.parse(Buffer.from(registryAuth, 'base64url').toString('utf8')) as RegistryAuth
+  #withLogin<T>({ reference, registryAuth }: BackupImage, request: (auth?: RegistryAuth) => Promise<T>): Promise<T> {
+    const own: RegistryAuth | null = registryAuth
+      ? JSON.parse(Buffer.from(registryAuth, 'base64url').toString('utf8'))
+      : null
+    return withClusterLogin(own, () => this.modules.distribution.credentials(reference), request)
   }
 }

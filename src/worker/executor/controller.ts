@@ -12,7 +12,7 @@ import {
   TaskState,
   Timestamp,
 } from '#proto'
-import { hasLogin } from '../../common/api/registry-login.js'
+import { withClusterLogin } from '../../common/api/registry-login.js'
 import { type Clock, isKind, millisOf, ShoalError, type SingleFlight, STACK_LABEL } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
@@ -254,8 +254,12 @@ export class ContainerController implements TaskController {
     if (isUsable && (await images?.isBuilt(image))) return
     const registryAuth = registryAuthFor(this.#task.spec, image)
     const fromRegistry = async () => {
-      const own = registryAuth && JSON.parse(Buffer.from(registryAuth, 'base64url').toString('utf8'))
-      return this.engine.images.pull(image, { auth: hasLogin(own) ? own : await images?.credentials(image), signal })
+      const own = registryAuth ? JSON.parse(Buffer.from(registryAuth, 'base64url').toString('utf8')) : null
+      return withClusterLogin(
+        own,
+        async () => images?.credentials(image),
+        (auth) => this.engine.images.pull(image, { auth, signal }),
+      )
     }
     try {
       await (images && !isUsable ? images.fetch(image, { signal }, fromRegistry) : fromRegistry())

@@ -8,7 +8,7 @@ import {
 } from '#proto'
 import { type Clock, isKind, ShoalError, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { LocalImageService, OnProgress, RegistryAuth } from '../../runtime/index.js'
+import type { LocalImageService, OnProgress, PullOptions, RegistryAuth } from '../../runtime/index.js'
 import type { SwarmContext } from './manager-client.js'
 import { CHECK_TIMEOUT_MS } from './options.js'
 import type { PeerClient } from './peer-client.js'
@@ -40,11 +40,13 @@ export interface ImageTransport {
 }
 
 /** How to fetch an image. */
-export interface FetchOptions {
+export interface FetchOptions extends Pick<PullOptions, 'checkSpace'> {
   readonly signal?: AbortSignal
   readonly onProgress?: OnProgress
   /** The digest that the name stands for, if the name does not contain it. */
   readonly digest?: string
+  /** A tag means the image that nodes have under it, also if its registry has a newer one. */
+  readonly prefersNodes?: boolean
 }
 
 interface ImageRequest {
@@ -148,7 +150,7 @@ export class ImageDistribution {
     // Registered before the lookup, so that a node that requests the image a moment later is directed here.
     const pending = this.#begin(digest)
     try {
-      fetchedDigest = await this.#fromNodes(request, digest !== '', o)
+      fetchedDigest = await this.#fromNodes(request, digest !== '' || !!o.prefersNodes, o)
       if (fetchedDigest !== '') return
       pending.isStarted = true
       try {

@@ -1,4 +1,12 @@
-import { type FindImageRequest, type FindImageResponse, type ImageSource, Images, Registries } from '#proto'
+import {
+  type FindImageRequest,
+  type FindImageResponse,
+  type ImageSource,
+  Images,
+  Registries,
+  SpareImagesRequest,
+  type SpareImagesResponse,
+} from '#proto'
 import { callUnary } from '../../common/grpc/index.js'
 import { type Clock, unavailable } from '../../common/index.js'
 import type { RegistryAuth } from '../../runtime/index.js'
@@ -15,6 +23,15 @@ export async function listServiceImages(swarm: SwarmContext | null): Promise<rea
   )
   return answer.references
 }
+
+/** Asks the managers which spare copies this node has to keep. */
+export const askForSpareImages = (
+  swarm: SwarmContext,
+  request: Omit<SpareImagesRequest, 'nodeId'>,
+): Promise<SpareImagesResponse> =>
+  callManagers(swarm, (client) =>
+    callUnary(client, Images.SpareImages, SpareImagesRequest.create(request), { deadlineMs: FIND_TIMEOUT_MS }),
+  )
 
 /** Fetches images from other nodes over the cluster's network. */
 export class PeerTransport implements ImageTransport {
