@@ -2,6 +2,7 @@ import test from 'ava'
 import { CleanUp, Node } from '#proto'
 import { nullLogger, systemClock } from '../../src/common/index.js'
 import { ImageGc } from '../../src/daemon/image-gc.js'
+import { type SpareImagesDeps, startSpareImages } from '../../src/daemon/spare-images.js'
 import { systemPrune } from '../../src/daemon/system-prune.js'
 import { Pruner } from '../../src/worker/executor/pruner.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
@@ -41,6 +42,30 @@ test('while the disk is too full, unused images go, the oldest first, and no mor
   threshold = 1
   await gc.runOnce()
   t.false(removed.includes('new:1'), 'what just came is about to be used')
+})
+
+test('a pull that lacks space removes unused images below the threshold, and none if that is 0', async (t) => {
+  const images = ['a', 'b', 'c'].map((id, i) => ({ id, names: [], lastTaggedMs: systemClock.now() - (9 - i) * HOUR }))
+  let threshold = 0
+  const removed: string[] = []
+  const modules = { clock: systemClock, logger: nullLogger }
+  const imageGc = new ImageGc({
+    ...modules,
+    threshold: () => threshold,
+    usedPercent: async () => 66,
+    unused: async () => images,
+    remove: async (name) => removed.push(name),
+  })
+  const store = { reclaimSpace: async (_bytes: number) => false }
+  const diskUsage = async () => ({ availableBytes: 100 + 50 * removed.length })
+  const deps = { ...modules, imageGc, diskUsage, images: { store }, file: '/nonexistent' }
+  const spares = startSpareImages(deps as unknown as SpareImagesDeps)
+  t.teardown(() => Promise.all([imageGc.stop(), spares.stop()]))
+  t.false(await store.reclaimSpace(200))
+  threshold = 80
+  t.false(await store.reclaimSpace(100))
+  t.true(await store.reclaimSpace(200))
+  t.deepEqual(removed, ['a', 'b'])
 })
 
 test('a clean-up does what system prune does, and is done once', async (t) => {

@@ -508,13 +508,18 @@ for (const [title, meanwhile] of Object.entries({
 testTable('a slot that an earlier write has filled gets no second task', [app()], planned(task('app.1', 'w1')), {
   filled: [''],
 })
+const PREPARED_SUCCESSOR = task('app.1.next', 'w3', {
+  predecessorId: 'app.1',
+  desiredState: TaskState.TASK_READY,
+  ...inState(TaskState.TASK_READY),
+})
 testTable(
   'a drain stops no task if another has failed since the plan',
   [drained('w1')],
   planned(task('app.2', 'w2', FAILED)),
   {
-    'with a minimum': ['', running({ ...TWO, labels: { 'shoal.min-available': '1' } })],
-    without: ['prepare v1 in 1, stop app.1', running(TWO)],
+    'with a minimum': ['', running({ ...TWO, labels: { 'shoal.min-available': '1' } }), PREPARED_SUCCESSOR],
+    without: ['stop app.1', running(TWO), PREPARED_SUCCESSOR],
   },
 )
 testTable(

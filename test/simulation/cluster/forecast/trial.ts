@@ -75,7 +75,7 @@ function chooseVictims(sim: Simulation, rng: Rng): Host[] {
 const answers = (container: Container): boolean => container.isHealthy && !container.isFenced
 
 /** Watches one service from the moment of the failure. A task that has started without its data does not serve. */
-class Client {
+export class Client {
   readonly name: string
   readonly #failedMs: number
   readonly #before: readonly Container[]
