@@ -65,6 +65,26 @@ test('an image that is up to date costs one HEAD, and one named by its digest no
   t.deepEqual(asked(r), ['HEAD /v2/x/manifests/latest'])
 })
 
+test('a pull reclaims space before its download, and once more if the disk still fills', async (t) => {
+  const r = await registryWith(t)
+  const { images } = await newHost(t)
+  const { store } = images
+  const requested: number[] = []
+  store.reclaimSpace = async (bytes) => requested.push(bytes) > 0
+  const checkSpace = () => Promise.reject(new Error('too large'))
+  await t.throwsAsync(images.pull(`${r.host}/x`, { checkSpace }), { message: 'too large' })
+  t.deepEqual(requested, [])
+
+  const put = store.blobs.put.bind(store.blobs)
+  store.blobs.put = (...args) =>
+    requested.length === 1 ? Promise.reject(new Error('No space left on device')) : put(...args)
+  await images.pull(`${r.host}/x`, {})
+  t.deepEqual(requested.map(Number.isFinite), [true, false, true])
+  t.true(requested[0]! > 0)
+  await images.pull(`${r.host}/x`, {})
+  t.is(requested.length, 3, 'an image that is here needs no space')
+})
+
 test('a registry that answers no HEAD, or without a digest, is asked by GET', async (t) => {
   const r = await registryWith(t, {
     before: ({ request, response }) => {
