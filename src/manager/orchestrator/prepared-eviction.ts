@@ -52,5 +52,5 @@ function leavesWorkingNode(draft: ServiceDraft, task: Task): boolean {
   if (!isReady(task) || isLostNode(node) || node?.status?.unresponsive) return false
   if (isJob(service) || isGlobal(service) || isPaused(service) || draft.isAtHome(task)) return false
   // A task that an operator restarts on an active node is stopped at once.
-  return task.replace === null || node?.spec?.availability !== NodeAvailability.ACTIVE
+  return task.replace === null || task.isMisplaced || node?.spec?.availability !== NodeAvailability.ACTIVE
 }

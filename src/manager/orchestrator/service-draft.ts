@@ -299,9 +299,11 @@ export class ServiceDraft {
   /** Gives an empty slot of a service a task. With stop-first, it waits for an earlier one that is still stopping. */
   fill(key: string): void {
     const mustWait = this.isStopping(key) && this.updateRules(false).order === UpdateOrder.STOP_FIRST
-    const desiredState = mustWait ? State.TASK_READY : State.TASK_RUNNING
+    // A global service's slot is filled again when its node returns.
+    const awaitsDependencies = isGlobal(this.service) && this.slot(key).length > 0 && this.hasDependencies()
+    const desiredState = mustWait || awaitsDependencies ? State.TASK_READY : State.TASK_RUNNING
     const replaces = isPaused(this.service) ? lastWorkingTask(this.slot(key), (t) => this.isDirty(t)) : undefined
-    this.create({ key, desiredState, replaces })
+    this.create({ key, desiredState, replaces, awaitsDependencies })
   }
 
   /** Whether the node has a task of a service or job that is not global, running or still stopping. */

@@ -513,6 +513,7 @@ function sameForContainer(a: Task, b: Task): boolean {
       desiredState: 0,
       startAfter: null,
       replace: null,
+      isMisplaced: false,
       monitor: null,
       earlierFailures: 0,
       blockedStop: null,

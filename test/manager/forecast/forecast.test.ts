@@ -9,6 +9,8 @@ import {
   NodeStatus,
   Placement,
   PortConfig,
+  ProjectManifest,
+  ProjectRecord,
   ProtectionState,
   PublishMode,
   Reachability,
@@ -44,6 +46,7 @@ import {
   mount,
   node,
   onlyOn,
+  put,
   readOnly,
   reports,
   service,
@@ -362,3 +365,16 @@ testTable('no promise relies on a server that may fail with the host', [], faili
   SMB: [/^web needs .*file server w1:445/, share({ type: 'cifs', device: '//w1/files' })],
   'NFS elsewhere': ['web keeps serving', share({ type: 'nfs', device: 'nas.example.com:/files' })],
 })
+
+const dependencies = [{ service: 'shop_db', condition: 'service_healthy', isOptional: false }]
+const manifest = ProjectManifest.create({ services: [{ name: 'web', service: 'shop_web', dependsOn: dependencies }] })
+
+testTable(
+  'the time of a replacement includes its wait for depends_on',
+  [put('projectRecord', ProjectRecord.create({ id: 'shop', manifest })), onW1('shop_web')],
+  failing(['w1']),
+  {
+    'the dependency fails too': [/^shop returns after about 20s/, onW1('shop_db')],
+    'it keeps running': [/^shop returns after about 15s/, service('shop_db'), task('shop_db.1', 'w2')],
+  },
+)

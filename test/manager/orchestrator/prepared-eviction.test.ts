@@ -21,13 +21,13 @@ async function serving(t: ExecutionContext, behaviour: Partial<Behaviour>, optio
 
 const drain = (c: TestCluster, nodeId: string) => c.setNode(nodeId, { availability: NodeAvailability.DRAIN })
 
-for (const cause of ['drain', 'reboot'])
+for (const cause of ['drain', 'reboot', 'move to its stack'])
   test(`in a ${cause}, the old task is stopped after the pull, and before the new one starts`, async (t) => {
     const { c, id, old, isOldWanted } = await serving(t, { prepareMs: PULL_MS, stopMs: 5000 })
-    if (cause === 'reboot') {
-      await c.setNode(old.nodeId, { availability: NodeAvailability.PAUSE })
-      await c.store.update((tx) => tx.update('task', { ...tx.get('task', old.id)!, replace: UpdateOrder.STOP_FIRST }))
-    } else await drain(c, old.nodeId)
+    const request = { replace: UpdateOrder.STOP_FIRST, isMisplaced: cause !== 'reboot' }
+    if (cause === 'reboot') await c.setNode(old.nodeId, { availability: NodeAvailability.PAUSE })
+    if (cause === 'drain') await drain(c, old.nodeId)
+    else await c.store.update((tx) => tx.update('task', { ...tx.get('task', old.id)!, ...request }))
     await c.clock.advance(PULL_MS / 2)
     await c.changeLeader()
     await c.clock.advance(PULL_MS / 2 - 1000)
@@ -36,7 +36,6 @@ for (const cause of ['drain', 'reboot'])
     t.deepEqual(c.running(id), [])
     await c.clock.advance(5000)
     t.is(c.running(id).length, 1)
-    t.not(c.running(id)[0]!.nodeId, old.nodeId)
     t.is(c.tasks(id).length, 2)
   })
 

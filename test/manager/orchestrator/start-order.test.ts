@@ -17,7 +17,7 @@ const HOUR_MS = 3_600_000
 const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_ON_FAILURE, maxAttempts: 2 })
 
 /** Runs a project in which each service depends on the one before it. A name's image is that name. */
-async function project(t: ExecutionContext, nodeByName: Record<string, string>) {
+async function project(t: ExecutionContext, nodeByName: Record<string, string>, globalName = '') {
   const c = await startCluster(2)
   t.teardown(() => c.stop())
   const names = Object.keys(nodeByName)
@@ -33,7 +33,8 @@ async function project(t: ExecutionContext, nodeByName: Record<string, string>) 
   for (const name of names) {
     const task = { restart, placement: Placement.create({ constraints: [`node.id==${nodeByName[name]}`] }) }
     const spec = { annotations: annotations(`shop_${name}`) }
-    ids.set(name, await c.createService(`shop_${name}`, { image: name, replicas: 1, task, spec }))
+    const mode = name === globalName ? { mode: { global: {} } } : { replicas: 1 }
+    ids.set(name, await c.createService(`shop_${name}`, { image: name, ...mode, task, spec }))
   }
   await c.clock.advance(10_000)
   /** Returns the services that run after so many more ms. */
@@ -66,8 +67,9 @@ test('after a reboot, a chain of services starts in order, also if it takes long
   t.is(await runningAfter(10_000), 'db api web')
 })
 
-test('when a node returns that was down for long, its services start in order', async (t) => {
-  const { c, runningAfter } = await project(t, { db: 'n1', web: 'n1' })
+for (const mode of ['replicated', 'global'])
+test(`when a node returns that was down for long, a ${mode} service starts after its dependency`, async (t) => {
+  const { c, runningAfter } = await project(t, { db: 'n1', web: 'n1' }, mode === 'global' ? 'web' : '')
   c.behaviours.set('db', { ...RUNS, startMs: 30_000 })
   await c.lose('n1')
   await c.clock.advance(HOUR_MS)
