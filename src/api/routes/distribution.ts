@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { RegistryLogin } from '#proto'
-import { hasLogin } from '../../common/api/registry-login.js'
+import { hasLogin, withClusterLogin } from '../../common/api/registry-login.js'
 import { forbidden, invalid, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { haveSameImages, type PlatformImage } from '../../common/rules/platform-images.js'
@@ -10,7 +10,7 @@ import type { RegistryAuth, RemoteImage } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { describePlatformImage } from '../platform-image.js'
 import { type Query, text } from '../query.js'
-import { decodedAuth, registryAuth } from '../registry-auth.js'
+import { clientAgent, decodedAuth, registryAuth } from '../registry-auth.js'
 import { resolveBuiltImage, resolveImage } from '../resolve-image.js'
 import { clientGone } from '../streams.js'
 import { split } from './images.js'
@@ -56,23 +56,29 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
 
   app.get<{ Params: { name: string } }>('/shoal/node/tag-digest/:name', async (request) => {
     const reference = text(request.query as Query, 'reference')
-    const auth = await stackLogin(m, request, reference)
-    const [architecture, options] = [
-      text(request.query as Query, 'architecture'),
-      { auth, signal: clientGone(request) },
-    ]
-    if (architecture !== '') return { Image: await describePlatformImage(m, { reference, architecture }, options) }
-    return { Digest: await m.engine.images.remoteDigest(reference, options) }
+    const architecture = text(request.query as Query, 'architecture')
+    const service = text(request.query as Query, 'service')
+    const logins = service ? [m.cluster.features().registries.ofService(service, reference)] : undefined
+    const signal = clientGone(request)
+    const ask = async (auth?: RegistryAuth): Promise<object> =>
+      architecture === ''
+        ? { Digest: await m.engine.images.remoteDigest(reference, { auth, signal }) }
+        : { Image: await describePlatformImage(m, { reference, architecture }, { auth, signal }) }
+    return withStackLogin(m, request, reference, ask, logins)
   })
 
   app.get<{ Params: { name: string } }>('/shoal/stacks/:name/image', async (request) => {
     const reference = text(request.query as Query, 'reference')
-    const auth = await stackLogin(m, request, reference)
     const other = text(request.query as Query, 'sameAs')
-    if (other !== '')
-      return { Error: '', IsSame: await isSameForCluster(m, [reference, other], { auth, signal: clientGone(request) }) }
+    const signal = clientGone(request)
+    if (other !== '') {
+      const compare = (auth?: RegistryAuth): Promise<boolean> => isSameForCluster(m, [reference, other], { auth, signal })
+      return { Error: '', IsSame: await withStackLogin(m, request, reference, compare) }
+    }
     if ((await m.cluster.nodeProxy()!.queryImage(reference)).digest !== '') return { Error: '' }
-    return m.engine.images.resolveRemote(reference, { auth, signal: clientGone(request) }).then(
+    return withStackLogin(m, request, reference, (auth) =>
+      m.engine.images.resolveRemote(reference, { auth, signal }),
+    ).then(
       () => ({ Error: '' }),
       (e: unknown) => ({ Error: ShoalError.from(e).message }),
     )
@@ -83,7 +89,7 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
 async function isSameForCluster(
   m: ApiModules,
   references: readonly [string, string],
-  options: { readonly auth: RegistryAuth; readonly signal: AbortSignal },
+  options: { readonly auth: RegistryAuth | undefined; readonly signal: AbortSignal },
 ): Promise<boolean> {
   if (new Set(references.map(taggedName)).size > 1)
     throw invalid('badQuery', `sameAs is ${printable(references[1], 200)}: give another digest of the same name`)
@@ -99,15 +105,9 @@ async function isSameForCluster(
 const storedLogin = (m: ApiModules, stack: string, reference: string): RegistryAuth | undefined =>
   m.cluster.features().registries.ofStack(stack, reference).map(decodedAuth).find(hasLogin)
 
-/** The login for an image of the stack in the path: the request's, that of the stack's services, or the cluster's. */
-export function stackLogin(
-  m: ApiModules,
-  request: FastifyRequest<{ Params: { name: string } }>,
-  reference: string,
-): Promise<RegistryAuth> {
-  const stored = storedLogin(m, request.params.name, reference)
   const own = registryAuth(request)
-  return chooseLogin(m, reference, hasLogin(own) ? own : { ...own, ...stored })
+  const ofCluster = (): Promise<RegistryAuth> => chooseLogin(m, reference, clientAgent(request))
+  return withClusterLogin(hasLogin(own) ? own : { ...own, ...stored }, ofCluster, send)
 }
 
 /** The given login, or else the cluster's. */

@@ -116,6 +116,7 @@ const SINCE_0_6_0 = [
 const SINCE_0_7_0 = [
   'stopped-deploys', // the pending alert about a deploy of a stopped project, in its record
   'run-points', // restore points before one-off containers, which have their own retention
+  'spare-images', // a node keeps spare copies of the images that run on one other node
   'project-releases', // a project's images, jobs and rollback target in its record
   'raft-format-3', // format 3 of the Raft log
   'backup-removal', // `backup rm`
