@@ -2,6 +2,7 @@
 import test from 'ava'
 import { waitForWithdrawal } from '../../src/cli/node/address-withdrawal.js'
 import { waitForDrain } from '../../src/cli/node/drain.js'
+import { waitForGateways } from '../../src/cli/node/gateway-start.js'
 import { Poller } from '../../src/cli/polling.js'
 import { type ConvergeOptions, waitForConvergence } from '../../src/cli/service/converge.js'
 import { waitForReplacement } from '../../src/cli/service/lifecycle.js'
@@ -324,6 +325,25 @@ test('a drain waits for the TTL of a gateway, and ends if the address job keeps 
   node.AddressState = 'published'
   t.is(await wait()(1), 'ok')
   t.regex(cluster.lines.at(-1)!, /^WARNING: .* stays published/)
+})
+
+test('node add waits until the gateways of its nodes serve, and warns about one that does not', async (t) => {
+  const cluster = new Cluster()
+  const Nodes = ['m1', 'm2', 'm3'].map((id) => ({ NodeID: id, Hostname: id, State: 'starting', Error: '' }))
+  const poller = new Poller({ get: async <T>() => ({ Nodes }) as T }, cluster.cli.out, cluster.clock)
+  const wait = (...nodeIds: string[]) => cluster.follow(waitForGateways(poller, nodeIds))
+  t.is(await wait('w1')(0), 'ok')
+  const after = wait('m2', 'm3')
+  Nodes[1]!.State = 'serving'
+  t.is(await after(20), NEVER)
+  Nodes[2]!.State = 'serving'
+  t.is(await after(1), 'ok')
+  t.deepEqual(cluster.lines, ['waiting for the gateway on m3'])
+  t.is(await wait('m1')(61), 'ok')
+  t.regex(cluster.lines.at(-1)!, /^WARNING: the gateway on m1 does not serve yet\. /)
+  Object.assign(Nodes[0]!, { State: 'failed', Error: 'port 80 is in use' })
+  t.is(await wait('m1')(6), 'ok')
+  t.regex(cluster.lines.at(-1)!, /^WARNING: the gateway on m1 does not serve yet: port 80 is in use\. /)
 })
 
 test('a rotation of the CA names a node that is down, and stops waiting for it', async (t) => {

@@ -4,7 +4,7 @@ import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
 import { contextName } from '../host.js'
-import { NOTICE_DELAY_MS } from '../polling.js'
+import { NOTICE_DELAY_MS, pollerFor } from '../polling.js'
 import {
   applyAddressChange,
   type ExistingSwarm,
@@ -13,6 +13,7 @@ import {
   requireEncryption,
   type SwarmJson,
 } from './existing-swarm.js'
+import { waitForGateways } from './gateway-start.js'
 import { ADVERTISE_HELP, parseAdvertiseFlags } from './preflight/advertise-flag.js'
 import { advertiseArgument, planWithoutRefused } from './preflight/plan.js'
 import { planText, unencryptedText } from './preflight/plan-text.js'
@@ -105,33 +106,40 @@ async function addHosts(cli: Cli, names: readonly string[], f: Flags & { context
   cli.err(planText(plan))
 
   await applyAddressChange(cli, swarm, plan)
+  const nodeIds: string[] = []
   for (const host of accepted)
     await attempt(host.remote, async () => {
       if (installsDependencies) await host.remote.installDependencies(host.state, swarm.dataPath)
-      await add(cli, swarm, host, { ...f, isSwarmContext, advertiseAddr: advertiseArgument(plan, host.remote.name) })
+      const advertiseAddr = advertiseArgument(plan, host.remote.name)
+      nodeIds.push(await add(cli, swarm, host, { ...f, isSwarmContext, advertiseAddr }))
     })
+  if (nodeIds.length > 0)
+    await waitForGateways(pollerFor(swarm.api, cli), nodeIds).catch((e: Error) =>
+      cli.err(`WARNING: failed to read the state of the gateways: ${e.message}\n`),
+    )
   if (failures.length > 0) throw new Exit(1, failures.join('\n'))
 }
 
-/** Installs Shoal on a host, joins it, and saves a manager in the context. */
+/** Installs Shoal on a host, joins it, and saves a manager in the context. Resolves with its node's ID. */
 async function add(
   cli: Cli,
   { api, settings: { ID: swarmId } }: ExistingSwarm,
   { remote: host, state }: InspectedHost,
   f: JoinOptions & Pick<Flags, 'dependencies'> & { context: string; isSwarmContext: boolean },
-): Promise<void> {
+): Promise<string> {
   await host.installShoal(state)
   const nodeId = await joinHost(api, cli, host, { ...f, nodeId: state.swarm?.NodeID })
   const replaced = replacedManagerText(await api.get<NodeJson[]>('/nodes'), state.hostname, nodeId)
   if (replaced) cli.err(`WARNING: ${host.name}: ${replaced}\n`)
-  if (!f.isSwarmContext || f.role !== 'manager') return
-  if (host.url === null)
-    return cli.err(
-      `WARNING: context "${f.context}" cannot fail over to ${host.name}: move its options to ~/.ssh/config\n`,
-    )
+  if (!f.isSwarmContext || f.role !== 'manager') return nodeId
+  if (host.url === null) {
+    cli.err(`WARNING: context "${f.context}" cannot fail over to ${host.name}: move its options to ~/.ssh/config\n`)
+    return nodeId
+  }
   await host.allowSocket(state)
   if (f.dependencies !== false) await host.installDockerCommand(state)
   saveManager(f.context, { swarmId, url: await host.prepareContext() })
+  return nodeId
 }
 
 /** Names a lost manager that a new host with its name probably replaces; "" if there is none. */

@@ -1,8 +1,7 @@
 import type { AddressState } from '../../common/api/gateway.js'
-import { ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
-import type { GatewayJson } from '../gateway/summary.js'
 import { type Poller, Stopwatch } from '../polling.js'
+import { gatewayNodes } from './gateway-nodes.js'
 
 const POLL_MS = 500
 /** How long the address job may fail before the command stops waiting, in ms. */
@@ -19,7 +18,7 @@ export async function waitForWithdrawal(poller: Poller, cli: Pick<Cli, 'out'>, n
   const { clock } = poller
   const unchanged = new Stopwatch()
   for (let shown = ''; ; await clock.sleep(POLL_MS)) {
-    const state = await addressStateOf(poller, nodeId)
+    const state = (await gatewayNodes(poller)).find(({ NodeID }) => NodeID === nodeId)?.AddressState
     if (state === 'withdrawn' && shown !== '') cli.out('address withdrawn\n')
     if (state === undefined || state === 'withdrawn') return
     const line = PROGRESS[state]
@@ -34,16 +33,5 @@ export async function waitForWithdrawal(poller: Poller, cli: Pick<Cli, 'out'>, n
         1,
         "the node is drained, but clients still use its address: see shoal status for the address job's error",
       )
-  }
-}
-
-async function addressStateOf(poller: Poller, nodeId: string): Promise<AddressState | undefined> {
-  try {
-    const { Nodes } = await poller.get<GatewayJson>('/shoal/gateway')
-    return Nodes.find(({ NodeID }) => NodeID === nodeId)?.AddressState
-  } catch (caught) {
-    // dockerd and the first version of Shoal have no gateway.
-    if (caught instanceof ApiError && caught.status === 404) return undefined
-    throw caught
   }
 }

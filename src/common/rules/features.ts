@@ -115,6 +115,7 @@ const SINCE_0_6_0 = [
 
 const SINCE_0_7_0 = [
   'project-releases', // a project's images, jobs and rollback target in its record
+  'protection-holds', // gateways hold requests while a deployment changes the protection of data
 ] as const
 
 /** The features by the release that added them, the oldest first. */

@@ -541,7 +541,7 @@ const DEFINITIONS = {
     severity: 'critical',
     isOutage: true,
     meaning:
-      'A quarter or more of its responses have a status 5xx, its `shoal.domain.check` fails, or a [hold](holds.md) lasts over 15 s',
+      'A quarter or more of its responses have a status 5xx, it answers no request, its `shoal.domain.check` fails, or a [hold](holds.md) lasts over 15 s',
     remedy: "Check that the service listens on 0.0.0.0 and the route's port. See `shoal service logs SERVICE`",
   },
   certificate_failed: {

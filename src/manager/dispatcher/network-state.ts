@@ -85,6 +85,7 @@ function endpointsOf(
         ready: availability === 'ready',
         targetPorts: n.network.spec?.ingress ? targetPorts : {},
         listening: n.network.spec?.gateway ? (task.status?.listening ?? null) : null,
+        isStopping: n.network.spec?.gateway === true && !isWanted(task),
         // The ingress and gateway networks have no DNS names, and their updates go to many nodes.
         ...(n.network.spec?.ingress || n.network.spec?.gateway
           ? {}
@@ -356,6 +357,7 @@ export class NetworkState {
 
 const sameEndpoint = (a: NetworkEndpoint, b: NetworkEndpoint): boolean =>
   a.ready === b.ready &&
+  a.isStopping === b.isStopping &&
   a.publishNotReady === b.publishNotReady &&
   a.address === b.address &&
   a.ipv6Address === b.ipv6Address &&

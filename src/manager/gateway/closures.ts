@@ -2,14 +2,11 @@
 import type { DomainRoute, Node } from '#proto'
 import { REHEARSALS } from '../../common/api/rehearsal.js'
 import { RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
-import { isNoHold } from '../../common/rules/request-hold.js'
+import { DEFAULT_HOLD_MS, isNoHold } from '../../common/rules/request-hold.js'
 import { closingDeployment, equal, hasFeature, holdLabelOf, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { gatewayError, nodeName, selectedNodes } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
-
-/** How long the requests of a service without `shoal.domain.hold` are held, in ms. */
-const DEFAULT_HOLD_MS = 60_000
 
 /** Returns the route with a closure if its stack is in a cutover, and otherwise without one. */
 export function withClosure(view: ReadView, route: DomainRoute): DomainRoute {

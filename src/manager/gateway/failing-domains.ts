@@ -15,7 +15,7 @@ interface Failure {
   readonly gateways: string[]
 }
 
-/** Domains that answer with errors or fail their check, as their gateways report it. */
+/** Domains that answer with errors or not at all, or fail their check, as their gateways report it. */
 export const failingDomainProblems: ProblemRule = (view) => {
   const failures = new Map<string, Failure>()
   for (const node of selectedNodes(view)) {
@@ -36,16 +36,11 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
   if (!route || !service || isStopped(service)) return null
   const name = service.spec?.annotations?.name ?? service.id
   const tasks = view.tasksOfService(service.id).filter(isRunning)
-  // The check is expected to fail during a backup's pause. One that lasts too long is a problem of its own.
-  if (failure.checkError && tasks.some((task) => task.status?.readiness === TaskReadiness.READINESS_SUSPENDED))
-    return null
+  // No response is expected during a backup's pause. One that lasts too long is a problem of its own.
+  const isPaused = tasks.some((task) => task.status?.readiness === TaskReadiness.READINESS_SUSPENDED)
+  if (isPaused && (failure.checkError || failure.isUnresponsive)) return null
   const nodeIds = tasks.map((task) => task.nodeId).filter((id) => missesHeartbeats(view.get('node', id)))
-  const what = failure.hasLongHold
-    ? 'keeps requests waiting'
-    : failure.checkError
-      ? 'fails its check'
-      : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
-  const errors = `${what}${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
+  const errors = `${symptomOf(failure)}${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
   const isClosed =
     tasks.length > 0 && !tasks.some((t) => isPortOpen(t.status?.listening, route.taskPorts[t.id] ?? route.port))
   const { cause, ...advice } = diagnose(isClosed ? { ...failure, hasConnectErrors: true } : failure, name, route)
@@ -63,6 +58,13 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
     ],
     likelyCausedBy: dependencyOutage(service),
   }
+}
+
+function symptomOf({ hasLongHold, checkError, isUnresponsive, errorPercent }: FailingRoute): string {
+  if (hasLongHold) return 'keeps requests waiting'
+  if (checkError) return 'fails its check'
+  if (isUnresponsive) return 'answers no request'
+  return `answers ${errorPercent ? `about ${errorPercent} % of requests` : 'only'} with errors`
 }
 
 /** Null unless the failure of a host explains the errors. The application's settings are not their cause then. */
@@ -105,6 +107,15 @@ function diagnose(failure: FailingRoute, service: string, { port, checkPath }: D
     return {
       cause: `the gateway cannot connect to port ${port} of service ${service}`,
       ...remedy(`check that the service listens on 0.0.0.0:${port}`, step`see shoal domain explain ${failure.domain}`),
+    }
+  if (failure.isUnresponsive)
+    return {
+      cause: `service ${service} accepts connections, but has sent no response for over a minute`,
+      ...remedy(
+        step`see shoal service logs ${service}`,
+        'check what it waits for, such as its database',
+        step`if it hangs, run shoal service restart ${service}`,
+      ),
     }
   if (failure.hasResponseErrors)
     return {

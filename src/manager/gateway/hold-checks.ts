@@ -1,5 +1,5 @@
 // What keeps the label shoal.domain.hold from working.
-import type { Service } from '#proto'
+import type { DomainRoute, Service } from '#proto'
 import { badLabel } from '../../common/rules/domain-route.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { remedy } from '../../common/rules/remedy.js'
@@ -7,6 +7,7 @@ import { checkHoldValue, HOLD_LABEL, isNoHold, REQUEST_HOLDS } from '../../commo
 import { hasFeature, holdLabelOf, usesGateway } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeName, selectedNodes } from './gateway-nodes.js'
+import { serviceIdOf } from './routing-table.js'
 
 /** Checks the label of a service. @throws invalid `badLabel` */
 export function admitHold(service: Service): void {
@@ -17,9 +18,11 @@ export function admitHold(service: Service): void {
     throw badLabel(HOLD_LABEL, 'only the requests of a domain are held: set it on the service that has shoal.domain')
 }
 
-/** Gateways that cannot hold requests, while a route asks for that. */
+/** Gateways that cannot hold requests, while a service's label asks for that. */
 export const holdProblems: ProblemRule = (view) => {
-  const domain = view.list('domain').find(({ routes }) => routes.some((route) => route.holdLimitMs > 0))
+  const hasLabel = (route: DomainRoute): boolean =>
+    route.holdLimitMs > 0 && holdLabelOf(view.get('service', serviceIdOf(route)) ?? { spec: null }) !== undefined
+  const domain = view.list('domain').find(({ routes }) => routes.some(hasLabel))
   if (!domain) return []
   return selectedNodes(view).flatMap((node): Problem[] => {
     const status = node.description?.gateway

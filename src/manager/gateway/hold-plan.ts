@@ -63,7 +63,7 @@ export function planHolds(view: ReadView, requests: readonly Task[], nowMs: numb
     const own = [...holds].filter(([, hold]) => hold?.serviceIds.includes(task.serviceId))
     const isOver = ([service, hold]: (typeof own)[number]): boolean =>
       isDrained(view, hold!) ||
-      hasPassed(clusterMs(task.hold!.since) + Math.min(HOLD_DRAIN_MAX_MS, holdLimitMs(service) / 3))
+      hasPassed(clusterMs(task.hold!.since) + Math.min(HOLD_DRAIN_MAX_MS, holdLimitMs(view, service) / 3))
     if (own.every(isOver)) writes.push((tx) => markDrained(tx, task.id))
   }
   return { writes, wakeAtMs: Math.min(...times) }

@@ -8,6 +8,7 @@ import {
   clusterMs,
   equal,
   gatewayNetwork,
+  holdsRequests,
   isGatewayAttachment,
   millis,
   throwUnavailable,
@@ -79,7 +80,11 @@ const isLiveUser = (service: Parameters<typeof usesGateway>[0] & { pendingDelete
   !service.pendingDelete && usesGateway(service)
 
 function affectsDomains(e: StoreEvent): boolean {
-  if (e.kind === 'deployment') return activeCutover(e.old) !== null && activeCutover(e.object) === null
+  if (e.kind === 'deployment')
+    return (
+      holdsRequests(e.old) !== holdsRequests(e.object) ||
+      (activeCutover(e.old) !== null && activeCutover(e.object) === null)
+    )
   if (e.kind === 'domain') return isWildcard(e.object.id) && e.object.certificate?.chain !== e.old?.certificate?.chain
   if (e.kind !== 'service') return e.kind === 'secret' || e.kind === 'config' || e.kind === 'cluster'
   return usesGateway(e.object) || (e.old !== null && usesGateway(e.old))

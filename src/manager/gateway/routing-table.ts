@@ -51,7 +51,7 @@ export class RoutingTable {
   /** Adds the routes and redirects that conflict with no others. Returns the first error; null if there is none. */
   add(service: Pick<Service, 'id' | 'spec'>, labels: DomainLabels): string | null {
     const stored = this.view.get('service', service.id)
-    const target = { ...this.#targetOf(service, labels), holdLimitMs: stored ? holdLimitMs(stored) : 0 }
+    const target = { ...this.#targetOf(service, labels), holdLimitMs: stored ? holdLimitMs(this.view, stored) : 0 }
     const conflicts = [
       ...labels.routes.map(({ name, path, port, checkPath = '' }) =>
         this.#addRoute(name, { ...target, path, port, checkPath }, this.tlsOf(service, labels, name)),

@@ -1,9 +1,9 @@
 // Which services have their requests held, and for which restarts (docs/internals/gateway.md, "Holds"). Pure.
-import type { Service } from '#proto'
-import { HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
+import type { Deployment, Service } from '#proto'
+import { DEFAULT_HOLD_MS, HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
 import { usesGateway } from './gateway.js'
 import { desiredReplicas } from './replicas.js'
-import { stackOf } from './stack.js'
+import { isDeploying, stackOf } from './stack.js'
 import type { ReadView } from './store-contract.js'
 import { isJob } from './task.js'
 
@@ -16,10 +16,17 @@ export const isStopped = (service: Service): boolean =>
   (service.halt?.all ?? false) ||
   (service.spec?.mode?.replicated != null && desiredReplicas(service) <= (service.halt?.places.length ?? 0))
 
+/** Whether the deployment is in progress, and has the requests of its stack held also without the label. */
+export const holdsRequests = (deployment: Deployment | null): boolean =>
+  deployment?.project?.holdsRequests === true && isDeploying(deployment)
+
 /** How long gateways may hold the service's requests, in ms; 0 if they must not. */
-export function holdLimitMs(service: Service): number {
-  const limitMs = holdMsOf(holdLabelOf(service))
-  return limitMs > 0 && usesGateway(service) && !service.pendingDelete && !isStopped(service) ? limitMs : 0
+export function holdLimitMs(view: Pick<ReadView, 'list'>, service: Service): number {
+  if (!usesGateway(service) || service.pendingDelete || isStopped(service)) return 0
+  const label = holdLabelOf(service)
+  if (label !== undefined) return holdMsOf(label)
+  const stack = stackOf(service.spec)
+  return view.list('deployment').some((d) => d.stack === stack && holdsRequests(d)) ? DEFAULT_HOLD_MS : 0
 }
 
 /** Whether the routes of the service's stack wait for it while it restarts. */
@@ -34,5 +41,7 @@ export const isAwaitedInHolds = (service: Service): boolean =>
 export function servicesHeldFor(view: Pick<ReadView, 'list'>, service: Service): Service[] {
   if (!isAwaitedInHolds(service)) return []
   const stack = stackOf(service.spec)
-  return view.list('service').filter((s) => s.id !== service.id && stackOf(s.spec) === stack && holdLimitMs(s) > 0)
+  return view
+    .list('service')
+    .filter((s) => s.id !== service.id && stackOf(s.spec) === stack && holdLimitMs(view, s) > 0)
 }

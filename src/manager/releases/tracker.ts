@@ -189,11 +189,12 @@ function tasksWithClosedPort(view: ReadView, service: Service): Task[] {
   return failingRoutesOf(view, service).length > 0 ? closed : []
 }
 
-/** The routes of the service's domains that a gateway reports as failing. */
+/** The routes of the service's domains that a gateway reports as failing. Requests that only wait are no errors. */
 const failingRoutesOf = (view: ReadView, service: Service): FailingRoute[] =>
   view
     .list('node')
     .flatMap((node) => (isLostNode(node) ? [] : (node.description?.gateway?.failingRoutes ?? [])))
+    .filter(({ isUnresponsive }) => !isUnresponsive)
     .filter(({ domain, path }) =>
       view.get('domain', domain)?.routes.some((r) => r.path === path && (r.access ?? r).serviceId === service.id),
     )

@@ -25,6 +25,10 @@ export interface RouteStats extends BackendStats {
   /** Set while the route is closed to clients. */
   readonly isClosed?: true
   readonly servers?: readonly ServerStats[]
+  /** How many requests its tasks have got, with those of the gateway itself. */
+  readonly taskRequests?: number
+  /** How many responses its tasks have begun to send to clients. */
+  readonly taskResponses?: number
   /** Set while there is a reason to hold the route, also after the hold has expired. */
   readonly hold?: HoldStats
 }
@@ -36,7 +40,7 @@ export interface HoldStats {
   readonly elapsedMs: number
   /** How many requests have waited in it. */
   readonly heldRequests: number
-  /** How many requests the route's tasks are still answering. */
+  /** How many requests the route's tasks are still answering. Streams do not count, since they would not end. */
   readonly runningRequests: number
 }
 
@@ -58,6 +62,13 @@ export interface GatewayProxy {
   takeResponses?(): TaskResponses[]
   /** Never rejects. After a failure, the next call tries again. */
   setHealth?(health: GatewayHealth): Promise<void>
-  /** Requests the route's check path, or else its root, from one of its tasks. Resolves with the status; null if the proxy cannot be asked. */
-  check(route: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal): Promise<number | null>
+  /**
+   * Requests a path from one of the route's tasks: by default its check path, or else its root. Resolves with the status;
+   * null if the proxy cannot be asked.
+   */
+  check(route: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal, path?: string): Promise<number | null>
+  /** Returns the ids of the server slots with these task addresses whose only running requests are streams. */
+  findStreamServers?(addresses: ReadonlySet<string>): Promise<string[]>
+  /** Closes the connections of such a slot. */
+  closeStreamServer?(id: string): Promise<void>
 }

@@ -5,7 +5,8 @@ import { gatewayAddressOf, hasConnections, readSockets } from './task-sockets.js
 
 /**
  * Waits until gateways have no connection to a stopping task, for at most its stop grace period. They send it no new
- * requests, and close their connections as the open ones end. Counting here needs no message from any gateway.
+ * requests, and close their connections as the open ones end. They close streams too if the service has no ready task
+ * (stream-closer.ts). Counting here needs no message from any gateway.
  *
  * @param pid a process of the task's container
  */

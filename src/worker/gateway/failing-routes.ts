@@ -6,6 +6,7 @@ import type { RouteCounts } from './health.js'
 import { isLongHold } from './holds.js'
 import { RouteCheck } from './route-check.js'
 import { findUnreachable, type Ping } from './task-probes.js'
+import { UnansweredRequests } from './unanswered-requests.js'
 
 /** How often the proxy's counters are read, in ms. */
 const POLL_INTERVAL_MS = 5000
@@ -18,6 +19,7 @@ interface RouteState {
   readonly stats: RouteStats
   readonly window: ErrorWindow
   readonly check: RouteCheck
+  readonly unanswered: UnansweredRequests
   readonly condition: keyof RouteCounts
 }
 
@@ -31,7 +33,7 @@ export interface FailingRouteModules {
   readonly onChange: () => void
 }
 
-/** Finds the routes that answer with errors, from the proxy's counters and from their checks. */
+/** Finds the routes that answer with errors or not at all, from the proxy's counters and from their checks. */
 export class FailingRouteMonitor {
   #states = new Map<string, RouteState>()
   #routes: FailingRoute[] = []
@@ -68,7 +70,19 @@ export class FailingRouteMonitor {
     if (!all || !this.#timer) return
     this.#update(all, new Set(unreachable))
     const isCheckDue = this.#polls++ % POLLS_PER_CHECK === 0
-    for (const state of this.#states.values()) void this.#request(state, isCheckDue)
+    for (const state of this.#states.values()) {
+      void this.#request(state, isCheckDue)
+      void this.#probe(state)
+    }
+  }
+
+  /** Requests the root of a route whose clients get no response. A check's path may answer while all others hang. */
+  async #probe({ stats, check, unanswered }: RouteState): Promise<void> {
+    const { clock } = this.modules
+    if (!unanswered.needsProbe(clock.monotonic())) return
+    const result = await check.probe((signal) => this.modules.check(stats, signal, `${stats.path}/`))
+    if (result === 'timeout') unanswered.confirm(clock.monotonic())
+    else if (result !== null) unanswered.clear()
   }
 
   /** Runs the route's check. A route that may have recovered gets a request also without one, since it may have no visitor. */
@@ -92,10 +106,8 @@ export class FailingRouteMonitor {
       })
       if (stats.readyServers > 0) counts[state.condition]++
       states.set(domain + path, state)
-      const { window, check } = state
-      const hasLongHold = !window.failure && isLongHold(stats.hold)
-      if ((window.failure || check.error || hasLongHold) && routes.length < ROUTES_MAX)
-        routes.push(FailingRoute.create({ domain, path, ...window.failure, checkError: check.error, hasLongHold }))
+      const failure = failureOf(state)
+      if (failure && routes.length < ROUTES_MAX) routes.push(FailingRoute.create({ domain, path, ...failure }))
     }
     this.#states = states
     this.modules.onPolled?.(counts)
@@ -103,6 +115,12 @@ export class FailingRouteMonitor {
     this.#routes = routes
     this.modules.onChange()
   }
+}
+
+function failureOf({ stats, window, check, unanswered }: RouteState): Partial<FailingRoute> | null {
+  const hasLongHold = !window.failure && isLongHold(stats.hold)
+  if (window.failure || check.error || hasLongHold) return { ...window.failure, checkError: check.error, hasLongHold }
+  return unanswered.isUnresponsive ? { isUnresponsive: true, hasResponseErrors: true } : null
 }
 
 const errorsOf = (stats: RouteStats): number => stats.responses['5xx'] ?? 0
@@ -124,7 +142,7 @@ function nextState(
   if (!isContinued) window.retainTasks(new Set())
   const check = previous && previous.stats.checkPath === stats.checkPath ? previous.check : new RouteCheck(clock)
   // A check that passes must not hide the errors of a few visitors.
-  const own = (previous?.check ?? check).takeResponses()
+  const own = (previous?.check ?? check).takeCounts()
   const hasConnectErrors = stats.connectErrors > before.connectErrors
   const condition = isUnreachable ? 'unreachable' : check.error ? 'failing' : 'serving'
   // The errors until now are those of an outage whose cause has ended.
@@ -143,8 +161,20 @@ function nextState(
     })
   const ready = readyTasks(stats)
   if (ready.length > 0) window.retainTasks(new Set(ready))
-  return { stats, window, check, condition }
+  const unanswered = previous?.unanswered ?? new UnansweredRequests()
+  // The counters of the first poll may be from any time, since the proxy outlives the daemon.
+  if (!previous || stats.readyServers === 0) unanswered.clear()
+  else
+    unanswered.add({
+      timeMs: clock.monotonic(),
+      requests: increase(previous.stats.taskRequests, stats.taskRequests) - own.requests,
+      responses: increase(previous.stats.taskResponses, stats.taskResponses),
+    })
+  return { stats, window, check, unanswered, condition }
 }
+
+/** Returns the increase of a counter. One that has decreased has started again. */
+const increase = (before = 0, now = 0): number => (now < before ? now : now - before)
 
 const readyTasks = ({ servers = [] }: RouteStats): string[] => servers.flatMap((s) => (s.isReady ? s.taskId : []))
 

@@ -6,12 +6,20 @@ import { backendName } from './haproxy-maps.js'
 import { BUFFER_BYTES } from './options.js'
 import type { Backend } from './proxy-state.js'
 
+interface CheckRequest {
+  /** The directory of HAProxy's sockets. */
+  readonly dir: string
+  readonly backend: Backend
+  readonly path: string
+  readonly isHttps: boolean
+}
+
 /**
- * Requests the backend's check path, or else its root, through HAProxy, whose sockets are in `dir`. It has the headers that
- * a client's request gets. Resolves with the status; null without a response.
+ * Requests a path from a backend through HAProxy, with the headers that a client's request gets. Resolves with the status;
+ * null without a response.
  */
 export async function sendCheck(
-  { dir, backend, isHttps }: { readonly dir: string; readonly backend: Backend; readonly isHttps: boolean },
+  { dir, backend, path, isHttps }: CheckRequest,
   signal: AbortSignal,
 ): Promise<number | null> {
   const host = backend.domain.replace(/^\*/, 'shoal-check')
@@ -30,7 +38,7 @@ export async function sendCheck(
     const socketPath = `/proc/self/fd/${handle.fd}/${CHECK_SOCKET}`
     const request = get({
       socketPath,
-      path: backend.checkPath ?? `${backend.path}/`,
+      path,
       headers,
       agent: false,
       maxHeaderSize: BUFFER_BYTES,

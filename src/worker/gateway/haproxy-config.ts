@@ -3,10 +3,11 @@ import { createHash } from 'node:crypto'
 import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
 import { ACCESS_RULES, accessSections, clientAddressRules } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
-import { FRONTEND_DEFAULTS, HOLD_FILE, HOLD_RULES, HOLD_SCRIPT, holdSections } from './haproxy-hold.js'
+import { FRONTEND_DEFAULTS, HOLD_RULES, holdSections } from './haproxy-hold.js'
+import { HOLD_FILE, HOLD_SCRIPT } from './haproxy-hold-script.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
 import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
-import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, HEADERS_MAX } from './options.js'
+import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HEADERS_MAX } from './options.js'
 import type { Host, ProxyState, Route } from './proxy-state.js'
 
 /** Paths are relative to the working directory, so that they are the same on the host and in the container. */
@@ -20,7 +21,6 @@ export const SOCKETS_DIR = '/run/haproxy'
 export const ADMIN_SOCKET = 'admin.sock'
 export const MASTER_SOCKET = 'master.sock'
 export const CHECK_SOCKET = 'check.sock'
-const HOLD_SOCKET = 'hold.sock'
 /** Names the backend of a request on that socket. */
 export const CHECK_BACKEND_HEADER = 'x-shoal-backend'
 
@@ -68,7 +68,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
         CHECK_FRONTEND,
         ...accessSections(state),
         ...RESPONSE_SECTIONS,
-        ...holdSections(`${SOCKETS_DIR}/${HOLD_SOCKET}`),
+        ...holdSections(SOCKETS_DIR),
         ...backendSections(state),
       ]),
     ],
@@ -94,6 +94,12 @@ global
   tune.bufsize ${BUFFER_BYTES}
   tune.maxrewrite ${BUFFER_RESERVE_BYTES}
   tune.http.maxhdr ${HEADERS_MAX + 1}
+# From 3.1 on, a stream's window grows by itself, up to the receive buffers of its connection.
+.if version_before(2.8)
+  tune.h2.initial-window-size ${H2_WINDOW_BYTES}
+.elif version_before(3.1)
+  tune.h2.fe.initial-window-size ${H2_WINDOW_BYTES}
+.endif
 .if feature(LUA)
   lua-load ${APR1_FILE}
   lua-load ${HOLD_FILE}

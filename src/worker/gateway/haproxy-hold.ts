@@ -1,15 +1,14 @@
 // The parts of HAProxy's configuration that hold requests (docs/internals/gateway.md, "Holds"). Pure.
 //
-//   frontend gateway ─> backend hold ─> HTTP/2 on a Unix socket ─> frontend waiting ─> the route's backend
+//   frontend gateway ─> backend hold ─> a Unix socket ─> frontend waiting ─> the route's backend
 //
 // HAProxy 3 does not notice that a client of HTTP/1.1 has left while an action waits. It does once the request is
-// forwarded, and then resets the stream, which ends the action. The socket belongs to the newest process, so a request
-// also finds the tasks that have started after a reload.
+// forwarded, and by HTTP/2 it then resets the stream, which ends the action. The sockets belong to the newest process, so a
+// request also finds the tasks that have started after a reload.
 import { ROUTES_MAP, routeField } from './haproxy-maps.js'
 import { RESPONSE_RULES } from './haproxy-responses.js'
-import { HELD_REQUESTS_MAX, HOLD_POLL_MS, RELEASE_INTERVAL_MS } from './options.js'
+import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HELD_BODY_BYTES, HELD_REQUESTS_MAX } from './options.js'
 
-export const HOLD_FILE = 'hold.lua'
 /** The command whose output `parseHeldRequests` reads. */
 export const SHOW_HOLDS = 'show table waiting'
 
@@ -24,6 +23,35 @@ const FIND_ROUTE = [
   // The request has passed only the access rules of the service that had the route at its arrival.
   `${REFUSE} unless { ${routeField('service')},strcmp(txn.service) eq 0 } || { ${routeField('rules')} -m str none }`,
   READ_HOLD,
+]
+
+/**
+ * The requests of HTTP/1 that keep their protocol on the socket. HTTP/2 would change an upgrade, the response to HTTP/1.0,
+ * several Cookie lines and an absolute URL. It would also let a large body fill megabytes of receive buffers.
+ */
+const KEEPS_HTTP1_ACL = [
+  'req.hdr(upgrade) -m found',
+  'req.ver -m str 1.0',
+  'req.fhdr_cnt(cookie) gt 1',
+  'url -m reg ^[^/]',
+  'req.hdr(transfer-encoding) -m found',
+  `req.hdr_val(content-length) gt ${BUFFER_BYTES - BUFFER_RESERVE_BYTES}`,
+].map((condition) => `acl keeps_http1 ${condition}`)
+
+/**
+ * From HAProxy 3.1 on, one stream can fill the receive buffers of its connection: one for each of 100 possible streams. The
+ * allocator adds up to a quarter to each.
+ */
+const H2_RECEIVE_BYTES = 100 * 1.25 * BUFFER_BYTES
+
+/** Sets `txn.body_max` to the most bytes of the body that the gateway can have read. An HTTP/2 body passes two connections. */
+const SET_BODY_MAX = [
+  `http-request set-var(txn.body_max) int(${HELD_BODY_BYTES})`,
+  '.if version_before(3.1)',
+  `http-request set-var(txn.body_max) int(${HELD_BODY_BYTES + H2_WINDOW_BYTES}) if { fc_http_major 2 }`,
+  '.else',
+  `http-request set-var(txn.body_max) int(${HELD_BODY_BYTES + 2 * H2_RECEIVE_BYTES}) if { fc_http_major 2 }`,
+  '.endif',
 ]
 
 /**
@@ -46,15 +74,21 @@ export const HOLD_RULES: readonly string[] = [
   '.endif',
 ]
 
-/** The sections that these rules lead to. */
-export function holdSections(socket: string): string[] {
+/** The sections that these rules lead to. `dir` is the directory of their sockets. */
+export function holdSections(dir: string): string[] {
+  const http2Socket = `${dir}/hold.sock`
+  const http1Socket = `${dir}/hold1.sock`
   const backend = [
     'http-request set-var(txn.deadline) var(txn.held_until) unless { var(txn.deadline) -m int gt 0 }',
     `http-request set-header ${HEADER} %[var(txn.deadline)]:%[${routeField('service')}]:%[var(txn.domain)]`,
-    `server waiting unix@${socket} send-proxy-v2 proto h2 ws h2`,
+    ...KEEPS_HTTP1_ACL,
+    'use-server http1 if { fc_http_major 1 } keeps_http1',
+    `server http2 unix@${http2Socket} send-proxy-v2 proto h2 ws h2`,
+    `server http1 unix@${http1Socket} send-proxy-v2 weight 0`,
   ]
   const frontend = [
-    `bind ${socket} mode 600 accept-proxy proto h2`,
+    `bind ${http2Socket} mode 600 accept-proxy proto h2`,
+    `bind ${http1Socket} mode 600 accept-proxy`,
     'stick-table type string len 32 size 10k expire 10m store conn_cur,conn_cnt',
     ...['deadline', 'service', 'domain'].map(
       (name, i) => `http-request set-var(txn.${name}) req.fhdr(${HEADER}),field(${i + 1},:)`,
@@ -69,7 +103,8 @@ export function holdSections(socket: string): string[] {
     'http-request set-var(txn.deadline) var(txn.held_until) if { var(txn.deadline) -m str 0 }',
     'http-request set-var(txn.wait_ms) date(0,ms),neg,add(txn.deadline) if held has_time',
     `http-request track-sc0 ${routeField('backend')},concat(/,txn.held_until) if waits`,
-    `${REFUSE} if waits { sc0_conn_cur gt ${HELD_REQUESTS_MAX.route} }`,
+    `${REFUSE} if waits { sc0_conn_cur gt ${HELD_REQUESTS_MAX} }`,
+    ...SET_BODY_MAX,
     'http-request lua.hold if waits',
     // HAProxy goes on with the next rule after it has aborted an action.
     `${REFUSE} if waits !{ var(txn.is_released) -m found }`,
@@ -90,64 +125,6 @@ export function holdSections(socket: string): string[] {
     '.endif',
   ]
 }
-
-/** Adds the action `lua.hold`, which sets `txn.is_released` when the request may go on. */
-export const HOLD_SCRIPT = `-- Written by shoald. Changes are overwritten.
-local routes = Map.new("${ROUTES_MAP}", Map._beg)
--- By backend: when its latest request is released.
-local release_times = {}
--- By waiting request: when it last polled. An action that is aborted cannot remove its entry.
-local poll_times, count, purge_time = {}, 0, 0
-
-local function now_ms()
-  local time = core.now()
-  return time.sec * 1000 + time.usec // 1000
-end
-
-local function remove(request)
-  if poll_times[request] then poll_times[request], count = nil, count - 1 end
-end
-
-local function has_room()
-  local now = now_ms()
-  if now - purge_time > ${HOLD_POLL_MS} then
-    purge_time = now
-    for request, time in pairs(poll_times) do
-      if now - time > ${20 * HOLD_POLL_MS} then remove(request) end
-    end
-  end
-  return count < ${HELD_REQUESTS_MAX.total}
-end
-
--- Returns the route's backend when its hold is over; nil if the route is gone or stopped, or the process is old.
-local function wait(txn, request)
-  local key, deadline = txn:get_var("txn.route_key"), now_ms() + txn:get_var("txn.wait_ms")
-  while true do
-    if not poll_times[request] then count = count + 1 end
-    poll_times[request] = now_ms()
-    core.msleep(${HOLD_POLL_MS})
-    -- Depending on its settings, HAProxy returns a boolean or a number.
-    local stopping = txn.f:stopping()
-    if stopping == true or stopping == 1 then return nil end
-    local backend, held_until = (routes:lookup(key) or ""):match("^([^:]*):[^:]*:[^:]*:(%d+):")
-    if not backend or held_until == "0" or now_ms() >= deadline then return backend end
-  end
-end
-
-core.register_action("hold", { "http-req" }, function(txn)
-  if not has_room() then return end
-  local request = {}
-  local backend = wait(txn, request)
-  remove(request)
-  if backend and txn.f:nbsrv(backend) > 0 then
-    local now = now_ms()
-    local time = math.max(now, (release_times[backend] or 0) + ${RELEASE_INTERVAL_MS})
-    release_times[backend] = time
-    if time > now then core.msleep(time - now) end
-  end
-  txn:set_var("txn.is_released", true)
-end)
-`
 
 /** Returns how many requests each hold has had, by BACKEND/EXPIRY. */
 export const parseHeldRequests = (table: string): Map<string, number> =>

@@ -49,6 +49,10 @@ export interface StatsRow extends BackendStats {
   readonly unanswered: number
   /** The requests in progress. */
   readonly active: number
+  /** The requests that have been sent to it. */
+  readonly requests: number
+  /** The IPv4 address of a server; "" for a backend. */
+  readonly address: string
 }
 
 /** Parses the CSV of `show stat`, by BACKEND or BACKEND/SERVER. Pure. */
@@ -69,6 +73,8 @@ export function parseStats(csv: string): Map<string, StatsRow> {
         readyServers: value('act'),
         unanswered: value('stot') - answered + value('srv_abrt'),
         active: value('scur'),
+        requests: value('stot'),
+        address: fields[columns.get('addr') ?? -1]?.split(':')[0] ?? '',
       }
       return [fields[1] === 'BACKEND' ? fields[0]! : `${fields[0]}/${fields[1]}`, stats]
     }),

@@ -7,11 +7,11 @@ import { sendCheck } from './haproxy-check.js'
 import { closeCommand, healthCommand, runtimeCommands } from './haproxy-commands.js'
 import { ADMIN_SOCKET, certificateFile, MASTER_SOCKET, renderFiles } from './haproxy-config.js'
 import { parseHeldRequests, SHOW_HOLDS } from './haproxy-hold.js'
-import { backendName } from './haproxy-maps.js'
 import { checkConfig, findProgram, type Program } from './haproxy-program.js'
-import { parseResponses } from './haproxy-responses.js'
+import { parseClientResponses, parseResponses, SHOW_RESPONSES } from './haproxy-responses.js'
 import { parseStats, sendCommand } from './haproxy-socket.js'
-import { holdStats, withHolds } from './holds.js'
+import { closeStreamServer, findStreamServers } from './haproxy-streams.js'
+import { withHolds } from './holds.js'
 import { LOAD_POLL_MS, LOAD_TIMEOUT_MS } from './options.js'
 import { hasIpv6, type ProxyContainer } from './proxy-container.js'
 import type { ProxyFiles } from './proxy-files.js'
@@ -26,6 +26,7 @@ import {
 } from './proxy-state.js'
 import { RejectedCertificates } from './rejected-certificates.js'
 import { ResponseMeter, tasksByServer } from './response-meter.js'
+import { routeStats } from './route-stats.js'
 
 const RECORD_VERSION = 1
 /** The version of a record with access rules. An older daemon must not read it: it would serve the routes without them. */
@@ -133,19 +134,17 @@ export class Haproxy implements GatewayProxy {
     const stats = parseStats(await this.#send(ADMIN_SOCKET, { line: 'show stat -1 6 -1' }))
     const hasHolds = this.#record?.program.hasLua && state.backends.some((b) => b.heldUntilMs)
     const held = hasHolds ? parseHeldRequests(await this.#send(ADMIN_SOCKET, { line: SHOW_HOLDS })) : null
-    return state.backends.flatMap((backend) => {
-      const { index, domain, path, checkPath, servers: slots } = backend
-      const own = stats.get(backendName(index))
-      const servers = slots.map((server, slot) => {
-        const s = stats.get(`${backendName(index)}/s${slot}`)
-        return { ...server, errors: s ? (s.responses['5xx'] ?? 0) + s.connectErrors + s.responseErrors : 0 }
-      })
-      const hold = own && held && holdStats(backend, { held, running: own.active, nowMs: this.modules.clock.now() })
-      const closed = backend.closureId ? ({ isClosed: true } as const) : {}
-      return own
-        ? [{ domain, path, ...(checkPath && { checkPath }), ...closed, ...own, servers, ...(hold && { hold }) }]
-        : []
-    })
+    const responses = parseClientResponses(await this.#send(ADMIN_SOCKET, { line: SHOW_RESPONSES }))
+    const counters = { stats, responses, held, nowMs: this.modules.clock.now() }
+    return state.backends.flatMap((backend) => routeStats(backend, counters) ?? [])
+  }
+
+  findStreamServers(addresses: ReadonlySet<string>): Promise<string[]> {
+    return findStreamServers((line) => this.#send(MASTER_SOCKET, { line }), addresses)
+  }
+
+  closeStreamServer(id: string): Promise<void> {
+    return closeStreamServer((line) => this.#send(MASTER_SOCKET, { line }), id)
   }
 
   async countResponses(): Promise<void> {
@@ -161,7 +160,7 @@ export class Haproxy implements GatewayProxy {
     return this.#reading.run(async () => {
       if (!this.isRunning || state.backends.length === 0) return
       try {
-        const table = await this.#send(ADMIN_SOCKET, { line: 'show table responses' })
+        const table = await this.#send(ADMIN_SOCKET, { line: SHOW_RESPONSES })
         const stats = parseStats(await this.#send(ADMIN_SOCKET, { line: 'show stat -1 4 -1' }))
         // The process of an older daemon has no such table.
         if (table.startsWith('# table'))
@@ -180,12 +179,13 @@ export class Haproxy implements GatewayProxy {
     })
   }
 
-  async check({ domain, path }: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal): Promise<number | null> {
+  async check(route: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal, given?: string): Promise<number | null> {
     const state = this.#record?.state
-    const backend = state?.backends.find((b) => b.domain === domain && b.path === path)
+    const backend = state?.backends.find((b) => b.domain === route.domain && b.path === route.path)
     if (!backend) return null
-    const isHttps = state?.hosts.find((host) => host.name === domain)?.mode !== 'http'
-    return sendCheck({ dir: this.modules.files.socketsDir, backend, isHttps }, signal)
+    const isHttps = state?.hosts.find((host) => host.name === route.domain)?.mode !== 'http'
+    const path = given ?? backend.checkPath ?? `${backend.path}/`
+    return sendCheck({ dir: this.modules.files.socketsDir, backend, path, isHttps }, signal)
   }
 
   async #loadRecord(): Promise<void> {

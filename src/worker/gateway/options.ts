@@ -6,6 +6,11 @@ export const SPARE_BACKENDS = 256
 export const BUFFER_BYTES = 64 * 1024
 /** The part of a buffer that is reserved for the headers that the gateway adds, in bytes. */
 export const BUFFER_RESERVE_BYTES = 2 * 1024
+/**
+ * How much a client may upload on one HTTP/2 stream before HAProxy confirms it, in bytes. That allows 40 MB/s at a round
+ * trip of 50 ms. The connection's other requests can wait behind as much.
+ */
+export const H2_WINDOW_BYTES = 2 * 1024 * 1024
 /** How many headers a request or response may have. */
 export const HEADERS_MAX = 1_000
 /** How many X-Forwarded-For lines of a trusted proxy are kept, and how many of their addresses are examined. */
@@ -36,8 +41,16 @@ export const LISTEN_POLL_MS = 100
 export const DRAIN_POLL_MS = 100
 /** How long a task is drained if its service has no stop grace period, in ms. */
 export const DRAIN_DEFAULT_MS = 10_000
-/** How many requests may wait in the hold of one route, and in all holds. An upload fills about five buffers. */
-export const HELD_REQUESTS_MAX = { route: 1_000, total: 2_000 } as const
+/** How often a gateway looks for the streams of tasks that stop without a replacement, in ms. */
+export const STREAM_POLL_MS = 500
+/** How many requests may wait in the hold of one route. */
+export const HELD_REQUESTS_MAX = 1_000
+/** How much memory the waiting requests of all holds may take, in bytes. */
+export const HELD_BYTES_MAX = 512 * 1024 * 1024
+/** What a waiting request counts against that limit without its body, in bytes. It covers its connections and headers. */
+export const HELD_REQUEST_BYTES = 4 * BUFFER_BYTES
+/** How much of a waiting body can be in the buffers of its streams and sockets, in bytes. HTTP/2 adds its windows. */
+export const HELD_BODY_BYTES = 8 * BUFFER_BYTES
 /** How often a waiting request checks its hold, and the daemon counts the running requests of a held route, in ms. */
 export const HOLD_POLL_MS = 100
 /** The interval between two requests that a route's hold releases, in ms. */

@@ -18,6 +18,7 @@ import { HealthTracker, type RouteCounts } from './health.js'
 import { HoldMonitor } from './hold-monitor.js'
 import { RETRY, STATUS_INTERVAL_MS, UPGRADE_CHECK_MS } from './options.js'
 import type { DesiredState } from './proxy-state.js'
+import { StreamCloser } from './stream-closer.js'
 import type { Ping } from './task-probes.js'
 
 export interface SupervisorModules {
@@ -57,6 +58,7 @@ export class GatewaySupervisor {
   readonly #stop = new AbortController()
   readonly #failing: FailingRouteMonitor
   readonly #holds: HoldMonitor
+  readonly #streams: StreamCloser
 
   constructor(
     private readonly proxy: GatewayProxy,
@@ -64,10 +66,11 @@ export class GatewaySupervisor {
   ) {
     const { clock } = modules
     this.#holds = new HoldMonitor({ clock, stats: () => proxy.stats(), onChange: () => this.#report() })
+    this.#streams = new StreamCloser(proxy, clock)
     this.#failing = new FailingRouteMonitor({
       clock,
       stats: () => proxy.stats(),
-      check: (route, signal) => proxy.check(route, signal),
+      check: (route, signal, path) => proxy.check(route, signal, path),
       ping: modules.ping,
       onPolled: (counts) => {
         this.#updateHealth(counts)
@@ -89,6 +92,7 @@ export class GatewaySupervisor {
     this.#failing.stop()
     this.#holds.stop()
     await this.#mutex.idle()
+    this.#streams.stop()
     this.#timer?.cancel()
     this.#reportTimer?.cancel()
   }
@@ -202,9 +206,11 @@ export class GatewaySupervisor {
     try {
       const isGateway = this.#assignment !== null
       if (!isGateway) await this.proxy.remove()
-      const status = isGateway ? await this.proxy.apply(this.#desired(), signal) : null
+      const desired = this.#desired()
+      const status = isGateway ? await this.proxy.apply(desired, signal) : null
       this.#setStatus(status && GatewayStatus.create(status))
       this.#holds.update([...this.#domains.values()])
+      this.#streams.update(desired?.endpoints ?? [])
       this.#failures = 0
       this.#timer?.cancel()
       if (status) this.#watch()

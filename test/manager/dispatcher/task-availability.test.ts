@@ -7,6 +7,7 @@ import {
   JobResult,
   Network,
   NetworkAttachment,
+  NetworkSpec,
   Node,
   NodeState,
   NodeStatus,
@@ -33,13 +34,15 @@ async function cluster(...taskIds: string[]) {
   const store = createStore({ clock: new FakeClock() })
   store.connect(new MemoryLog().proposer(store))
   store.setLeading(true)
-  const network = Network.create({ id: 'net', driverState: Driver.create({ name: 'overlay' }) })
+  const network = Network.create({ id: 'net', spec: NetworkSpec.create({ gateway: true }), driverState: Driver.create({ name: 'overlay' }) })
   const state = new NetworkState()
   const told = new Map<string, boolean>()
+  const stopping = new Set<string>()
   store.onCommit((commit) => {
     for (const event of commit.events) state.handleEvent(event)
     const update = state.flush(store.version).get('net')
     for (const e of update?.endpoints ?? []) told.set(e.id, e.ready)
+    for (const e of update?.endpoints ?? []) if (e.isStopping) stopping.add(e.id)
     for (const id of update?.removedEndpoints ?? []) told.delete(id)
   })
   await store.update((tx) => {
@@ -59,6 +62,7 @@ async function cluster(...taskIds: string[]) {
   for (const id of taskIds) await task(id, TASK_RUNNING)
   return {
     task,
+    stopping,
     backupJob: (fields: Partial<BackupJob>) =>
       store.update((tx) => {
         const old = tx.get('backupJob', 'volume/db')
@@ -146,4 +150,13 @@ test('a task gets no traffic until its dump is loaded, even as the last one of i
   t.deepEqual([c.endpoints(), c.reloaded()], [{ a1: false }, { a1: false }])
   await c.backupJob({ runs: [{ ...run, result: JobResult.RUN_COMPLETE }] })
   t.deepEqual(c.endpoints(), { a1: true })
+})
+
+test('gateways learn that a task is stopping, also if it was not ready before', async (t) => {
+  const c = await cluster('a1', 'b1', 'c1')
+  await c.node('b', 'unresponsive')
+  t.deepEqual([...c.stopping], [])
+  await c.task('a1', TASK_RUNNING, TASK_SHUTDOWN)
+  await c.task('b1', TASK_RUNNING, TASK_REMOVE)
+  t.deepEqual([...c.stopping], ['a1', 'b1'])
 })

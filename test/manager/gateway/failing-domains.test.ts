@@ -50,11 +50,16 @@ test('a domain that gateways report as failing is one problem, unless its servic
   t.deepEqual(failingOn, ['n1', 'n2'])
   const json = { Gateways: 3, TLS: 'none', ServedBy: ['n1'], Routes: [{ ReadyTasks: 1, FailingOn: failingOn }] }
   t.is(domainStatus(json as never, 0), 'failing')
-  await c.store.update((tx) => {
-    const route = FailingRoute.create({ domain: 'shop.test', hasResponseErrors: true })
-    const gateway = GatewayStatus.create({ failingRoutes: [route] })
-    for (const node of tx.list('node')) tx.update('node', { ...node, description: { ...node.description!, gateway } })
-  })
+  const report = (failure: Partial<FailingRoute>) =>
+    c.store.update((tx) => {
+      const gateway = GatewayStatus.create({
+        failingRoutes: [FailingRoute.create({ domain: 'shop.test', ...failure })],
+      })
+      for (const node of tx.list('node')) tx.update('node', { ...node, description: { ...node.description!, gateway } })
+    })
+  await report({ isUnresponsive: true, hasResponseErrors: true })
+  t.regex(lines().join(), /: answers no request on n1, n2: service web accepts connections, but has sent no response/)
+  await report({ hasResponseErrors: true })
   t.regex(lines().join(), /: port 81 of service web sends invalid HTTP, or no response$/)
   await c.clock.advance(10_000)
   const remedy = (): string => failingDomainProblems(c.store.view(), 0)[0]!.remedy

@@ -1,6 +1,16 @@
 // Which stops wait for a hold, when the hold ends, and what is said where the label cannot work.
 import test, { type ExecutionContext } from 'ava'
-import { FailingRoute, GatewaySpec, GatewayState, GatewayStatus, type NodeDescription, Service } from '#proto'
+import {
+  Deployment,
+  DeploymentState,
+  FailingRoute,
+  GatewaySpec,
+  GatewayState,
+  GatewayStatus,
+  type NodeDescription,
+  ProjectDeployment,
+  Service,
+} from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
 import { FEATURES } from '../../../src/common/rules/features.js'
 import { failingDomainProblems } from '../../../src/manager/gateway/failing-domains.js'
@@ -14,7 +24,11 @@ import { annotations, serviceSpec } from '../support/service-spec.js'
 const HELD = { 'shoal.domain': 'shop.test', 'shoal.domain.hold': '30s' }
 
 /** A stack behind the gateway n1, which never reports that it is drained. */
-async function startShop(t: ExecutionContext, db: { labels?: Record<string, string>; replicas?: number } = {}) {
+async function startShop(
+  t: ExecutionContext,
+  db: { labels?: Record<string, string>; replicas?: number } = {},
+  webLabels: object = HELD,
+) {
   const c = await startCluster(2)
   const modules = { store: c.store, clock: c.clock, logger: nullLogger }
   const loops = [new DomainReconciler(modules), new HoldReconciler(modules)]
@@ -32,7 +46,7 @@ async function startShop(t: ExecutionContext, db: { labels?: Record<string, stri
   const create = (name: string, labels = {}, replicas = 1) =>
     c.createService(name, { replicas, spec: { annotations: annotations(name, labels) } })
   const ids = {
-    web: await create('shop_web', HELD),
+    web: await create('shop_web', webLabels),
     db: await create('shop_db', db.labels, db.replicas),
     other: await create('blog_db'),
   }
@@ -90,6 +104,29 @@ test('a service that is stopped ends the hold, and its own route has none', asyn
   await scaleToZero(ids.web)
   await c.clock.settle()
   t.is(route().holdLimitMs, 0)
+})
+
+test('a deployment that changes the protection holds the routes of its stack without the label', async (t) => {
+  for (const [stack, label, limitMs] of [
+    ['shop', undefined, 60_000],
+    ['shop', '30s', 30_000],
+    ['shop', 'none', 0],
+    ['blog', undefined, 0],
+  ] as const) {
+    const labels = { 'shoal.domain': 'shop.test', ...(label && { 'shoal.domain.hold': label }) }
+    const { c, ids, describe, route, update } = await startShop(t, {}, labels)
+    const project = ProjectDeployment.create({ holdsRequests: true })
+    await c.store.update((tx) => tx.create('deployment', Deployment.create({ id: 'd1', stack, project })))
+    await update(ids.db)
+    t.is(route().holdLimitMs, limitMs)
+    t.is(route().hold !== null, limitMs > 0)
+    await describe({ gateway: GatewayStatus.create({ lacksLua: true }) })
+    t.is(holdProblems(c.store.view(), 0).length, label === '30s' ? 1 : 0)
+    const state = DeploymentState.DEPLOYMENT_SUCCEEDED
+    await c.store.update((tx) => tx.update('deployment', { ...tx.get('deployment', 'd1')!, state }))
+    await c.clock.settle()
+    t.is(route().holdLimitMs, label === '30s' ? 30_000 : 0)
+  }
 })
 
 test('a gateway that cannot hold is a problem, and delays no stop', async (t) => {

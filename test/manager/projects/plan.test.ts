@@ -14,7 +14,7 @@ import {
 import type { CheckoutJson, PlanJson } from '../../../src/common/api/project-plan.js'
 import { systemClock } from '../../../src/common/index.js'
 import { neededConversions } from '../../../src/manager/projects/conversions.js'
-import { planProject } from '../../../src/manager/projects/plan.js'
+import { type ProjectPlan, planProject } from '../../../src/manager/projects/plan.js'
 import { removalsOf } from '../../../src/manager/projects/removals.js'
 import { createStore, type Transaction } from '../../../src/manager/store/index.js'
 import { serviceSpec } from '../support/service-spec.js'
@@ -59,16 +59,19 @@ interface Given {
   readonly record?: Partial<ProjectRecord>
   readonly unreachable?: string[]
   readonly specs?: ServiceSpec[]
+  readonly previousSpec?: ServiceSpec | null
   readonly dataBytes?: number
 }
 
-function plan(
+const plan = (view: Transaction, given: Given): PlanJson => wholePlan(view, given).json
+
+function wholePlan(
   view: Transaction,
-  { checkout, manifest, record, unreachable = [], specs = [], dataBytes = 0 }: Given,
-): PlanJson {
+  { checkout, manifest, record, unreachable = [], specs = [], previousSpec = null, dataBytes = 0 }: Given,
+): ProjectPlan {
   const services = specs.map((spec) => ({ spec, dependencies: [], isForced: false, unchangedAt: null }))
   const steps = specs.map((spec) =>
-    DeploymentStep.create({ name: spec.annotations!.name, action: StepAction.STEP_UPDATE, spec }),
+    DeploymentStep.create({ name: spec.annotations!.name, action: StepAction.STEP_UPDATE, spec, previousSpec }),
   )
   const input = {
     view,
@@ -85,7 +88,7 @@ function plan(
       dataBytes: new Map([['p_data.group', dataBytes]]),
     },
   }
-  return planProject(input, steps, () => 'new').json
+  return planProject(input, steps, () => 'new')
 }
 
 const withData = (Constraints: string[] = []): Partial<CheckoutJson> => ({
@@ -158,6 +161,17 @@ test('a conversion comes before the services, and too small a size is refused', 
     plan(state('m1 m2 m3', group()), { specs: mounting({ ...AUTOMATIC, 'shoal.size': size }, 'p_db'), dataBytes: 1e9 })
   t.deepEqual(planned('2G').Phases, ['convert', 'services', 'standby', 'images'])
   t.throws(() => planned('500M'), { code: 'sizeBelowData' })
+})
+
+test('requests are held in a conversion and in a restart for the failover, once all managers support that', (t) => {
+  const holds = (change: s.Change, from: Record<string, string>, to: Record<string, string>) => {
+    const given = { specs: mounting(to, 'p_db'), previousSpec: mounting(from, 'p_db')[0]! }
+    return wholePlan(state('m1 m2 m3', change), given).deployment!.holdsRequests
+  }
+  t.true(holds(group(), GROUP, SIZED))
+  t.true(holds(group(2), SIZED, AUTOMATIC))
+  t.false(holds(group(2), SIZED, MANUAL))
+  t.false(holds(all(group(2), s.lacks('m2', 'protection-holds')), SIZED, AUTOMATIC))
 })
 
 test('a first deploy with data is refused while a host cannot be asked, unless --data decides', (t) => {

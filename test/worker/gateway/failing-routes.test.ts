@@ -16,8 +16,10 @@ class Route {
   /** What the check gets; undefined if the route has none. */
   checkStatus: 200 | 404 | 500 | 'hang' | undefined
   /** What the gateway's own request gets on a route without a check. */
-  rootStatus: 200 | 500 = 200
+  rootStatus: 200 | 500 | 'hang' = 200
   ownRequests = 0
+  clientRequests = 0
+  taskResponses = 0
 
   constructor() {
     const monitor = new FailingRouteMonitor({
@@ -30,12 +32,14 @@ class Route {
           responseErrors,
           readyServers,
           servers: structuredClone(this.servers),
+          taskRequests: this.clientRequests + this.ownRequests,
+          taskResponses: this.taskResponses,
         }
         return [{ domain: 'a.test', path: '', responseMs: 0, ...counters, checkPath: this.checkStatus && '/health' }]
       },
-      check: async (_, signal) => {
+      check: async (_, signal, path) => {
         this.ownRequests++
-        const status = this.checkStatus ?? this.rootStatus
+        const status = path === '/' ? this.rootStatus : (this.checkStatus ?? this.rootStatus)
         if (status === 'hang') return once(signal, 'abort').then(() => null)
         this.responses[({ 200: '2xx', 404: '4xx', 500: '5xx' } as const)[status]]++
         return status
@@ -47,6 +51,7 @@ class Route {
             .map(
               (r) =>
                 r.checkError ||
+                (r.isUnresponsive && 'unresponsive') ||
                 r.errorPercent ||
                 (r.hasConnectErrors ? 'connect' : r.hasResponseErrors ? 'invalid' : '5xx'),
             )
@@ -63,6 +68,15 @@ class Route {
       if (status === 'refused') this.connectErrors++
       if (status === 'refused' || status === '5xx') this.servers[0]!.errors++
       await this.clock.advance(1000)
+    }
+  }
+
+  /** Gets one request every 10 s. Each is answered after `delaySeconds`. */
+  async delay(seconds: number, delaySeconds = Number.POSITIVE_INFINITY): Promise<void> {
+    for (let elapsed = 0; elapsed < seconds; elapsed += 10) {
+      this.clientRequests++
+      if (elapsed >= delaySeconds) this.taskResponses++
+      await this.clock.advance(10_000)
     }
   }
 }
@@ -232,4 +246,37 @@ test('a route without a check gets no request of the gateway while it works', as
   route.servers[0]!.taskId = 'b'
   await route.clock.advance(20 * 60_000)
   t.is(route.ownRequests, 0)
+})
+
+test('a route that answers no request is reported once, also if its check passes, until it answers', async (t) => {
+  for (const checkStatus of [undefined, 200] as const)
+    for (const recover of [{ rootStatus: 200 }, { taskResponses: 1 }]) {
+      const route = Object.assign(new Route(), { checkStatus, rootStatus: 'hang' })
+      await route.delay(130)
+      t.deepEqual(route.reports, ['unresponsive'])
+      // A reload resets the counters.
+      Object.assign(route, { clientRequests: 0, ownRequests: 0 })
+      await route.clock.advance(3_600_000)
+      t.deepEqual(route.reports, ['unresponsive'])
+      Object.assign(route, recover)
+      await route.clock.advance(60_000)
+      t.deepEqual(route.reports, ['unresponsive', ''])
+    }
+})
+
+test('long polls, uploads and slow pages do not make a route unresponsive', async (t) => {
+  for (const [name, fields, seconds, delaySeconds] of [
+    ['long polls beside a root that answers', { rootStatus: 200 }, 900, undefined],
+    ['long polls beside a root that fails', { rootStatus: 500 }, 900, undefined],
+    ['a root that takes 90 s', { rootStatus: 'hang' }, 900, 90],
+    ['two uploads that occupy the server', { rootStatus: 'hang' }, 20, undefined],
+    ['two uploads and checks', { rootStatus: 'hang', checkStatus: 200 }, 20, undefined],
+    ['no ready task', { rootStatus: 'hang', readyServers: 0 }, 900, undefined],
+  ] as const) {
+    const route = Object.assign(new Route(), fields)
+    await route.delay(seconds, delaySeconds)
+    route.taskResponses = delaySeconds ? route.clientRequests : 0
+    await route.clock.advance(600_000)
+    t.deepEqual(route.reports, [], name)
+  }
 })

@@ -97,6 +97,7 @@ proxyTest('a WebSocket stays open in a hold, and a new one waits', async (t, kit
   const second = open()
   await site.untilWaiting(1)
   t.is(await echo(first), 'hello')
+  t.is((await kit.proxy.stats())[0]!.hold?.runningRequests, 0)
   t.is(second.readyState, second.CONNECTING)
   await site.apply()
   t.is(await echo(second), 'hello')
@@ -154,7 +155,7 @@ proxyTest('the request of a client that gives up is dropped', async (t, kit) => 
 })
 
 proxyTest('clients above the limit get 503, and the others are released gradually', async (t, kit) => {
-  kit.editConfig = (text) => text.replace(`conn_cur gt ${HELD_REQUESTS_MAX.route}`, 'conn_cur gt 60')
+  kit.editConfig = (text) => text.replace(`conn_cur gt ${HELD_REQUESTS_MAX}`, 'conn_cur gt 60')
   await checkManyClients(t, kit, { clients: 100, routes: 1, limit: 60 })
 })
 

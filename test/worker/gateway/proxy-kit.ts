@@ -75,6 +75,8 @@ export class ProxyKit {
   extraConfig = ''
   /** Changes the configuration before it is written. */
   editConfig = (text: string): string => text
+  /** Changes the other files, such as Lua scripts. */
+  editFile = (text: string): string => text
   readonly dir = mkdtempSync(join(tmpdir(), 'shoal-proxy-'))
   proxy: Haproxy
   #errors = ''
@@ -95,7 +97,7 @@ export class ProxyKit {
     const files = new ProxyFiles<ProxyRecord>(this.dir, null as never)
     const write = files.write.bind(files)
     files.write = (all) =>
-      write([...all].map(([name, text]) => [name, name === CONFIG_FILE ? this.#local(text) : text]))
+      write([...all].map(([name, text]) => [name, name === CONFIG_FILE ? this.#local(text) : this.editFile(text)]))
     const isRunning = (): boolean => this.#child?.exitCode === null && this.#child.signalCode === null
     const container: HaproxyModules['container'] = {
       get isRunning() {

@@ -27,6 +27,7 @@ proxyTest('checks are not counted, and a client that gets only errors is counted
   for (const path of [200, 500, 500, 404, 'close']) await kit.get(`a.test/${path}`)
   t.is(await kit.proxy.check({ domain: 'a.test', path: '' }, new AbortController().signal), 200)
   t.deepEqual(await take(kit), { web: [2, 3, 0] })
+  t.like(await kit.proxy.stats(), [{ taskRequests: 6, taskResponses: 4 }])
   for (const client of ['192.0.2.1', '2001:db8::1'])
     for (let i = 0; i < 4; i++) await kit.get('a.test/500', { 'x-forwarded-for': client })
   t.deepEqual(await take(kit), { web: [0, 2, 6] })
