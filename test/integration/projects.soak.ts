@@ -119,7 +119,7 @@ async function soak(name: string, images: { image: string; databaseImage: string
 
   const protect = async (...settings: string[]): Promise<string> =>
     output(await shoal(name, ['protect', ...flags, '-f', 'stand-ins.yaml', ...settings]))
-  const imports = [...first.stdout.matchAll(/"shoal protect --import (\S+)"/g)].map(([, path]) => path!)
+  const imports = [...first.stdout.matchAll(/^Mount \S+ (\/[^:]+):.* {2}path on /gm)].map(([, path]) => path!)
   const outermost = new Set(imports.filter((path) => !imports.some((other) => path.startsWith(`${other}/`))))
   for (const [key, { external }] of Object.entries(project.volumes ?? {}))
     if (external && first.stdout.includes(` ${key}:`)) outermost.add(key)

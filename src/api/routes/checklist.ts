@@ -52,14 +52,15 @@ export function registerChecklist(app: FastifyInstance, m: ApiModules): void {
     const { view } = status.store
     const services = listed.filter(({ spec }) => !view.get('projectRecord', stackOf(spec))?.copy)
     const forecasts = m.cluster.features().forecast
-    const [directories, imageHealthChecks, receivers] = await Promise.all([
+    const [directories, imageHealthChecks, memoryPeaks, receivers] = await Promise.all([
       forecasts.findDirectories(),
       findImageHealthChecks(m, status.store.view, services),
+      m.cluster.features().usage.weeklyPeaks(),
       scope ? null : m.cluster.monitoring()!.alerts.list(),
     ])
     const forecast = await forecasts.get({ nodes: [], caller, directories, signal: clientGone(request) })
     const admin = receivers && { receivers, directories }
-    return checklist({ ...status.store, services, problems, forecast, imageHealthChecks, admin })
+    return checklist({ ...status.store, services, problems, forecast, imageHealthChecks, memoryPeaks, admin })
   })
 }
 

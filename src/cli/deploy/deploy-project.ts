@@ -35,6 +35,7 @@ import { pinnedNodes } from './host-paths.js'
 import { changedImageLines, projectUpdates } from './image-updates.js'
 import { abortOnInterrupt } from './interrupt.js'
 import { declaredNames, fetchProjectRecord, manifestOf } from './manifest.js'
+import { misplacedSettings } from './misplaced-settings.js'
 import { mountLine } from './mount-lines.js'
 import { describeMounts, type ScannedMounts, scanMounts, withPlan } from './mounts.js'
 import { planLines } from './plan-lines.js'
@@ -70,6 +71,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   const { name } = definition.project
   projectUpdates(definition.project)
+  for (const warning of misplacedSettings(definition.project)) context.warn(warning)
   print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 

@@ -28,3 +28,9 @@ export function loadDeployedProject(context: Context): Project {
   // Labels can refer to secrets and configs that no service mounts, such as a domain's certificate.
   return { ...withoutUnused(project), secrets: project.secrets, configs: project.configs }
 }
+
+/** Reads a project as it is without its compose.shoal.yaml, and repeats no warnings. */
+export function loadWithoutShoalFile(context: Context): Project {
+  const last = shoalFilePath(context)
+  return context.fullProject({ files: context.projectFiles().files.filter((file) => file !== last), warn: () => {} })
+}

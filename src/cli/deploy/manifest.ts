@@ -16,6 +16,7 @@ import type { Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { stackPath } from '../stack/history.js'
 import type { Definition } from './definition.js'
+import { settingsText } from './protection.js'
 
 /** Reads a project's record; null if it has none. @throws Exit if the manager is too old for `shoal deploy` */
 export const fetchProjectRecord = (api: Pick<Api, 'get'>, stack: string): Promise<ProjectRecordJson | null> =>
@@ -41,13 +42,13 @@ export function manifestOf(
   translated: Project,
   images: readonly ProjectImageJson[],
 ): Partial<ManifestJson> {
-  const { name, extensions, profiles, directory } = declared
+  const { name, profiles, directory } = declared
   const nameOf = declaredNames(declared)
   return {
     ...manifest,
     Profiles: profiles,
     ...gitState(directory),
-    Settings: extensions['x-shoal'] ? JSON.stringify(extensions['x-shoal']) : '',
+    Settings: settingsText(declared),
     Services: Object.entries(translated.services).map(([key, { depends_on: dependencies = {} }]) => ({
       Name: nameOf(key),
       Service: `${name}_${key}`,

@@ -31,7 +31,7 @@ function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: 
     case 'anonymous':
       return 'a new volume for each task, since the service has several'
     case 'host':
-      return `path on ${plan.pinned.get(service)!.hostname}, where the service stays; nothing backs it up${importRemedy(shownSource)}${mount.bind?.selinux ? '; with SELinux, label it yourself with chcon' : ''}`
+      return `path on ${plan.pinned.get(service)!.hostname}, where the service stays; nothing backs it up${mount.read_only ? '' : importRemedy(shownSource)}${mount.bind?.selinux ? '; with SELinux, label it yourself with chcon' : ''}`
     case 'system':
       return /^(docker|shoal)\.sock$/.test(basename(shownSource))
         ? "each node's own socket, which shows only that node's containers"
@@ -41,7 +41,7 @@ function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: 
   }
 }
 
-/** The end of a message about a path of one host. A directory in /tmp has no data to protect. */
+/** The end of a message about a path of one host that a service writes to. A directory in /tmp has no data to protect. */
 export const importRemedy = (path: string): string =>
   isSystemMount(path) ? '' : `: to make it a volume, run "shoal protect --import ${shellWord(path)}"`
 

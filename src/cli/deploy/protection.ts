@@ -1,7 +1,8 @@
 // The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
 
-import { MIN_AGE_KEY, UPDATES_KEY } from '../../common/rules/image-updates.js'
+import { MIN_AGE_KEY, UPDATES_KEY, updatesText } from '../../common/rules/image-updates.js'
 import { LABELS } from '../../common/rules/label-table.js'
+import { scheduleOf } from '../../common/rules/schedule-words.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
 import { volumeSizeBytes } from '../../common/rules/volume-size.js'
 import { checkStandbyLabels } from '../../common/rules/volume-standby.js'
@@ -35,9 +36,17 @@ export function protectionLabels(project: Project): Labels {
     if (!GROUP_LABELS.includes(name))
       throw mistake(path, `not a label of a volume group${didYouMean(name, GROUP_LABELS) || ': set it on a volume'}`)
     if (typeof value === 'object') throw mistake(path, 'must be a string')
-    return [name, String(value)]
+    return [name, name === BACKUP_LABEL ? scheduleOf(String(value)) : String(value)]
   })
   return Object.fromEntries(entries)
+}
+
+/** Returns x-shoal as JSON for the project's record, or "". An older leader knows no words such as weekly. */
+export function settingsText({ extensions }: Project): string {
+  const settings = extensions[VOLUME_LABELS_PATH[0]]
+  if (!isMapping(settings)) return ''
+  const updates = settings[UPDATES_KEY]
+  return JSON.stringify({ ...settings, ...(updates != null && { [UPDATES_KEY]: updatesText(updates) }) })
 }
 
 /** Reads the labels of the project's data, and checks their values. @throws Exit with the line of a mistake */

@@ -1,5 +1,6 @@
 // Translates a Compose project into that of its sealed copy (docs/reference/copies.md). The leader refuses what is left. Pure.
 import type { ProjectCopyJson } from '../../common/api/project.js'
+import { labelClaims } from '../../common/rules/domain-claims.js'
 import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
 import {
   isHarmlessHostPath,
@@ -134,5 +135,26 @@ export function sealLines(project: Project, { Source, IsOpen, Domains }: CopySet
       : `Sealed copy of ${Source}: it reaches nothing outside itself`,
     ...omitted.flatMap(([what, names]) => (names.length > 0 ? `  Without ${what} ${nameList(names)}` : [])),
     ...Object.entries(Domains).map(([service, routes]) => `  Domain of ${service}: ${routes}`),
+    ...addressLines(project, Source),
   ]
+}
+
+/** Names the variables that have a domain of the source. A browser follows links with it out of the copy. */
+function addressLines({ services }: Project, source: string): string[] {
+  const claims = Object.values(services).flatMap((service) => labelClaims(allLabels(service)))
+  const domains = [...new Set(claims.map(({ name }) => name.replace(/^\*\./, '')))]
+  return Object.entries(services).flatMap(([name, { environment = {} }]) =>
+    domains.flatMap((domain) => {
+      const hasDomain = (value: unknown): boolean =>
+        (
+          String(value)
+            .toLowerCase()
+            .match(/(?<![\w.@-])[\w.-]+/g) ?? []
+        ).some((host) => host === domain || host.endsWith(`.${domain}`))
+      const variables = Object.keys(environment).filter((key) => hasDomain(environment[key]))
+      return variables.length > 0
+        ? `  ${name} has ${domain} in ${nameList(variables)}, so its links and redirects can lead your browser to ${source}: give the copy another value`
+        : []
+    }),
+  )
 }

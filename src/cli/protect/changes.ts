@@ -1,6 +1,7 @@
 // Translates the flags of `shoal protect` into labels. Pure.
 import { parseCron } from '../../common/cron.js'
 import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
+import { scheduleOf } from '../../common/rules/schedule-words.js'
 import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import {
   checkMaxIntervalLabel,
@@ -33,17 +34,15 @@ export interface ProtectFlags {
   readonly restorePoints?: string
   readonly replaceUnhealthy?: readonly string[]
   readonly keepUnhealthy?: readonly string[]
+  readonly closePort?: readonly string[]
+  readonly localPort?: readonly string[]
+  readonly limitMemory?: readonly string[]
   readonly dryRun?: boolean
 }
 
 export const KEEP_LABEL = `${BACKUP_LABEL}.keep`
 export const TIME_ZONE_LABEL = `${BACKUP_LABEL}.timezone`
 
-export const SCHEDULES = new Map([
-  ['hourly', '0 * * * *'],
-  ['daily', '0 3 * * *'],
-  ['weekly', '0 3 * * 0'],
-])
 /** The retention of a new schedule. `last` keeps a day of hourly backups. */
 const KEEP = 'last=24,daily=7,weekly=4,monthly=6'
 const STANDBY: Labels = { [STANDBY_LABEL]: '10s', [MAX_LOSS_LABEL]: '2m' }
@@ -115,7 +114,7 @@ export const lacksSize = (labels: Labels): boolean =>
   Boolean(standbyIntervalMs(labels) || pointRetentionMs(labels)) && !labelledSizeBytes(labels)
 
 function parseBackupFlag(text: string): string {
-  const cron = SCHEDULES.get(text.trim().toLowerCase()) ?? text.trim()
+  const cron = scheduleOf(text)
   return checkFlag('--backup', text, () => {
     if (!/^@|\s/.test(cron)) throw new Error('use hourly, daily, weekly, none, or a schedule such as "0 3 * * *"')
     if (parseCron({ cron, timeZone: '' }).nextRun(new Date(0)) === null) throw new Error('there is no such day')

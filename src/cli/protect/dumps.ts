@@ -1,40 +1,56 @@
-// Translates `shoal protect --dump` into labels. Pure.
-import { DUMP_LABEL, dumpCommandOf, parseCommand } from '../../common/rules/dumps.js'
-import type { Project } from '../../compose/index.js'
+// Translates `shoal protect --dump` into labels, and finds the databases that backups protect badly. Pure.
+import { type DataStore, REDIS, storeOfDirectory, storeOfImage } from '../../common/rules/data-stores.js'
+import { AUTO_DUMP, DUMP_LABEL, dumpCommandOf, parseCommand } from '../../common/rules/dumps.js'
+import type { Project, Service } from '../../compose/index.js'
 import { isOneShot } from '../../compose/stack/index.js'
+import { serviceKey, swarmServiceName } from '../../compose/translate/index.js'
 import { checkFlag } from '../deploy/check-flag.js'
 import { isProjectData } from '../deploy/data-group.js'
+import { allServices, requireService } from './services.js'
 import type { LabelEdit } from './shoal-file.js'
 
-/** The edits of the file, and a line of the summary for each dump. */
+/** The edits of the file, a line of the summary for each dump, and the warnings for a project with backups. */
 export interface DumpChanges {
   readonly edits: readonly LabelEdit[]
   readonly lines: readonly string[]
+  readonly warnings: readonly string[]
 }
 
-/** `deployed` is the project with its mounts as volumes. @throws Exit for a flag whose dump could never be made */
-export function dumpChanges(declared: Project, deployed: Project, flags: readonly string[] = []): DumpChanges {
-  const all = { ...declared, services: { ...declared.disabled, ...declared.services } }
+export interface DumpProjects {
+  readonly declared: Project
+  /** The project with its mounts as volumes. */
+  readonly classified: Project
+  /** The names of the stack's services. The volumes that an image declares are known only for those. */
+  readonly deployed: readonly string[]
+}
+
+/** @throws Exit for a flag whose dump could never be made */
+export function dumpChanges(projects: DumpProjects, flags: readonly string[] = []): DumpChanges {
+  const { declared } = projects
+  const all = { ...declared, services: allServices(declared) }
+  const isJob = (name: string): boolean =>
+    isOneShot(all, name) || Boolean(all.services[name]!.deploy?.mode?.endsWith('-job'))
   const current = new Map(Object.entries(all.services).map(([name, s]) => [name, dumpCommandOf(s.deploy?.labels)]))
   const given = new Map<string, string>()
   for (const flag of flags)
     checkFlag('--dump', flag, () => {
-      const [name = '', text = ''] = flag.split(/=(.*)/s)
-      if (text.trim() === '') throw new Error(`give SERVICE=COMMAND, such as 'db=pg_dump -U postgres postgres'`)
-      if (!current.has(name))
-        throw new Error(`no such service: the project has ${[...current.keys()].sort().join(', ')}`)
+      const [name = '', text] = flag.split(/=(.*)/s)
+      const service = requireService(declared, name)
+      const hasNoCommand = text === undefined ? !storeOf(service)?.directory : text.trim() === ''
+      if (hasNoCommand)
+        throw new Error(
+          `give SERVICE=COMMAND, or ${name}=${AUTO_DUMP} if its image is built on the official one of PostgreSQL, MariaDB or MySQL`,
+        )
       if (given.has(name)) throw new Error(`${name} has one dump: join its commands with &&`)
-      const command = dumpCommandOf({ [DUMP_LABEL]: text })
+      const command = dumpCommandOf({ [DUMP_LABEL]: text ?? AUTO_DUMP })
       given.set(name, command)
       if (command === '') return
       if (!parseCommand(command)) throw new Error('give a shell command, or a JSON array of strings')
-      if (isOneShot(all, name) || all.services[name]!.deploy?.mode?.endsWith('-job'))
-        throw new Error('it is a job: name the service of the database')
-      // The mounts of a service in an inactive profile are checked by the deploy that has it.
-      const service = deployed.services[name]
-      if (service && !service.volumes?.some(({ source = '' }) => isProjectData(deployed.volumes[source] ?? {})))
+      if (isJob(name)) throw new Error('it is a job: name the service of the database')
+      if (!mayHaveData(projects, name))
         throw new Error(`${name} mounts none of the project's data: name the service of the database`)
     })
+  const commands = new Map([...current, ...given])
   return {
     edits: [...given]
       .filter(([name, command]) => command !== current.get(name))
@@ -43,8 +59,44 @@ export function dumpChanges(declared: Project, deployed: Project, flags: readonl
         label: DUMP_LABEL,
         value: command || null,
       })),
-    lines: [...new Map([...current, ...given])].flatMap(([name, command]) =>
-      command === '' ? [] : `Dump:     of ${name} with each backup: ${command}`,
+    lines: [...commands].flatMap(([name, command]) =>
+      command === ''
+        ? []
+        : `Dump:     of ${name} with each backup: ${command === AUTO_DUMP ? 'all databases' : command}`,
     ),
+    warnings: Object.entries(declared.services).flatMap(([name, service]) => {
+      if (isJob(name) || commands.get(name) || !mayHaveData(projects, name)) return []
+      const store = storeOf(service)
+      if (store?.directory)
+        return `backups have the files of ${name}, but no dump that another major version could load: run "shoal protect --dump ${name}"`
+      return store === REDIS && savesHourly(service)
+        ? `${name} saves fewer than 100 changes only once an hour, so a backup or a failover can lack them: unless it is a cache, add "--appendonly yes" to its command. If it has data, first run "CONFIG SET appendonly yes" in it, or it starts empty`
+        : []
+    }),
   }
+}
+
+/** An image that is built on an official one is recognized by the directory of its data. */
+function storeOf({ image, volumes = [] }: Service): DataStore | undefined {
+  // Bitnami's images have other variables.
+  if (/(^|\/)bitnami\w*\//.test(image ?? '')) return undefined
+  const written = volumes.filter(({ read_only }) => !read_only)
+  return storeOfImage(image) ?? written.map(({ target = '' }) => storeOfDirectory(target)).find(Boolean)
+}
+
+/** Whether a service mounts the project's data, or may do so by a VOLUME of its image. The deploy checks the latter. */
+function mayHaveData({ declared, classified, deployed }: DumpProjects, name: string): boolean {
+  const service = classified.services[serviceKey(declared, name)]
+  // The mounts of a service in an inactive profile are checked by the deploy that has it.
+  if (!service) return true
+  const { volumes = [] } = service
+  if (volumes.some(({ source = '' }) => isProjectData(classified.volumes[source] ?? {}))) return true
+  const hasOtherData = volumes.some(({ target = '' }) => storeOfDirectory(target))
+  return !hasOtherData && !deployed.includes(swarmServiceName(declared, name))
+}
+
+/** Whether Redis has its default persistence, as far as the Compose file shows. */
+function savesHourly({ command, entrypoint, environment }: Service): boolean {
+  const settings = [entrypoint ?? [], command ?? [], Object.values(environment ?? {})].flat().join(' ')
+  return !/--appendonly[ "']+yes|--save\b|\.(conf|sh)\b/i.test(settings)
 }

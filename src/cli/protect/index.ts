@@ -8,9 +8,14 @@ import { protectProject } from './protect-project.js'
 export function registerProtect(parent: Command, cli: Cli): void {
   projectFlags(parent.command('protect').description('Add a domain, backups and a standby to a Compose project'))
     .option('--backup <schedule>', 'back up the data: "hourly", "daily", "weekly", a crontab schedule, or "none"')
+    .option('--close-port <port>', 'stop publishing ports: PORT, SERVICE=PORT, SERVICE, or "all"', collect)
     .option('--domain <route>', 'serve a service with HTTPS: SERVICE=NAME[/PATH][:PORT], or SERVICE=none', collect)
     .option('--dry-run', 'print compose.shoal.yaml instead of writing it')
-    .option('--dump <command>', "add a database's dump to each backup: SERVICE=COMMAND, or SERVICE=none", collect)
+    .option(
+      '--dump <service>',
+      'add a dump to each backup: SERVICE for PostgreSQL, MariaDB and MySQL, SERVICE=COMMAND, or SERVICE=none',
+      collect,
+    )
     .option('--follow <path>', 'send a file or directory inside writable data whenever it changes, or "none"', collect)
     .option('--hold <duration>', 'let requests wait for up to this long while the application restarts, or "none"')
     .option(
@@ -21,6 +26,12 @@ export function registerProtect(parent: Command, cli: Cli): void {
     .option(
       '--keep-unhealthy <service>',
       'leave unhealthy tasks of a service running, as Compose does (default)',
+      collect,
+    )
+    .option('--limit-memory <limit>', 'limit the memory of each task: SERVICE=SIZE, or SERVICE=none', collect)
+    .option(
+      '--local-port <port>',
+      "publish ports only on 127.0.0.1 of their task's node; values as for --close-port",
       collect,
     )
     .option('--min-age <duration>', 'update only to images that have been known for this long (default: 3d)')

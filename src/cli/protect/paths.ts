@@ -5,6 +5,7 @@ import type { Project } from '../../compose/index.js'
 import { checkFlag } from '../deploy/check-flag.js'
 import { type Classification, HOME_LABEL } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
+import { SHOAL_FILE } from '../deploy/load.js'
 import { resolveSource } from '../deploy/local-source.js'
 import {
   EXTENSION,
@@ -73,14 +74,28 @@ export function pathChanges(classified: Classification, flags: Pick<ProtectFlags
       ...imported.map((path) => `Import:   ${path} is a volume, which starts as a copy of the host's path`),
       ...importedVolumes.map((key) => `Import:   volume ${key} is no longer external, and joins the project's data`),
     ],
-    warnings: followed.flatMap((path) => {
-      const part = findPart(classified.sources, path, [project.directory])
-      const isMissing = part?.name && !typeAt(resolveSource(part.source, project.directory), part.name)
-      return isMissing ? `${path} is followed, but ${MISSING_PART}` : []
-    }),
+    warnings: [
+      ...followed.flatMap((path) => {
+        const part = findPart(classified.sources, path, [project.directory])
+        const isMissing = part?.name && !typeAt(resolveSource(part.source, project.directory), part.name)
+        return isMissing ? `${path} is followed, but ${MISSING_PART}` : []
+      }),
+      ...imported
+        .filter((path) => isOnlyRead(classified, path))
+        .map(
+          (path) =>
+            `no service writes to ${path}, and the host's later changes do not reach its copy: if the host updates it, as with certificates or logs, remove it from ${IMPORT_PATHS} in ${SHOAL_FILE} before you deploy`,
+        ),
+    ],
     extensions: { ...project.extensions, [EXTENSION]: settings },
     importedVolumes,
   }
+}
+
+/** Whether services mount a path of the host, and all only read it. A path that is imported already is no such path. */
+function isOnlyRead({ mounts }: Classification, path: string): boolean {
+  const users = mounts.filter(({ kind, shownSource }) => kind === 'host' && isWithin(shownSource, path))
+  return users.length > 0 && users.every(({ mount }) => mount.read_only)
 }
 
 /** Finds a mounted volume by its key or its name. One with a plugin or driver options has no home, and is not found. */

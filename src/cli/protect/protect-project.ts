@@ -13,8 +13,10 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { dataGroupName } from '../deploy/data-group.js'
+import { fetchDeployedStack } from '../deploy/deployed-stack.js'
 import { changedRoutes, routesOf } from '../deploy/domain-flags.js'
-import { loadDeployedProject, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
+import { loadDeployedProject, loadWithoutShoalFile, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
+import { misplacedSettings } from '../deploy/misplaced-settings.js'
 import { classifyProject } from '../deploy/mounts.js'
 import { EXTENSION } from '../deploy/path-settings.js'
 import { BACKUP_LABEL, type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
@@ -26,7 +28,9 @@ import { measureData } from './data-size.js'
 import { dumpChanges } from './dumps.js'
 import { healthChanges } from './health.js'
 import { changedHolds, holdEdits } from './holds.js'
+import { memoryChanges } from './memory.js'
 import { pathChanges } from './paths.js'
+import { portChanges } from './ports.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
@@ -42,6 +46,8 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   if (!prompt && !hasSettings(flags) && !existsSync(path))
     throw new Exit(1, 'nothing to add: give --domain, --backup or --standby, or run the command on a terminal')
   const health = healthChanges(declared, flags)
+  const ports = portChanges(declared, flags, () => loadWithoutShoalFile(context))
+  const memory = memoryChanges(declared, flags.limitMemory)
   const api = await context.api()
   const translated = translateProject(withStorableFiles(withSeccompProfiles(declared))).project
   const present = await classifyProject(api, translated)
@@ -51,7 +57,8 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const classified = flags.import
     ? await classifyProject(api, { ...translated, volumes, extensions: paths.extensions })
     : present
-  const dumps = dumpChanges(declared, classified.project, flags.dump)
+  const deployed = (await fetchDeployedStack(api, declared.name)).services.map(({ Spec }) => Spec.Name)
+  const dumps = dumpChanges({ declared, classified: classified.project, deployed }, flags.dump)
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
@@ -59,10 +66,12 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const updates = updateChanges(classified.project, protection.labels, flags)
   const summary = [
     ...summaryLines(classified, { ...protection, holds }),
+    ...ports.lines,
     ...paths.lines,
     ...dumps.lines,
     ...updates.lines,
     ...health.lines,
+    ...memory.lines,
   ]
   const missing = await missingPrerequisites(api, classified.project, protection)
 
@@ -71,14 +80,22 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...routeEdits(declared, protection),
     ...holdEdits(declared, holds),
     ...health.edits,
+    ...ports.edits,
+    ...memory.edits,
     ...dumps.edits,
     ...inOwnExtension(declared, before, [...volumeEdits(declared, protection), ...paths.edits, ...updates.edits]),
   ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
   printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
-  for (const warning of [...projectWarnings(declared, classified, protection), ...paths.warnings, ...health.warnings])
-    context.warn(printable(warning))
+  const warnings = [
+    ...misplacedSettings(declared),
+    ...projectWarnings(ports.project, classified, protection),
+    ...paths.warnings,
+    ...health.warnings,
+    ...(protection.labels[BACKUP_LABEL] ? dumps.warnings : []),
+  ]
+  for (const warning of warnings) context.warn(printable(warning))
   if (dumps.lines.length > 0 && !protection.labels[BACKUP_LABEL])
     context.warn('there is no backup schedule, so only `shoal backup run` makes dumps: add --backup daily')
   if (missing.length > 0) printLines(context, ['', 'Still missing:', ...missing.map((line) => `  - ${line}`)])
@@ -110,6 +127,7 @@ const hasSettings = ({
     flags.updates,
     flags.minAge,
   ].some((value) => value !== undefined) ||
+  Boolean(flags.closePort ?? flags.localPort ?? flags.limitMemory) ||
   Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>

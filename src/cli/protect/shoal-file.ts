@@ -18,8 +18,8 @@ export interface LabelEdit {
   /** The keys that lead to the labels. */
   readonly path: readonly string[]
   readonly label: string
-  /** Null removes the label. An array is added to the list that the key has. */
-  readonly value: string | readonly string[] | null
+  /** Null removes the label. An array is added to the list that the key has, and `override` replaces the lists of all files. */
+  readonly value: string | readonly string[] | { readonly override: readonly unknown[] } | null
 }
 
 const HEADER = ' `shoal deploy` reads this file last. Edit it, or run `shoal protect`; keep it in version control.'
@@ -53,6 +53,10 @@ function applyEdit(document: Document, edit: LabelEdit): void {
   }
   if (typeof value !== 'string') {
     if (isAlias(existing) || (isSeq(existing) && existing.anchor)) throw cannotEdit(edit, 'it uses a YAML anchor')
+    if ('override' in value) {
+      labels.set(label, overrideNode(document, value.override))
+      return
+    }
     if (!isSeq(existing)) labels.set(label, document.createNode([]))
     for (const item of value) (labels.get(label) as YAMLSeq).add(document.createNode(item.replaceAll('$', () => '$$')))
     return
@@ -61,6 +65,15 @@ function applyEdit(document: Document, edit: LabelEdit): void {
   if (isScalar(existing)) existing.value = text
   else if (isSeq(labels)) labels.add(document.createNode(text))
   else labels.set(label, document.createNode(text))
+}
+
+/** Numbers are written as strings, which Compose accepts. Quotes keep YAML 1.1 from reading 222:22 as a number. */
+function overrideNode(document: Document, items: readonly unknown[]): YAMLSeq {
+  const strings = JSON.parse(JSON.stringify(items), (_, v) => (typeof v === 'number' ? String(v) : v)) as unknown[]
+  const list = document.createNode(strings)
+  for (const item of list.items) if (isScalar(item)) item.type = 'QUOTE_SINGLE'
+  list.tag = items.length > 0 ? '!override' : '!reset'
+  return list
 }
 
 function findOrCreateLabels(document: Document, edit: LabelEdit): YAMLMap | YAMLSeq {
@@ -93,7 +106,12 @@ function removeEmpty(document: Document, path: readonly string[]): void {
 }
 
 function cannotEdit({ path, label, value }: LabelEdit, cause: string): Exit {
-  const added = typeof value === 'string' ? `set ${label} to "${value}" in` : `add ${value?.join(', ')} to ${label} in`
-  const change = value === null ? `remove ${label} from` : added
-  return new Exit(1, `cannot update ${SHOAL_FILE}, since ${cause}: ${change} ${path.join('.')} by hand`)
+  return new Exit(1, `cannot update ${SHOAL_FILE}, since ${cause}: ${editText(label, value)} ${path.join('.')} by hand`)
+}
+
+function editText(label: string, value: LabelEdit['value']): string {
+  if (value === null) return `remove ${label} from`
+  if (typeof value === 'string') return `set ${label} to "${value}" in`
+  if ('override' in value) return `set ${label} to !override ${JSON.stringify(value.override)} in`
+  return `add ${value.join(', ')} to ${label} in`
 }

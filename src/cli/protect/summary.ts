@@ -15,14 +15,14 @@ import {
   standbyMaxIntervalMs,
 } from '../../common/rules/volume-standby.js'
 import { binarySize } from '../../common/size.js'
-import type { Port, Project } from '../../compose/index.js'
+import type { Project } from '../../compose/index.js'
 import { type Classification, HOME_LABEL } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
-import { containerPorts } from '../deploy/domain-flags.js'
 import { SHOAL_FILE } from '../deploy/load.js'
 import { importRemedy } from '../deploy/mount-lines.js'
 import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
 import { KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
+import { portWarnings } from './ports.js'
 
 /** The labels of a project's data, and the routes of its services. */
 export interface Protection {
@@ -40,8 +40,6 @@ export const STANDBY_COSTS: readonly string[] = [
   '    --standby-max-interval 1m raises that, but a failover under heavy writes can then lose over a minute;',
   '  - the whole size, reserved on both hosts. They need btrfs-progs, and 7946/udp between them.',
 ]
-
-const GATEWAY_PORTS = ['80', '443']
 
 /** One line for each setting. */
 export function summaryLines({ project, mounts }: Classification, { labels, routes, holds }: Protection): string[] {
@@ -87,40 +85,6 @@ export const projectWarnings = (
   ...(labels[BACKUP_LABEL] || standbyIntervalMs(labels) ? unprotectedData(classified) : []),
   ...(failoverMaxLossMs(labels) ? unfencedServices(classified.project) : []),
 ]
-
-function portWarnings(project: Project, routes: Protection['routes']): string[] {
-  if ([...routes.values()].flat().length === 0) return []
-  return Object.entries(project.services).flatMap(([name, service]) => {
-    const routed = (routes.get(name) ?? []).map((route) => parseRoute(route).port)
-    const ports = service.ports ?? []
-    const isPublic = ({ target, host_ip = '' }: Port): boolean =>
-      routed.includes(Number(target)) && !/^(127\.|::1$)/.test(host_ip)
-    const kept = ports.filter((port) => !isPublishedTcp(port) || !(isGatewayPort(port) || isPublic(port)))
-    const value = kept.length > 0 ? `!override [${kept.map(portText).join(', ')}]` : '!reset []'
-    const remedy = `give the service \`ports: ${value}\` in ${SHOAL_FILE}`
-    return ports.filter(isPublishedTcp).flatMap((port) => {
-      const { published, target } = port
-      if (isGatewayPort(port)) return `${name} publishes port ${published}, which the gateway needs: ${remedy}`
-      if (routed.includes(Number(published)) && !containerPorts(service).includes(Number(published)))
-        return `${published} is a published port of ${name}, but a domain needs the container's: use ${target}`
-      return isPublic(port)
-        ? `${name} is also reachable without HTTPS, on port ${published}: to close that, ${remedy}`
-        : []
-    })
-  })
-}
-
-const isPublishedTcp = ({ published = '', protocol = 'tcp' }: Port): boolean => protocol === 'tcp' && published !== ''
-const isGatewayPort = ({ published }: Port): boolean => GATEWAY_PORTS.includes(String(published))
-
-/** Formats a port for a Compose file, in the short syntax if that can express it. */
-function portText(port: Port): string {
-  const { published = '', target, host_ip = '', protocol = 'tcp', mode = 'ingress', name, app_protocol } = port
-  if (mode !== 'ingress' || name || app_protocol) return JSON.stringify(port)
-  const address = host_ip.includes(':') ? `[${host_ip}]` : host_ip
-  const host = address ? `${address}:${published}:` : published === '' ? '' : `${published}:`
-  return JSON.stringify(`${host}${target}${protocol === 'tcp' ? '' : `/${protocol}`}`)
-}
 
 function unprotectedData({ project, mounts }: Classification): string[] {
   const warnings = mounts.flatMap(({ kind, shownSource, mount }) => {

@@ -5,15 +5,17 @@ import {
   parseMinAge,
   parseUpdates,
   UPDATES_KEY,
+  updatesText,
 } from '../../common/rules/image-updates.js'
 import { pointRetentionMs } from '../../common/rules/restore-points.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { checkFlag } from '../deploy/check-flag.js'
 import { isProjectData } from '../deploy/data-group.js'
+import { projectUpdates } from '../deploy/image-updates.js'
 import { EXTENSION } from '../deploy/path-settings.js'
 import type { Labels } from '../deploy/protection.js'
-import { type ProtectFlags, SCHEDULES } from './changes.js'
+import type { ProtectFlags } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 
 /** Returns the edits of the file, and the lines of the summary. `labels` are those that the data gets. @throws Exit */
@@ -23,8 +25,9 @@ export function updateChanges(
   flags: Pick<ProtectFlags, 'updates' | 'minAge'>,
 ): { readonly edits: readonly LabelEdit[]; readonly lines: readonly string[] } {
   const settings = (project.extensions[EXTENSION] ?? {}) as Record<string, unknown>
-  const given = flags.updates?.trim().toLowerCase()
-  const updates = given === undefined ? String(settings[UPDATES_KEY] ?? 'none') : (SCHEDULES.get(given) ?? given)
+  // A mistake in the file is reported with its line.
+  if (flags.updates === undefined && flags.minAge === undefined) projectUpdates(project)
+  const updates = updatesText(flags.updates?.toLowerCase() ?? settings[UPDATES_KEY])
   const schedule =
     updates === 'none' ? '' : checkFlag('--updates', flags.updates ?? updates, () => parseUpdates(updates))
   if (flags.minAge !== undefined) {

@@ -13,6 +13,7 @@ export const CHECK_TITLES = {
   alerts: 'an alert receiver',
   alert_test: 'alerts that reach you',
   monitor: 'an external monitor',
+  ports: 'no unintended open port',
   health_checks: 'health checks',
   memory_limits: 'memory limits',
   system_reserved: 'memory reserved for the system',

@@ -3,12 +3,16 @@ import type { BackupDump, BackupSnapshot } from '#proto'
 
 /** The service label with the command. */
 export const DUMP_LABEL = 'shoal.dump'
-/** The name in `features.ts`. */
+/** The label's value for which the leader supplies the command. */
+export const AUTO_DUMP = 'auto'
+/** The names in `features.ts`. */
 export const GROUP_DUMPS = 'group-dumps'
+export const AUTO_DUMPS = 'auto-dumps'
 
 /** Returns the command in a service's labels, or "" if it has none. */
 export function dumpCommandOf(labels: Readonly<Record<string, string>> | undefined): string {
   const text = labels?.[DUMP_LABEL]?.trim() ?? ''
+  if (text.toLowerCase() === AUTO_DUMP) return AUTO_DUMP
   return text.toLowerCase() === 'none' ? '' : text
 }
 

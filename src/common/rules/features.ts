@@ -114,6 +114,7 @@ const SINCE_0_6_0 = [
 ] as const
 
 const SINCE_0_7_0 = [
+  'auto-dumps', // the value auto of the label shoal.dump
   'project-releases', // a project's images, jobs and rollback target in its record
 ] as const
 

@@ -2,6 +2,7 @@
 import { parseCron } from '../cron.js'
 import { parseNonNegativeDuration } from '../duration.js'
 import { invalid } from '../errors.js'
+import { scheduleOf } from './schedule-words.js'
 
 /** The name in `features.ts`. */
 export const IMAGE_UPDATES = 'image-updates'
@@ -17,11 +18,18 @@ export interface UpdateSettings {
   readonly minAgeMs: number
 }
 
+/** Returns a value of `updates` as every release reads it: notify, none, or a crontab schedule. */
+export function updatesText(value: unknown): string {
+  const text = scheduleOf(String(value ?? 'none'))
+  return /^(notify|none)$/i.test(text) ? text.toLowerCase() : text
+}
+
 /** Returns the schedule of a value of `updates`, and "" for notify. @throws invalid */
 export function parseUpdates(value: unknown): string {
-  const text = String(value).trim()
+  const text = updatesText(value)
   if (text === 'notify') return ''
-  if (!/^@|\s/.test(text)) throw invalid('badUpdates', 'use notify, none, or a schedule such as "0 4 * * 0"')
+  if (!/^@|\s/.test(text))
+    throw invalid('badUpdates', 'use notify, hourly, daily, weekly, none, or a schedule such as "0 4 * * 0"')
   if (parseCron({ cron: text, timeZone: '' }).nextRun(new Date(0)) === null)
     throw invalid('badUpdates', 'there is no such day')
   return text
@@ -44,7 +52,7 @@ export function updateSettings(extension: unknown): UpdateSettings | null {
       throw invalid('badUpdates', (caught as Error).message, { key })
     }
   }
-  const schedule = (updates ?? 'none') === 'none' ? null : read(UPDATES_KEY, () => parseUpdates(updates))
+  const schedule = updatesText(updates) === 'none' ? null : read(UPDATES_KEY, () => parseUpdates(updates))
   if (!schedule && minAge != null)
     throw invalid('badUpdates', `it needs a schedule in ${UPDATES_KEY}: add one, or remove it`, { key: MIN_AGE_KEY })
   return schedule === null

@@ -5,7 +5,7 @@ import { printable } from '../printable.js'
 import { ADDRESS_JOB_LABEL } from './address-job.js'
 import { AUTOSCALE_LABEL } from './autoscale.js'
 import { CHECK_LABEL, DOMAIN_LABEL, DOMAIN_LABELS, hasRouteOptions } from './domain-labels.js'
-import { DUMP_LABEL, dumpCommandOf, GROUP_DUMPS } from './dumps.js'
+import { AUTO_DUMP, AUTO_DUMPS, DUMP_LABEL, dumpCommandOf, GROUP_DUMPS } from './dumps.js'
 import { extendedUnitLabels } from './extended-units.js'
 import type { FeatureName } from './features.js'
 import { LABELS, labelGroup } from './label-table.js'
@@ -265,6 +265,10 @@ export const LABEL_GATES: readonly LabelGate[] = [
     // Any node may become the group's home, or verify its backups.
     nodes: 'all',
     acceptsStored: true,
+  },
+  {
+    feature: AUTO_DUMPS,
+    usesIn: onService(`the label ${DUMP_LABEL}=${AUTO_DUMP}`, ({ service }) => dumpCommandOf(service) === AUTO_DUMP),
   },
   {
     feature: 'address-jobs',

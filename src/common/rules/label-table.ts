@@ -240,7 +240,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.dump': {
     places: ['service'],
     role: 'deployer',
-    meaning: "A command whose output is saved as a [dump](dumps.md) with each backup of the service's volume group",
+    meaning:
+      "A command whose output is saved as a [dump](dumps.md) with each backup of the service's volume group, or `auto` for PostgreSQL, MariaDB and MySQL",
     usage: { default: '`none`', example: 'pg_dump -U postgres postgres' },
   },
   'shoal.failover.after': {

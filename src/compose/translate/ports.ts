@@ -1,3 +1,4 @@
+import { closeFlags, isLoopback, openPorts } from '../../common/rules/open-ports.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { Port } from '../service-fields.js'
@@ -13,8 +14,30 @@ export const withPublishedPorts = (p: Project): Project =>
     return { ...s, ports: [...new Map(ports.map((port) => [keyOf(port), port])).values()] }
   })
 
-/** The plan's lines for the ports that are not reachable on every node. */
-export function portLines(p: Project): string[] {
+/** The plan's lines for the published ports. Those that are open to other machines come first. */
+export const portLines = (p: Project): string[] => [...openPortLines(p), ...restrictedPortLines(p)]
+
+function openPortLines(p: Project): string[] {
+  const services = Object.entries(withPublishedPorts(p).services).map(([name, s]) => ({
+    name,
+    image: s.image ?? '',
+    labels: { ...s.labels, ...s.deploy?.labels },
+    ports: (s.ports ?? [])
+      .filter((port) => !isLoopback(port.host_ip))
+      .map((port) => ({
+        published: port.published === '0' ? '' : (port.published ?? ''),
+        target: Number(port.target),
+        protocol: port.protocol ?? 'tcp',
+        place: hostAddress(port) ?? (port.mode === 'host' ? 'the nodes of its tasks' : 'every node'),
+      })),
+  }))
+  return openPorts(services).map((group) => {
+    const command = `shoal protect ${closeFlags(group, group.service.name).join(' ')}`
+    return `P${group.text.slice(1)}: ${group.isRisky ? 'close that with' : 'unless that is intended, run'} "${command}"`
+  })
+}
+
+function restrictedPortLines(p: Project): string[] {
   return Object.entries(p.services).flatMap(([name, s]) => {
     const node = `the node that "shoal service ps ${swarmServiceName(p, name)}" shows`
     if (s.network_mode === 'host') return `Ports of ${name}: on the host network of ${node}`
@@ -25,7 +48,7 @@ export function portLines(p: Project): string[] {
       if (!ip) return []
       const published = port.published || 'PORT'
       const address = `${ip.includes(':') ? `[${ip}]` : ip}:${published}`
-      const remedy = /^(127\.|::1$)/.test(ip)
+      const remedy = isLoopback(ip)
         ? `Reach it with "ssh -L ${published}:${address} NODE"`
         : 'That node needs this address'
       return `Port ${address} of ${name}: only on ${node}. ${remedy}`

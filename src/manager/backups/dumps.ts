@@ -2,7 +2,7 @@
 import type { DumpFailure, Service } from '#proto'
 import { invalid, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { DUMP_LABEL, dumpCommandOf, parseCommand } from '../../common/rules/dumps.js'
+import { AUTO_DUMP, DUMP_LABEL, dumpCommandOf, parseCommand } from '../../common/rules/dumps.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
@@ -19,10 +19,12 @@ import {
   volumeObject,
   volumeUses,
 } from '../volume-model/index.js'
+import { AUTO_DUMP_SCRIPT } from './auto-dump.js'
 import { volumeOfJob } from './jobs.js'
 import { FAILURE_SHOWN_MS } from './options.js'
 
 const commandText = (service: Service): string => dumpCommandOf(service.spec?.annotations?.labels)
+const commandOf = (text: string): string[] => parseCommand(text === AUTO_DUMP ? AUTO_DUMP_SCRIPT : text) ?? []
 const groupMounts = (service: Service): VolumeUse[] => volumeUses(sampleTask(service)).filter((use) => use.group)
 
 /** Returns the commands of a group's dumps, by the name of their service. */
@@ -34,7 +36,7 @@ export function dumpCommands(view: ReadView, group: string): Map<string, string[
   const services = memberNames(view, volume)
     .flatMap((member) => index.services(member).flatMap(({ service, use }) => (use.group ? service : [])))
     .filter((service) => commandText(service) !== '' && !service.pendingDelete && !isJob(service))
-  const entries = services.map((s) => [s.spec!.annotations!.name, parseCommand(commandText(s)) ?? []] as const)
+  const entries = services.map((s) => [s.spec!.annotations!.name, commandOf(commandText(s))] as const)
   return new Map(entries.filter(([, command]) => command.length > 0).sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
@@ -74,7 +76,10 @@ export function dumpRemedy(group: string, failures: readonly DumpFailure[]): Rem
   const pinnedIds = new Set(failures.flatMap(({ pinnedId }) => pinnedId || []))
   return remedy(
     'fix the cause',
-    ...[...pinnedIds].map((id) => step`or only if the smaller dump has all data: shoal backup unpin ${group} ${id}`),
+    ...[...pinnedIds].map(
+      (id) =>
+        step`or only if the smaller dump has all data, as after a change to a compressed format: shoal backup unpin ${group} ${id}`,
+    ),
     step`then: shoal backup run ${group}`,
   )
 }

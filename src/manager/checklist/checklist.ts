@@ -5,6 +5,7 @@ import { remedy, step } from '../../common/rules/remedy.js'
 import { alerts, alertTest, backupKey, backupTargets, managers, monitor, systemReserved } from './cluster-checks.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 import { address, recovery } from './forecast-checks.js'
+import { ports } from './port-checks.js'
 import { healthChecks, memoryLimits } from './service-checks.js'
 import { backups, failover, restore } from './volume-checks.js'
 
@@ -20,6 +21,7 @@ const CHECKS: Readonly<Record<CheckId, Check>> = {
   alerts,
   alert_test: alertTest,
   monitor,
+  ports,
   health_checks: healthChecks,
   memory_limits: memoryLimits,
   system_reserved: systemReserved,

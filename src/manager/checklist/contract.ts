@@ -17,6 +17,8 @@ export interface ChecklistFacts {
   readonly forecast: Forecast
   /** By service id, for those without a health check of their own: whether the image has one. Absent if unknown. */
   readonly imageHealthChecks: ReadonlyMap<string, boolean>
+  /** By service id, for those with a week of samples: the most memory that one task has used, in bytes. */
+  readonly memoryPeaks: ReadonlyMap<string, number>
   /** Null unless the caller is an admin. */
   readonly admin: { readonly receivers: readonly AlertReceiverStatus[]; readonly directories: DirectoryReports } | null
 }

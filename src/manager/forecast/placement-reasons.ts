@@ -1,6 +1,7 @@
 // Why a replacement gets no node or no address.
 import { MountType, type Task } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
+import { listOf } from '../../common/list-of.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { isSystemMount, isWithin } from '../../common/rules/mount-paths.js'
 import { shellWord } from '../../common/shell-word.js'
@@ -36,7 +37,10 @@ export function importRemedy({ spec, slot }: Task): string | null {
   if (!isOfProject(spec) || !slot || paths.length === 0) return null
   const outermost = paths.filter((path) => !paths.some((other) => other !== path && isWithin(path, other)))
   const flags = outermost.map((path) => `--import ${shellWord(path)}`).join(' ')
-  return `in the project, run \`shoal protect ${flags}\` and deploy, which copies the host's files into a volume`
+  const advice = `in the project, run \`shoal protect ${flags}\` and deploy, which copies the host's files into a volume`
+  const read = outermost.filter((path) => binds.every(({ source, readonly }) => readonly || !isWithin(source, path)))
+  if (read.length === 0) return advice
+  return `if the host itself updates ${listOf(read)}, as with certificates or logs, the service has to stay there, since a copy would get no later changes; otherwise, ${advice}`
 }
 
 /** The scheduler's message, with what the node that lacks the least would need. */

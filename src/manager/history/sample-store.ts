@@ -21,6 +21,14 @@ export interface Series {
   readonly samples: readonly Sample[]
 }
 
+export interface SeriesSummary {
+  /** The time of the oldest sample. */
+  firstMs: number
+  /** The sum of the intervals that have a sample. */
+  measuredMs: number
+  maxima: number[]
+}
+
 /**
  * Time series in several resolutions. A record has one series' values for each interval of its segment, as 32-bit floats.
  * When a segment of the finest table is complete, its averages are added to the other tables.
@@ -73,6 +81,24 @@ export class SampleStore {
           )
       }
     return maxima
+  }
+
+  /** The period that the samples of each series cover, and their highest values in any table, by the rest of its key. */
+  async summaries(prefix: string, sinceMs: number): Promise<Map<string, SeriesSummary>> {
+    const summaries = new Map<string, SeriesSummary>()
+    for (const table of SAMPLES)
+      for (const name of await this.history.names(table, sinceMs, this.clock.now()))
+        for (const record of (await this.history.read(name)).filter(({ key }) => key.startsWith(prefix))) {
+          const id = record.key.slice(prefix.length)
+          const summary = summaries.get(id) ?? { firstMs: Infinity, measuredMs: 0, maxima: [] }
+          summaries.set(id, summary)
+          for (const { timeMs, values } of samplesOf(table, name, record)) {
+            summary.firstMs = Math.min(summary.firstMs, timeMs)
+            if (table === SAMPLES.at(-1)) summary.measuredMs += table.intervalMs
+            summary.maxima = values.map((value, i) => Math.max(value ?? 0, summary.maxima[i] ?? 0))
+          }
+        }
+    return summaries
   }
 
   async #read(table: SampleTable, key: string, sinceMs: number): Promise<Sample[]> {

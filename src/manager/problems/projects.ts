@@ -17,6 +17,13 @@ export function projectOf(service: Service | null): string {
   return hasPath || service.spec?.task?.container?.host?.compose ? stackOf(service.spec) : ''
 }
 
+/** Returns the key that a project's service has in its Compose file. */
+export function composeName(view: ReadView, service: Service): string {
+  const [project, name] = [stackOf(service.spec), service.spec?.annotations?.name ?? '']
+  const recorded = view.get('projectRecord', project)?.manifest?.services.find((other) => other.service === name)
+  return recorded?.name ?? name.slice(project.length + 1)
+}
+
 /** The mounts with which projects use the volume, or the members of the group. */
 function projectMounts(view: ReadView, name: string): { readonly project: string; readonly mount: Mount }[] {
   const volume = volumeObject(view, name)

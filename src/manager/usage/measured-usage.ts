@@ -9,6 +9,8 @@ const MIB = 2 ** 20
 const HOUR_MS = 3_600_000
 /** A proposal is based on the samples of this period, and needs at least an hour of them. */
 export const PROPOSAL_PERIOD_MS = 7 * 24 * HOUR_MS
+/** A week of samples may lack this much, as after outages. */
+const GAPS_MAX_MS = 24 * HOUR_MS
 /** A proposal is this multiple of the measured peak, rounded up to a whole step. */
 const MEMORY_MARGIN = 1.15
 const MEMORY_STEP_MIB = 16
@@ -24,6 +26,17 @@ export type MeasuredMemory = ReadonlyMap<string, number>
 export async function readMeasuredMemory(samples: SampleStore, nowMs: number): Promise<MeasuredMemory> {
   const maxima = await samples.maxima(seriesKey('largestTask', ''), nowMs - HOUR_MS)
   return new Map([...maxima].map(([serviceId, [, memoryBytes = 0]]) => [serviceId, memoryBytes]))
+}
+
+/** By service id, for those with a week of samples: the most memory that one task has used in it, without the page cache. */
+export async function readWeeklyPeaks(samples: SampleStore, nowMs: number): Promise<MeasuredMemory> {
+  const sinceMs = nowMs - PROPOSAL_PERIOD_MS
+  const summaries = await samples.summaries(seriesKey('largestTask', ''), sinceMs)
+  return new Map(
+    [...summaries]
+      .filter(([, s]) => s.firstMs <= sinceMs + HOUR_MS && s.measuredMs >= PROPOSAL_PERIOD_MS - GAPS_MAX_MS)
+      .map(([serviceId, { maxima }]) => [serviceId, maxima[1] ?? 0]),
+  )
 }
 
 /** The remark of `service explain` that proposes a reservation. Null with too few samples, or if the present one fits. Pure. */

@@ -19,7 +19,7 @@ import { ReleaseMonitor } from '../releases/index.js'
 import type { Store } from '../store/index.js'
 import { UsageCollector } from './collector.js'
 import { UsageForwarder } from './forwarder.js'
-import { PROPOSAL_PERIOD_MS, reservationProposal } from './measured-usage.js'
+import { type MeasuredMemory, PROPOSAL_PERIOD_MS, readWeeklyPeaks, reservationProposal } from './measured-usage.js'
 import { DEFAULT_HISTORY_MS } from './options.js'
 import { seriesKey, usageHistory } from './series.js'
 
@@ -86,6 +86,11 @@ export class UsageService {
     const series = await this.#samples.read(seriesKey('largestTask', serviceId), sinceMs)
     const service = this.modules.store.view().get('service', serviceId)
     return service && reservationProposal(service, series)
+  }
+
+  /** The peak memory of each service that has a week of this manager's samples. */
+  weeklyPeaks(): Promise<MeasuredMemory> {
+    return readWeeklyPeaks(this.#samples, this.modules.clock.now())
   }
 
   handlers(): grpc.UntypedServiceImplementation {

@@ -57,5 +57,3 @@ export const NEW_INDEX_FILES_MAX = 4
 export const UNPRUNED_BACKUPS_MAX = 2
 /** How long the command of a dump may run, in ms. The group's next backup waits for it. */
 export const DUMP_TIMEOUT_MS = 6 * 3_600_000
-/** How many bytes at each end of a dump are searched for its first and last comment. */
-export const DUMP_END_BYTES = 4096

@@ -12,8 +12,14 @@ const FILE = `services:
   migrate: { image: a, volumes: ['db:/data'], deploy: { mode: replicated-job } }
 volumes: { db: { labels: { shoal.group: data } } }
 `
-const edit = (text: string, ...flags: string[]): string =>
-  editLabels(text, dumpChanges(projectOf(text), projectOf(text), flags).edits)
+function changes(text: string, flags: string[], { isDeployed = true } = {}) {
+  const project = projectOf(text)
+  const deployed = isDeployed ? Object.keys(project.services).map((name) => `${project.name}_${name}`) : []
+  return dumpChanges({ declared: project, classified: project, deployed }, flags)
+}
+const edit = (text: string, ...flags: string[]): string => editLabels(text, changes(text, flags).edits)
+const withService = (keys: string): string =>
+  `services: { db: { ${keys} } }\nvolumes: { db: { labels: { shoal.group: data } } }`
 
 test('the command stays as it was typed, and none removes it', (t) => {
   for (const command of [
@@ -40,6 +46,45 @@ test('a dump that could never be made is refused', (t) => {
     [['db=a', 'db=b'], /join its commands/],
   ] as const)
     t.throws(() => edit(FILE, ...flags), { message })
+})
+
+test('a database needs no command, and has a warning until it has a dump', (t) => {
+  for (const [image, target, isDatabase] of [
+    ['postgres:18', '/data', true],
+    ['registry.test:5000/library/mariadb', '/data', true],
+    [`mysql:8@sha256:${'0'.repeat(64)}`, '/data', true],
+    ['pgvector/pgvector:pg16', '/data', true],
+    ['own', '/var/lib/postgresql/data', true],
+    ['own', '/var/lib/mysql/', true],
+    ['own', '/var/lib/mysql:ro', false],
+    ['postgrest/postgrest', '/data', false],
+    ['supabase/postgres-meta', '/data', false],
+    ['bitnami/postgresql', '/data', false],
+    ['mongo', '/data', false],
+  ] as const) {
+    const text = withService(`image: '${image}', volumes: ['db:${target}']`)
+    t.is(/protect --dump db"/.test(changes(text, []).warnings.join()), isDatabase, image)
+    t.deepEqual(changes(text, ['db=Auto']).warnings, [])
+    if (isDatabase) t.is(projectOf(edit(text, 'db')).services.db!.deploy!.labels!['shoal.dump'], 'auto')
+    else t.throws(() => edit(text, 'db'), { message: /give SERVICE=COMMAND, or db=auto/ })
+  }
+})
+
+test("before the first deploy, the data may be in the image's VOLUME", (t) => {
+  const dump = (keys: string) => changes(withService(keys), ['db'], { isDeployed: false })
+  t.is(dump('image: postgres').edits.length, 1)
+  t.throws(() => dump("image: postgres, volumes: ['/srv:/var/lib/postgresql']"), { message: /mounts none/ })
+})
+
+test('a Redis has a warning if its data is saved only by the default rules', (t) => {
+  for (const [keys, isNamed] of [
+    ['image: redis:7', true],
+    ['image: valkey/valkey, command: --requirepass a --appendonly no', true],
+    ['image: redis, command: [--appendonly, "yes"]', false],
+    ['image: redis, command: redis-server --save 60 1', false],
+    ['image: redis, command: /etc/redis.conf', false],
+  ] as const)
+    t.is(/once an hour/.test(changes(withService(`${keys}, volumes: ['db:/data']`), []).warnings.join()), isNamed, keys)
 })
 
 test('the latest dump is chosen, unless it has shrunk or is damaged', (t) => {

@@ -8,7 +8,6 @@ import { changedVolumeLabels } from '../../../src/cli/protect/changes.js'
 import { healthChanges } from '../../../src/cli/protect/health.js'
 import { askForFlags, Prompt } from '../../../src/cli/protect/questions.js'
 import { editLabels, type LabelEdit } from '../../../src/cli/protect/shoal-file.js'
-import { projectWarnings } from '../../../src/cli/protect/summary.js'
 import { projectOf } from '../../compose/support.js'
 
 const project = projectOf(`
@@ -142,19 +141,6 @@ test('data gets restore points with its size, unless they are turned off', (t) =
   t.throws(() => changedVolumeLabels({}, { restorePoints: 'yes' }), {
     message: /--restore-points "yes": give a duration/,
   })
-})
-
-test('the remedy for a port without HTTPS keeps the other ports', (t) => {
-  const remedyFor = (ports: string): string | undefined => {
-    const forge = projectOf(`services: { web: { image: a, ports: [${ports}] } }`)
-    const protection = { labels: {}, routes: new Map([['web', ['a.test:3000']]]) }
-    return /`(.*)`/.exec(projectWarnings(forge, { project: forge } as never, protection)[0]!)?.[1]
-  }
-  t.is(remedyFor('"8080:3000", "443:443"'), 'ports: !reset []')
-  t.is(
-    remedyFor('"8080:3000", "222:22", "[::1]:53:53/udp", "127.0.0.1:81:3000"'),
-    'ports: !override ["222:22", "[::1]:53:53/udp", "127.0.0.1:81:3000"]',
-  )
 })
 
 test('unhealthy tasks are replaced for the services that are named, until that is undone', (t) => {

@@ -41,6 +41,7 @@ const SPECS = [
   specWith({}),
   specWith({ 'shoal.source': '0123456789abcdef' }),
   specWith({ 'shoal.job.timeout': '1d' }),
+  specWith({ 'shoal.dump': 'auto' }),
   specWith({ 'shoal.size': '1Gi' }),
 ]
 

@@ -4,6 +4,7 @@ import test from 'ava'
 import { type HistoryRecord, Segment } from '#proto'
 import { LOGS, SampleStore, segmentName } from '../../../src/manager/history/index.js'
 import { mergeRecords } from '../../../src/manager/history/merge.js'
+import { readWeeklyPeaks } from '../../../src/manager/usage/measured-usage.js'
 import { MemoryDisk } from './managers.js'
 
 const HOUR = 3_600_000
@@ -107,4 +108,15 @@ test('the last key stays in use when Raft has stopped first', async (t) => {
   Object.defineProperty(disk, 'key', { get: () => assert.fail('this raft member is not running') })
   t.true(await store.merge(name, [record('b')]))
   await t.notThrowsAsync(store.stop())
+})
+
+test('a weekly peak needs samples from a week ago, and few gaps', async (t) => {
+  const { clock, disk } = start()
+  const samples = new SampleStore(disk.open(clock), clock)
+  const count = 7 * 24 * 12
+  for (let i = 0; i < count; i++, clock.ms += 300_000) {
+    const ids = ['old', ...(i > 12 * 12 ? ['young'] : []), ...(i % 2 === 0 ? ['gaps'] : [])]
+    await samples.append(new Map(ids.map((id) => [`largestTask/${id}`, [0, i === 500 ? 900 : 100]])))
+  }
+  t.deepEqual([...(await readWeeklyPeaks(samples, clock.ms))], [['old', 900]])
 })

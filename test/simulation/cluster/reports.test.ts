@@ -155,6 +155,7 @@ async function check(sim: Simulation): Promise<Record<string, string>> {
       problems: [],
       forecast: await features.forecast.get({ nodes: [], directories }),
       imageHealthChecks: new Map(),
+      memoryPeaks: new Map(),
       admin: { directories, receivers: await monitoring.alerts.list() },
     })
   })
@@ -174,7 +175,7 @@ test.serial('each check of the data and the alerts fails until its remedy is app
       backups: 'failed | volume shop_rows has no backup schedule',
       backup_targets: 'failed | there is no backup target to write to',
       alerts: 'failed | no receiver gets alerts',
-      memory_limits: 'failed | service shop_db has no memory limit',
+      memory_limits: 'unknown | service shop_db has no memory limit, and less than a week of samples',
     })
     t.regex(before.recovery!, /^failed \| shop_db, if m\d fails: an operator is needed$/)
     t.regex(before.monitor!, /^failed/)

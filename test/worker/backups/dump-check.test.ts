@@ -37,6 +37,27 @@ test('an output that is empty, lacks its last comment or never ends is no dump',
   t.is(await defectOf([...'1234567'], 3_600_000), 'dumpTimeout')
 })
 
+test('dumps that are joined or nested are complete if each has its last comment', async (t) => {
+  const [all, one] = ['cluster dump', 'dump'].map((what) => ({
+    first: `--\n-- PostgreSQL database ${what}\n--\n`,
+    last: `--\n-- PostgreSQL database ${what} complete\n--\n`,
+  }))
+  const roles = all!.first + all!.last
+  const database = one!.first + ROWS + one!.last
+  for (const [chunks, defect] of [
+    [[roles, database], undefined],
+    [[roles, 'PGDMP', ROWS], undefined],
+    [[all!.first, database, database, all!.last], undefined],
+    [['-- MySQL dump 10.13\n', ROWS, '-- Dump completed\n', database], undefined],
+    [[roles, one!.first], 'dumpTruncated'],
+    [[database, one!.first, '1\n'], 'dumpTruncated'],
+    [[all!.first, database], 'dumpTruncated'],
+  ] as const) {
+    t.is(await defectOf([...chunks]), defect)
+    t.is(await defectOf([chunks.join('')]), defect)
+  }
+})
+
 test('a dump follows its backup through a pin, and expires with it', (t) => {
   const all = Object.entries({
     d0: 'dump=db backup=lost',

@@ -45,7 +45,10 @@ test.serial('with notify, an image changes only with --pull, and a newer one is 
     const project = await firstProject(sim, '')
     publish(sim, 'b')
     t.regex(await project.succeed('deploy'), /^Image \S+app:1: changes from \w{12} to \w{12} in shop_db$/m)
-    t.regex((await project.run('protect --updates often')).stderr, /invalid --updates "often": use notify, none, or/)
+    t.regex(
+      (await project.run('protect --updates often')).stderr,
+      /invalid --updates "often": use notify, hourly, daily, weekly, none, or/,
+    )
     t.regex((await project.run('protect --updates notify --min-age 1d')).stderr, /--min-age needs a schedule/)
     t.regex((await project.run('protect --updates weekly --restore-points none')).stderr, /need restore points/)
     await project.succeed('protect --updates notify')

@@ -1,0 +1,12 @@
+// Finds the services that the flags of `shoal protect` name. Pure.
+import type { Project, Service } from '../../compose/index.js'
+
+/** Returns the project's services, with those of inactive profiles. */
+export const allServices = (project: Project): Project['services'] => ({ ...project.disabled, ...project.services })
+
+/** @throws Error that lists the project's services, if none has this name */
+export function requireService(project: Project, name: string): Service {
+  const services = allServices(project)
+  if (Object.hasOwn(services, name)) return services[name]!
+  throw new Error(`no such service: the project has ${Object.keys(services).sort().join(', ')}`)
+}
