@@ -1,0 +1,104 @@
+// The plan's lines about open ports, and the overrides of `shoal protect` for ports and memory.
+import test from 'ava'
+import { changedRoutes } from '../../../src/cli/deploy/domain-flags.js'
+import type { ProtectFlags } from '../../../src/cli/protect/changes.js'
+import { memoryChanges } from '../../../src/cli/protect/memory.js'
+import { portChanges, portWarnings } from '../../../src/cli/protect/ports.js'
+import { editLabels } from '../../../src/cli/protect/shoal-file.js'
+import type { Project } from '../../../src/compose/index.js'
+import { translateProject } from '../../../src/compose/translate/index.js'
+import { projectOf } from '../../compose/support.js'
+
+const FILE = `services:
+  web:
+    image: a
+    ports: ['222:22', '8080:3000', '53:53/udp', { target: 81, published: 81, mode: host }]
+    labels: { shoal.domain: 'a.test:3000' }
+  db: { image: a, ports: ['5432:5432'] }
+  files: { image: minio/minio, ports: ['9000', '127.0.0.1:9001:9001'] }`
+
+const load = (shoalFile: string, text = FILE): Project =>
+  shoalFile ? projectOf(text, { 's.yaml': shoalFile }, { files: ['compose.yaml', 's.yaml'] }) : projectOf(text)
+const protect = (flags: ProtectFlags, before = ''): string =>
+  editLabels(before, portChanges(load(before), flags, () => load('')).edits)
+const portsOf = (shoalFile: string): string =>
+  Object.values(load(shoalFile).services)
+    .flatMap(({ ports = [] }) => ports.map((p) => `${p.host_ip ? 'local:' : ''}${p.published ?? p.target}`))
+    .join(' ')
+
+test('the plan names the open ports, those of data stores and beside a domain first', (t) => {
+  t.deepEqual(translateProject(load('')).lines.slice(0, 5), [
+    'Port 5432 of db is open on every node, which exposes PostgreSQL: close that with "shoal protect --close-port db=5432"',
+    'Port *->9000 of files is open on every node, which exposes an object store: close that with "shoal protect --close-port files=9000"',
+    `Port 8080 of web is open on every node, which bypasses its domain's HTTPS and access rules: close that with "shoal protect --close-port web=8080"`,
+    'Ports 222 and 53/udp of web are open on every node: unless that is intended, run "shoal protect --close-port web=PORT"',
+    'Port 81 of web is open on the nodes of its tasks: unless that is intended, run "shoal protect --close-port web=81"',
+  ])
+})
+
+test('only the named ports are closed or restricted, and a second run changes nothing', (t) => {
+  for (const [flags, expected] of [
+    [{ closePort: ['8080'] }, '222 53 81 5432 9000 local:9001'],
+    [{ closePort: ['web=53/UDP', 'db', 'files=9000/tcp'] }, '222 8080 81 local:9001'],
+    [{ closePort: ['all'] }, ''],
+    [{ closePort: ['all'], localPort: ['5432'] }, 'local:5432'],
+    [{ localPort: ['files', '81'] }, '222 8080 53 local:81 5432 local:9000 local:9001'],
+  ] as const) {
+    const text = protect(flags)
+    t.is(portsOf(text), expected)
+    t.is(protect(flags, text), text)
+  }
+  t.is(portsOf(protect({ closePort: ['222'] }, protect({ closePort: ['8080', 'db', 'files'] }))), '53 81')
+  const kept = load(protect({ closePort: ['8080'] })).services.web!.ports
+  t.deepEqual(kept, load('').services.web!.ports!.toSpliced(1, 1))
+})
+
+test("a closed port remains the default of the service's domain", (t) => {
+  t.deepEqual(changedRoutes(load(protect({ closePort: ['db'] })), ['db=b.test']).get('db'), ['b.test:5432'])
+})
+
+test('a port that the project does not publish is refused', (t) => {
+  for (const [value, message] of [
+    ['3000', /no such published port: the project has web=222, web=8080, web=53\/udp/],
+    ['53', /no such published port/],
+    ['db=8080', /no such published port/],
+    ['www', /no such service: the project has db, files, web/],
+    ['8080:3000', /give one published port/],
+    ['none', /remove its `ports` from compose.shoal.yaml/],
+  ] as const)
+    for (const flags of [{ closePort: [value] }, { localPort: [value] }]) t.throws(() => protect(flags), { message })
+})
+
+test('the warning of a port without HTTPS ends with its remedy', (t) => {
+  const warnings = (text: string): string[] => portWarnings(load(text), new Map([['web', ['a.test:3000']]]))
+  const [, value] = /--close-port (\S+)"/.exec(warnings('').join())!
+  t.deepEqual(warnings(protect({ closePort: [value!] })), [])
+})
+
+test('a memory limit agrees with the other resource keys of its service', (t) => {
+  const limit = (keys: string, before: string, ...flags: string[]) => {
+    const file = `services: { web: { image: a, ${keys} } }`
+    const text = editLabels(before, memoryChanges(load(before, file), flags).edits)
+    const { mem_limit, deploy } = load(text, file).services.web!
+    return { text, bytes: deploy?.resources?.limits?.memory ?? mem_limit }
+  }
+  for (const keys of [
+    'cpus: 2',
+    'mem_limit: 2G',
+    'deploy: { resources: { limits: { cpus: 2 } } }',
+    'mem_limit: 2G, deploy: { resources: { limits: { memory: 2G } } }',
+  ]) {
+    const { text, bytes } = limit(keys, '', 'web=1G')
+    t.is(bytes, 2 ** 30)
+    t.is(limit(keys, text, 'web=None').bytes, limit(keys, '').bytes)
+  }
+  for (const [flags, message] of [
+    [['1G'], /give SERVICE=SIZE/],
+    [['www=1G'], /no such service/],
+    [['web=512'], /at least 6M/],
+    [['web=64M'], /reserves 128MiB/],
+    [['web=3G'], /memswap_limit/],
+    [['web=1G', 'web=2G'], /give it once/],
+  ] as const)
+    t.throws(() => limit('mem_limit: 1G, mem_reservation: 128M, memswap_limit: 2G', '', ...flags), { message })
+})

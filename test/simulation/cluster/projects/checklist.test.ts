@@ -1,0 +1,64 @@
+// `shoal check` on a project, and the commands that it prints.
+import test from 'ava'
+import type { CheckJson, ChecklistJson } from '../../../../src/common/api/checklist.js'
+import { checklist } from '../../../../src/manager/index.js'
+import { Checkout } from '../operator/checkout.js'
+import { simulate } from '../run.js'
+import type { Simulation } from '../simulation.js'
+import { publishImages } from './containers.js'
+import { composeFile } from './project.js'
+
+const MIB = 2 ** 20
+const causes = ({ Result, Findings }: CheckJson): string[] => [Result, ...Findings.map(({ Cause }) => Cause)]
+const commandOf = (remedy: string): string => /`shoal (protect[^`]+)`/.exec(remedy)![1]!
+
+/** The check of memory limits after a week in which each service has used up to 100 MiB. */
+const memoryCheck = (sim: Simulation): Promise<CheckJson> =>
+  sim.call(async ({ features, monitoring }) => {
+    const status = await monitoring.status.read()
+    const services = status.services.map(({ service }) => service)
+    const { Checks } = checklist({
+      ...{ ...status.store!, services, problems: [], imageHealthChecks: new Map(), admin: null },
+      forecast: await features.forecast.get({ nodes: [] }),
+      memoryPeaks: new Map(services.map(({ id }) => [id, 100 * MIB])),
+    })
+    return Checks.find(({ ID }) => ID === 'memory_limits')!
+  })
+
+test.serial('the remedies close ports and set limits, and a domain stands in for health checks', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    publishImages(sim)
+    const services = {
+      app: { port: 8080, dependsOn: 'db' },
+      db: { more: { ports: ['5432:5432'] } },
+      'mail.worker': { mounts: ['/srv/certs:/certs:ro'], more: { network_mode: 'host' } },
+    }
+    const project = new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }) })
+    const check = async (id: string): Promise<CheckJson> =>
+      (JSON.parse((await project.run('check --json')).stdout) as ChecklistJson).Checks.find(({ ID }) => ID === id)!
+    await project.succeed('gateway enable')
+    await project.succeed('protect --domain app=shop.internal')
+    t.regex(await project.succeed('deploy'), /nothing backs it up\n.*Port 5432 of db is open.*Port 8080 of app/s)
+
+    const ports = await check('ports')
+    t.deepEqual(causes(ports), [
+      'unknown',
+      'port 5432 of shop_db is open on every node, which exposes PostgreSQL',
+      "port 8080 of shop_app is open on every node, which bypasses its domain's HTTPS and access rules",
+      "service shop_mail-worker has the host's network, so each port that it listens on may be open",
+    ])
+    t.regex(causes(await check('health_checks')).join(), /^unknown,service shop_mail-worker has no [^,]*, and no [^.]*$/)
+    t.is((await check('health_checks')).Findings.length, 1)
+    t.is((await check('memory_limits')).Result, 'unknown')
+    const memory = await memoryCheck(sim)
+    t.is(memory.Result, 'failed')
+    t.regex(memory.Findings[0]!.Remedy, /--limit-memory mail.worker=512M/)
+
+    for (const { Remedy } of [...ports.Findings.slice(0, 2), memory.Findings[0]!]) await project.succeed(commandOf(Remedy))
+    t.notRegex(await project.succeed('deploy'), /is open on/)
+    t.is((await check('ports')).Findings.length, 1)
+    t.is((await memoryCheck(sim)).Result, 'passed')
+    t.regex(await project.succeed(commandOf(ports.Findings[0]!.Remedy)), /No change/)
+    t.regex(await project.succeed('protect --import /srv/certs'), /the host's later changes do not reach its copy/)
+  }),
+)
