@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parse, stringify } from 'yaml'
+import { type Document, parse, parseDocument } from 'yaml'
 import { requireProgram } from '../support/skip.js'
 import { ManualLab } from './manual-lab.js'
 import { kindOf } from './marks.js'
@@ -15,15 +15,17 @@ const POSTGRES = {
   postgres: 'test -s "$POSTGRES_PASSWORD_FILE" -o -n "$POSTGRES_PASSWORD" && exec sleep 1d',
   pg_isready: `test -d ${DATA}`,
   pg_dump: `tar -c -C ${DATA} .`,
+  pg_dumpall: 'echo "dump of $3"',
   pg_restore: `if [ "$1" = --file ]; then tar -tf "$3"; else tar -x -C ${DATA}; fi`,
   psql: `cd ${DATA}; set -f; set -- $4; case $1 in CREATE) echo $6 >$3 ;; DROP) rm $3 ;; SELECT) cat $4 ;; COPY) if [ $3 = FROM ]; then cat >$2; else cat $5; fi ;; *) exit 1 ;; esac`,
 }
 const DOCKERFILE = 'FROM nginx:1.28\nCOPY bin /bin\nCMD ["postgres"]\n'
 
-function merged(base: unknown, added: unknown): unknown {
-  if (typeof base !== 'object' || typeof added !== 'object') return added
-  const present = base as Record<string, unknown>
-  return { ...present, ...Object.fromEntries(Object.entries(added!).map(([k, v]) => [k, merged(present[k], v)])) }
+/** Sets each value of `added` in the document, which keeps its tags such as !reset. */
+function merge(document: Document, added: unknown, path: readonly string[] = []): void {
+  if (typeof added === 'object' && added !== null && document.hasIn(path))
+    for (const [key, value] of Object.entries(added)) merge(document, value, [...path, key])
+  else document.setIn(path, document.createNode(added))
 }
 
 /** Runs pages section by section, so that a test can cause failures and check results in between. */
@@ -94,7 +96,9 @@ export class ApplicationLab {
     const text = this.replacements.reduce((all, [from, to]) => all.replaceAll(from, to), block.text)
     if (block.language === 'sh') return void (await this.shell('m1', text))
     const file = join(this.manual.home, 'compose.shoal.yaml')
-    writeFileSync(file, stringify(merged(parse(readFileSync(file, 'utf8')), parse(text))))
+    const document = parseDocument(readFileSync(file, 'utf8'))
+    merge(document, parse(text))
+    writeFileSync(file, String(document))
   }
 
   /** The output of a command that has to succeed. */

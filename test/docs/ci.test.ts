@@ -59,10 +59,14 @@ function runWorkflow(runId: number, stack = 'shop'): Promise<{ status: number; o
   }
   const text = readFileSync(join(home, 'deploy.yml'), 'utf8').replace(/\$\{\{ (\S+) \}\}/g, (_, name) => values[name]!)
   const job: Job = parse(text).jobs.deploy
-  const runner = { COMPOSE_PROJECT_NAME: stack, RUNNER_TEMP: mkdtempSync(join(home, 'runner-')) }
+  const RUNNER_TEMP = mkdtempSync(join(home, 'runner-'))
+  const runner = { COMPOSE_PROJECT_NAME: stack, RUNNER_TEMP, GITHUB_ENV: join(RUNNER_TEMP, 'env') }
+  writeFileSync(runner.GITHUB_ENV, '')
   const commands = job.steps.flatMap(({ run, env }) => {
     const variables = Object.entries({ ...job.env, ...env, ...runner }).map(([name, value]) => `${name}=${value}`)
-    return run ? ['env', ...variables, 'bash', '-eo', 'pipefail', '-c', run].map(shellWord).join(' ') : []
+    if (!run) return []
+    const words = [...variables, 'bash', '-eo', 'pipefail', '-c', run]
+    return `env $(cat ${shellWord(runner.GITHUB_ENV)}) ${words.map(shellWord).join(' ')}`
   })
   return attempt(commands.join('\n'))
 }

@@ -53,6 +53,8 @@ test.serial(
     await app.shell('m1', `shoal swarm init --advertise-addr ${lab.host('m1').address}`)
     await app.shell('m1', `shoal swarm update --dispatcher-heartbeat ${TEST_TIMEOUTS.dispatcherHeartbeatPeriod}ns`)
     await app.run('Deploy', 'Add HTTPS and backups', 'Test a restore', 'Use your Compose commands')
+    t.regex(await app.shell('m1', 'shoal check shop || true'), /^ok +no unintended open port/m)
+    t.regex(await app.shell('m1', 'shoal backup dump shop_db | cat'), /dump of postgres/)
 
     await until('the receiver listens', 60, async () => received.includes('listening'))
     await app.run('Add an alert')

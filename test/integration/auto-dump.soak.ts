@@ -21,10 +21,20 @@ const dir = mkdtempSync('/var/tmp/shoal-auto-dump-')
 chmodSync(dir, 0o777)
 writeFileSync(join(dir, 'password'), `${PASSWORD}\n`)
 const servers: ChildProcess[] = []
-const base = { PATH: `${postgresBin()}:/usr/bin:/usr/sbin`, RESTIC_PASSWORD: 'a', RESTIC_REPOSITORY: join(dir, 'restic') }
+const base = {
+  PATH: `${postgresBin()}:/usr/bin:/usr/sbin`,
+  RESTIC_PASSWORD: 'a',
+  RESTIC_REPOSITORY: join(dir, 'restic'),
+}
 
 const sh = (script: string, env: Env = {}, input = ''): string =>
-  execFileSync('sh', ['-ec', script], { cwd: dir, env: { ...base, ...env }, input, stdio: 'pipe', encoding: 'utf8' }).trim()
+  execFileSync('sh', ['-ec', script], {
+    cwd: dir,
+    env: { ...base, ...env },
+    input,
+    stdio: 'pipe',
+    encoding: 'utf8',
+  }).trim()
 
 async function start(script: string, probe: string, env: Env): Promise<void> {
   servers.push(spawn('sh', ['-ec', script], { cwd: dir, env: { ...base, ...env }, stdio: 'ignore' }))
@@ -65,7 +75,8 @@ async function postgres(): Promise<void> {
     const env = { PGHOST: dir, PGPORT, POSTGRES_USER: 'app', POSTGRES_PASSWORD_FILE: join(dir, 'password') }
     sh(`${asPostgres} initdb -N -D pg${PGPORT} -U app -A scram-sha-256 --pwfile password -E UTF8 --no-locale`)
     await start(`exec ${asPostgres} postgres -D pg${PGPORT} -F -k ${dir} -h ''`, 'pg_isready', env)
-    const sql = (text: string): string => sh('psql -qAt -v ON_ERROR_STOP=1 -U app postgres', { ...env, PGPASSWORD: PASSWORD }, text)
+    const sql = (text: string): string =>
+      sh('psql -qAt -v ON_ERROR_STOP=1 -U app postgres', { ...env, PGPASSWORD: PASSWORD }, text)
     sql('create database app')
     return { env, sql }
   }
@@ -84,9 +95,15 @@ async function mariadb(): Promise<void> {
   const server = async (name: string) => {
     const env = { MYSQL_HOME: join(dir, name) }
     const options = `--no-defaults --datadir=${dir}/${name} --user=root --innodb-log-file-size=16M`
-    sh(`mariadb-install-db ${options} --force --skip-name-resolve --skip-test-db --auth-root-authentication-method=normal`)
+    sh(
+      `mariadb-install-db ${options} --force --skip-name-resolve --skip-test-db --auth-root-authentication-method=normal`,
+    )
     writeFileSync(join(dir, name, 'my.cnf'), `[client]\nsocket=${dir}/${name}.sock\n`)
-    await start(`exec mariadbd ${options} --skip-networking --socket=${dir}/${name}.sock`, 'mariadb -u root -e "do 1"', env)
+    await start(
+      `exec mariadbd ${options} --skip-networking --socket=${dir}/${name}.sock`,
+      'mariadb -u root -e "do 1"',
+      env,
+    )
     const setup = `create database shop; create user app identified by 'hush'; grant all on shop.* to app;
       alter user root@localhost identified by '${PASSWORD}'`
     sh('mariadb -u root', env, setup)

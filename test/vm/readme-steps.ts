@@ -38,11 +38,17 @@ export function steps(context: ReadmeContext, previous: string | null): Step[] {
       ? upgradeSteps(context)
       : [
           { name: 'make a backup', run: () => laptop.run('shoal backup run') },
+          { name: 'check the dump and the ports', run: () => checkProtection(laptop) },
           ...hostChangeSteps(context),
           { name: 'check the cluster', run: () => checkCluster(context) },
           { name: 'switch off the home', run: () => failHome(context) },
         ]),
   ]
+}
+
+async function checkProtection(laptop: Laptop): Promise<void> {
+  assert.match(await laptop.run('shoal backup dump shop_db | cat'), /^rows$/m)
+  assert.match(await laptop.run('shoal check shop || true'), /^ok +no unintended open port/m)
 }
 
 async function prepareLaptop(laptop: Laptop, packages: string): Promise<void> {

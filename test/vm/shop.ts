@@ -10,12 +10,14 @@ import type { ReadmeContext } from './readme-context.js'
 import { type ClientRequest, isAcknowledgedWrite, summarize } from './traffic.js'
 
 /**
- * Writes a project with the mounts that the README shows. Its image is built, so that it needs no registry.
+ * Writes a project with the mounts that the README shows. Its image is built, so that it needs no registry, and `db` stands in for PostgreSQL.
  * `/cgi-bin/write?N` appends N to a file and answers after fsync, and `/writes` is that file.
  */
 export const CREATE_PROJECT = `mkdir -p shop/{image/www/cgi-bin,site,uploads}; cd shop
 echo Welcome >site/index.html; echo first >uploads/first; echo PORT=80 >.env
-cp /bin/busybox image/; printf 'FROM scratch\\nCOPY busybox /bin/\\nCOPY www /www\\n' >image/Dockerfile
+mkdir image/bin; cp /bin/busybox image/bin/; ln -s busybox image/bin/sh
+printf '#!/bin/sh\\necho rows\\n' >image/bin/pg_dumpall; chmod +x image/bin/pg_dumpall
+printf 'FROM scratch\\nCOPY bin /bin/\\nCOPY www /www\\n' >image/Dockerfile
 ln -s /usr/share/nginx/html/index.html /uploads/writes image/www/
 cat >image/www/cgi-bin/write <<'EOF'
 #!/bin/busybox sh
@@ -29,7 +31,16 @@ services:
     init: true
     restart: always
     command: busybox httpd -f -p $PORT -h /www
+    ports: ['8080:80']
     volumes: ['./site:/usr/share/nginx/html:ro', './uploads:/uploads']
+  db:
+    build: image
+    init: true
+    restart: always
+    command: busybox sleep 1d
+    volumes: ['db:/var/lib/postgresql/data']
+volumes:
+  db:
 EOF`
 
 /** Gets a file of the application by HTTPS from an address, with retries. */

@@ -19,7 +19,9 @@ function dump(programs: string, env: Record<string, string>): string {
     symlinkSync('/bin/cat', join(bin, 'cat'))
     for (const name of programs.split(' ').filter(Boolean)) {
       const output = name.includes('dump') ? `${name} "$PGPASSWORD$MYSQL_PWD" "$@"` : '"a b\n*"'
-      writeFileSync(join(bin, name), `#!/bin/sh\nprintf '%s${name.includes('dump') ? '|' : ''}' ${output}\n`, { mode: 0o755 })
+      writeFileSync(join(bin, name), `#!/bin/sh\nprintf '%s${name.includes('dump') ? '|' : ''}' ${output}\n`, {
+        mode: 0o755,
+      })
     }
   }
   const { status, stdout, stderr } = spawnSync('/bin/sh', ['-c', AUTO_DUMP_SCRIPT], { env: { ...env, PATH: bin } })
@@ -34,11 +36,19 @@ test("the login is the one that the image's entrypoint has created", (t) => {
     [postgres, { POSTGRES_USER_FILE: FILE, POSTGRES_PASSWORD_FILE: FILE }, /\|from \$file\|.*\|from \$file\|$/],
     [postgres, { POSTGRES_USER: 'app', ...user }, /^pg_dumpall\|\|.*\|app\|$/],
     [postgres, { POSTGRES_USER_FILE: '/missing' }, /^failed: .*missing/],
-    [maria, { MARIADB_ROOT_PASSWORD: 'a', MYSQL_ROOT_PASSWORD: 'b', ...user }, /^mariadb-dump\|a\|.*=root\|.*\|a b\|\*\|$/],
+    [
+      maria,
+      { MARIADB_ROOT_PASSWORD: 'a', MYSQL_ROOT_PASSWORD: 'b', ...user },
+      /^mariadb-dump\|a\|.*=root\|.*\|a b\|\*\|$/,
+    ],
     [maria, { MYSQL_ROOT_PASSWORD_FILE: FILE }, /^mariadb-dump\|from \$file\|.*=root\|/],
     [maria, { MARIADB_ALLOW_EMPTY_ROOT_PASSWORD: '1', ...user }, /^mariadb-dump\|\|.*=root\|/],
     [maria, { MARIADB_ROOT_PASSWORD_HASH: '*1', ...user }, /\|from \$file\|.*=app\|/],
-    [mysql, { MYSQL_RANDOM_ROOT_PASSWORD: '1', MYSQL_ROOT_PASSWORD: 'a', ...user }, /^mysqldump\|from \$file\|.*=app\|/],
+    [
+      mysql,
+      { MYSQL_RANDOM_ROOT_PASSWORD: '1', MYSQL_ROOT_PASSWORD: 'a', ...user },
+      /^mysqldump\|from \$file\|.*=app\|/,
+    ],
     [mysql, { MYSQL_RANDOM_ROOT_PASSWORD: '1' }, /^failed: the password of root is random/],
     [`${postgres} ${maria}`, { MYSQL_ROOT_PASSWORD: 'a' }, /^mariadb-dump/],
     [`${postgres} ${maria}`, { POSTGRES_PASSWORD: 'a' }, /^pg_dumpall/],

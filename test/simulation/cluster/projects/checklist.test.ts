@@ -47,14 +47,18 @@ test.serial('the remedies close ports and set limits, and a domain stands in for
       "port 8080 of shop_app is open on every node, which bypasses its domain's HTTPS and access rules",
       "service shop_mail-worker has the host's network, so each port that it listens on may be open",
     ])
-    t.regex(causes(await check('health_checks')).join(), /^unknown,service shop_mail-worker has no [^,]*, and no [^.]*$/)
+    t.regex(
+      causes(await check('health_checks')).join(),
+      /^unknown,service shop_mail-worker has no [^,]*, and no [^.]*$/,
+    )
     t.is((await check('health_checks')).Findings.length, 1)
     t.is((await check('memory_limits')).Result, 'unknown')
     const memory = await memoryCheck(sim)
     t.is(memory.Result, 'failed')
     t.regex(memory.Findings[0]!.Remedy, /--limit-memory mail.worker=512M/)
 
-    for (const { Remedy } of [...ports.Findings.slice(0, 2), memory.Findings[0]!]) await project.succeed(commandOf(Remedy))
+    for (const { Remedy } of [...ports.Findings.slice(0, 2), memory.Findings[0]!])
+      await project.succeed(commandOf(Remedy))
     t.notRegex(await project.succeed('deploy'), /is open on/)
     t.is((await check('ports')).Findings.length, 1)
     t.is((await memoryCheck(sim)).Result, 'passed')
