@@ -42,11 +42,11 @@ async function start(script: string, probe: string, env: Env): Promise<void> {
 }
 
 /** Writes the file `dump`, and checks it as a node does. */
-async function dump(env: Env): Promise<void> {
-  sh(`exec >dump\n${AUTO_DUMP_SCRIPT}`, env)
+async function dump(env: Env, script = AUTO_DUMP_SCRIPT, encoding = 'plain'): Promise<void> {
+  sh(`exec >dump\n${script}`, env)
   const check = new DumpCheck(systemClock)
   for await (const _ of check.read(createReadStream(join(dir, 'dump'))));
-  assert.equal(check.defect, null)
+  assert.deepEqual([check.defect, check.encoding], [null, encoding])
 }
 
 /** Loads the dump with the manual's command for this client. */
@@ -84,6 +84,10 @@ async function postgres(): Promise<void> {
   source.sql(`create role reader; create database other owner reader;
     \\c other\ncreate table o as select 7 as n; grant select on o to reader;
     \\c app\ncreate table t as select i, 'é🐟''"' || md5(i::text) s, sha256(i::text::bytea) b from generate_series(1, ${ROWS}) i`)
+  const login = { ...source.env, PGUSER: 'app', PGPASSWORD: PASSWORD }
+  await dump(login, 'pg_dump -Fc other', 'compressed')
+  await dump(login, 'pg_dump -Fc -Z0 other')
+  await dump(login, 'pg_dumpall --globals-only && pg_dump other')
   await measure('PostgreSQL', source.env, () => source.sql('\\c app\ndelete from t where i = 5'))
   load('psql', { ...target.env, PGPASSWORD: PASSWORD })
   const query = `\\c app\nselect count(*), md5(string_agg(t::text, ',' order by i)) from t;\n\\c other\nset role reader; table o`

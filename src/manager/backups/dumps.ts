@@ -76,10 +76,7 @@ export function dumpRemedy(group: string, failures: readonly DumpFailure[]): Rem
   const pinnedIds = new Set(failures.flatMap(({ pinnedId }) => pinnedId || []))
   return remedy(
     'fix the cause',
-    ...[...pinnedIds].map(
-      (id) =>
-        step`or only if the smaller dump has all data, as after a change to a compressed format: shoal backup unpin ${group} ${id}`,
-    ),
+    ...[...pinnedIds].map((id) => step`or only if the smaller dump has all data: shoal backup unpin ${group} ${id}`),
     step`then: shoal backup run ${group}`,
   )
 }

@@ -15,18 +15,32 @@ const OVERLAP = 64
 /** Other formats, such as tar, may have such a comment inside. */
 const SQL_START = /^(--|\/\*)/
 
+/** The first bytes of gzip, zstd, xz, bzip2, lz4 and zip. */
+const MAGIC_NUMBERS = ['\x1f\x8b', '\x28\xb5\x2f\xfd', '\xfd7zXZ', 'BZh', '\x04\x22\x4d\x18', 'PK\x03\x04']
+/** How many bytes tell the format. */
+const HEAD_LENGTH = 16
+
 /** Finds the defects of a dump that its command's exit status does not show. */
 export class DumpCheck {
   /** Set once the output has ended, or has taken too long. */
   defect: ShoalError | null = null
+  #head = ''
 
   constructor(private readonly clock: Pick<Clock, 'monotonic'>) {}
+
+  /** The sizes of a plain and a compressed dump cannot be compared. */
+  get encoding(): 'plain' | 'compressed' {
+    const head = this.#head
+    if (!head.startsWith('PGDMP')) return MAGIC_NUMBERS.some((magic) => head.startsWith(magic)) ? 'compressed' : 'plain'
+    // From version 1.15 of the archive, byte 11 is the algorithm. Before, it was the sign of the level that follows.
+    const compression = head.slice(11, head.charCodeAt(6) >= 15 ? 12 : 13)
+    return [...compression].some((byte) => byte !== '\0') ? 'compressed' : 'plain'
+  }
 
   /** Passes the output on. It may consist of several dumps, and each one that begins has to end. */
   async *read(output: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     const deadlineMs = this.clock.monotonic() + DUMP_TIMEOUT_MS
     const missingComments = new Set<string>()
-    let head = ''
     let text = '\n'
     let isEmpty = true
     for await (const data of output) {
@@ -35,10 +49,10 @@ export class DumpCheck {
         throw this.defect
       }
       const chunk = Buffer.from(data.buffer, data.byteOffset, data.length).toString('latin1')
-      if (head.length < 2) head += chunk.slice(0, 2)
+      if (this.#head.length < HEAD_LENGTH) this.#head += chunk.slice(0, HEAD_LENGTH)
       isEmpty &&= chunk.trim() === ''
       text = text.slice(-OVERLAP) + chunk
-      if (SQL_START.test(head))
+      if (SQL_START.test(this.#head))
         for (const [, comment = ''] of text.matchAll(COMMENT))
           for (const { first, last } of SQL_FORMATS) {
             if (comment.startsWith(first)) missingComments.add(last)

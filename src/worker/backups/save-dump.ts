@@ -12,6 +12,7 @@ import { exceedsShrinkLimit } from './retention.js'
 interface SavedOutput {
   readonly snapshot: SavedSnapshot
   readonly warnings?: string[]
+  readonly encoding?: string
 }
 
 /** Runs the command, and makes its output a dump if that is complete and can be read back from the target. */
@@ -27,7 +28,7 @@ export const saveDump = (ctx: OperationContext, operation: SaveDumpOperation): P
     if (check.defect) throw check.defect
     const snapshot = dumpSnapshot(backup, BackupDump.create(saved.snapshot))
     await readAll(ctx, ctx.repository, snapshot, { name: DUMP_FILE, shown: 'the dump' })
-    return saved
+    return { ...saved, encoding: check.encoding }
   })
 
 /** Adds what `save` returns to the backup, unless an earlier attempt has. If it has shrunk, the larger dump's backup is pinned. */
@@ -46,10 +47,12 @@ export async function addDump(
   const reference = sizeReference(others, service)
   const result = BackupResult.create()
   if (!dumpIn(find(), service)) {
-    const { snapshot, warnings = [] } = await save(find())
-    const hasShrunk = !!reference && exceedsShrinkLimit(dumpIn(reference, service)!, snapshot, maxShrinkPercent)
-    if (hasShrunk) await repository.change(reference, { isPinned: true })
-    await repository.commitDump({ backupId, dump: BackupDump.create({ ...snapshot, service, hasShrunk }) })
+    const { snapshot, warnings = [], encoding = '' } = await save(find())
+    const earlier = dumpIn(reference, service)
+    const isNewlyCompressed = earlier?.encoding === 'plain' && encoding === 'compressed'
+    const hasShrunk = !!earlier && !isNewlyCompressed && exceedsShrinkLimit(earlier, snapshot, maxShrinkPercent)
+    if (hasShrunk) await repository.change(reference!, { isPinned: true })
+    await repository.commitDump({ backupId, dump: BackupDump.create({ ...snapshot, service, encoding, hasShrunk }) })
     Object.assign(result, { addedBytes: snapshot.addedBytes, dataWarnings: warnings })
   }
   const { hasShrunk, sizeBytes } = dumpIn(find(), service)!

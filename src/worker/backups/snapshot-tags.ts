@@ -48,14 +48,23 @@ export const dumpTags = ({ backupId, dump }: StoredDump): string[] => [
   `dump=${dump.service}`,
   `backup=${backupId}`,
   `size=${dump.sizeBytes}`,
+  ...(dump.encoding ? [`encoding=${dump.encoding}`] : []),
   ...(dump.hasShrunk ? [SHRUNK] : []),
 ]
 
 function dumpsOf(all: readonly SnapshotJson[]): StoredDump[] {
   return all.flatMap(({ id, tags = [] }) => {
-    const [service, backupId, size] = ['dump', 'backup', 'size'].map((name) => tagValues(tags, name)[0])
+    const [service, backupId, size, encoding = ''] = ['dump', 'backup', 'size', 'encoding'].map(
+      (name) => tagValues(tags, name)[0],
+    )
     if (!service || !backupId || tags.includes(COMPLETE)) return []
-    const dump = BackupDump.create({ service, id, sizeBytes: Number(size) || 0, hasShrunk: tags.includes(SHRUNK) })
+    const dump = BackupDump.create({
+      service,
+      id,
+      sizeBytes: Number(size) || 0,
+      encoding,
+      hasShrunk: tags.includes(SHRUNK),
+    })
     return { backupId, dump }
   })
 }

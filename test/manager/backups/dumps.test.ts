@@ -2,7 +2,8 @@
 import { BackupFailure } from '#proto'
 import { errorOf } from '../../../src/api/convert/backup.js'
 import { FEATURES } from '../../../src/common/rules/features.js'
-import { dumpProblems } from '../../../src/manager/backups/dumps.js'
+import { AUTO_DUMP_SCRIPT } from '../../../src/manager/backups/auto-dump.js'
+import { dumpCommands, dumpProblems } from '../../../src/manager/backups/dumps.js'
 import { createService, updateService } from '../../simulation/cluster/commands.js'
 import { DB, FILES, GROUP, GROUPED, Shop } from './group-script.js'
 import { type BackupScript, MINUTE, testBackups } from './script.js'
@@ -62,6 +63,17 @@ testBackups('a dump that has shrunk is reported until the larger one is unpinned
   await shop.backUp()
   t.deepEqual(problems(c), [])
   t.is((await listed(shop)).at(-1), 'shop_db=11')
+})
+
+testBackups('a dump that is newly compressed has not shrunk, but a later one can', async (t, c) => {
+  const shop = await Shop.create(c)
+  for (const command of ['dump 100', 'dump -z 10', 'dump -z 1']) {
+    await setDump(c, DB, command)
+    await shop.backUp()
+  }
+  t.deepEqual(await listed(shop), ['shop_db=100', 'shop_db=10 pinned', 'shop_db=1 shrunk'])
+  await setDump(c, DB, 'Auto')
+  t.deepEqual(dumpCommands(c.sim.view(), GROUP).get(DB), ['/bin/sh', '-c', AUTO_DUMP_SCRIPT])
 })
 
 testBackups('a new leader goes on with the dumps, and a cancel reaches the command', async (t, c) => {

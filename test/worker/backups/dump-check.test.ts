@@ -1,4 +1,5 @@
 // What makes a dump a bad one, and which dumps expire.
+import { Readable } from 'node:stream'
 import test from 'ava'
 import { DumpCheck } from '../../../src/worker/backups/dump-check.js'
 import { backupsOf, expiredDumps } from '../../../src/worker/backups/snapshot-tags.js'
@@ -58,21 +59,39 @@ test('dumps that are joined or nested are complete if each has its last comment'
   }
 })
 
+test('compression is recognized by the first bytes', async (t) => {
+  for (const [head, encoding] of [
+    ['-- a', 'plain'],
+    ['\x1f\x8b\x08', 'compressed'],
+    ['PGDMP\x01\x0e\0\x04\x08\x01\x01\x01\0\0\0', 'compressed'],
+    ['PGDMP\x01\x0e\0\x04\x08\x01\0\0\0\0\0', 'plain'],
+    ['PGDMP\x01\x10\0\x04\x08\x01\x01\0\x21', 'compressed'],
+    ['PGDMP\x01\x10\0\x04\x08\x01\0\0\x21', 'plain'],
+  ] as const) {
+    const check = new DumpCheck({ monotonic: () => 0 })
+    for await (const _ of check.read(Readable.from([Buffer.from(head, 'latin1')])));
+    t.is(check.encoding, encoding)
+  }
+})
+
 test('a dump follows its backup through a pin, and expires with it', (t) => {
   const all = Object.entries({
     d0: 'dump=db backup=lost',
     a: 'complete',
-    d1: 'dump=db backup=a size=5',
+    d1: 'dump=db backup=a size=5 encoding=plain',
     pinned: 'complete id=b pinned',
     d2: 'dump=db backup=b size=1 shrunk',
     d3: 'dump=cache backup=lost',
     failed: 'incomplete',
   }).map(([id, tags]) => ({ id, tags: tags.split(' '), hostname: 'shoal', time: '2026-01-02T03:04:05Z' }))
   t.deepEqual(
-    backupsOf(all).map(({ id, dumps }) => [id, ...dumps.map((d) => `${d.id} ${d.sizeBytes} ${d.hasShrunk}`)]),
+    backupsOf(all).map(({ id, dumps }) => [
+      id,
+      ...dumps.map((d) => `${d.id} ${d.sizeBytes} ${d.hasShrunk} ${d.encoding}`),
+    ]),
     [
-      ['a', 'd1 5 false'],
-      ['pinned', 'd2 1 true'],
+      ['a', 'd1 5 false plain'],
+      ['pinned', 'd2 1 true '],
     ],
   )
   t.deepEqual(expiredDumps(all, ['a']), ['d0', 'd1'])

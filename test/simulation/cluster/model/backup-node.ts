@@ -160,10 +160,14 @@ export class BackupNode {
     if (request.saveDump)
       return addDump(repository.asRepository(), request.saveDump, async () => {
         await transfer(8000)
-        // The command `dump N` writes N bytes. Any other fails.
-        const sizeBytes = Number(/^dump (\d+)$/.exec(request.saveDump!.command.at(-1)!)?.[1])
+        // The command `dump N` writes N bytes, and `dump -z N` N compressed ones. Any other fails.
+        const [, flag, size] = /^dump (-z )?(\d+)$/.exec(request.saveDump!.command.at(-1)!) ?? []
+        const sizeBytes = Number(size)
         if (!sizeBytes) throw unavailable('commandFailed', 'the command exited with status 1')
-        return { snapshot: { id: newHexId(), sizeBytes, addedBytes: sizeBytes } }
+        return {
+          snapshot: { id: newHexId(), sizeBytes, addedBytes: sizeBytes },
+          encoding: flag ? 'compressed' : 'plain',
+        }
       })
     if (request.repair)
       return repairRepository({ repository: repository.asRepository(), onProgress() {} }, request.repair)
