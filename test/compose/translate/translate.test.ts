@@ -84,7 +84,7 @@ test("a port on a node's address chooses that node, and one on loopback is expla
   const { project, lines } = translateProject(projectOf(file), SWARM)
   t.deepEqual(project.services.a!.deploy!.placement!.constraints, ['node.ip==192.0.2.11'])
   t.is(project.services.a!.ports!.length, 3)
-  t.regex(lines[1]!, /ssh -L 2:127\.0\.0\.1:2 NODE"$/)
+  t.regex(lines.at(-1)!, /ssh -L 2:127\.0\.0\.1:2 NODE"$/)
 })
 
 test('a service restarts with a dependency that has restart: true', (t) => {
