@@ -33,7 +33,8 @@ import { printForecast } from './forecast.js'
 import { pinnedNodes } from './host-paths.js'
 import { changedImageLines, projectUpdates } from './image-updates.js'
 import { abortOnInterrupt } from './interrupt.js'
-import { fetchProjectRecord, manifestOf } from './manifest.js'
+import { declaredNames, fetchProjectRecord, manifestOf } from './manifest.js'
+import { misplacedSettings } from './misplaced-settings.js'
 import { mountLine } from './mount-lines.js'
 import { type ScannedMounts, scanMounts, withPlan } from './mounts.js'
 import { planLines } from './plan-lines.js'
@@ -130,6 +131,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   const { name } = definition.project
   projectUpdates(definition.project)
+  for (const warning of misplacedSettings(definition.project)) context.warn(warning)
   print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 

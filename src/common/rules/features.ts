@@ -114,6 +114,7 @@ const SINCE_0_6_0 = [
 ] as const
 
 const SINCE_0_7_0 = [
+  'auto-dumps', // the value auto of the label shoal.dump
   'stopped-deploys', // the pending alert about a deploy of a stopped project, in its record
   'run-points', // restore points before one-off containers, which have their own retention
   'spare-images', // a node keeps spare copies of the images that run on one other node
