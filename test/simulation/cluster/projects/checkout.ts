@@ -2,8 +2,9 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, wri
 import { dirname, join } from 'node:path'
 import { parse } from 'yaml'
 import type { Laptop } from '../operator/contract.js'
+import { FIRST_RELEASE } from './model/images.js'
 import type { Settings } from './model/release.js'
-import { composeFile, isWithin, type Labels, mountsOf, type Project, REPOSITORY } from './project.js'
+import { composeFile, isWithin, type Labels, mountsOf, type Project, RELEASE_FILE, REPOSITORY } from './project.js'
 
 /** What a checkout has before anybody edits it, as far as its project uses the path. */
 const FIRST_FILES: Readonly<Record<string, string>> = {
@@ -12,6 +13,7 @@ const FIRST_FILES: Readonly<Record<string, string>> = {
   './settings.ini': 'settings',
   './app/Dockerfile': `FROM ${REPOSITORY}:1\nCOPY . /app`,
   './app/main.sh': 'main',
+  [`./app/${RELEASE_FILE}`]: FIRST_RELEASE,
   './site/index.html': 'index',
   './site/assets/style.css': 'style',
   './certs/cert.pem': 'certificate',
@@ -99,12 +101,13 @@ export class Checkout {
     return /^VERSION=(.*)$/m.exec(this.read('./.env'))?.[1] ?? ''
   }
 
-  /** What compose.shoal.yaml says: the labels of the data, the domains by service, and the lists of paths. */
+  /** What compose.shoal.yaml says: the labels of the data, the domains by service, the lists of paths, and `updates`. */
   protection(): Settings {
     const file = parse(this.read('./compose.shoal.yaml')) ?? {}
     const services = Object.entries<{ deploy?: { labels?: Labels } }>(file.services ?? {})
     return {
       labels: file['x-shoal']?.volume_labels ?? {},
+      updates: file['x-shoal']?.updates ?? 'none',
       followed: file['x-shoal']?.follow_paths ?? [],
       imported: file['x-shoal']?.import_paths ?? [],
       domains: Object.fromEntries(services.map(([name, keys]) => [name, keys?.deploy?.labels?.['shoal.domain'] ?? ''])),

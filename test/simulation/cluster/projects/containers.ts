@@ -1,7 +1,20 @@
 // The images and containers of the generated projects.
+import type { Digest } from '../../../../src/runtime/index.js'
 import type { Behaviour, Container } from '../model/container.js'
 import type { Simulation } from '../simulation.js'
-import { BAD_TAGS, BROKEN, CONFIGURATION, PROJECT_NAMES, publishedName, REPOSITORY, SERVER_COMMAND } from './project.js'
+import { JobRuns, releaseOf } from './migrations.js'
+import { FIRST_RELEASE } from './model/images.js'
+import {
+  BAD_TAGS,
+  BROKEN,
+  CONFIGURATION,
+  PROJECT_NAMES,
+  publishedName,
+  pulledName,
+  RELEASE_FILE,
+  REPOSITORY,
+  SERVER_COMMAND,
+} from './project.js'
 
 /** The tags of `REPOSITORY` whose containers start. */
 export const GOOD_TAGS = ['1', '2', '3', '4']
@@ -13,7 +26,40 @@ export function publishImages(sim: Simulation): void {
   sim.registry.publish(`${REPOSITORY}:no-shell`, { files: { '/VERSION': 'no-shell' }, behaviour: BAD_TAGS['no-shell'] })
   for (const project of PROJECT_NAMES)
     sim.registry.publish(publishedName(project), { files: { '/app/stale': 'pushed' } })
+  for (const project of PROJECT_NAMES) sim.state(ImageReleases).publish(project, FIRST_RELEASE)
   sim.programs.push(behaviourOf)
+}
+
+/** The releases of the shared images: those in the registry, and the built ones that have had a container. */
+export class ImageReleases {
+  /** By the digest of an image or of its index. */
+  readonly #releases = new Map<string, string>()
+  /** By project and release: the digest that the tag has had last. */
+  readonly #digests = new Map<string, Digest>()
+
+  constructor(private readonly sim: Simulation) {}
+
+  /** The release of an image, as a service names it. */
+  of(image: string): string | undefined {
+    return this.#releases.get(image.split('@')[1] ?? '')
+  }
+
+  /** Moves a project's tag to a release, which may be an earlier one. `platform` is added to its index. */
+  publish(project: string, release: string, platform?: string): void {
+    const { registry } = this.sim
+    const [name, key] = [pulledName(project), `${project} ${release}`]
+    const known = this.#digests.get(key)
+    if (known) registry.tag(name, known)
+    else this.#releases.set(registry.publish(name, { files: { [`/app/${RELEASE_FILE}`]: release } }), release)
+    const digest = known && !platform ? known : registry.addPlatform(name, platform ?? 'riscv64')
+    this.#digests.set(key, digest)
+    this.#releases.set(digest, release)
+  }
+
+  noteStart(container: Container): void {
+    const [digest, release] = [container.image.split('@')[1], releaseOf(container)]
+    if (digest && release) this.#releases.set(digest, release)
+  }
 }
 
 /** What the command in compose.yaml does. */
@@ -21,9 +67,12 @@ function behaviourOf(container: Container): Behaviour | undefined {
   const { command, files } = container
   if (!command.includes('sh')) return undefined
   const paths = CONFIGURATION.flatMap((directory) => files.list(directory).map((name) => `${directory}/${name}`))
-  if ([versionOf(container), ...paths.map((path) => files.readBytes(path))].some((text) => text?.includes(BROKEN)))
-    return { runMs: 100, exitCode: 1 }
-  return command.at(-1)!.endsWith(SERVER_COMMAND) ? undefined : { runMs: 100 }
+  const texts = [versionOf(container), ...paths.map((path) => files.readBytes(path))]
+  const isBroken = texts.some((text) => text?.includes(BROKEN))
+  const { sim } = container.host
+  sim.state(ImageReleases).noteStart(container)
+  if (!command.at(-1)!.endsWith(SERVER_COMMAND)) return sim.state(JobRuns).start(container, { isBroken })
+  return isBroken ? { runMs: 100, exitCode: 1 } : undefined
 }
 
 export const versionOf = ({ env }: Container): string =>

@@ -4,6 +4,7 @@ import { pick, shuffled } from '../../../integration/operations/generator.js'
 import { GOOD_TAGS } from './containers.js'
 import { OWN_VOLUME } from './model/stack.js'
 import type { Labels, Project, ServiceDefinition } from './project.js'
+import { EVERY_MINUTE } from './scheduled-updates.js'
 
 export const chance = (rng: Rng, probability: number): boolean => rng.random() < probability
 
@@ -83,6 +84,26 @@ function drawService(
   return mounts.filter(() => chance(rng, 0.85)).reduce(withMount, service)
 }
 
+/** Gives a service the project's shared image, and the schema. `web` builds an image that is built. */
+function withImage(name: string, service: ServiceDefinition, image: 'pulled' | 'built'): ServiceDefinition {
+  const { build: _build, more: { pull_policy: _policy, ...more } = {}, ...rest } = service
+  return {
+    ...rest,
+    image,
+    schema: true,
+    ...(image === 'built' && name === 'web' && { build: 'named' }),
+    ...(Object.keys(more).length > 0 && { more }),
+  }
+}
+
+/** The flags of `shoal protect` for the setting `updates`. A schedule needs restore points. */
+export const drawUpdates = (rng: Rng): string =>
+  pick(rng, [
+    '--updates notify',
+    '--updates none',
+    ...Array(2).fill(`--size 512M --updates ${EVERY_MINUTE} --min-age 0`),
+  ])
+
 const forStack = (mount: string, stack: string): string => mount.replace('STACK', stack)
 
 /** The services draw from a few mounts, so that they share most of them. A deployer's project needs no admin. */
@@ -96,13 +117,17 @@ export function drawProject(rng: Rng, name: string, { isOfDeployer }: { readonly
   const mounts = drawn.map((mount) => forStack(mount, name))
   const draw = (base: ServiceDefinition): ServiceDefinition => drawService(rng, mounts, base, !isOfDeployer)
   const services: Record<string, ServiceDefinition> = {}
-  if (chance(rng, 0.45)) services.migrate = draw({ kind: 'job' })
+  const image = chance(rng, 0.6) && (isOfDeployer ? 'pulled' : pick(rng, ['pulled', 'built'] as const))
+  if (chance(rng, image ? 0.8 : 0.3)) services.migrate = draw({ kind: 'job' })
   for (const server of SERVERS.slice(0, pick(rng, [1, 2, 2, 3]))) {
     const earlier = Object.keys(services)
     services[server] = draw(
       earlier.length > 0 && chance(rng, services.migrate ? 0.9 : 0.5) ? { dependsOn: pick(rng, earlier) } : {},
     )
   }
+  for (const [key, service] of Object.entries(services))
+    if (image && key !== 'db') services[key] = withImage(key, service, image)
+  if (chance(rng, 0.3)) services.seed = { kind: 'job', profile: 'setup', env: true }
   if (chance(rng, 0.15)) services.report = draw({ kind: 'scheduled job' })
   if (!isOfDeployer && chance(rng, 0.4)) services.dns = { kind: 'address job', env: true }
   const labels: Labels = isOfDeployer || chance(rng, 0.5) ? { 'shoal.size': '256M' } : { 'shoal.group': 'none' }
@@ -122,10 +147,12 @@ export function withService(
 export function drawChange(rng: Rng, project: Project): Project {
   const names = Object.keys(project.services)
   const name = pick(rng, names)
-  const { kind, mounts = [] } = project.services[name]!
+  const { kind, profile, mounts = [] } = project.services[name]!
   const used = Object.values(project.services).flatMap((service) => service.mounts ?? [])
   const kinds =
-    kind === 'address job' ? ['image'] : ['image', 'image', 'mount', 'mount', 'unmount', 'mode', 'add', 'remove']
+    kind === 'address job' || profile
+      ? ['image']
+      : ['image', 'image', 'mount', 'mount', 'unmount', 'mode', 'add', 'remove']
   const mount = pick(rng, mounts) ?? ''
   switch (pick(rng, kinds)) {
     case 'mount':
@@ -140,9 +167,9 @@ export function drawChange(rng: Rng, project: Project): Project {
     case 'add': {
       const added = [...SERVERS, 'migrate'].find((other) => !names.includes(other))
       if (!added) break
-      return withService(project, added, () =>
-        drawService(rng, used, added === 'migrate' ? { kind: 'job' } : {}, false),
-      )
+      const service = drawService(rng, used, added === 'migrate' ? { kind: 'job' } : {}, false)
+      const image = added !== 'db' && project.services.web?.image
+      return withService(project, added, () => (image ? withImage(added, service, image) : service))
     }
     case 'remove':
       if (name === 'web') break

@@ -10,9 +10,11 @@ import { PATH_ACTIONS } from './actions/paths.js'
 import { REHEARSAL_ACTIONS } from './actions/rehearsals.js'
 import { deploy, RELEASE_ACTIONS } from './actions/releases.js'
 import { type Action, type Rates, Team } from './actions/team.js'
+import { UPDATE_ACTIONS } from './actions/updates.js'
 import { DEPLOYER_ACTIONS, SIZE_FLAGS, VOLUME_ACTIONS } from './actions/volumes.js'
 import { deployerOf } from './checks/deployers.js'
-import { chance, drawProject } from './draw-project.js'
+import { chance, drawProject, drawUpdates } from './draw-project.js'
+import { Pairs, type State, statesOf } from './pairs.js'
 import { PROJECT_NAMES } from './project.js'
 import { type Result, type RunOptions, runScript } from './run.js'
 
@@ -26,15 +28,21 @@ export const ACTIONS: readonly Action[] = [
   ...COMPOSE_ACTIONS,
   ...COPY_ACTIONS,
   ...REHEARSAL_ACTIONS,
+  ...UPDATE_ACTIONS,
 ]
 
 /** How many actions and new projects a seed has by default. */
 const LENGTH = 16
+/** The share of the draws that are among the missing pairs, while the project's states have any. */
+const MISSING_PAIR_SHARE = 0.4
+/** How much more often an action is drawn that enters a state, while all pairs of that state are missing. */
+const ENTRY_FACTOR = 3
 const TOPOLOGIES = ['m1 m2 m3', 'm1 m2 m3', 'm1 m2', 'm1 w1', 'm1', 'm1']
 
-/** How often each action has run, and how often it has taken effect. */
+/** How often each action has run, how often it has taken effect, and in which states it has run. */
 export class Tally {
   readonly counts = new Map(ACTIONS.map(({ name }) => [name, { runs: 0, effects: 0 }]))
+  readonly pairs = new Pairs(ACTIONS.map(({ name }) => name))
 
   get total(): number {
     return [...this.counts.values()].reduce((sum, { runs }) => sum + runs, 0)
@@ -80,17 +88,20 @@ export function runSeed(
         const [team] = teams
         if (!team) return
         const more = favoured?.() ?? []
-        const action = drawWeighted(
-          rng,
-          ACTIONS,
-          (a) => (a.weight(team) || 0) * (more.includes(a.name) ? 100 : factors.get(a.name)!),
-        )
+        const states = statesOf(team)
+        const action = drawAction(team, states, tally.pairs, (name) => (more.includes(name) ? 100 : factors.get(name)!))
         const count = tally.counts.get(action.name)!
         count.runs++
         if (await action.run(team)) count.effects++
+        // A node is isolated only once the action has a command.
+        tally.pairs.add(
+          action.name,
+          states.filter((state) => state !== 'isolated node' || !team.isolatedHost),
+        )
         await use(team, action.restartChance)
       }
-      for (const team of teams) for (const service of team.checkout ? team.servers : []) await restart(team, service)
+      for (const team of teams)
+        for (const service of team.checkout ? runningServers(team) : []) await restart(team, service)
     },
     options,
   )
@@ -100,8 +111,25 @@ export function runSeed(
 async function use(team: Team, restartChance = 0.15): Promise<void> {
   const { rng } = team
   if (team.checkout && chance(rng, 0.7)) await team.write()
-  if (team.checkout && team.servers.length > 0 && !team.stack.mayBeBroken && chance(rng, restartChance))
-    await restart(team, pick(rng, team.servers))
+  const servers = team.checkout && !team.isolatedHost ? runningServers(team) : []
+  if (servers.length > 0 && !team.stack.mayBeBroken && chance(rng, restartChance))
+    await restart(team, pick(rng, servers))
+}
+
+const runningServers = ({ servers, stack }: Team): string[] => servers.filter((name) => !stack.stopped.has(name))
+
+/** Draws an action by its weight and the seed's factor, or one that has not yet run in one of the project's states. */
+function drawAction(team: Team, states: readonly State[], pairs: Pairs, factorOf: (name: string) => number): Action {
+  const possible = ACTIONS.filter((action) => action.weight(team))
+  pairs.offer(
+    possible.map(({ name }) => name),
+    states,
+  )
+  const missing = ({ name }: Action): number => pairs.missing(name, states)
+  if (possible.some(missing) && chance(team.rng, MISSING_PAIR_SHARE)) return drawWeighted(team.rng, possible, missing)
+  const entryFactor = ({ enters }: Action): number =>
+    enters && !states.includes(enters) ? 1 + (ENTRY_FACTOR - 1) * pairs.missingShare(enters) : 1
+  return drawWeighted(team.rng, possible, (a) => Number(a.weight(team)) * factorOf(a.name) * entryFactor(a))
 }
 
 /** Creates a project and its deployer, and deploys it or starts it with Compose. */
@@ -123,6 +151,7 @@ async function begin(team: Team, isFirst: boolean): Promise<void> {
   }
   if (chance(rng, hasDeployer ? 0.85 : 0.7))
     await team.admin(`protect ${SIZE_FLAGS}${chance(rng, 0.3) ? ' --backup daily' : ''}`)
+  if (team.sharedImage === 'pulled' && chance(rng, 0.7)) await team.admin(`protect ${drawUpdates(rng)}`)
   if (chance(rng, 0.12)) await (chance(rng, 0.7) ? composeUp(team) : composeRun(team))
   else await deploy(team).then(() => use(team))
 }

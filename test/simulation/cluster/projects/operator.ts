@@ -3,11 +3,12 @@ import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, isByLostVersion, snapshot } from './checks/commands.js'
 import { checkCompose, checkToolData, watchCompose } from './checks/compose.js'
-import { checkCopy, isAboutCopy } from './checks/copies.js'
+import { checkCopy, copyName, isAboutCopy } from './checks/copies.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage, type Usage } from './checks/deployers.js'
 import { changedHostnames, separatedServices } from './checks/one-host.js'
 import { checkUntouched, startedServices } from './checks/parts.js'
 import { checkPlan, watchStarts } from './checks/plans.js'
+import { checkImages, checkOneOffsStopped, checkOneRelease, watchJobs } from './checks/releases.js'
 import {
   changesState,
   checkRemedyRuns,
@@ -21,12 +22,14 @@ import {
 import { observeData, stoppedServices, wrongTasks } from './checks/services.js'
 import { eventually, RECOVERY_MS, settle } from './checks/settle.js'
 import { checkSpecs, inspectServices, protectionDifference, specText } from './checks/specifications.js'
-import { oneOffContainers, publishImages } from './containers.js'
+import { ImageReleases, oneOffContainers, publishImages } from './containers.js'
+import { JobRuns } from './migrations.js'
 import { keepsRow } from './model/imports.js'
 import { afterFailover, Model } from './model/model.js'
 import type { HistoryLine, StackModel } from './model/stack.js'
 import { RehearsedStore } from './rehearsed-store.js'
-import type { CommandStep, RemedyStep, Step } from './steps.js'
+import { ScheduledUpdates } from './scheduled-updates.js'
+import type { CommandStep, PublishStep, RemedyStep, Step } from './steps.js'
 import { type Command, CommandTimeout, lastLines, Terminal } from './terminal.js'
 import { type CommandLine, type Line, Transcript } from './transcript.js'
 import { Violation } from './violation.js'
@@ -55,6 +58,7 @@ export class Operator {
   readonly #terminal: Terminal
   readonly #application: Application
   readonly #store: RehearsedStore
+  readonly #updates: ScheduledUpdates
   #problems: readonly Problem[] = []
   /** By stack: the last command that may have changed it. */
   readonly #lastChange = new Map<string, Command>()
@@ -66,12 +70,14 @@ export class Operator {
     this.#application = new Application(sim)
     publishImages(sim)
     this.#store = new RehearsedStore(sim, this.#terminal, this.transcript)
+    this.#updates = new ScheduledUpdates(sim, this.#terminal, this.transcript)
   }
 
   /** Returns the step's command, or else whether the step had something to act on. @throws Violation */
   async perform(step: Step): Promise<Command | boolean> {
     if ('shoal' in step) return this.#command(step)
     if ('remedy' in step) return this.#remedy(step)
+    if ('publish' in step) return this.#publish(step)
     if ('rehearse' in step) {
       const command = await this.#store.rehearse(step)
       if (command !== false && command.isDisturbed) await this.#checkAfterFault(command.beganMs)
@@ -135,6 +141,19 @@ export class Operator {
     return true
   }
 
+  async #publish(step: PublishStep): Promise<boolean> {
+    const stack = this.model.stack(step.stack)
+    this.transcript.add(step)
+    this.sim.state(ImageReleases).publish(stack.name, step.publish, step.platform)
+    stack.published = step.publish
+    const checkout = this.#lastCheckout.get(stack.name)
+    if (!checkout || !(await this.#updates.follow(stack, checkout, { isNew: true }))) return true
+    this.#lastChange.delete(stack.name)
+    await this.#checkTasks(stack, CONVERGENCE_MS)
+    await this.#checkRevision(stack, checkout)
+    return true
+  }
+
   async #command(step: CommandStep): Promise<Command | boolean> {
     const checkout = this.checkouts.get(step.in)
     const line = checkout && this.sim.host(step.on ?? 'm1') && (await this.#withPointId(step.shoal, checkout))
@@ -154,6 +173,7 @@ export class Operator {
     const releases = stack.releases.length
     const deployed = stack.isCertain ? stack.current : null
     const beforeCompose = watchCompose(this.sim, stack, line)
+    const checkJobs = watchJobs(this.sim, stack)
     const checkStarts = watchStarts(this.sim, stack)
     const command = await this.#run(stack, checkout, { ...step, shoal: line }, step.shoal).catch((error: unknown) => {
       checkStarts(null)
@@ -163,6 +183,7 @@ export class Operator {
     checkPlan(stack, deployed, command)
     if (beforeCompose) checkCompose(this.sim, stack, command, beforeCompose)
     checkIsolation(this.model, command)
+    checkOneOffsStopped(this.sim, stack, command)
     checkout.remove(DOWNLOADS)
     checkListing(stack, command)
     const isBad = hadBadRelease || stack.mayBeBroken || this.model.mayHaveDeployedBadRelease(stack, releases, checkout)
@@ -179,7 +200,14 @@ export class Operator {
     }
     this.#lastChange.set(stack.name, command)
     this.#lastCheckout.set(stack.name, checkout)
-    await this.#checkAfterCommand(stack, command, step)
+    await this.#settleAfter(stack, command, step)
+    checkJobs(command)
+    const isUpdated = await this.#updates.follow(stack, checkout)
+    await this.#checkAfterCommand(stack, command)
+    if (isUpdated) {
+      this.#lastChange.delete(stack.name)
+      return command
+    }
     if (!hadBadRelease) checkUntouched(stack, command, before, snapshot(this.sim, stack))
     const isPlain = (other: Command | undefined): boolean =>
       other?.line === 'deploy' && other.status === 0 && !other.isDisturbed
@@ -266,6 +294,8 @@ export class Operator {
     const late = new Violation('command-end', `shoal ${step.shoal} neither starts its container nor fails`, stack.name)
     await eventually(this.sim, RECOVERY_MS, () => (hasEnded || count() > before ? undefined : late))
     this.#application.noteOneOffs(stack)
+    // Its dependencies may have migrated the data of a project that is not deployed.
+    if (stack.current.length === 0) stack.schemaPromise = 'nothing'
     checkToolData(this.sim, stack, checkout)
     return count() > before
   }
@@ -277,14 +307,18 @@ export class Operator {
     return id ? line.replace(placeholder, id) : null
   }
 
-  async #checkAfterCommand(stack: StackModel, command: Command, step: CommandStep): Promise<void> {
-    if (command.isDisturbed && (step.meanwhile?.fault || step.whileOff)) await this.#checkAfterFault(command.beganMs)
+  async #settleAfter(stack: StackModel, command: Command, step: CommandStep): Promise<void> {
+    if (command.isDisturbed && (step.meanwhile?.fault || step.whileOff || step.whileIsolated))
+      await this.#checkAfterFault(command.beganMs, () => this.#updates.follow(stack, command.checkout))
     await this.#terminal.awaitConcurrent()
     const hasEnded = command.status === 0 && !command.isDisturbed && !DETACHED.test(command.line)
     await settle(this.sim, stack.name, hasEnded ? 0 : 5000)
+  }
+
+  async #checkAfterCommand(stack: StackModel, command: Command): Promise<void> {
     // No command may harm another stack.
     for (const other of this.model.stacks.values()) await this.#checkTasks(other, CONVERGENCE_MS)
-    await this.#checkRevision(stack, command)
+    await this.#checkRevision(stack, command.checkout)
     await this.#readStatus(command.checkout)
     this.remedies = [
       ...this.remedies,
@@ -292,9 +326,10 @@ export class Operator {
     ]
   }
 
-  async #checkAfterFault(beganMs: number): Promise<void> {
+  async #checkAfterFault(beganMs: number, whenSettled?: () => Promise<unknown>): Promise<void> {
     await this.#terminal.awaitConcurrent()
     await settle(this.sim, '', 10_000)
+    await whenSettled?.()
     const [checkout] = this.checkouts.values()
     if (checkout) await this.#readStatus(checkout)
     for (const stack of this.model.stacks.values()) {
@@ -316,14 +351,17 @@ export class Operator {
           ...check(sim, stack),
         ])[0],
     )
-    observeData(sim, stack)
+    // A deploy that waits for its migration may still be rolled back.
+    if (sim.state(JobRuns).hangsIn(stack.name) !== 'production') observeData(sim, stack)
     stack.record(sim.clock.now())
   }
 
   /** Checks the specifications and the protection, and notes what a rollback to the present revision has to bring back. */
-  async #checkRevision(stack: StackModel, { checkout }: Command): Promise<void> {
+  async #checkRevision(stack: StackModel, checkout: Checkout): Promise<void> {
     const specs = await inspectServices(this.#terminal, stack, checkout)
     checkSpecs(stack, specs)
+    checkImages(this.sim, stack, specs)
+    checkOneRelease(this.sim, stack, specs)
     stack.promisedSpecs = new Map()
     await eventually(this.sim, CONVERGENCE_MS, async () => {
       const difference = await protectionDifference(this.#terminal, stack, checkout)
@@ -336,6 +374,8 @@ export class Operator {
         : []
     const number = stack.history.at(-1)?.Revision
     if (number === undefined) return stack.revisions.clear()
+    const isSteady = (stack.schemaPromises.get(number) ?? stack.schemaPromise) === stack.schemaPromise
+    stack.schemaPromises.set(number, isSteady ? stack.schemaPromise : 'nothing')
     if (number === last && stack.isCertain && stack.revisions.has(number)) return
     const texts = stack.isCertain ? [...specs].map(([name, spec]) => [name, specText(spec)] as const) : []
     stack.revisions.set(number, { services: stack.services, data: stack.data, specs: new Map(texts) })
@@ -404,6 +444,7 @@ export class Operator {
     for (const container of oneOffContainers(this.sim, stack)) container.end(0)
     const own = [...this.checkouts.values()].filter(({ project }) => project.name === stack)
     if (own[0]) await this.#terminal.run(`stack rm --volumes ${stack}`, own[0])
+    if (own[0]) await this.#terminal.run(`stack rm --volumes ${copyName(stack)}`, own[0])
     for (const { name } of own) this.checkouts.delete(name)
     this.model.stacks.delete(stack)
     this.remedies = []

@@ -110,6 +110,7 @@ function progress(): string {
 function printTotals(): boolean {
   if (count > 1)
     for (const [name, { runs, effects }] of tally.counts) console.log(`${name}: ${effects} of ${runs} took effect`)
+  if (count > 1) for (const line of tally.pairs.lines()) console.log(line)
   for (const line of known.lines()) console.log(`known fault, ${line}`)
   for (const line of failures.lines()) console.log(`failure, ${line}`)
   const idle = tally.total >= ACTIONS_FOR_ALL_KINDS ? tally.withoutEffect : []

@@ -19,6 +19,11 @@ export interface ServiceDefinition {
   readonly tag?: string
   /** The image is built from ./app. `named` also gives it a name, and `published` one that the registry has for another image. */
   readonly build?: 'unnamed' | 'named' | 'published'
+  /** In place of `tag`: the image that several services share. It is pulled by a tag that moves, or a service builds it as `named`. */
+  readonly image?: 'pulled' | 'built'
+  /** Whether it mounts the volume with the schema. Such a job migrates that to the release of its image. */
+  readonly schema?: boolean
+  readonly profile?: string
   /** In Compose's short syntax. */
   readonly mounts?: readonly string[]
   readonly replicas?: number
@@ -44,6 +49,8 @@ export const PROJECT_NAMES = ['shop', 'shop_eu', 'blog', 'wiki', 'mail', 'chat',
 export const REPOSITORY = 'registry.example.com/app'
 /** The name of a project's built image that is also in the registry. */
 export const publishedName = (project: string): string => `registry.example.com/${project}:1`
+/** The name of a project's shared image in the registry. */
+export const pulledName = (project: string): string => `registry.example.com/${project}-app:latest`
 /** The tags whose containers do not start. */
 export const BAD_TAGS = { missing: { failure: 'pull' }, 'no-shell': { failure: 'start' } } as const
 /** A program exits with status 1 if VERSION or a file below one of `CONFIGURATION` has this word. */
@@ -55,6 +62,17 @@ export const BUILD_CONTEXT = { source: './app', target: '/app', isReadOnly: true
 
 const TEST = `! echo $$VERSION | grep -rqs ${BROKEN} - ${CONFIGURATION.join(' ')}`
 export const SERVER_COMMAND = ' && exec sleep 1d'
+/** The file with the release, in the build context and in /app of a shared image. */
+export const RELEASE_FILE = 'release'
+const SCHEMA_MOUNT = 'schema:/schema'
+export const SCHEMA_FILE = '/schema/version'
+/** What `JobRuns` does with a newer release, for a lab. */
+const MIGRATION = ` && r=$$(cat /app/${RELEASE_FILE}) && echo "$$r, unfinished" >${SCHEMA_FILE} && case $$r in *fails*) false;; *hangs) sleep 1d;; esac`
+export const MIGRATION_COMMAND = ` && cp /app/${RELEASE_FILE} ${SCHEMA_FILE}`
+
+export const isMigration = ({ kind, schema }: ServiceDefinition): boolean => kind === 'job' && schema === true
+/** Whether the service's image is a tag of `REPOSITORY`. */
+export const hasTag = ({ build, image }: ServiceDefinition): boolean => !build && !image
 
 export const isWithin = (path: string, directory: string): boolean =>
   path === directory || path.startsWith(`${directory}/`)
@@ -71,9 +89,17 @@ export function mountsOf(service: string, { mounts = [] }: ServiceDefinition): M
   })
 }
 
+/** The model of the files leaves out the schema, which checks/releases.ts compares. */
+const allMounts = ({ mounts = [], schema }: ServiceDefinition): string[] => [
+  ...mounts,
+  ...(schema ? [SCHEMA_MOUNT] : []),
+]
+
 export function composeFile({ name, services, volumes = {} }: Project): string {
   const all = Object.entries(services)
-  const named = all.flatMap(([key, service]) => mountsOf(key, service)).filter(({ source }) => /^\w+$/.test(source))
+  const named = all
+    .flatMap(([key, service]) => mountsOf(key, { mounts: allMounts(service) }))
+    .filter(({ source }) => /^\w+$/.test(source))
   const file = {
     name,
     services: Object.fromEntries(all.map(([key, service]) => [key, serviceKeys({ name, services }, key, service)])),
@@ -100,17 +126,19 @@ function serviceKeys({ name, services }: Project, key: string, service: ServiceD
   const condition = services[dependsOn]?.kind === 'job' ? 'service_completed_successfully' : 'service_started'
   const isAwaited = kind === 'job' && Object.values(services).some((other) => other.dependsOn === key)
   const deploy = { ...(kind && !isAwaited && JOB_KEYS[kind]), replicas: service.replicas, ...(more.deploy as object) }
+  const built = `${name}-image`
+  const names = { unnamed: undefined, named: built, built, published: publishedName(name), pulled: pulledName(name) }
+  const mounts = allMounts(service)
   return {
-    image: build
-      ? { unnamed: undefined, named: `${name}-image`, published: publishedName(name) }[build]
-      : `${REPOSITORY}:${tag}`,
+    image: hasTag(service) ? `${REPOSITORY}:${tag}` : names[build ?? service.image!],
     pull_policy: build === 'published' ? 'build' : undefined,
     build: build && BUILD_CONTEXT.source,
     init: true,
-    command: ['sh', '-c', TEST + (kind ? '' : SERVER_COMMAND)],
+    command: ['sh', '-c', TEST + (isMigration(service) ? MIGRATION + MIGRATION_COMMAND : kind ? '' : SERVER_COMMAND)],
     restart: kind ? undefined : 'always',
     environment: service.env ? { VERSION: `\${VERSION}` } : undefined,
-    volumes: service.mounts?.length ? service.mounts : undefined,
+    volumes: mounts.length > 0 ? mounts : undefined,
+    profiles: service.profile && [service.profile],
     secrets: service.secret ? ['token'] : undefined,
     configs: service.config ? [{ source: 'settings', target: CONFIG.target }] : undefined,
     ports: service.port ? [`${service.port}:80`] : undefined,

@@ -11,6 +11,7 @@ import { Checkout } from './checkout.js'
 import { eventually, RECOVERY_MS, settle } from './checks/settle.js'
 import { versionOf as variableOf } from './containers.js'
 import type { Project } from './project.js'
+import { EVERY_MINUTE, TURN_MS } from './scheduled-updates.js'
 import type { RehearsalStep } from './steps.js'
 import { type Command, lastLines, type Terminal } from './terminal.js'
 import type { Transcript } from './transcript.js'
@@ -19,11 +20,7 @@ import { Violation } from './violation.js'
 export const STORE = 'store'
 const DOMAIN = 'store.internal'
 const IMAGE = 'registry.example.com/store:latest'
-/** Command lines are split at spaces. */
-const EVERY_MINUTE = '*\t*\t*\t*\t*'
 const SCHEMA = '/db/schema'
-/** By then a turn of the schedule has begun, in ms. */
-const TURN_MS = 100_000
 /** It outlasts the hold. */
 const SLOW_MIGRATION_MS = 100_000
 /** The bound that `shoal protect --standby` states, in ms. */
@@ -204,7 +201,7 @@ export class RehearsedStore {
       ...view.list('projectRecord').map(({ id }) => id),
       ...this.sim.containers().map(({ service }) => service),
     ]
-    const left = names.find((name) => name.includes('rehearsal'))
+    const left = names.find((name) => name.includes(`${STORE}-rehearsal`))
     return left === undefined ? undefined : new Violation('rehearsal', `${left} is left of a copy`, STORE)
   }
 

@@ -19,7 +19,7 @@ export async function shrink(scenario: Scenario, fails: (scenario: Scenario) => 
     await attempt({
       steps: best.steps.filter((step) => !new RegExp(`["/]${stack}(-\\d+)?"`).test(JSON.stringify(step))),
     })
-  for (const key of ['meanwhile', 'writes', 'as', 'on']) await changeAll((step) => without(step, key))
+  for (const key of ['meanwhile', 'whileIsolated', 'writes', 'as', 'on']) await changeAll((step) => without(step, key))
   await attempt({ hosts: 'm1' })
   await removeSteps(Math.ceil(best.steps.length / 4))
   const definitions = (): [string, ServiceDefinition][] =>

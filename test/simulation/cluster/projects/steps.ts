@@ -23,6 +23,7 @@ export type Step =
   | WaitStep
   | ExitStep
   | RehearsalStep
+  | PublishStep
 
 /** Writes the compose.yaml of a checkout. A new checkout also gets `FIRST_FILES`. */
 export interface ComposeStep extends Project {
@@ -61,6 +62,8 @@ export interface CommandStep {
   readonly meanwhile?: Disturbance | undefined
   /** A host that loses power shortly before the command, and starts again after it. */
   readonly whileOff?: string
+  /** A host that loses its network shortly before the command, and has it again after it, or after a minute. */
+  readonly whileIsolated?: string
 }
 
 /** What happens just before a command sends one of its requests. */
@@ -117,6 +120,14 @@ export interface WaitStep {
 /** The one-off containers of this stack exit. */
 export interface ExitStep {
   readonly exit: string
+}
+
+/** Moves the tag of a stack's shared image to this release. If the stack has a schedule, the step includes its update. */
+export interface PublishStep {
+  readonly publish: string
+  readonly stack: string
+  /** An architecture that no host has, whose image is added to the release. */
+  readonly platform?: string
 }
 
 /** Deploys a release of rehearsed-store.ts with `--rehearse`. It is good, fails on real rows or in production, or migrates slowly. */

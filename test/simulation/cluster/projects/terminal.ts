@@ -4,6 +4,7 @@ import type { CommandResult, RunningCommand } from '../operator/contract.js'
 import { runStep } from '../run.js'
 import type { Simulation } from '../simulation.js'
 import type { Checkout } from './checkout.js'
+import { JobRuns } from './migrations.js'
 import type { CommandStep, Disturbance, Fault } from './steps.js'
 import { Violation } from './violation.js'
 
@@ -11,6 +12,13 @@ import { Violation } from './violation.js'
 const COMMAND_LIMIT_MS = 6 * 60_000
 /** After this time without power, a node is down. In ms. */
 const NODE_DOWN_MS = 35_000
+/** How long a node stays isolated during a command that waits for it, in ms. */
+const ISOLATION_MS = 60_000
+/** The commands that wait for a migration without a limit. */
+const WAITS_FOR_MIGRATION =
+  /^(deploy|stack wait|compose (up|start|restart)|service (update|rollback))(?!.*--wait-timeout)/
+/** How long a person watches a migration that hangs before they kill the command, in ms. */
+const PATIENCE_MS = 15_000
 
 /** A command that has ended. */
 export interface Command extends CommandResult {
@@ -27,6 +35,8 @@ export interface Command extends CommandResult {
   readonly isDisturbed: boolean
   /** How many rows the application has written meanwhile. */
   readonly rows: number
+  /** Where a migration hangs, if the command has been killed for that. */
+  readonly hangsIn: 'production' | 'rehearsal' | null
 }
 
 /** A command has been killed, since it did not end. */
@@ -38,7 +48,7 @@ export class CommandTimeout extends Violation {
   }
 }
 
-type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff'>
+type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff' | 'whileIsolated'>
 
 /** Runs command lines on laptops. */
 export class Terminal {
@@ -59,10 +69,16 @@ export class Terminal {
 
   /** @throws CommandTimeout if the command does not end */
   async run(line: string, checkout: Checkout, options: Options = {}): Promise<Command> {
-    const host = options.whileOff ? this.sim.host(options.whileOff) : undefined
+    const { whileOff, whileIsolated } = options
+    const host = whileOff || whileIsolated ? this.sim.host(whileOff ?? whileIsolated) : undefined
     if (!host) return this.#run(line, checkout, options)
     const command = this.sim.clock.sleep(NODE_DOWN_MS).then(() => this.#run(line, checkout, options))
-    this.#concurrent.push(host.powerOff(command.then(ignore, ignore)))
+    const ended = command.then(ignore, ignore)
+    this.#concurrent.push(
+      whileOff
+        ? host.powerOff(ended)
+        : host.isolate(Promise.race([ended, this.sim.clock.sleep(NODE_DOWN_MS + ISOLATION_MS)])),
+    )
     return { ...(await command), isDisturbed: true }
   }
 
@@ -105,8 +121,17 @@ export class Terminal {
       isLate = true
       running.kill()
     })
+    let hangsIn: Command['hangsIn'] = null
+    const watch = clock.every(PATIENCE_MS, () => {
+      const stack = /(?:-p|wait) (\S+)/.exec(line)?.[1] ?? checkout.project.name
+      hangsIn = WAITS_FOR_MIGRATION.test(line) ? this.sim.state(JobRuns).hangsIn(stack) : null
+      if (!hangsIn) return
+      isDisturbed = true
+      running.kill()
+    })
     const result = await running.ended
     timer.cancel()
+    watch.cancel()
     const output = result.stdout + result.stderr
     const command = {
       ...result,
@@ -120,6 +145,7 @@ export class Terminal {
       requests,
       isDisturbed,
       rows: 0,
+      hangsIn,
     }
     if (isLate) throw new CommandTimeout(command)
     return command

@@ -1,7 +1,8 @@
 // What has happened in a run, and the shell script that repeats it in a lab.
 import { dirname } from 'node:path'
 import type { Row } from './application.js'
-import type { CloneStep, CommandStep, ExitStep, Fault, FaultStep, WaitStep } from './steps.js'
+import { pulledName, RELEASE_FILE } from './project.js'
+import type { CloneStep, CommandStep, ExitStep, Fault, FaultStep, PublishStep, WaitStep } from './steps.js'
 import type { Command } from './terminal.js'
 
 export type Line =
@@ -9,6 +10,7 @@ export type Line =
   | FaultStep
   | WaitStep
   | ExitStep
+  | PublishStep
   | { readonly checkout: string; readonly path: string; readonly text: string | null }
   | { readonly stack: string; readonly row: Row }
   | CommandLine
@@ -35,6 +37,7 @@ export class Transcript {
     const own = this.#lines.filter((line) => 'stack' in line && line.stack === stack)
     return own
       .map((line) => {
+        if ('publish' in line) return `$ publish ${line.publish}${line.platform ? ` for ${line.platform}` : ''}\n`
         if (!('step' in line)) return 'row' in line ? `$ write ${line.row.target}\n` : ''
         const { shoal, api, as, on = 'm1' } = line.step
         return `$ shoal ${shoal} # on ${on}${as ? ` as ${as}` : ''}${api ? ` with API ${api}` : ''}\n${line.command?.output ?? ''}`
@@ -65,6 +68,8 @@ function shellText(line: Line): string {
   if ('fault' in line) return `# fault: ${faultText(line.fault)}`
   if ('wait' in line) return `sleep ${line.wait}`
   if ('exit' in line) return `# end the one-off containers of ${line.exit}`
+  if ('publish' in line)
+    return `# push ${pulledName(line.stack)} for ${line.platform ?? 'amd64'}, with ${line.publish} in /app/${RELEASE_FILE}`
   if ('clone' in line) {
     const removals = (line.without ?? []).map((path) => ` && rm -rf ${line.to}${path.slice(1)}`)
     return `mkdir -p ${dirname(line.to)} && cp -r ${line.clone} ${line.to}${removals.join('')}`
@@ -84,7 +89,7 @@ function shellText(line: Line): string {
     const name = isReplica ? `${container.service}.${container.task.slot}` : container.name
     return `on ${isReplica ? 'm1' : container.host.name} exec ${name} sh -c '${printing(text)} >${target}'`
   }
-  const { shoal, in: checkout, on = 'm1', as, api, background, writes, meanwhile, whileOff } = line.step
+  const { shoal, in: checkout, on = 'm1', as, api, background, writes, meanwhile, whileOff, whileIsolated } = line.step
   const args = shoal.replace(/POINT:(\d+):(\S+)/, `$(on ${on} volume points -q $2 | sed -n $1p)`)
   const event = meanwhile?.signal
     ? `SIG${meanwhile.signal}`
@@ -95,6 +100,8 @@ function shellText(line: Line): string {
     line.command && `status ${line.command.status}`,
     api && `with a client of API ${api}`,
     whileOff && `while ${whileOff} is down`,
+    whileIsolated && `while ${whileIsolated} has no network`,
+    line.command?.hangsIn && 'killed while the migration hangs',
     writes && 'while the tasks write',
     meanwhile && `before request ${meanwhile.request}: ${event}`,
   ].filter(Boolean)

@@ -76,6 +76,23 @@ export class Registry {
     return digest
   }
 
+  /** Gives a tag a new index, with its present images and one for another architecture. Returns the digest of the index. */
+  addPlatform(name: string, architecture: string): Digest {
+    const reference = withDefaultTag(parseReference(name))
+    const manifests = this.#repositories.get(repositoryOf(reference))!
+    const digest = manifests.get(reference.tag!)!
+    const data = this.#blobs.get(digest)!
+    const entry = { mediaType: MEDIA.dockerManifest, digest, size: data.length, platform: PLATFORM }
+    const entries: object[] = JSON.parse(data.toString()).manifests ?? [entry]
+    // No host has that architecture, so nothing requests its manifest.
+    const added = { ...entry, digest: digestOf(data.subarray(1)), platform: { ...PLATFORM, architecture } }
+    const index = { schemaVersion: 2, mediaType: MEDIA.dockerList, manifests: [...entries, added] }
+    const stored = Buffer.from(JSON.stringify(index))
+    this.#blobs.set(digestOf(stored), stored)
+    manifests.set(reference.tag!, digestOf(stored)).set(digestOf(stored), digestOf(stored))
+    return digestOf(stored)
+  }
+
   /** Gives a tag to an image that its repository has. */
   tag(name: string, digest: Digest): void {
     const reference = withDefaultTag(parseReference(name))

@@ -35,7 +35,18 @@ export const COMPOSE_ACTIONS: readonly Action[] = [
   {
     name: 'compose restart',
     weight: (team) => isSettled(team) && 1.5,
-    run: (team) => compose(team, `restart ${pick(team.rng, team.servers)}`),
+    run: (team) => compose(team, `restart${chance(team.rng, 0.4) ? '' : ` ${pick(team.rng, team.servers)}`}`),
+  },
+  {
+    name: 'stop a service',
+    enters: 'stopped service',
+    weight: (team) => isSettled(team) && team.stack.stopped.size === 0 && 1,
+    run: (team) => compose(team, `stop ${pick(team.rng, team.servers)}`),
+  },
+  {
+    name: 'start a service',
+    weight: (team) => team.stack.stopped.size > 0 && 8,
+    run: (team) => team.succeeds(`service start --detach ${team.name}_${pick(team.rng, [...team.stack.stopped])}`),
   },
   {
     name: 'compose stop and start',

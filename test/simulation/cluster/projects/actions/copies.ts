@@ -2,6 +2,7 @@
 import { pick } from '../../../../integration/operations/generator.js'
 import { copyName } from '../checks/copies.js'
 import { chance } from '../draw-project.js'
+import { newRelease } from './releases.js'
 import { type Action, drawFault, type Team } from './team.js'
 
 /** The teams whose copy may exist. */
@@ -9,7 +10,19 @@ const withCopy = new WeakSet<Team>()
 /** Those whose copy exists for certain. Without --copy-of, a deploy under a free name makes an ordinary project. */
 const withCertainCopy = new WeakSet<Team>()
 
+export const hasCopy = (team: Team): boolean => withCopy.has(team)
+
+/** Copies the project, often from a branch in another checkout. */
 async function copy(team: Team): Promise<boolean> {
+  if (team.sharedImage !== 'built' || chance(team.rng, 0.5)) return copyCheckout(team)
+  const branch = `ann/${team.name}-${team.cluster.operator.sim.next('edit') + 100}`
+  await team.perform({ clone: team.checkouts.at(-1)!, to: branch })
+  team.checkouts.push(branch)
+  await newRelease(team)
+  return copyCheckout(team).finally(() => team.checkouts.pop())
+}
+
+async function copyCheckout(team: Team): Promise<boolean> {
   const line = `deploy -p ${copyName(team.name)} --copy-of ${team.name} --data copy`
   const meanwhile = chance(team.rng, 0.25) && { meanwhile: { phase: 'copy', fault: drawFault(team.rng) } }
   const command = await team.shoal(line, { as: undefined, writes: true, ...meanwhile })
@@ -23,6 +36,7 @@ export const COPY_ACTIONS: readonly Action[] = [
   {
     name: 'make a copy',
     features: ['copies'],
+    enters: 'copy',
     weight: (team) => team.hasPoints && !withCopy.has(team) && 1.5,
     run: copy,
   },

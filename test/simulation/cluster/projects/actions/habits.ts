@@ -86,6 +86,7 @@ export const HABIT_ACTIONS: readonly Action[] = [
   },
   {
     name: 'start a one-off container',
+    enters: 'one-off container',
     weight: (team) => isDeployed(team) && !hasOneOff(team) && 3,
     async run(team) {
       const flags = pick(team.rng, ['', '', '', '--volumes ro '])
@@ -117,6 +118,17 @@ export const HABIT_ACTIONS: readonly Action[] = [
     name: 'fault',
     weight: (team) => team.cluster.rates.fault > 0 && isDeployed(team) && 1.5,
     run: async (team) => !!(await team.perform({ fault: drawFault(team.rng) })),
+  },
+  {
+    name: 'isolate a node',
+    enters: 'isolated node',
+    // Two managers have no quorum without one of them.
+    weight: (team) =>
+      isDeployed(team) && !team.isolatedHost && team.hosts.length > 1 && team.managers.length !== 2 && 0.5,
+    async run(team) {
+      team.isolatedHost = pick(team.rng, team.hosts.slice(1))
+      return true
+    },
   },
   {
     name: 'fault during a deploy',

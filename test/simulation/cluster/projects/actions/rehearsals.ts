@@ -4,7 +4,7 @@ import { pick } from '../../../../integration/operations/generator.js'
 import { chance } from '../draw-project.js'
 import { STORE } from '../rehearsed-store.js'
 import type { Disturbance, RehearsalStep } from '../steps.js'
-import { deploy, edit } from './releases.js'
+import { deploy, edit, spoil } from './releases.js'
 import { type Action, drawFault, type Team } from './team.js'
 
 const PHASES = ['rehearse', 'stop', 'services', 'services', 'check', 'release', 'restore']
@@ -66,8 +66,11 @@ export const REHEARSAL_ACTIONS: readonly Action[] = [
   {
     name: 'rehearse the project',
     weight: (team) => (team.hasPoints ? 1.5 : 0.1),
-    // These writes would bypass the gateway.
-    run: async (team) =>
-      edit(team).then(async () => (await deploy(team, '--rehearse', { writes: undefined }))?.status === 0),
+    async run(team) {
+      await edit(team)
+      if (chance(team.rng, 0.4)) await spoil(team)
+      // These writes would bypass the gateway.
+      return (await deploy(team, '--rehearse', { writes: undefined }))?.status === 0
+    },
   },
 ]

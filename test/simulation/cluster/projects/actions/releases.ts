@@ -2,7 +2,8 @@
 import { pick } from '../../../../integration/operations/generator.js'
 import { GOOD_TAGS } from '../containers.js'
 import { chance, drawChange, withService } from '../draw-project.js'
-import { BROKEN, isWithin, mountsOf, REPOSITORY } from '../project.js'
+import { kindOf, RELEASE_KINDS, type ReleaseKind } from '../model/images.js'
+import { BROKEN, BUILD_CONTEXT, hasTag, isWithin, mountsOf, RELEASE_FILE, REPOSITORY } from '../project.js'
 import type { CommandStep } from '../steps.js'
 import type { Command } from '../terminal.js'
 import type { Action, Team } from './team.js'
@@ -11,10 +12,25 @@ import type { Action, Team } from './team.js'
 const IGNORED = ['./data', './uploads', './certs', './state.db', './site/media', './conf/extra']
 
 const editable = ({ checkout }: Team): string[] =>
-  (checkout?.files() ?? []).map(([path]) => path).filter((path) => !/\.yaml$|Dockerfile|\.gitkeep/.test(path))
+  (checkout?.files() ?? [])
+    .map(([path]) => path)
+    .filter((path) => !/\.yaml$|Dockerfile|\.gitkeep|app\/release/.test(path))
 
 const rewrite = (team: Team, path: string): Promise<void> =>
   team.edit(path, `${path === './.env' ? 'VERSION=' : ''}v${team.cluster.operator.sim.next('edit')}`)
+
+const RELEASE_PATH = `${BUILD_CONTEXT.source}/${RELEASE_FILE}`
+/** The release that a deploy of the checkout builds, or pulls. */
+const nextRelease = (team: Team): string =>
+  team.sharedImage === 'built' ? (team.checkout?.read(RELEASE_PATH).trim() ?? '') : team.stack.published
+
+/** Makes a release of the shared image, in the registry or in the checkout. A good one corrects a bad one. */
+export async function newRelease(team: Team, kind: ReleaseKind = 'good'): Promise<void> {
+  const release = `v${team.cluster.operator.sim.next('edit')}${kind === 'good' ? '' : `-${kind}`}`
+  if (kind !== 'good') team.corrections.push(async () => kindOf(nextRelease(team)) === 'good' || newRelease(team))
+  if (team.sharedImage === 'built') await team.edit(RELEASE_PATH, release)
+  else if (team.checkout) await team.perform({ publish: release, stack: team.name })
+}
 
 /** Edits a file, .env or compose.yaml, or adds or removes a file. */
 async function editOnce(team: Team): Promise<void> {
@@ -28,15 +44,17 @@ async function editOnce(team: Team): Promise<void> {
 /** Corrects a bad release, and changes few files or many. */
 export async function edit(team: Team): Promise<void> {
   for (const correct of team.corrections.splice(0)) await correct()
+  if (team.sharedImage && chance(team.rng, 0.5)) await newRelease(team)
   const share = pick(team.rng, [0, 0.5, 1])
   for (const path of editable(team)) if (chance(team.rng, share)) await rewrite(team, path)
   do await editOnce(team)
   while (chance(team.rng, 0.3))
 }
 
-/** Makes the release fail: by its image, its environment, or a file. */
+/** Makes the release fail: by its migration, its image, its environment, or a file. */
 export async function spoil(team: Team): Promise<void> {
   const { rng, project, checkout } = team
+  if (team.sharedImage && chance(rng, 0.4)) return newRelease(team, pick(rng, RELEASE_KINDS.slice(1)))
   const mounts = Object.entries(project.services).flatMap(([name, service]) => mountsOf(name, service))
   const isRead = (path: string): boolean =>
     mounts.some(({ source, target }) => isWithin(path, source) && target.startsWith('/etc/app')) ||
@@ -62,6 +80,7 @@ export async function deploy(team: Team, flags = '', options?: Partial<CommandSt
   const hasOrphans = [...stack.services.keys()].some((name) => !project.services[name])
   const more = [
     hasOrphans && !/^\w/.test(flags) && chance(rng, 0.7) && '--prune',
+    team.sharedImage === 'pulled' && team.checkout?.protection().updates !== 'none' && chance(rng, 0.4) && '--pull',
     chance(rng, 0.2) &&
       pick(rng, ['--detach', '--build', '--cancel-on-interrupt', '--data copy', '--data empty', '--wait-timeout 120']),
   ]
@@ -212,7 +231,12 @@ export const RELEASE_ACTIONS: readonly Action[] = [
   },
   { name: 'interrupt', weight: () => 1.5, run: (team) => interrupt(team, 'INT') },
   { name: 'kill', weight: () => 1.5, run: (team) => interrupt(team, 'KILL') },
-  { name: 'rollback', weight: (team) => hasRevisions(team) && 6, run: (team) => rollBack(team, '') },
+  {
+    name: 'rollback',
+    enters: 'rollback without data',
+    weight: (team) => hasRevisions(team) && 6,
+    run: (team) => rollBack(team, ''),
+  },
   {
     name: 'rollback with data',
     weight: (team) => hasRevisions(team) && (team.hasPoints ? 8 : 0.3),
@@ -226,7 +250,7 @@ export const RELEASE_ACTIONS: readonly Action[] = [
       const { rng, name } = team
       const { service, definition } = pick(rng, team.stack.current)
       const flag =
-        definition.build || chance(rng, 0.5)
+        !hasTag(definition) || chance(rng, 0.5)
           ? '--env-add VERSION=patch'
           : `--image ${REPOSITORY}:${pick(rng, GOOD_TAGS)}`
       const isUpdated = await team.succeeds(`service update ${flag} ${name}_${service}`)

@@ -5,6 +5,7 @@ import { deployerOf } from '../checks/deployers.js'
 import { chance } from '../draw-project.js'
 import type { StackModel } from '../model/stack.js'
 import type { Operator } from '../operator.js'
+import type { State } from '../pairs.js'
 import { isAbsolute, mountsOf, type Project } from '../project.js'
 import type { Perform } from '../run.js'
 import type { CommandStep, Disturbance, Fault } from '../steps.js'
@@ -15,6 +16,8 @@ export interface Action {
   readonly name: string
   /** The features of the manager that only this simulation has actions for. */
   readonly features?: readonly string[]
+  /** The lasting state that it may bring about. It is drawn more often while that state has missing pairs. */
+  readonly enters?: State
   /** How often it is drawn, relative to the others. 0 or false if it has nothing to act on. */
   weight(team: Team): number | false
   /** How often a service is restarted afterwards. It is higher for the actions that exchange a volume's data. */
@@ -62,6 +65,8 @@ export class Team {
   /** The host that their context names for the commands of Compose. */
   readonly composeHost: string
   hasBackup = false
+  /** The node that loses the managers before the team's next command that goes to the cluster. */
+  isolatedHost: string | null = null
   /** By the first word of a command: how many requests it has last sent. */
   readonly #requests = new Map<string, number>()
 
@@ -103,6 +108,11 @@ export class Team {
 
   get project(): Project {
     return this.checkout?.project ?? { name: this.name, services: { web: {} } }
+  }
+
+  /** How the project gets the image that its services share, if they do. */
+  get sharedImage(): 'pulled' | 'built' | undefined {
+    return this.project.services.web?.image
   }
 
   get stack(): StackModel {
@@ -158,7 +168,10 @@ export class Team {
 
   /** Runs a command as root, without any disturbance. Returns null if it was skipped. */
   async admin(shoal: string, options: Partial<CommandStep> = {}): Promise<Command | null> {
-    const result = await this.perform({ shoal, in: this.checkouts.at(-1)!, ...options })
+    const isolated = shoal.startsWith('protect') || options.whileOff ? null : this.isolatedHost
+    if (isolated) this.isolatedHost = null
+    const isolation = isolated && { whileIsolated: isolated, ...(options.on === isolated && { on: undefined }) }
+    const result = await this.perform({ shoal, in: this.checkouts.at(-1)!, ...options, ...isolation })
     if (typeof result === 'boolean') return null
     if (!result.isDisturbed) this.#requests.set(shoal.split(' ', 2).join().replace(/,-.*/, ''), result.requests)
     return result

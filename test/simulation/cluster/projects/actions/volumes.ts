@@ -97,6 +97,7 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   },
   {
     name: 'add or remove a standby',
+    enters: 'standby',
     weight: (team) => team.hosts.length > 1 && hasVolumes(team) && (hasAbsolutePath(team) ? 0.5 : 4),
     async run(team) {
       if (hasStandby(team.checkout?.protection().labels)) return protect(team, '--no-standby')
@@ -167,6 +168,7 @@ export const VOLUME_ACTIONS: readonly Action[] = [
   },
   {
     name: 'adopt a retired copy',
+    enters: 'changed group',
     restartChance: 0.9,
     weight: (team) => hasVolumes(team) && (formerCopy(team) ? 8 : 0.3),
     run(team) {

@@ -1,6 +1,7 @@
 // What a command's exit status and output promise at the moment when it ends.
 import type { Simulation } from '../../simulation.js'
 import { taskContainers } from '../containers.js'
+import { JobRuns } from '../migrations.js'
 import type { Release } from '../model/release.js'
 import type { StackModel } from '../model/stack.js'
 import { type Command, lastLines } from '../terminal.js'
@@ -39,6 +40,8 @@ export function checkResult(sim: Simulation, stack: StackModel, command: Command
 export interface Snapshot {
   readonly tasks: string
   readonly inputs: string
+  /** The service of each run of a job that runs once. */
+  readonly jobRuns: readonly string[]
 }
 
 export function snapshot(sim: Simulation, stack: StackModel): Snapshot {
@@ -50,9 +53,9 @@ export function snapshot(sim: Simulation, stack: StackModel): Snapshot {
       .map((path) => [path, files.texts(path)]),
   ]
   const releases = stack.current.sort((a, b) => a.service.localeCompare(b.service))
-  // The tasks of jobs end by themselves.
+  // The tasks of an address job end by themselves.
   const containers = releases
-    .filter(({ definition }) => !definition.kind)
+    .filter(({ definition }) => definition.kind !== 'address job')
     .flatMap(({ service }) => taskContainers(sim, `${stack.name}_${service}`))
   return {
     tasks: containers
@@ -60,12 +63,18 @@ export function snapshot(sim: Simulation, stack: StackModel): Snapshot {
       .sort()
       .join(' '),
     inputs: JSON.stringify(releases.map(inputsOf)),
+    jobRuns: sim
+      .state(JobRuns)
+      .all.flatMap(({ container: { service } }) =>
+        releases.some((r) => r.definition.kind === 'job' && service === `${stack.name}_${r.service}`) ? service : [],
+      ),
   }
 }
 
 /** A deploy of the project that has just been deployed restarts nothing (docs/manual/deploy.md, "Update"). */
 export function checkRepeatedDeploy({ line, host, checkout }: Command, before: Snapshot, after: Snapshot): void {
-  const replaced = before.tasks.split(' ').filter((task) => !after.tasks.includes(task))
+  const ended = before.tasks.split(' ').filter((task) => !after.tasks.includes(task))
+  const replaced = [...ended, ...after.jobRuns.slice(before.jobRuns.length)]
   if (before.inputs !== after.inputs || replaced.length === 0) return
   const services = new Set(replaced.map((task) => task.split('.')[0]))
   const message = `shoal ${line} on ${host} has restarted ${[...services].join(', ')}, although nothing has changed`

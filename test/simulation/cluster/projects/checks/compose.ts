@@ -44,8 +44,6 @@ export function checkCompose(sim: Simulation, stack: StackModel, command: Comman
     return
   }
   if (!usesStack(command)) throw fail('does not say that it acts on the stack')
-  // A job that runs again may have the release of a deploy that was rolled back.
-  if (status !== 0 && verb === 'start' && stack.current.some(({ definition }) => definition.kind === 'job')) return
   if (status !== 0) throw fail('has failed')
   const named = verb === 'ps' || rest.length === 0 ? Object.keys(checkout.project.services) : rest
   for (const [service, old] of [...before.tasks].filter(([name]) => named.includes(name))) {

@@ -8,6 +8,7 @@ import { ROW, type StackModel } from '../model/stack.js'
 import { isAbsolute, mountsOf } from '../project.js'
 import { type Command, lastLines } from '../terminal.js'
 import { Violation } from '../violation.js'
+import { wasScaled } from './one-host.js'
 import { eventually, RECOVERY_MS } from './settle.js'
 
 const STACK_LABEL = 'com.docker.stack.namespace'
@@ -83,6 +84,8 @@ export async function checkCopy(
       throw fail(`${spec!.annotations!.name} is not sealed`)
   }
   if (status === 0 && line.includes('--copy-of')) for (const text of wrongRows(sim, stack, run)) throw fail(text)
+  if (status === 0 && line.includes('--copy-of'))
+    for (const text of otherHostnames(sim, stack, run.command)) throw fail(text)
   if (services.length > 0 && !(status === 0 && line.startsWith('stack rm'))) return
   await eventually(sim, RECOVERY_MS, async () => {
     const [left] = remainsOf(sim, name)
@@ -92,6 +95,25 @@ export async function checkCopy(
       isDisturbed && !sim.view().get('projectRecord', name) && /^(network|secret|config)/.test(left ?? '')
     return !left || isNoticed || isOrdinary ? undefined : fail(`${left} is left`)
   })
+}
+
+/** A service with one replica has the host name of its source, under which it may keep its data. */
+function* otherHostnames(sim: Simulation, stack: StackModel, { checkout }: Command): Iterable<string> {
+  for (const [service, releases] of stack.services) {
+    const definitions = [checkout.project.services[service], ...releases.map((release) => release?.definition)]
+    if (definitions.some((d) => !d || d.kind || d.replicas || d.more?.hostname)) continue
+    const [source = [], copy = []] = [stack.name, copyName(stack.name)].map((name) =>
+      taskContainers(sim, `${name}_${service}`).map(({ record }) => record.config.Hostname),
+    )
+    if (
+      source.length === 1 &&
+      copy.length === 1 &&
+      source[0] &&
+      !wasScaled(sim, stack, service) &&
+      source[0] !== copy[0]
+    )
+      yield `${service} has the host name ${copy[0]}, and its source has ${source[0]}`
+  }
 }
 
 /** The copy has each row from before the command, and of the later ones exactly those up to some instant. Then it writes one. */

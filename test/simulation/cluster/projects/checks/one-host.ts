@@ -14,6 +14,10 @@ class Hostnames extends Map<string, string | null> {
   }
 }
 
+/** Whether a service has had several replicas, which get new host names. */
+export const wasScaled = (sim: Simulation, stack: StackModel, service: string): boolean =>
+  sim.state(Hostnames).get(sim.service(`${stack.name}_${service}`)?.id ?? '') === null
+
 /** The containers of the servers whose possible releases all pass a test. */
 const serversWith = (
   sim: Simulation,

@@ -8,9 +8,7 @@ import { hasStandby, isAbsolute, mountsOf } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Violation } from '../violation.js'
 
-/** A job that runs once does not count: a rollback leaves it as it is, or removes it. */
 const hasGroupData = ({ service, definition, volumePaths }: Release): boolean =>
-  definition.kind !== 'job' &&
   volumePaths.length > 0 &&
   mountsOf(service, definition).some((m) => !m.isReadOnly && !isAbsolute(m.source) && m.source.startsWith('./'))
 
@@ -51,7 +49,11 @@ export function checkPlan(stack: StackModel, before: readonly Release[] | null, 
     ...stack.current.filter(hasAbsolute).map(({ service }) => `${service} absolute`),
   ]
   const now = removable(stack.current, both)
-  const lost = removable(before, both).find((what) => !now.includes(what) && !output.includes(`Remove ${what}`))
+  // A job counts if its release is known. After a rollback it may be one of several, or have stayed with the data.
+  const known = before.filter((release) =>
+    before.every((other) => other === release || other.service !== release.service),
+  )
+  const lost = removable(known, both).find((what) => !now.includes(what) && !output.includes(`Remove ${what}`))
   if (lost) throw fail('removal', `has removed ${lost} without a line for that`)
 }
 

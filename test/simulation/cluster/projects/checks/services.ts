@@ -2,9 +2,11 @@
 import type { Container } from '../../model/container.js'
 import type { Simulation } from '../../simulation.js'
 import { taskContainers, versionOf } from '../containers.js'
+import { releaseOf } from '../migrations.js'
 import { Contents } from '../model/contents.js'
 import { compareFiles, mayBeBroken, type Release } from '../model/release.js'
 import { ROW, type StackModel } from '../model/stack.js'
+import { hasTag } from '../project.js'
 import { Violation } from '../violation.js'
 
 /** The violations of the services that do not run although they should. */
@@ -43,7 +45,7 @@ export function* wrongTasks(sim: Simulation, stack: StackModel): Iterable<Violat
 /** How a container differs from a release. Lost writes come first. */
 export function* differences(stack: StackModel, release: Release, container: Container): Iterable<Violation> {
   const name = `${stack.name}_${release.service} on ${container.host.name}`
-  const { build, tag = '1' } = release.definition
+  const { tag = '1' } = release.definition
   const wrong = compareFiles(release, stack.data, container.files).filter((file) => !file.expected.includes(file.found))
   const isLost = ({ expected }: (typeof wrong)[number]): boolean => expected.every((text) => text?.startsWith(ROW))
   for (const file of [...wrong.filter(isLost), ...wrong.filter((other) => !isLost(other))]) {
@@ -54,7 +56,15 @@ export function* differences(stack: StackModel, release: Release, container: Con
     yield new Violation(isLost(file) ? 'writes' : 'files', message, stack.name)
   }
   const image = container.files.read('/VERSION')
-  if (!build && image !== tag) yield new Violation('revision', `${name} has the image ${image}, not ${tag}`, stack.name)
+  const { images } = release
+  if (images.length > 0 && !images.includes(releaseOf(container)))
+    yield new Violation(
+      'image',
+      `${name} has the release ${releaseOf(container)}, not ${images.join(' or ')}`,
+      stack.name,
+    )
+  if (hasTag(release.definition) && image !== tag)
+    yield new Violation('revision', `${name} has the image ${image}, not ${tag}`, stack.name)
   if (versionOf(container) !== release.version)
     yield new Violation('revision', `${name} has VERSION=${versionOf(container)}, not ${release.version}`, stack.name)
 }

@@ -1,20 +1,24 @@
+import { STACK_LABEL } from '../../../../../src/common/index.js'
 import { isDeploying, isUpdating } from '../../../../../src/manager/objects/index.js'
 import type { Simulation } from '../../simulation.js'
+import { JobRuns } from '../migrations.js'
 import { Violation } from '../violation.js'
 
 /** As docs/manual/guarantees.md promises after a fault, with time for one more failed attempt. In ms. */
 export const RECOVERY_MS = 180_000
 const OPERATION_MS = 8 * 60_000
 
-/** What goes on without a command. It tells when to look, and never what to expect. */
+/** What goes on without a command. It tells when to look, and never what to expect. A migration that hangs is not awaited. */
 function* operations(sim: Simulation): Iterable<string> {
   const view = sim.view()
+  const hangs = (stack = ''): boolean => sim.state(JobRuns).hangsIn(stack) !== null
   if (!sim.leader()?.daemon?.manager) yield 'the election'
   for (const host of sim.hosts) if (!host.isConnected) yield `the connection of ${host.name}`
   for (const service of view.list('service'))
-    if (isUpdating(service)) yield `the update of ${service.spec?.annotations?.name}`
+    if (isUpdating(service) && !hangs(service.spec?.annotations?.labels[STACK_LABEL]))
+      yield `the update of ${service.spec?.annotations?.name}`
   for (const deployment of view.list('deployment'))
-    if (isDeploying(deployment)) yield `the deploy of ${deployment.stack}`
+    if (isDeploying(deployment) && !hangs(deployment.stack)) yield `the deploy of ${deployment.stack}`
   for (const { move, queuedMove, spec } of view.list('volume'))
     if (move || queuedMove) yield `the move of ${spec?.annotations?.name}`
   for (const { id, runs } of view.list('backupJob'))

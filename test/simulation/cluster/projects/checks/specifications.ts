@@ -2,7 +2,7 @@
 import type { Checkout } from '../checkout.js'
 import type { Release } from '../model/release.js'
 import { OWN_VOLUME, type StackModel } from '../model/stack.js'
-import { hasStandby, isAbsolute, type Labels, mountsOf, REPOSITORY } from '../project.js'
+import { hasStandby, hasTag, isAbsolute, type Labels, mountsOf, REPOSITORY } from '../project.js'
 import type { Terminal } from '../terminal.js'
 import { Violation } from '../violation.js'
 
@@ -47,7 +47,7 @@ function specDifference({ Labels, TaskTemplate }: Spec, { definition, version, d
   const { Image, Env = [] } = TaskTemplate.ContainerSpec
   const image = `${REPOSITORY}:${definition.tag ?? '1'}`
   const found = Env.find((variable) => variable.startsWith('VERSION=')) ?? 'VERSION='
-  if (!definition.build && Image.split('@')[0] !== image) return `the image ${Image.split('@')[0]}, not ${image}`
+  if (hasTag(definition) && Image.split('@')[0] !== image) return `the image ${Image.split('@')[0]}, not ${image}`
   if (found !== `VERSION=${version}`) return `${found}, not ${version}`
   return (Labels['shoal.domain'] ?? '') === domain
     ? ''

@@ -4,9 +4,11 @@ import type { Checkout } from '../checkout.js'
 import { isRelative, isWithin, mountsOf } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
-import { namedServices, selectedServices } from './parts.js'
+import { deployedImages, imagesOf } from './images.js'
+import { inactiveServices, namedServices, selectedServices } from './parts.js'
 import { deployParts, returnChangedParts, returnParts, returnReplacedParts } from './path-parts.js'
-import { isData, mayBeBroken, type Release, type Settings, volumePathOf } from './release.js'
+import { hasFailed, isData, mayBeBroken, type Release, type Settings, volumePathOf } from './release.js'
+import { isUndone, restoresGroup, rollbackTarget } from './schema.js'
 import { anyOf, isWritten, markedAsData, type Revision, type Services, type StackModel } from './stack.js'
 
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!)
@@ -22,7 +24,8 @@ export function releasesOf(
   const { labels: protection, domains } = settings
   return Object.entries(checkout.project.services).map(([service, definition]) => {
     const version = definition.env ? checkout.version : ''
-    return { service, definition, version, domain: domains[service] ?? '', protection, settings, files, volumePaths }
+    const domain = domains[service] ?? ''
+    return { service, definition, version, images: [], domain, protection, settings, files, volumePaths }
   })
 }
 
@@ -69,16 +72,21 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   // Nothing is sent before the plan is printed. A project without mounts has none.
   const selected = selectedServices(command)
   const isPartial = namedServices(command).length > 0
-  const hasMounts = selected.some((name) => checkout.project.services[name]!.mounts?.length)
+  const hasMounts = selected.map((name) => checkout.project.services[name]!).some((s) => s.mounts?.length || s.schema)
   if (args.includes('--dry-run') || (hasMounts && !/^Mount /m.test(stdout))) return
+  const members = stack.volumes.size
   noteVolumes(stack, command)
+  stack.hasNewMember = members > 0 && stack.volumes.size > members
   const volumePaths = matches(stdout, /^Data (\.\/\S+): /gm)
   const local = Contents.of(checkout.files())
   const files = withMissingPaths(stack, command, local)
   const releases = settingsOf(stack, command)
     .flatMap((settings) => releasesOf(checkout, volumePaths, files, settings))
     .filter(({ service }) => selected.includes(service))
-  const orphans = args.includes('--prune') ? [] : [...stack.services]
+    .map((release) => ({ ...release, images: deployedImages(stack, command, release) }))
+  const orphans = [...stack.services].filter(
+    ([name]) => !args.includes('--prune') || inactiveServices(command).includes(name),
+  )
   const services: Services = new Map([
     ...orphans,
     ...releases.map(({ service }) => [service, releases.filter((r) => r.service === service)] as const),
@@ -99,6 +107,10 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   // A command that does not wait for a good release has the result of one that does.
   const mayFail =
     stack.mayBeBroken || stack.hasMovedVolume || releases.some((r) => mayBeBroken(r, data.or(before).or(local)))
+  if (isUndone(command) || command.hangsIn === 'rehearsal') {
+    stack.data = before.or(data, isNew)
+    return
+  }
   if (isAccepted(command) && (!mayFail || (status === 0 && !args.includes('--detach')))) {
     Object.assign(
       stack,
@@ -107,7 +119,7 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     )
     if (valuesOf(command, '--replace').some((path) => volumePaths.includes(path))) stack.replaced = before
   } else if (/the deploy failed and was rolled back|its services were rolled back/.test(stderr) && stable) {
-    const jobs = anyOf(stack.services, services)
+    const jobs = jobsWithData(stack, anyOf(stack.services, services), stable)
     // A backup from meanwhile has the files of the failed deploy.
     if (command.isDisturbed) stack.record(command.beganMs, before.or(data))
     const [present, wasGood] = [stack.services, !stack.mayBeBroken]
@@ -127,7 +139,7 @@ export function afterDeploy(stack: StackModel, command: Command): void {
     stack.data = before.or(data, isNew)
   } else {
     const unchanged = stack.services
-    if (stable) returnTo(stack, stable, unchanged)
+    if (stable) returnTo(stack, stable, jobsWithData(stack, unchanged, stable))
     stack.services = anyOf(stack.services, unchanged, services, ...(stable ? [] : [new Map()]))
     stack.data = Contents.anyOf([stack.data, before, data])
     stack.promisedSpecs = new Map()
@@ -226,10 +238,21 @@ export function revisionOf(stack: StackModel, number: number | undefined): Revis
   return stack.revisions.get(number) ?? { services, data: stack.dataBetween(0, Infinity), specs: new Map() }
 }
 
-/** Expects a revision's services, and its files in the paths that no container has changed. Jobs that run once stay as in `jobs`. */
+/** The jobs after a rollback that leaves the data. One that has completed on it may stay, and one that has failed gives way to an earlier one. */
+function jobsWithData(stack: StackModel, present: Services, revision: Revision): Services {
+  const jobs = [...anyOf(present, revision.services)].filter(([, all]) => all.some((r) => r?.definition.kind === 'job'))
+  return new Map(
+    jobs.map(([name, all]) => {
+      const earlier = all.some((r) => r && hasFailed(r)) ? stack.releases.filter((r) => r.service === name) : []
+      const returned = revision.services.get(name) ?? []
+      return [name, [...new Set([...all, ...earlier])].filter((r) => !r || returned.includes(r) || !hasFailed(r))]
+    }),
+  )
+}
+
+/** Expects a revision's services but for `jobs`, and its files in the paths that no container has changed. */
 function returnTo(stack: StackModel, revision: Revision, jobs: Services): void {
-  const runsOnce = (all: readonly (Release | null)[]): boolean => all.some((r) => r?.definition.kind === 'job')
-  const kept = [...anyOf(jobs, revision.services)].filter(([, all]) => runsOnce(all))
+  const kept = [...jobs]
   stack.services = new Map([...revision.services, ...kept])
   stack.promisedSpecs = new Map([...revision.specs].filter(([name]) => !kept.some(([job]) => job === name)))
   const releases = [...revision.services.values()].flat().filter((r) => r !== null)
@@ -253,20 +276,24 @@ function returnTo(stack: StackModel, revision: Revision, jobs: Services): void {
 
 /** The services and the files of `stack rollback`. With data, `afterPointRestore` has the rest. */
 export function afterRollback(stack: StackModel, command: Command): void {
-  const { args, status, stderr } = command
+  const { args, status } = command
   const isRefused = status === 1 && !command.isDisturbed && !/^ ?(Service|Volume) /m.test(command.output)
   if (args.includes('--dry-run') || isRefused) return
-  const number = /^\d+$/.test(args.at(-1)!) ? args.at(-1) : /returning to revision (\d+)/.exec(stderr)?.[1]
-  const revision = revisionOf(stack, number ? Number(number) : stack.history.at(-2)?.Revision)
+  const revision = revisionOf(stack, rollbackTarget(stack, command))
   if (!revision) return
   const { services, data } = stack
-  returnTo(stack, revision, args.includes('--with-data') ? anyOf(services, new Map()) : services)
+  returnTo(stack, revision, restoresGroup(stack, command) ? new Map() : jobsWithData(stack, services, revision))
   for (const [path, replaced] of stack.replacedPaths) {
     const where = (file: string): boolean => isWithin(file, path)
     if (isWritten(data, where) !== 'yes') stack.data = stack.data.or(replaced, where)
   }
   if (command.rows > 0) stack.data = stack.data.or(data)
-  if (status === 0 && !args.includes('--detach')) return
+  if (status === 0 && !args.includes('--detach')) {
+    const { updatedTo } = stack
+    const servers = stack.current.filter(({ definition }) => !definition.kind)
+    if (updatedTo && !imagesOf(servers).includes(updatedTo)) stack.rejected.add(updatedTo)
+    return
+  }
   Object.assign(stack, {
     services: anyOf(stack.services, services),
     data: stack.data.or(data),

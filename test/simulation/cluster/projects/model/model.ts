@@ -5,9 +5,11 @@ import { isAbsolute, REPOSITORY } from '../project.js'
 import type { Command } from '../terminal.js'
 import { Contents } from './contents.js'
 import { afterDeploy, afterRollback, releasesOf } from './deploy.js'
+import { noteSchedule } from './images.js'
 import { afterImport, mountedForm } from './imports.js'
 import { keepOtherServices, noteStarts } from './parts.js'
 import { mayBeBroken, type Release } from './release.js'
+import { promiseAfter } from './schema.js'
 import { anyOf, StackModel } from './stack.js'
 
 /** The printed time of a restore point is rounded, and the snapshot takes a moment. In ms. */
@@ -38,6 +40,8 @@ export class Model {
     const stack = named[0] ?? this.stack(flagValue(command, '-p') ?? checkout.project.name)
     const { replaced, data, services } = stack
     const form = mountedForm(stack)
+    const releases = stack.releases.length
+    stack.schemaPromise = promiseAfter(stack, command)
     stack.replaced = null
     stack.isConverted = false
     if (args[0] === 'deploy') afterDeploy(stack, command)
@@ -60,6 +64,7 @@ export class Model {
     keepOtherServices(stack, command, services)
     noteStarts(stack, command, services)
     afterImport(stack, command, { form, data })
+    noteSchedule(stack, command, stack.releases.slice(releases))
   }
 
   /** Whether a bad release may be among those after the first `count`, with the cluster's files or the checkout's. */
@@ -96,6 +101,9 @@ function change(stack: StackModel, { status, args }: Command, data: Contents): v
 function afterRemoval(stack: StackModel, command: Command): void {
   stack.services = command.status === 0 ? new Map() : anyOf(stack.services, new Map())
   stack.revisions.clear()
+  stack.schemaPromises.clear()
+  stack.rejected.clear()
+  stack.updatedTo = null
   if (command.status === 0) stack.stopped.clear()
   if (command.args.includes('--volumes'))
     change(
@@ -167,6 +175,7 @@ function afterAdoption(stack: StackModel, command: Command, replaced: Contents |
 
 /** A standby has taken over, which loses the last writes. */
 export function afterFailover(stack: StackModel, failedMs: number): void {
+  stack.schemaPromise = 'nothing'
   stack.mayLackVersions = true
   stack.data = stack.data.or(
     stack.dataBetween(failedMs - FAILOVER_LOSS_MS, Infinity),

@@ -8,11 +8,19 @@ export function namedServices({ args }: Command): string[] {
   return args[0] === 'deploy' ? args.slice(1, firstFlag < 0 ? undefined : firstFlag) : []
 }
 
-/** The services that a deploy applies to: those that it names and their dependencies, or else all. */
+/** The services whose profile the command line does not activate. */
+export const inactiveServices = ({ line, checkout }: Command): string[] =>
+  Object.entries(checkout.project.services).flatMap(([name, { profile }]) =>
+    profile && !line.includes(`--profile ${profile}`) ? name : [],
+  )
+
+/** The services that a deploy applies to: those that it names and their dependencies, or else all of the active profiles. */
 export function selectedServices(command: Command): string[] {
   const { services } = command.checkout.project
   const named = namedServices(command)
-  const all = new Set(named.length > 0 ? named : Object.keys(services))
+  const all = new Set(
+    named.length > 0 ? named : Object.keys(services).filter((name) => !inactiveServices(command).includes(name)),
+  )
   for (const name of all) all.add(services[name]?.dependsOn ?? name)
   return [...all].filter((name) => name in services)
 }

@@ -6,6 +6,8 @@ import {
   BUILD_CONTEXT,
   CONFIG,
   CONFIGURATION,
+  hasTag,
+  isMigration,
   isRelative,
   isWithin,
   type Labels,
@@ -14,11 +16,12 @@ import {
   SECRET,
   type ServiceDefinition,
 } from '../project.js'
-import { type Contents, summarize, type Text } from './contents.js'
+import { Contents, summarize, type Text } from './contents.js'
+import { kindOf } from './images.js'
 
-/** The labels of the data, and the domains by service, and the followed and the imported paths. */
+/** The labels of the data, and the domains by service, the followed and the imported paths, and the value of `updates`. */
 export type Settings = Readonly<
-  Record<'labels' | 'domains', Labels> & Record<'followed' | 'imported', readonly string[]>
+  Record<'labels' | 'domains', Labels> & Record<'followed' | 'imported', readonly string[]> & { updates: string }
 >
 
 export interface Release {
@@ -26,6 +29,8 @@ export interface Release {
   readonly definition: ServiceDefinition
   /** VERSION in its environment; "" for none. */
   readonly version: string
+  /** The releases that its shared image may have; none without such an image. An observation reduces them to one. */
+  images: readonly string[]
   readonly domain: string
   /** The labels of the project's data. */
   readonly protection: Labels
@@ -103,11 +108,23 @@ export function compareFiles(release: Release, data: Contents, container: Contai
 
 /** Whether the containers of the release may fail through the user's own mistake. */
 export function mayBeBroken(release: Release, data: Contents): boolean {
-  const { definition, version } = release
-  if (version.includes(BROKEN) || (!definition.build && Object.hasOwn(BAD_TAGS, definition.tag ?? ''))) return true
+  const { definition, version, images } = release
+  if (version.includes(BROKEN) || (hasTag(definition) && Object.hasOwn(BAD_TAGS, definition.tag ?? ''))) return true
+  if (images.some((image) => image.includes(BROKEN) || (isMigration(definition) && kindOf(image) !== 'good')))
+    return true
   return [...expectedFiles(release, data)].some(
     ([target, path]) =>
       CONFIGURATION.some((directory) => isWithin(target, directory)) &&
       textsOf(release, data, path).some((text) => text?.includes(BROKEN)),
   )
+}
+
+/** Whether a job of the release cannot have completed, whatever the data is. */
+export function hasFailed(release: Release): boolean {
+  const fails = (image: string): boolean =>
+    image.includes(BROKEN) || (isMigration(release.definition) && kindOf(image).startsWith('fails'))
+  const { files, images } = release
+  const isCertain = files.paths().every((path) => files.texts(path).length === 1)
+  const own = { ...release, images: [], files: isCertain ? files : Contents.EMPTY }
+  return (images.length > 0 && images.every(fails)) || mayBeBroken(own, Contents.EMPTY)
 }

@@ -1,6 +1,8 @@
 import { isAbsolute, isWithin } from '../project.js'
 import { Contents } from './contents.js'
+import { FIRST_RELEASE } from './images.js'
 import { DATA_MARK, mayBeBroken, type Release, volumePathOf } from './release.js'
+import type { SchemaPromise } from './schema.js'
 
 /** The releases that each service may have, by its name in the project. Null: it may not exist. */
 export type Services = ReadonlyMap<string, readonly (Release | null)[]>
@@ -57,6 +59,19 @@ export class StackModel {
   readonly replacedPaths = new Map<string, Contents>()
   /** Once an absolute path may have been imported: the files of the host's path and of the volume when each was last left. */
   imported: Partial<Record<'host' | 'volume', Contents>> | null = null
+  /** The release that the tag of its shared image has in the registry. */
+  published = FIRST_RELEASE
+  /** The releases that no scheduled update may deploy again, since they have failed or were rolled back. */
+  readonly rejected = new Set<string>()
+  /** The release of the last scheduled update that has passed. */
+  updatedTo: string | null = null
+  /** Whether the leader deploys newer images. */
+  hasSchedule: 'yes' | 'no' | 'maybe' = 'no'
+  schemaPromise: SchemaPromise = 'migrated'
+  /** By revision: what was promised while it was the last one. */
+  readonly schemaPromises = new Map<number, SchemaPromise>()
+  /** Whether the last deploy has added a volume to those of earlier revisions. */
+  hasNewMember = false
   hasQuota = false
   /** Whether the last command that changed it was a deploy that has succeeded, and so has converted its data. */
   isConverted = false
