@@ -8,7 +8,7 @@ import { checkIsolation, checkQuota, DOWNLOADS, measureUsage, type Usage } from 
 import { changedHostnames, separatedServices } from './checks/one-host.js'
 import { checkUntouched, startedServices } from './checks/parts.js'
 import { checkPlan, watchStarts } from './checks/plans.js'
-import { checkImages, checkOneOffsStopped, checkOneRelease, watchJobs } from './checks/releases.js'
+import { checkImages, checkOneOffsStopped, checkOneRelease, checkRollbackTarget, watchJobs } from './checks/releases.js'
 import {
   changesState,
   checkRemedyRuns,
@@ -22,7 +22,7 @@ import {
 import { observeData, stoppedServices, wrongTasks } from './checks/services.js'
 import { eventually, RECOVERY_MS, settle } from './checks/settle.js'
 import { checkSpecs, inspectServices, protectionDifference, specText } from './checks/specifications.js'
-import { ImageReleases, oneOffContainers, publishImages } from './containers.js'
+import { oneOffContainers, publishImages } from './containers.js'
 import { JobRuns } from './migrations.js'
 import { keepsRow } from './model/imports.js'
 import { afterFailover, Model } from './model/model.js'
@@ -143,9 +143,7 @@ export class Operator {
 
   async #publish(step: PublishStep): Promise<boolean> {
     const stack = this.model.stack(step.stack)
-    this.transcript.add(step)
-    this.sim.state(ImageReleases).publish(stack.name, step.publish, step.platform)
-    stack.published = step.publish
+    this.#updates.publish(stack, step)
     const checkout = this.#lastCheckout.get(stack.name)
     if (!checkout || !(await this.#updates.follow(stack, checkout, { isNew: true }))) return true
     this.#lastChange.delete(stack.name)
@@ -173,6 +171,7 @@ export class Operator {
     const releases = stack.releases.length
     const deployed = stack.isCertain ? stack.current : null
     const beforeCompose = watchCompose(this.sim, stack, line)
+    const { attemptedOn } = stack
     const checkJobs = watchJobs(this.sim, stack)
     const checkStarts = watchStarts(this.sim, stack)
     const command = await this.#run(stack, checkout, { ...step, shoal: line }, step.shoal).catch((error: unknown) => {
@@ -184,6 +183,7 @@ export class Operator {
     if (beforeCompose) checkCompose(this.sim, stack, command, beforeCompose)
     checkIsolation(this.model, command)
     checkOneOffsStopped(this.sim, stack, command)
+    checkRollbackTarget(stack, command, attemptedOn)
     checkout.remove(DOWNLOADS)
     checkListing(stack, command)
     const isBad = hadBadRelease || stack.mayBeBroken || this.model.mayHaveDeployedBadRelease(stack, releases, checkout)
@@ -240,7 +240,7 @@ export class Operator {
       : null
     const entry: CommandLine = this.transcript.add({ stack: stack.name, step: { ...step, shoal: typed } })
     const ended = await this.#terminal
-      .run(step.shoal, checkout, step)
+      .run(step.shoal, checkout, { ...step, publish: (publish) => this.#publish({ publish, stack: stack.name }) })
       .catch((error: unknown) => {
         if (!(error instanceof CommandTimeout)) throw error
         entry.command = error.command

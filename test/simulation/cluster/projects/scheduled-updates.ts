@@ -7,9 +7,10 @@ import { ImageReleases } from './containers.js'
 import { JobRuns } from './migrations.js'
 import { imagesOf, isNewer, isSchedule, kindOf } from './model/images.js'
 import type { Release } from './model/release.js'
-import { isUndone } from './model/schema.js'
+import { isUndone, noteAttempt } from './model/schema.js'
 import type { StackModel } from './model/stack.js'
 import { isMigration } from './project.js'
+import type { PublishStep } from './steps.js'
 import { type Command, lastLines, type Terminal } from './terminal.js'
 import type { Transcript } from './transcript.js'
 import { Violation } from './violation.js'
@@ -46,14 +47,15 @@ export class ScheduledUpdates {
       throw new Violation('update', `an update of ${stack.name} has begun, although ${cause}`, stack.name)
     }
     if (command) this.#apply(stack, command, isNew)
-    if (mayUpdate && command?.status !== 0 && !stack.rejected.has(published)) this.#withdraw(stack, oldest)
+    if (mayUpdate && command?.status !== 0 && !stack.rejected.has(published))
+      this.publish(stack, { publish: oldest, stack: stack.name })
     return command !== null
   }
 
-  #withdraw(stack: StackModel, release: string): void {
-    this.sim.state(ImageReleases).publish(stack.name, release)
-    this.transcript.add({ publish: release, stack: stack.name })
-    stack.published = release
+  publish(stack: StackModel, step: PublishStep): void {
+    this.sim.state(ImageReleases).publish(stack.name, step.publish, step.platform)
+    this.transcript.add(step)
+    stack.published = step.publish
   }
 
   /** Returns `stack wait` for the deployment that begins within a turn; null if none does. */
@@ -83,6 +85,7 @@ export class ScheduledUpdates {
     }
     // The leader may never deploy an image again that it has seen fail. It tries others again at the next turn.
     if (hasFailed && isNew && !isGood) stack.rejected.add(published)
+    noteAttempt(stack, command)
     if (isUndone(command) || hangsIn === 'rehearsal') return
     const update = (release: Release | null): Release | null => {
       if (!release || !isPulled(release)) return release

@@ -78,6 +78,8 @@ export interface Disturbance {
   readonly homeOffSeconds?: number
   /** The registry refuses all requests for this long. */
   readonly registryOffSeconds?: number
+  /** A release that is published and deployed by the schedule while the request waits. A deploy that the leader has is not delayed. */
+  readonly publish?: string
   readonly signal?: 'INT' | 'KILL'
   readonly fault?: Fault
   /** Another command, by root. */

@@ -1,6 +1,6 @@
 import { PhaseState } from '#proto'
 import { unavailable } from '../../../../src/common/index.js'
-import type { CommandResult, RunningCommand } from '../operator/contract.js'
+import type { CommandOptions, CommandResult, RunningCommand } from '../operator/contract.js'
 import { runStep } from '../run.js'
 import type { Simulation } from '../simulation.js'
 import type { Checkout } from './checkout.js'
@@ -48,7 +48,10 @@ export class CommandTimeout extends Violation {
   }
 }
 
-type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff' | 'whileIsolated'>
+type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff' | 'whileIsolated'> & {
+  /** Carries out `meanwhile.publish`. */
+  readonly publish?: (release: string) => Promise<unknown>
+}
 
 /** Runs command lines on laptops. */
 export class Terminal {
@@ -57,7 +60,12 @@ export class Terminal {
 
   constructor(private readonly sim: Simulation) {}
 
-  start(line: string, checkout: Checkout, { on = 'm1', as, api }: Options, onRequest?: () => void): RunningCommand {
+  start(
+    line: string,
+    checkout: Checkout,
+    { on = 'm1', as, api }: Options,
+    onRequest?: CommandOptions['onRequest'],
+  ): RunningCommand {
     return checkout.laptop.start(line.split(' '), {
       cwd: checkout.directory,
       host: on,
@@ -113,8 +121,16 @@ export class Terminal {
             stack === checkout.project.name &&
             project?.phases.some(({ name, state }) => name === meanwhile?.phase && state === PhaseState.PHASE_RUNNING),
         )
-    const running: RunningCommand = this.start(line, checkout, options, () => {
-      if (++requests === meanwhile?.request || (meanwhile?.phase && isInPhase())) disturb()
+    const running: RunningCommand = this.start(line, checkout, options, (route) => {
+      requests++
+      if (meanwhile?.publish) {
+        if (isDisturbed || (requests !== meanwhile.request && !/^POST .*\/deployments$/.test(route))) return null
+        isDisturbed = true
+        const update = options.publish?.(meanwhile.publish).catch((error) => error)
+        if (update) this.#concurrent.push(update)
+        return update
+      }
+      return (requests === meanwhile?.request || (meanwhile?.phase && isInPhase())) && disturb()
     })
     let isLate = false
     const timer = clock.after(COMMAND_LIMIT_MS, () => {

@@ -95,7 +95,9 @@ function shellText(line: Line): string {
     ? `SIG${meanwhile.signal}`
     : meanwhile?.fault
       ? faultText(meanwhile.fault)
-      : `shoal ${meanwhile?.shoal}`
+      : meanwhile?.publish
+        ? `the update to ${meanwhile.publish}`
+        : `shoal ${meanwhile?.shoal}`
   const notes = [
     line.command && `status ${line.command.status}`,
     api && `with a client of API ${api}`,

@@ -130,7 +130,7 @@ function requestFor({ options: { onRequest, apiVersion }, process, laptop }: Com
   return (options: RequestOptions, onResponse?: (response: Readable) => void): ClientRequest => {
     if (!options.agent && !options.createConnection) unmodelled(laptop.sim, `a request to ${options.host}`)
     const route = `${options.method ?? 'GET'} ${options.path!.replace(/^\/v[\d.]+|\?.*/g, '')}`
-    if (process.isAlive) onRequest?.(route)
+    const delay = process.isAlive && onRequest?.(route)
     const filters = apiVersion ? olderClientFilters(route, apiVersion) : {}
     const filtered = (json: string, filter: (json: unknown) => unknown): string =>
       stringifyJson(filter(parseJson(json)))
@@ -146,6 +146,13 @@ function requestFor({ options: { onRequest, apiVersion }, process, laptop }: Com
     })
     const end = request.end.bind(request)
     if (filters.request) request.end = ((json: string) => end(filtered(json, filters.request!))) as typeof request.end
+    if (delay instanceof Promise) {
+      const send = request.end.bind(request)
+      request.end = ((body: string) => {
+        void delay.then(() => process.isAlive && send(body))
+        return request
+      }) as typeof request.end
+    }
     // Nothing is sent after the exit, also on a connection that is open.
     if (!process.isAlive) request.on('error', () => {}).destroy()
     return request

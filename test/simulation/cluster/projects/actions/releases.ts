@@ -24,9 +24,12 @@ const RELEASE_PATH = `${BUILD_CONTEXT.source}/${RELEASE_FILE}`
 const nextRelease = (team: Team): string =>
   team.sharedImage === 'built' ? (team.checkout?.read(RELEASE_PATH).trim() ?? '') : team.stack.published
 
+export const releaseName = ({ cluster }: Team, kind: ReleaseKind): string =>
+  `v${cluster.operator.sim.next('edit')}${kind === 'good' ? '' : `-${kind}`}`
+
 /** Makes a release of the shared image, in the registry or in the checkout. A good one corrects a bad one. */
 export async function newRelease(team: Team, kind: ReleaseKind = 'good'): Promise<void> {
-  const release = `v${team.cluster.operator.sim.next('edit')}${kind === 'good' ? '' : `-${kind}`}`
+  const release = releaseName(team, kind)
   if (kind !== 'good') team.corrections.push(async () => kindOf(nextRelease(team)) === 'good' || newRelease(team))
   if (team.sharedImage === 'built') await team.edit(RELEASE_PATH, release)
   else if (team.checkout) await team.perform({ publish: release, stack: team.name })

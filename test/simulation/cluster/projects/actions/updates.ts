@@ -1,9 +1,11 @@
 // New releases of a project's shared image, the setting `updates`, profiles, and migrations that fail or hang.
+import { intBetween } from '../../../../../src/common/index.js'
 import { pick } from '../../../../integration/operations/generator.js'
 import { chance, drawUpdates } from '../draw-project.js'
 import { JobRuns } from '../migrations.js'
+import { isSchedule } from '../model/images.js'
 import { isMigration } from '../project.js'
-import { deploy, edit, isDeployed, newRelease } from './releases.js'
+import { deploy, edit, isDeployed, newRelease, releaseName } from './releases.js'
 import type { Action, Team } from './team.js'
 
 const isPulled = (team: Team): boolean => team.sharedImage === 'pulled'
@@ -35,6 +37,19 @@ export const UPDATE_ACTIONS: readonly Action[] = [
       const platform = pick(team.rng, ['arm64', 'ppc64le', 's390x'])
       await team.perform({ publish: team.stack.published, stack: team.name, platform })
       return (await team.admin('deploy', team.caller()))?.status === 0
+    },
+  },
+  {
+    name: 'update during a deploy',
+    weight: (team) =>
+      isPulled(team) &&
+      team.stack.hasSchedule === 'yes' &&
+      isSchedule(team.checkout?.protection().updates ?? 'none') &&
+      3,
+    async run(team) {
+      const meanwhile = { request: intBetween(team.rng, 1, 40), publish: releaseName(team, 'good') }
+      await team.admin('deploy', { ...team.caller(), meanwhile })
+      return team.stack.updatedTo === meanwhile.publish
     },
   },
   {

@@ -5,7 +5,7 @@ import { JobRuns, releaseOf } from '../migrations.js'
 import { imagesOf, isNewer, keepsImages, kindOf, UNFINISHED } from '../model/images.js'
 import { selectedServices } from '../model/parts.js'
 import type { Release } from '../model/release.js'
-import { restoresGroup } from '../model/schema.js'
+import { restoresGroup, rollbackTarget } from '../model/schema.js'
 import { OWN_VOLUME, type StackModel } from '../model/stack.js'
 import { isMigration, SCHEMA_FILE } from '../project.js'
 import type { Command } from '../terminal.js'
@@ -87,6 +87,18 @@ export function watchJobs(sim: Simulation, stack: StackModel): (command: Command
         earlier.length === 0
       if (isOlder && !isAskedFor) throw fail(` with the release ${release} on the newer schema ${schema}`)
     }
+  }
+}
+
+/** An attempt that has changed nothing does not move the default revision of a rollback. `attemptedOn` is from before the command. */
+export function checkRollbackTarget(stack: StackModel, command: Command, attemptedOn: number | null): void {
+  const { line, status } = command
+  if (attemptedOn === null || status !== 0 || !line.startsWith('stack rollback') || !line.endsWith(stack.name)) return
+  const target = rollbackTarget(stack, command) ?? 0
+  const hasEarlier = stack.history.some(({ Revision, Outcome }) => Revision < attemptedOn && Outcome === 'succeeded')
+  if (hasEarlier && target >= attemptedOn) {
+    const message = `shoal ${line} returns to revision ${target}, which the stack has had since an attempt that was undone`
+    throw new Violation('rollback', message, stack.name)
   }
 }
 

@@ -9,7 +9,7 @@ import { noteSchedule } from './images.js'
 import { afterImport, mountedForm } from './imports.js'
 import { keepOtherServices, noteStarts } from './parts.js'
 import { mayBeBroken, type Release } from './release.js'
-import { promiseAfter } from './schema.js'
+import { noteAttempt, promiseAfter } from './schema.js'
 import { anyOf, StackModel } from './stack.js'
 
 /** The printed time of a restore point is rounded, and the snapshot takes a moment. In ms. */
@@ -63,6 +63,7 @@ export class Model {
       afterPointRestore(stack, command, data)
     keepOtherServices(stack, command, services)
     noteStarts(stack, command, services)
+    noteAttempt(stack, command)
     afterImport(stack, command, { form, data })
     noteSchedule(stack, command, stack.releases.slice(releases))
   }

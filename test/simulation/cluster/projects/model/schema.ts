@@ -44,3 +44,11 @@ export function promiseAfter(stack: StackModel, command: Command): SchemaPromise
     return before === 'one release' || before === 'job with data' ? 'job with data' : 'nothing'
   return status === 0 && before !== 'nothing' && namedServices(command).length === 0 ? 'migrated' : 'nothing'
 }
+
+/** Notes the revision on which rehearsed deploys were tried and undone, until anything else may have made a revision. */
+export function noteAttempt(stack: StackModel, command: Command): void {
+  const last = stack.history.at(-1)
+  if (isUndone(command)) stack.attemptedOn ??= last?.Outcome === 'succeeded' ? last.Revision : null
+  else if (/^(deploy|stack (rollback|rm|wait)|service (update|rollback|scale))/.test(command.line))
+    stack.attemptedOn = null
+}

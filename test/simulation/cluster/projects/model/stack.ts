@@ -70,6 +70,8 @@ export class StackModel {
   schemaPromise: SchemaPromise = 'migrated'
   /** By revision: what was promised while it was the last one. */
   readonly schemaPromises = new Map<number, SchemaPromise>()
+  /** The revision that the stack still has, although a rehearsed deploy has tried to replace it. */
+  attemptedOn: number | null = null
   /** Whether the last deploy has added a volume to those of earlier revisions. */
   hasNewMember = false
   hasQuota = false
