@@ -34,8 +34,8 @@ export function publishImages(sim: Simulation): void {
 export class ImageReleases {
   /** By the digest of an image or of its index. */
   readonly #releases = new Map<string, string>()
-  /** By project and release: the digest that the tag has had last. */
-  readonly #digests = new Map<string, Digest>()
+  /** By project and release: the images of its last index, by architecture. */
+  readonly #indexes = new Map<string, Record<string, Digest>>()
 
   constructor(private readonly sim: Simulation) {}
 
@@ -48,12 +48,12 @@ export class ImageReleases {
   publish(project: string, release: string, platform?: string): void {
     const { registry } = this.sim
     const [name, key] = [pulledName(project), `${project} ${release}`]
-    const known = this.#digests.get(key)
-    if (known) registry.tag(name, known)
-    else this.#releases.set(registry.publish(name, { files: { [`/app/${RELEASE_FILE}`]: release } }), release)
-    const digest = known && !platform ? known : registry.addPlatform(name, platform ?? 'riscv64')
-    this.#digests.set(key, digest)
-    this.#releases.set(digest, release)
+    const amd64 =
+      this.#indexes.get(key)?.amd64 ?? registry.publish(name, { files: { [`/app/${RELEASE_FILE}`]: release } })
+    // No host has the other architecture, so its image can be the same.
+    const index = { ...this.#indexes.get(key), amd64, ...(platform && { [platform]: amd64 }) }
+    this.#indexes.set(key, index)
+    for (const digest of [amd64, registry.publishIndex(name, index)]) this.#releases.set(digest, release)
   }
 
   noteStart(container: Container): void {

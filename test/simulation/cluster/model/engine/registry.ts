@@ -76,21 +76,19 @@ export class Registry {
     return digest
   }
 
-  /** Gives a tag a new index, with its present images and one for another architecture. Returns the digest of the index. */
-  addPlatform(name: string, architecture: string): Digest {
-    const reference = withDefaultTag(parseReference(name))
-    const manifests = this.#repositories.get(repositoryOf(reference))!
-    const digest = manifests.get(reference.tag!)!
-    const data = this.#blobs.get(digest)!
-    const entry = { mediaType: MEDIA.dockerManifest, digest, size: data.length, platform: PLATFORM }
-    const entries: object[] = JSON.parse(data.toString()).manifests ?? [entry]
-    // No host has that architecture, so nothing requests its manifest.
-    const added = { ...entry, digest: digestOf(data.subarray(1)), platform: { ...PLATFORM, architecture } }
-    const index = { schemaVersion: 2, mediaType: MEDIA.dockerList, manifests: [...entries, added] }
-    const stored = Buffer.from(JSON.stringify(index))
-    this.#blobs.set(digestOf(stored), stored)
-    manifests.set(reference.tag!, digestOf(stored)).set(digestOf(stored), digestOf(stored))
-    return digestOf(stored)
+  /** Pushes an index of images that the repository has, by their architectures. Returns its digest. */
+  publishIndex(name: string, images: Readonly<Record<string, Digest>>): Digest {
+    const manifests = Object.entries(images).map(([architecture, digest]) => ({
+      ...{ mediaType: MEDIA.dockerManifest, digest, size: this.#blobs.get(digest)!.length },
+      platform: { ...PLATFORM, architecture },
+    }))
+    const mediaType = 'application/vnd.docker.distribution.manifest.list.v2+json'
+    const data = Buffer.from(JSON.stringify({ schemaVersion: 2, mediaType, manifests }))
+    const digest = digestOf(data)
+    this.#blobs.set(digest, data)
+    this.#repositories.get(repositoryOf(parseReference(name)))!.set(digest, digest)
+    this.tag(name, digest)
+    return digest
   }
 
   /** Gives a tag to an image that its repository has. */

@@ -51,10 +51,10 @@ export function deployedImages(stack: StackModel, command: Command, release: Rel
   return [imageRelease(checkout.read(`${BUILD_CONTEXT.source}/${RELEASE_FILE}`), files)]
 }
 
-/** Notes whether the project has a schedule of updates after a command. A rollback never turns it on. */
+/** Notes whether the project has a schedule of updates after a command. A rollback turns it neither on nor off. */
 export function noteSchedule(stack: StackModel, command: Command, added: readonly Release[]): void {
   const { args, line, status, isDisturbed } = command
-  if (/^stack (rollback|rm)/.test(line) && stack.hasSchedule === 'yes') stack.hasSchedule = 'maybe'
+  if (line.startsWith('stack rm') && stack.hasSchedule === 'yes') stack.hasSchedule = 'maybe'
   if (args[0] !== 'deploy' || added.length === 0) return
   const values = new Set(added.map(({ settings }) => (isSchedule(settings.updates) ? 'yes' : 'no')))
   const isApplied = status === 0 && !isDisturbed && !args.includes('--detach') && namedServices(command).length === 0
