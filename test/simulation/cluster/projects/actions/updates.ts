@@ -4,12 +4,16 @@ import { pick } from '../../../../integration/operations/generator.js'
 import { chance, drawUpdates } from '../draw-project.js'
 import { JobRuns } from '../migrations.js'
 import { isSchedule } from '../model/images.js'
-import { isMigration } from '../project.js'
+import { isAbsolute, isMigration, mountsOf } from '../project.js'
 import { deploy, edit, isDeployed, newRelease, releaseName } from './releases.js'
 import type { Action, Team } from './team.js'
 
 const isPulled = (team: Team): boolean => team.sharedImage === 'pulled'
 const hasMigration = (team: Team): boolean => Object.values(team.project.services).some(isMigration)
+const canBeSealed = ({ project }: Team): boolean =>
+  Object.values(project.services).every(
+    (s) => !s.more?.pid && !mountsOf('', s).some(({ source }) => isAbsolute(source)),
+  )
 const profileOf = ({ project }: Team): string | undefined =>
   Object.values(project.services).find(({ profile }) => profile)?.profile
 const hangs = ({ cluster, name }: Team): boolean => cluster.operator.sim.state(JobRuns).hangsIn(name) !== null
@@ -78,7 +82,7 @@ export const UPDATE_ACTIONS: readonly Action[] = [
   {
     name: 'rehearse a migration that hangs',
     enters: 'hanging rehearsal',
-    weight: (team) => team.hasPoints && hasMigration(team) && !hangs(team) && 1,
+    weight: (team) => team.hasPoints && canBeSealed(team) && hasMigration(team) && !hangs(team) && 2,
     run: (team) => hang(team, ' --rehearse'),
   },
   { name: 'cancel', weight: (team) => hangs(team) && 6, run: (team) => team.succeeds(`stack cancel ${team.name}`) },

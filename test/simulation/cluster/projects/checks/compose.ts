@@ -44,6 +44,8 @@ export function checkCompose(sim: Simulation, stack: StackModel, command: Comman
     return
   }
   if (!usesStack(command)) throw fail('does not say that it acts on the stack')
+  // An admin may have deployed what a deployer has no grant for.
+  if (status === 1 && command.user && stderr.includes('is not granted')) return
   if (status !== 0) throw fail('has failed')
   const named = verb === 'ps' || rest.length === 0 ? Object.keys(checkout.project.services) : rest
   for (const [service, old] of [...before.tasks].filter(([name]) => named.includes(name))) {

@@ -44,8 +44,11 @@ export function deployParts(whole: Contents, { stack, command, local, volumePath
   for (const part of replaced.filter((path) => !volumePaths.includes(path))) {
     stack.replacedParts.add(part)
     data = data.with(isEmptying ? Contents.EMPTY : local, inPart(part))
-    // The rest of a path without data may follow the project again, with the local files of the part.
-    if (isEmptying && isRelative(part)) data = data.or(markedAsData(volumePathOf(part, volumePaths) ?? part))
+    const path = volumePathOf(part, volumePaths) ?? part
+    const wasData = isWritten(whole, (file) => isWithin(file, path)) !== 'no'
+    // The path may stay data although all its writes were replaced. The rest of one without data may follow the project again.
+    if ((isEmptying || wasData) && isRelative(part))
+      data = data.or(markedAsData(path), (file) => file.endsWith(DATA_MARK))
   }
   return data
 }
