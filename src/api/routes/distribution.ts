@@ -72,7 +72,8 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
     const other = text(request.query as Query, 'sameAs')
     const signal = clientGone(request)
     if (other !== '') {
-      const compare = (auth?: RegistryAuth): Promise<boolean> => isSameForCluster(m, [reference, other], { auth, signal })
+      const compare = (auth?: RegistryAuth): Promise<boolean> =>
+        isSameForCluster(m, [reference, other], { auth, signal })
       return { Error: '', IsSame: await withStackLogin(m, request, reference, compare) }
     }
     if ((await m.cluster.nodeProxy()!.queryImage(reference)).digest !== '') return { Error: '' }
@@ -105,6 +106,18 @@ async function isSameForCluster(
 const storedLogin = (m: ApiModules, stack: string, reference: string): RegistryAuth | undefined =>
   m.cluster.features().registries.ofStack(stack, reference).map(decodedAuth).find(hasLogin)
 
+/**
+ * Sends a request for an image of the stack in the path, with the request's login or that of the stack's services. Without
+ * one, or after a refusal, it uses the cluster's.
+ */
+export function withStackLogin<T>(
+  m: ApiModules,
+  request: FastifyRequest<{ Params: { name: string } }>,
+  reference: string,
+  send: (auth: RegistryAuth | undefined) => Promise<T>,
+  logins: readonly string[] = m.cluster.features().registries.ofStack(request.params.name, reference),
+): Promise<T> {
+  const stored = logins.map(decodedAuth).find(hasLogin)
   const own = registryAuth(request)
   const ofCluster = (): Promise<RegistryAuth> => chooseLogin(m, reference, clientAgent(request))
   return withClusterLogin(hasLogin(own) ? own : { ...own, ...stored }, ofCluster, send)

@@ -91,7 +91,8 @@ export class AffinityEnforcer {
     const { store, clock, logger } = this.modules
     await store.update((tx) => {
       const present = tx.get('task', task.id)
-      if (present && isWanted(present)) tx.update('task', { ...present, replace: replacementOrder(service), isMisplaced: true })
+      if (present && isWanted(present))
+        tx.update('task', { ...present, replace: replacementOrder(service), isMisplaced: true })
     })
     this.#restartedMs.set(attemptKey(task, target.id), clock.monotonic())
     logger.info('restarting a task on the node of its stack', { service: serviceName(service), nodeId: target.id })

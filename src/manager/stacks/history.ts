@@ -25,7 +25,13 @@ import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { beginCopyRemoval, copyNamesOf } from '../copies/record.js'
 import type { ApiModules, Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { clusterArchitectures, clusterMs, managersSupport, OPERATION_SCOPES, requireManagers } from '../objects/index.js'
+import {
+  clusterArchitectures,
+  clusterMs,
+  managersSupport,
+  OPERATION_SCOPES,
+  requireManagers,
+} from '../objects/index.js'
 import { type PlannerModules, preparePlan } from '../projects/planner.js'
 import type { ImageModules } from '../projects/protection-phases.js'
 import { projectRecord } from '../projects/record.js'

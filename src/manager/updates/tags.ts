@@ -49,11 +49,6 @@ export function tagUses(view: ReadView, { id, manifest }: ProjectRecord): TagUse
   const isBuilt = ({ image }: TagUse): boolean =>
     (manifest?.images ?? []).some(({ name }) => taggedName(name) === image)
   return managedServices(view, id, manifest)
-  const isBuilt = ({ service }: TagUse): boolean =>
-    (manifest?.services ?? []).some(
-      (known) => known.service === service && manifest!.images.some((image) => image.service === known.name),
-    )
-  return managedServices(view, id, manifest)
     .flatMap(({ spec }) => tagUseOf(spec!) ?? [])
     .filter((use) => !isBuilt(use))
 }

@@ -130,6 +130,7 @@ export function planMove(
 
   if (move.sourcePort === null) {
     if (!transfers.every(({ volume, source }) => transferOf(source, volume))) return []
+    const users = volumes.flatMap((volume) => index.users(volume))
     const images = [...new Set(users.filter(isRunning).flatMap((task) => imagesOfTask(task.spec)))].sort()
     return [
       update((volume, own) => {

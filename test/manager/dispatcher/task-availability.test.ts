@@ -34,7 +34,11 @@ async function cluster(...taskIds: string[]) {
   const store = createStore({ clock: new FakeClock() })
   store.connect(new MemoryLog().proposer(store))
   store.setLeading(true)
-  const network = Network.create({ id: 'net', spec: NetworkSpec.create({ gateway: true }), driverState: Driver.create({ name: 'overlay' }) })
+  const network = Network.create({
+    id: 'net',
+    spec: NetworkSpec.create({ gateway: true }),
+    driverState: Driver.create({ name: 'overlay' }),
+  })
   const state = new NetworkState()
   const told = new Map<string, boolean>()
   const stopping = new Set<string>()

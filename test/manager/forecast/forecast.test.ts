@@ -367,7 +367,9 @@ testTable('no promise relies on a server that may fail with the host', [], faili
 })
 
 const dependencies = [{ service: 'shop_db', condition: 'service_healthy', isOptional: false }]
-const manifest = ProjectManifest.create({ services: [{ name: 'web', service: 'shop_web', dependsOn: dependencies }] })
+const manifest = ProjectManifest.create({
+  services: [{ name: 'web', service: 'shop_web', profiles: [], dependsOn: dependencies }],
+})
 
 testTable(
   'the time of a replacement includes its wait for depends_on',

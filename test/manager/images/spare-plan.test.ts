@@ -34,7 +34,8 @@ const allowing = (...ids: string[]): ServiceOptions => ({
   },
 })
 const W2 = allowing('w2')
-const architecture = (id: string, name: string): Change => reports(id, { platform: { os: 'linux', architecture: name } })
+const architecture = (id: string, name: string): Change =>
+  reports(id, { platform: { os: 'linux', architecture: name } })
 const COMPLETE = inState(TaskState.TASK_COMPLETE)
 
 testTable(

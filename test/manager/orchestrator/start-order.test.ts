@@ -24,6 +24,7 @@ async function project(t: ExecutionContext, nodeByName: Record<string, string>, 
   const services = names.map((name, i) => ({
     name,
     service: `shop_${name}`,
+    profiles: [],
     dependsOn: i > 0 ? [{ service: `shop_${names[i - 1]}`, condition: 'service_healthy', isOptional: false }] : [],
   }))
   await c.store.update((tx) =>
@@ -68,15 +69,15 @@ test('after a reboot, a chain of services starts in order, also if it takes long
 })
 
 for (const mode of ['replicated', 'global'])
-test(`when a node returns that was down for long, a ${mode} service starts after its dependency`, async (t) => {
-  const { c, runningAfter } = await project(t, { db: 'n1', web: 'n1' }, mode === 'global' ? 'web' : '')
-  c.behaviours.set('db', { ...RUNS, startMs: 30_000 })
-  await c.lose('n1')
-  await c.clock.advance(HOUR_MS)
-  await c.comeBack('n1')
-  t.is(await runningAfter(25_000), '')
-  t.is(await runningAfter(10_000), 'db web')
-})
+  test(`when a node returns that was down for long, a ${mode} service starts after its dependency`, async (t) => {
+    const { c, runningAfter } = await project(t, { db: 'n1', web: 'n1' }, mode === 'global' ? 'web' : '')
+    c.behaviours.set('db', { ...RUNS, startMs: 30_000 })
+    await c.lose('n1')
+    await c.clock.advance(HOUR_MS)
+    await c.comeBack('n1')
+    t.is(await runningAfter(25_000), '')
+    t.is(await runningAfter(10_000), 'db web')
+  })
 
 test('a dependency that never becomes healthy delays a service only for a while', async (t) => {
   const { c, runningAfter } = await project(t, { db: 'n1', web: 'n1' })

@@ -69,7 +69,13 @@ function wholePlan(
   view: Transaction,
   { checkout, manifest, record, unreachable = [], specs = [], previousSpec = null, dataBytes = 0 }: Given,
 ): ProjectPlan {
-  const services = specs.map((spec) => ({ spec, dependencies: [], isForced: false, unchangedAt: null, keepsImage: false }))
+  const services = specs.map((spec) => ({
+    spec,
+    dependencies: [],
+    isForced: false,
+    unchangedAt: null,
+    keepsImage: false,
+  }))
   const steps = specs.map((spec) =>
     DeploymentStep.create({ name: spec.annotations!.name, action: StepAction.STEP_UPDATE, spec, previousSpec }),
   )

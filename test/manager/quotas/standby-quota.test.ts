@@ -1,7 +1,20 @@
 import { CopyState, QuotaLimits, StackQuota, VolumeStandby } from '#proto'
 import { quotas } from '../../../src/manager/quotas/index.js'
 import { deployerOf } from '../stack-policy/teams.js'
-import { type Change, copy, currentCopy, GIB, home, labelled, mount, NOW, put, service, sized, volume } from '../support/state.js'
+import {
+  type Change,
+  copy,
+  currentCopy,
+  GIB,
+  home,
+  labelled,
+  mount,
+  NOW,
+  put,
+  service,
+  sized,
+  volume,
+} from '../support/state.js'
 import { testTable } from '../support/table.js'
 
 const SIZE = { 'shoal.size': '1G' }
@@ -35,5 +48,10 @@ testTable("a deployer's change that retires a standby", GIVEN, update(), {
   'above it': [/^refused: .*2GiB of 1GiB.*removal of the standby.*prune --retired/, shop(SIZE), RETIRED],
   'above it, if the standby stays': ['accepted', shop(STANDBY), RETIRED],
 })
-for (const [title, fields] of Object.entries({ "an admin's change": { caller: null }, 'a rollback': { isRollback: true } }))
-  testTable(`${title} that retires a standby`, GIVEN, update(fields), { 'above the quota': ['accepted', shop(SIZE), RETIRED] })
+for (const [title, fields] of Object.entries({
+  "an admin's change": { caller: null },
+  'a rollback': { isRollback: true },
+}))
+  testTable(`${title} that retires a standby`, GIVEN, update(fields), {
+    'above the quota': ['accepted', shop(SIZE), RETIRED],
+  })

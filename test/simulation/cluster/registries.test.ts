@@ -9,7 +9,7 @@ import { runScript } from './scripted-cluster.js'
 
 const BASE = { seed: 3, hasClusterLogin: false, isPinned: true, waitMs: 40_000, shortDisks: 'never' } as const
 
-const CASES: Record<string, [outcome: string, scenario: RegistryScenario]> = {
+const CASES: Record<string, [outcome: 'returns' | 'needs an operator' | 'not serving', scenario: RegistryScenario]> = {
   'a spare copy replaces a registry that goes away': ['returns', { ...BASE, fault: 'goes away' }],
   'a spare copy replaces a tag that the registry forgets': [
     'returns',
@@ -47,7 +47,7 @@ test.serial('a node that is slow to report its images delays a forecast once, ho
   }),
 )
 
-test.serial("a move stops its task only when the target has the image, and fails if it cannot get that", (t) =>
+test.serial('a move stops its task only when the target has the image, and fails if it cannot get that', (t) =>
   runScript({ hosts: ['m1', 'w1', 'w2'], cluster: { volumeHomes: true } }, async (sim) => {
     const image = `registry.test/db:1@${sim.registry.publish('registry.test/db:1')}`
     await createService(sim, 'db', { image, volumes: ['db'] })

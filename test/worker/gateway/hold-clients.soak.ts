@@ -31,7 +31,11 @@ proxyTest('250 uploads by HTTP/2 stay within the limit of memory', async (t, kit
     const session = http2.connect(`http://127.0.0.1:${kit.ports.http}`, { maxSessionMemory: 100 }).on('error', () => {})
     t.teardown(() => session.destroy())
     await once(session, 'connect')
-    session.request(headers).on('error', () => {}).on('response', () => session.destroy()).end(body)
+    session
+      .request(headers)
+      .on('error', () => {})
+      .on('response', () => session.destroy())
+      .end(body)
   }
   // Nothing signals that the buffers are full.
   await sleep(15_000)

@@ -39,7 +39,13 @@ function setUp(t: ExecutionContext) {
       },
       isShort: async (bytes) => state.images.size + bytes > state.capacity,
     })
-  const node = { spares: start(), restart: () => node.spares.stop().then(() => void (node.spares = start())) }
+  const node = {
+    spares: start(),
+    async restart() {
+      await node.spares.stop()
+      node.spares = start()
+    },
+  }
   t.teardown(() => node.spares.stop().then(() => rmSync(dir, { recursive: true })))
   /** Lets time pass until the condition holds. The list of images is a real file. */
   const until = async (condition: () => unknown): Promise<void> => {

@@ -78,7 +78,10 @@ export function runRegistryTrial(scenario: RegistryScenario, trace?: (line: stri
     const reasons = earlier.Stacks.flatMap((stack) => stack.Services).flatMap((service) => service.Reasons)
     const forecast = reasons.some(({ Kind }) => Kind === 'image_pull') ? await forecastNow() : earlier
 
-    const clients = sim.view().list('service').map((service) => new Client(sim, service))
+    const clients = sim
+      .view()
+      .list('service')
+      .map((service) => new Client(sim, service))
     sim.log(`the registry ${fault}; switching off ${victim.name}: ${JSON.stringify(forecast)}`)
     void victim.powerOff(FOR_EVER_MS)
     sim.clock.every(SAMPLE_MS, () => clients.map((client) => client.sample()))

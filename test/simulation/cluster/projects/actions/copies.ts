@@ -45,7 +45,7 @@ export const COPY_ACTIONS: readonly Action[] = [
     name: 'change a copy',
     weight: (team) => withCertainCopy.has(team) && 1,
     run: (team) =>
-      team.succeeds(pick(team.rng, ['deploy --data copy -p', 'stack rollback']) + ` ${copyName(team.name)}`, {
+      team.succeeds(`${pick(team.rng, ['deploy --data copy -p', 'stack rollback'])} ${copyName(team.name)}`, {
         as: undefined,
       }),
   },
