@@ -6,8 +6,7 @@ const ASSEMBLY = 'the assembly'
 function folderOf(path) {
   const [, name, first, rest] = path.split('/')
   if (rest === undefined) return name === 'manager' && !first.startsWith('contract.') ? ASSEMBLY : null
-  // A project's deployment is that of a stack, with further phases. Copies and scheduled updates are such deployments.
-  return name === 'manager' && ['projects', 'copies', 'updates'].includes(first) ? 'manager/stacks' : `${name}/${first}`
+  return `${name}/${first}`
 }
 
 const isWithinPackage = ([file, target]) => file.split('/')[1] === target.split('/')[1]

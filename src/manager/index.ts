@@ -45,11 +45,12 @@ export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSourc
 export { diskProblems, incidentsOf, missingAddressProblem, problemKey, withoutDiskConsumers } from './problems/index.js'
 export { currentImagesJson } from './projects/images.js'
 export { managerImages } from './projects/kept-images.js'
-export { rehearsalJson } from './projects/rehearsal-result.js'
+export { listImageUpdates } from './projects/tags.js'
 export { listProtection, protectionContext, protectionOf } from './protection/index.js'
 export { checkCopyQuota } from './quotas/copy-check.js'
 export { quotaConstraintsOf } from './quotas/nodes.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
+export { rehearsalJson } from './rehearsals/rehearsal-result.js'
 export { checkPlannedTasks } from './scheduler/index.js'
 export {
   authorizeAdoption,
@@ -73,7 +74,6 @@ export {
 } from './stack-policy/index.js'
 export * from './store/index.js'
 export type { TimelineFilter } from './timeline/index.js'
-export { listImageUpdates } from './updates/tags.js'
 export type { ReportedFormerCopy } from './volume-model/index.js'
 export { type ClusterVolume, lacksWantedVersion, listVolumes, revisionVersions } from './volume-model/index.js'
 export { locateSource } from './volumes/locate-source.js'

@@ -9,7 +9,7 @@ import type { TestFile } from './mutation-run.js'
 import { TEST_PROCESS } from './test-runner.js'
 
 const MUTATED =
-  /^build\/src\/manager\/((?:stacks|orchestrator|availability|volumes|volume-model|backups|failover)\/.*)\.js$/
+  /^build\/src\/manager\/((?:stacks|deployments|orchestrator|availability|volumes|volume-model|backups|failover)\/.*)\.js$/
 /** Slow tests that start a manager for another purpose. */
 const UNRELATED =
   /^build\/test\/(node|daemon|docs|migrate|dashboard|overlay|api\/(deployer|request-fields|access)|manager\/(access|agent|allocator|audit|autoscale|ca|dispatcher|gateway|keys|logs|membership|node-proxy|raft-join|store))\b/

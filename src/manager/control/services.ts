@@ -25,6 +25,7 @@ import {
 } from '#proto'
 import { type Clock, incrementUint64, isKind, newObjectId, unimplemented } from '../../common/index.js'
 import { timestamp } from '../ca/index.js'
+import { supersedeDeployment, withAuthor } from '../deployments/index.js'
 import type { Admission, AdmittedService, PlannedSpecs, ServiceChange } from '../feature/index.js'
 import {
   badSpec,
@@ -52,7 +53,6 @@ import { undoneChangeWarnings } from '../projects/service-changes.js'
 import { checkQuotas } from '../quotas/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
-import { supersedeDeployment, withAuthor } from '../stacks/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { sampleTask } from '../volume-model/index.js'
 import { checkAlternativeSyntax } from './alternative-syntax.js'

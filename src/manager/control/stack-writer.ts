@@ -1,7 +1,7 @@
 import { AnySpec, type Service, type ServiceSpec, UpdateRequest } from '#proto'
 import { type Clock, newObjectId } from '../../common/index.js'
+import type { StackWriter } from '../deployments/index.js'
 import type { Admission } from '../feature/index.js'
-import type { StackWriter } from '../stacks/index.js'
 import type { Store } from '../store/index.js'
 import { NetworkControl } from './networks.js'
 import { removeOutdatedPayloads } from './secret-config-versions.js'

@@ -15,13 +15,6 @@ import { conflict } from '../../common/index.js'
 import { moveFields } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { clusterMs, hostnameOf, isLostNode } from '../objects/index.js'
-import type { PhaseContext, PhaseStep } from '../projects/runner.js'
-import { checkVolumeQuota } from '../quotas/copy-check.js'
-import { servicesOf } from '../stacks/steps.js'
-import type { ReadView, Transaction } from '../store/index.js'
-import { asGroup, asMember, newVolume, pointReport, volumeObject } from '../volume-model/index.js'
-import { pointRestoreStatus } from '../volumes/point-restore-plan.js'
-import { authorizeCopy, takenName } from './data-plan.js'
 import {
   copyOf,
   dataOfStack,
@@ -30,7 +23,14 @@ import {
   lostNodeOf,
   lostNodeText,
   updateCopy,
-} from './record.js'
+} from '../projects/copy-record.js'
+import type { PhaseContext, PhaseStep } from '../projects/phase-contract.js'
+import { checkVolumeQuota } from '../quotas/copy-check.js'
+import { servicesOf } from '../stacks/steps.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { asGroup, asMember, newVolume, pointReport, volumeObject } from '../volume-model/index.js'
+import { pointRestoreStatus } from '../volumes/point-restore-plan.js'
+import { authorizeCopy, takenName } from './data-plan.js'
 
 /** How long the home may take to report the restore point, in ms. */
 const POINT_TIMEOUT_MS = 90_000

@@ -8,6 +8,7 @@ import { nameInCopy, PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
+import { dataOfStack } from '../projects/copy-record.js'
 import { quotaConstraintsOf } from '../quotas/nodes.js'
 import { isRestricted, requireOwnVolume, requireStack } from '../stack-policy/index.js'
 import { nameOf } from '../stacks/steps.js'
@@ -30,7 +31,6 @@ import {
 } from '../volume-model/index.js'
 import { homeObstacle } from '../volumes/prepare-groups.js'
 import { failoverTasks, MemoryEstimate } from './memory.js'
-import { dataOfStack } from './record.js'
 
 /** How many nodes a refusal names. */
 const NODES_LISTED_MAX = 3

@@ -5,13 +5,6 @@ import { conflict, notFound, rfc3339 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { hostnameOf } from '../objects/index.js'
 import { refusal } from '../projects/contract.js'
-import type { ProjectPlan } from '../projects/plan.js'
-import { requireStack } from '../stack-policy/index.js'
-import { runningDeployment, servicesOf } from '../stacks/steps.js'
-import type { ReadView, Transaction } from '../store/index.js'
-import type { MeasuredMemory } from '../usage/index.js'
-import { findVolume, pointsOf, sampleTask, volumeUses } from '../volume-model/index.js'
-import { planData } from './data-plan.js'
 import {
   acceptedCopy,
   copiesData,
@@ -21,7 +14,14 @@ import {
   lostNodeText,
   recordCopyName,
   updateCopy,
-} from './record.js'
+} from '../projects/copy-record.js'
+import type { ProjectPlan } from '../projects/plan.js'
+import { requireStack } from '../stack-policy/index.js'
+import { runningDeployment, servicesOf } from '../stacks/steps.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import type { MeasuredMemory } from '../usage/index.js'
+import { findVolume, pointsOf, sampleTask, volumeUses } from '../volume-model/index.js'
+import { planData } from './data-plan.js'
 import { listReasons, requireData, sealError, sealViolations } from './seal.js'
 
 /** Checks the stack and the user of a deployment that concerns a copy. @throws conflict; notFound; forbidden */

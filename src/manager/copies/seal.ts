@@ -26,11 +26,11 @@ import { volumeDriverKind } from '../../common/rules/volume-driver.js'
 import { labelledGroup } from '../../common/rules/volume-group.js'
 import type { Admission } from '../feature/index.js'
 import { networksOf, stackOf } from '../objects/index.js'
+import { copyOf, isBeingCleared } from '../projects/copy-record.js'
 import { checkOwnVolume } from '../stack-policy/mounts.js'
 import { StackScope } from '../stack-policy/scope.js'
 import { nameOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { copyOf, isBeingCleared } from './record.js'
 
 /** How many reasons a message lists. */
 const LISTED_MAX = 20

@@ -28,8 +28,8 @@ import {
 import { beginMove } from '../volumes/begin-move.js'
 import { cancelMove } from '../volumes/commands.js'
 import { conversionText } from './conversions.js'
+import type { PhaseContext, PhaseStep } from './phase-contract.js'
 import { phaseNamed } from './phases.js'
-import type { PhaseContext, PhaseStep } from './runner.js'
 
 /** How long the home may take to use its new copy, and the tasks of a takeover to run on it, in ms. */
 const RESTART_TIMEOUT_MS = 5 * 60_000

@@ -17,13 +17,13 @@ import {
   imageSource,
   taggedName,
 } from '../../common/rules/project-images.js'
-import { copiesData, copyOf } from '../copies/record.js'
 import { equal, managersSupport, runsOnce, serviceCondition } from '../objects/index.js'
 import { isApplied, nameOf, runningDeployment, serviceNamed, servicesOf, stepsOf } from '../stacks/steps.js'
 import { storedSpec } from '../stacks/stored-spec.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { settingsOf } from '../updates/tags.js'
+import { copiesData, copyOf } from './copy-record.js'
 import { updateRecord } from './record.js'
+import { settingsOf } from './tags.js'
 
 export const imageOf = (spec: ServiceSpec | null): string => spec?.task?.container?.image ?? ''
 

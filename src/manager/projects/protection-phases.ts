@@ -1,7 +1,6 @@
 // The phases after a deployment's success: the wait for standbys, and the images that a failover needs.
 import { ImageQuery, type Node, NodeState, PhaseState, ProtectionState, type Volume } from '#proto'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/index.js'
-import type { ApiModules } from '../feature/index.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'
 import { digestIn } from '../images/source-selector.js'
 import { clusterMs, hostnameOf } from '../objects/index.js'
@@ -11,9 +10,9 @@ import type { ReadView } from '../store/index.js'
 import { findVolume, standbyStatus, volumeName } from '../volume-model/index.js'
 import { failoverImages, managerImages } from './kept-images.js'
 import { askNode } from './nodes.js'
+import type { ImageModules, PhaseContext, PhaseStep } from './phase-contract.js'
 import { phaseNamed } from './phases.js'
 import { mountsOf } from './record.js'
-import type { PhaseContext, PhaseStep } from './runner.js'
 
 /** How long the phase waits for a volume that is being armed, and for one with an obstacle, which may be from before it. In ms. */
 const ARMING_TIMEOUT_MS = 4 * 60_000
@@ -51,8 +50,6 @@ export function advanceStandby({ tx, deployment }: PhaseContext): PhaseStep {
   }
   return { state: PhaseState.PHASE_SUCCEEDED, message: '' }
 }
-
-export type ImageModules = Pick<ApiModules, 'store' | 'clock' | 'connectToNode' | 'lookUpImage' | 'queryNodesForImage'>
 
 interface ImagesRequest {
   readonly stack: string

@@ -11,6 +11,7 @@ import {
   UpdateState,
 } from '#proto'
 import type { TimelineSeverity } from '../../common/api/timeline.js'
+import { isRevised } from '../deployments/index.js'
 import {
   desiredReplicas,
   endReason,
@@ -22,7 +23,6 @@ import {
   isWanted,
   stateOf,
 } from '../objects/index.js'
-import { isRevised } from '../stacks/index.js'
 import type { ReadView } from '../store/index.js'
 import { bindDataPaths, hasRun } from '../volume-model/index.js'
 import { type Change, namedNode, serviceSubject } from './occurrence.js'

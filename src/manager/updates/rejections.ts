@@ -4,9 +4,9 @@ import { IMAGE_UPDATES } from '../../common/rules/image-updates.js'
 import { managersSupport, millis } from '../objects/index.js'
 import { imageChanges } from '../projects/images.js'
 import { updateRecord } from '../projects/record.js'
+import { stateOf, tagUseOf, withRejected } from '../projects/tags.js'
 import { isApplied } from '../stacks/steps.js'
 import type { Transaction } from '../store/index.js'
-import { stateOf, tagUseOf, withRejected } from './tags.js'
 
 const FAILED_STATES: readonly DeploymentState[] = [
   DeploymentState.DEPLOYMENT_FAILED,

@@ -4,7 +4,7 @@ import { printable } from '../../common/printable.js'
 import { imageFor, type PlatformImage } from '../../common/rules/platform-images.js'
 import type { ApiModules } from '../feature/index.js'
 import { askNode } from '../projects/nodes.js'
-import type { CheckResult } from './tags.js'
+import type { CheckResult } from '../projects/tags.js'
 
 const CHECK_TIMEOUT_MS = 30_000
 const ERROR_LENGTH_MAX = 300

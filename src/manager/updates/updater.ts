@@ -14,16 +14,9 @@ import {
   millis,
   WorkLoop,
 } from '../objects/index.js'
+import type { ProjectModules } from '../projects/phase-contract.js'
 import { updateRecord } from '../projects/record.js'
-import { canRehearse } from '../projects/rehearsal-plan.js'
-import type { ProjectModules } from '../projects/runner.js'
 import { storedRequest } from '../projects/stored-request.js'
-import { UPDATE_WAIT_MS } from '../projects/update-waits.js'
-import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
-import type { ReadView, Transaction } from '../store/index.js'
-import { availableProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
-import { withoutTurn } from './result.js'
-import { checkTag } from './tag-check.js'
 import {
   type CheckResult,
   dueUpdates,
@@ -38,7 +31,14 @@ import {
   withCheck,
   withoutSetting,
   withUpdate,
-} from './tags.js'
+} from '../projects/tags.js'
+import { UPDATE_WAIT_MS } from '../projects/update-waits.js'
+import { canRehearse } from '../rehearsals/rehearsal-plan.js'
+import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { availableProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
+import { withoutTurn } from './result.js'
+import { checkTag } from './tag-check.js'
 import { criticalObstacle, runningUpdates, waitReason } from './waits.js'
 
 const MINUTE_MS = 60_000

@@ -4,13 +4,17 @@ import * as proto from '#proto'
 import { CutoverState, DeploymentState, PhaseState, StepAction, StepState } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { reconcileJobs } from '../../../src/manager/backups/schedules.js'
+import { cancelDeployment } from '../../../src/manager/deployments/end.js'
 import { claimHolders, deploymentParts, type OperationKind, WAITS_FOR } from '../../../src/manager/objects/index.js'
 import { ONE_OFF_TASKS } from '../../../src/manager/objects/store-contract.js'
 import { overdueProblems } from '../../../src/manager/operations/problems.js'
 import type { ActiveProblem } from '../../../src/manager/problems/contract.js'
-import { rehearsalText } from '../../../src/manager/projects/rehearsal-result.js'
-import { restoredVolumes, restoreObstacle, unrestoredVolumes } from '../../../src/manager/projects/restore-obstacles.js'
-import { cancelDeployment } from '../../../src/manager/stacks/end.js'
+import { rehearsalText } from '../../../src/manager/rehearsals/rehearsal-result.js'
+import {
+  restoredVolumes,
+  restoreObstacle,
+  unrestoredVolumes,
+} from '../../../src/manager/rehearsals/restore-obstacles.js'
 import { specsOf } from '../../../src/manager/stacks/revisions.js'
 import { unattendedLimitMs } from '../../../src/manager/stacks/time-limit.js'
 import { waitReason } from '../../../src/manager/updates/waits.js'

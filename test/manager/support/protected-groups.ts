@@ -14,12 +14,12 @@ import {
 } from '#proto'
 import { type Clock, nullLogger, runInSlices, STACK_LABEL } from '../../../src/common/index.js'
 import { stackWriter } from '../../../src/manager/control/index.js'
+import { validateDeployment } from '../../../src/manager/deployments/accept.js'
 import type { LoopModules } from '../../../src/manager/feature/index.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { readBaseline } from '../../../src/manager/forecast/baseline.js'
 import { forecastFailures } from '../../../src/manager/forecast/forecast.js'
 import { ProtectionReconciler } from '../../../src/manager/protection/reconciler.js'
-import { validateDeployment } from '../../../src/manager/stacks/accept.js'
 import { createStore, fork, type Store, type Transaction } from '../../../src/manager/store/index.js'
 import { type ServiceOptions, serviceSpec } from './service-spec.js'
 import {

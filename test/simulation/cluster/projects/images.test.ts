@@ -2,7 +2,7 @@
 import test from 'ava'
 import { DeployedService, DeployRequest } from '#proto'
 import { withProjectImages } from '../../../../src/manager/projects/images.js'
-import { canRehearse } from '../../../../src/manager/projects/rehearsal-plan.js'
+import { canRehearse } from '../../../../src/manager/rehearsals/rehearsal-plan.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { unavailable } from '../../../../src/common/index.js'
 import { isDeploying } from '../../../../src/manager/objects/index.js'
-import { canRehearse } from '../../../../src/manager/projects/rehearsal-plan.js'
+import { canRehearse } from '../../../../src/manager/rehearsals/rehearsal-plan.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'

@@ -1,0 +1,91 @@
+// Collects the input of a plan on the leader.
+
+import { randomBytes } from 'node:crypto'
+import type { DeploymentStep, DeployRequest } from '#proto'
+import type { CheckoutJson } from '../../common/api/project-plan.js'
+import { conflict } from '../../common/index.js'
+import { checkCopyTarget, withCopy } from '../copies/plan.js'
+import { SampleStore, type SegmentStore } from '../history/index.js'
+import { refusal } from '../projects/contract.js'
+import { copiesData } from '../projects/copy-record.js'
+import { gatherCopyFacts, gatherFacts } from '../projects/facts.js'
+import type { NodeModules } from '../projects/nodes.js'
+import { type ProjectPlan, planProject, planWithoutCheckout } from '../projects/plan.js'
+import { projectRecord } from '../projects/record.js'
+import { withRehearsalPlan } from '../rehearsals/rehearsal-plan.js'
+import type { ReadView, Store } from '../store/index.js'
+import { type MeasuredMemory, readMeasuredMemory } from '../usage/index.js'
+
+export interface PlannerModules extends NodeModules {
+  readonly store: Store
+  readonly history: SegmentStore
+}
+
+/** Makes the plan of a request from the present state, and the steps that its services would have. */
+export type Planner = (view: ReadView, steps: readonly DeploymentStep[]) => ProjectPlan | null
+
+/** @throws conflict while containers of the stack are being taken over */
+export function requireNoTakeover(view: ReadView, stack: string): void {
+  if (view.get('projectRecord', stack)?.takeover)
+    throw conflict(
+      'takeoverInProgress',
+      `a takeover of ${stack} from "compose up" is in progress: wait for it with \`shoal stack wait ${stack}\`, or undo it with \`shoal stack cancel ${stack}\``,
+    )
+}
+
+/** Asks the nodes, and returns the function that plans the request. Its result is null for a stack that is no project. */
+export async function preparePlan(
+  modules: PlannerModules,
+  request: DeployRequest,
+  isDryRun: boolean,
+): Promise<Planner> {
+  const planner = await prepareSteps(modules, request, isDryRun)
+  if (!request.options?.rehearse) return planner
+  const memory = await measureMemory(modules)
+  return (view, steps) => withRehearsalPlan({ view, request, steps, memory }, planner(view, steps)!)
+}
+
+const measureMemory = ({ history, clock }: PlannerModules): Promise<MeasuredMemory> =>
+  readMeasuredMemory(new SampleStore(history, clock), clock.now())
+
+async function prepareSteps(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
+  const { stack, project } = request
+  if (copiesData(request)) return prepareCopyPlan(modules, request, isDryRun)
+  if (!project?.checkout)
+    return (view, steps) => {
+      const record = projectRecord(view, stack)
+      return record || project ? planWithoutCheckout({ view, request, record }, steps) : null
+    }
+  const checkout = JSON.parse(project.checkout) as CheckoutJson
+  const facts = await gatherFacts(modules, { view: modules.store.view(), request, checkout, isDryRun })
+  return (view, steps) => {
+    const input = { view, request, manifest: project.manifest!, checkout, record: projectRecord(view, stack), facts }
+    const plan = planProject(input, steps, () => randomBytes(8).toString('hex'))
+    return isDryRun ? plan : withAcceptedRemovals(plan, checkout)
+  }
+}
+
+/** Plans a deployment that replaces its stack with a copy, as a first deploy onto the source's data. */
+async function prepareCopyPlan(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
+  const { store } = modules
+  const { manifest, checkout: text } = request.project!
+  checkCopyTarget(store.view(), request)
+  const checkout = text === '' ? null : (JSON.parse(text) as CheckoutJson)
+  const facts = checkout && (await gatherCopyFacts(modules, { view: store.view(), request, checkout, isDryRun }))
+  const memory = await measureMemory(modules)
+  return (view, steps) => {
+    const input = { view, request, record: null }
+    if (!checkout || !facts) return withCopy(view, request, planWithoutCheckout(input, steps), memory)
+    const first = planProject({ ...input, manifest: manifest!, checkout, facts }, steps, () => '')
+    const plan = withCopy(view, request, first, memory)
+    return isDryRun ? plan : withAcceptedRemovals(plan, checkout)
+  }
+}
+
+function withAcceptedRemovals(plan: ProjectPlan, checkout: CheckoutJson): ProjectPlan {
+  const added = plan.json.Removals.filter(({ ID }) => !checkout.AcceptedRemovals.includes(ID))
+  if (added.length === 0) return plan
+  throw refusal(
+    `the stack has changed meanwhile, and the deploy would now also remove ${added.map(({ Message }) => Message).join('; ')}. Run it again for a new plan`,
+  )
+}

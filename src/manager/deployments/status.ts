@@ -1,0 +1,75 @@
+import { Deployment, DeploymentState, type DeploymentStep, StepState } from '#proto'
+import { notFound, type Steps } from '../../common/index.js'
+import { isJob, unrecoveredLoop } from '../objects/index.js'
+import { type Conditions, conditionsOf, judged, observedStep } from '../stacks/convergence.js'
+import { currentDeployment, errorOfSteps, isApplied, servicesOf, stepsOf } from '../stacks/steps.js'
+import type { ReadView } from '../store/index.js'
+
+export interface DeploymentStatus {
+  readonly deployment: Deployment
+  readonly steps: readonly DeploymentStep[]
+  readonly conditions: Conditions
+}
+
+/**
+ * The deployment with this id, or the "current" one. If another client has made the stack's last change, that is one
+ * without an id, made from the conditions of the services. `nowMs` is cluster time. @throws notFound
+ */
+export function* deploymentStatus(view: ReadView, stack: string, id: string, nowMs: number): Steps<DeploymentStatus> {
+  const deployment = id === 'current' ? currentDeployment(view, stack) : view.get('deployment', id)
+  if (deployment?.stack === stack) {
+    const steps = stepsOf(view, deployment)
+    const found = yield* conditionsOf(view, stack, steps.filter(isApplied))
+    if (id !== 'current' || deployment.state !== DeploymentState.DEPLOYMENT_SUCCEEDED)
+      return { deployment, steps, conditions: found }
+    // Its tasks may have begun to crash after their monitor period.
+    const conditions = yield* withCrashLoops(view, found, nowMs)
+    const rejudged = steps.map((step) => {
+      const condition = conditions.get(step.name)
+      const isInDoubt =
+        condition?.reason === 'crash_loop' ||
+        condition?.reason === 'monitoring' ||
+        (condition?.reason === 'task_failed' && !isJob(view.byName('service', step.name)!))
+      return isInDoubt ? judged({ ...step, state: StepState.STEP_APPLIED }, condition) : step
+    })
+    return { deployment: { ...deployment, ...resultOf(rejudged) }, steps: rejudged, conditions }
+  }
+  if (id !== 'current') throw notFound('deploymentNotFound', `stack ${stack} has no deployment ${id}`)
+  const observed = servicesOf(view, stack).map((service) => observedStep(view, service))
+  if (observed.length === 0) throw notFound('stackNotFound', `stack ${stack} not found`)
+  const conditions = yield* withCrashLoops(view, yield* conditionsOf(view, stack, observed), nowMs)
+  const steps = observed.map((step) => judged(step, conditions.get(step.name)!))
+  return { deployment: Deployment.create({ stack, ...resultOf(steps) }), steps, conditions }
+}
+
+/** A task does not count as stable until it has ended its slot's crash loop, which may take longer than its monitor period. */
+function* withCrashLoops(view: ReadView, conditions: Conditions, nowMs: number): Steps<Conditions> {
+  const result = new Map(conditions)
+  for (const [name, condition] of conditions) {
+    yield
+    const service = condition.reason === 'stable' ? view.byName('service', name) : null
+    const loop = service && unrecoveredLoop(view.tasksOfService(service.id), nowMs)
+    if (!loop) continue
+    const message = `crash loop: exited ${loop.count} times in a row; waiting until a task has run twice as long`
+    result.set(name, {
+      ...condition,
+      state: 'progressing',
+      reason: 'monitoring',
+      stable: condition.stable - 1,
+      message,
+      lastError: message,
+    })
+  }
+  return result
+}
+
+function resultOf(steps: readonly DeploymentStep[]): Pick<Deployment, 'state' | 'error'> {
+  const error = errorOfSteps(steps)
+  const isRunning = steps.some((step) => step.state === StepState.STEP_APPLIED)
+  const state = error
+    ? DeploymentState.DEPLOYMENT_FAILED
+    : isRunning
+      ? DeploymentState.DEPLOYMENT_RUNNING
+      : DeploymentState.DEPLOYMENT_SUCCEEDED
+  return { state, error }
+}

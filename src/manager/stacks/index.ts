@@ -1,6 +1,0 @@
-export type { StackWriter } from './contract.js'
-export { supersedeDeployment } from './end.js'
-export { stacks } from './feature.js'
-export { StackHistory } from './history.js'
-export { withAuthor } from './revisions.js'
-export { isRevised } from './stored-spec.js'
