@@ -7,7 +7,7 @@ import test from 'ava'
 import { requireBtrfs } from '../support/btrfs.js'
 import { requireProgram } from '../support/skip.js'
 import { KEPT_LAB, knownOf } from './data-root.js'
-import { checkProject, PROJECT_FILE, type ProjectState } from './data-root-project.js'
+import { BACKUP_TARGET, checkProject, PROJECT_FILE, type ProjectState } from './data-root-project.js'
 import { clock, docker, type Lab, type LabHost, lab, ok, SHOALD, tasks, until } from './support.js'
 
 const YEAR_MS = 365 * 24 * 3600 * 1000
@@ -38,8 +38,8 @@ test.after.always(async () => {
 async function open(file: string, aheadMs: number): Promise<ProjectState | null> {
   await l.kill(h)
   const projectFile = join(dirname(h.dataRoot), PROJECT_FILE)
-  rmSync(projectFile, { force: true })
-  rmSync(h.dataRoot, { recursive: true, force: true })
+  for (const path of [projectFile, h.dataRoot, join(dirname(h.dataRoot), BACKUP_TARGET)])
+    rmSync(path, { recursive: true, force: true })
   execFileSync('tar', [
     '-C',
     dirname(h.dataRoot),

@@ -4,6 +4,7 @@ import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { type Cli, type Command, Exit, readLine } from '../command.js'
 import { showProgress } from '../progress.js'
+import { isCiJob } from '../stdin.js'
 import { waitForTarget } from './waiting.js'
 
 interface RemoveFlags {
@@ -50,6 +51,9 @@ export function registerRemove(parent: Command, cli: Cli): void {
 }
 
 async function confirmRemoval(cli: Cli, { Volume, Target, IDs }: RemovalJson): Promise<void> {
+  // The answer can come from a pipe, but never from the terminal of a CI job.
+  if (process.stdin.isTTY && isCiJob())
+    throw new Exit(1, 'nothing was deleted, since a CI job cannot confirm it: use --yes')
   const backups = IDs.length === 1 ? 'the only backup' : `all ${IDs.length} backups`
   cli.out(printable(`WARNING! This deletes ${backups} of ${Volume} on ${Target}, and cannot be undone.`))
   cli.out('\nAre you sure you want to continue? [y/N] ')

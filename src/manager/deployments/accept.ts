@@ -31,6 +31,7 @@ import { copiesData } from '../projects/copy-record.js'
 import { withProjectImages } from '../projects/images.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { updateRecord } from '../projects/record.js'
+import { withoutStoppedWaits } from '../projects/stopped-dependencies.js'
 import { noteStoppedDeploy } from '../projects/stopped-deploy.js'
 import { settingsOf } from '../projects/tags.js'
 import { checkQuotas } from '../quotas/index.js'
@@ -313,7 +314,11 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
   })
   const all = [
     ...pruned.map((service) => stepTo(service, null)),
-    ...(project?.noStart ? steps.map(withoutStart) : steps),
+    ...(project?.noStart
+      ? steps.map(withoutStart)
+      : project?.checkout
+        ? withoutStoppedWaits(view, stack, steps)
+        : steps),
   ]
   if (!revision || !tracksJobs(view, revision.services)) return withCompletedJobs(view, stack, all)
   // The leader decides about a project's jobs, whatever the client has planned for them.

@@ -18,7 +18,9 @@ export const stoppedDeploys: Feature = {
   startLoops: (modules) => [new StoppedDeployAlerts(forComponent(modules, 'projects'))],
 }
 
-const isStoppedByUser = (service: Service | null): boolean => Boolean(service?.halt?.all && !service.halt.untilDeploy)
+/** Whether a user has stopped the whole service. `deploy --no-start` stops one only until the next deploy. */
+export const isStoppedByUser = (service: Service | null): boolean =>
+  Boolean(service?.halt?.all && !service.halt.untilDeploy)
 
 /** Schedules the alert if a user has stopped all existing services of this deploy. Jobs do not count. */
 export function noteStoppedDeploy(tx: Transaction, { stack, project, services }: DeployRequest): void {

@@ -86,9 +86,8 @@ scenario(
     t.regex(messages[0]!, new RegExp(`service forge_server is down because node ${home.name} is not responding`))
     t.regex(
       messages[1]!,
-      /Outage over: .*data of forge \(\.\/gitea\) has failed over .*: up to \d+s of writes were lost/s,
+      /^\[FIRING:1.*\ndata of forge \(\.\/gitea\) has failed over .*: up to \d+s of writes were lost\n +check the application's data.*--copy-of forge.*\nOutage over: /,
     )
-    t.regex(messages[1]!, /For data of forge .*: check the application's data/)
     t.notRegex(messages.join(), /action needed[ :]\(?[^y]/i)
   },
 )

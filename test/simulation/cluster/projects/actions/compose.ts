@@ -5,7 +5,7 @@ import { ONE_OFF_COMMAND } from '../containers.js'
 import { chance } from '../draw-project.js'
 import { usesStack } from '../model/model.js'
 import { hasOneOff } from './habits.js'
-import { isDeployed } from './releases.js'
+import { deploy, isDeployed } from './releases.js'
 import type { Action, Team } from './team.js'
 
 /** Whether the stack's services are known, and work. */
@@ -50,12 +50,14 @@ export const COMPOSE_ACTIONS: readonly Action[] = [
   },
   {
     name: 'compose stop and start',
+    features: ['stoppedDeploys'],
     weight: (team) => isSettled(team) && !hasOneOff(team) && 2,
     async run(team) {
       const named = chance(team.rng, 0.4) ? ` ${pick(team.rng, team.servers)}` : ''
       const hasStopped = await compose(team, `stop${named}`)
       if (chance(team.rng, 0.3)) await compose(team, 'ps --format json')
       if (hasStopped && chance(team.rng, 0.4)) await runOneOff(team, pick(team.rng, team.servers))
+      if (hasStopped && chance(team.rng, 0.3)) await deploy(team)
       const hasStarted = await compose(team, `start${named}`)
       const left = [...team.stack.stopped].map((service) => `${team.name}_${service}`)
       for (const service of left) await team.admin(`service start --detach ${service}`)

@@ -1,6 +1,4 @@
 # a deploy does not undo a scheduled update that has ended while its command was running
-violation: '^(image|jobs): '
-commands: ['\$ shoal deploy[^$]*\$ publish \S+\n\$ shoal stack waitLAST']
 seed: 1
 hosts: m1
 steps:

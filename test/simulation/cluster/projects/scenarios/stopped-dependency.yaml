@@ -1,6 +1,5 @@
-# a deploy that needs a stopped service is refused before its migration runs, or succeeds
-violation: '^result: shoal deploy.* has failed without a cause: '
-commands: ['rolled back: service \S+ it is stopped: LAST']
+# a deploy that needs a stopped service is refused before its migration runs, and that of a stopped project succeeds
+output: 'shop_worker depends on shop_web, which is stopped[^]*nothing runs'
 seed: 1
 hosts: m1
 steps:
@@ -9,3 +8,6 @@ steps:
   - { shoal: compose stop web, in: ann/shop }
   - { publish: v1, stack: shop }
   - { shoal: deploy, in: ann/shop }
+  - { shoal: compose stop, in: ann/shop }
+  - { shoal: deploy, in: ann/shop }
+  - { shoal: compose start, in: ann/shop }

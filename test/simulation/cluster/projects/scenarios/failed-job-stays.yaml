@@ -1,6 +1,4 @@
 # the rollback of a deploy whose migration has failed returns to the earlier job
-violation: '^(revision|image): the job \S+ has |^compose: shoal compose (re)?start has failed|^one-release: .* job with data'
-commands: ['Skipped: jobs are not run again|the deploy failed and was rolled back|The data is as before']
 seed: 1
 hosts: m1
 steps:

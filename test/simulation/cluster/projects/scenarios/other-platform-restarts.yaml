@@ -1,6 +1,4 @@
 # an image for another platform restarts no service
-violation: '^unchanged: |^update: .* no newer image for its platform'
-commands: ['\$ publish \S+ for \w+\n\$ shoal (deploy|stack wait)LAST']
 seed: 1
 hosts: m1
 steps:

@@ -1,6 +1,4 @@
 # a rollback with data returns to the earlier job, and the next deploy does not repeat the migration
-violation: '^revision: the job \S+ does not exist'
-commands: ['--with-dataLAST']
 seed: 1
 hosts: m1
 steps:

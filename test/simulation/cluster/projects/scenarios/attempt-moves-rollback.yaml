@@ -1,5 +1,4 @@
 # a rehearsed deploy that was undone does not change where a rollback with data goes
-violation: '^rollback: .* an attempt that was undone'
 seed: 1
 hosts: m1
 steps:

@@ -1,6 +1,4 @@
 # a rollback does not turn the schedule of updates on
-violation: '^update: .* its schedule is off'
-commands: ['stack rollback']
 seed: 1
 hosts: m1
 steps:

@@ -1,5 +1,4 @@
 # compose restart does not run the job of a profile that is not active
-violation: '^jobs: shoal compose .* whose profile is not active'
 seed: 1
 hosts: m1
 steps:

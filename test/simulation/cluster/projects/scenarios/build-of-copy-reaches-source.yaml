@@ -1,6 +1,4 @@
 # the build of a copy does not reach its source
-violation: '^image: (the \w+ )?\S+ (on \w+ )?has the release '
-commands: ['--copy-of[^]*\$ shoal deploy \wLAST']
 seed: 1
 hosts: m1
 steps:

@@ -1,5 +1,4 @@
 # a copy has the host names of its source
-violation: '^copy: .* has the host name \w+, and its source has'
 seed: 1
 hosts: m1
 steps:

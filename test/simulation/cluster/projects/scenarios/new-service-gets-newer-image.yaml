@@ -1,6 +1,4 @@
 # with the setting updates, a new service gets the image that the project has under that name
-violation: '^image: (the \w+ )?\S+ (on \w+ )?has the release '
-commands: ['protect .*--updates', 'Service \S+ +CreatingLAST']
 seed: 1
 hosts: m1
 steps:
