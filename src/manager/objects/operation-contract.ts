@@ -1,6 +1,7 @@
 // What an operation declares, and which kinds wait for each other (docs/internals/operations.md).
 import type { Task, Timestamp } from '#proto'
 import type { Remedy } from '../../common/rules/remedy.js'
+import { clusterMs } from './time.js'
 
 /** The name in `common/rules/features.ts` for the fields that operations have stored since 0.7.0. */
 export const OPERATION_SCOPES = 'operation-scopes'
@@ -73,6 +74,12 @@ export interface OperationStep {
   /** How to end the step. With a remedy, an overdue step is the problem `operation_overdue`. */
   readonly remedy?: Remedy
 }
+
+/** The leader ends some steps at their limit. This is the time that it has for that, in ms. */
+const GRACE_MS = 15_000
+
+/** Returns from when a step, and the outage that it causes, are problems, in ms of cluster time. */
+export const overdueMs = ({ since, limitMs }: OperationStep): number => clusterMs(since) + limitMs + GRACE_MS
 
 /** The kinds that change which release a stack's data belongs to. A backup that overlaps with one is repeated. */
 export const RELEASE_CHANGES: readonly OperationKind[] = ['rollout', 'cutover', 'dataRollback', 'import', 'takeover']

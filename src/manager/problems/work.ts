@@ -27,6 +27,7 @@ import {
   maintenanceDeadlineMs,
   millis,
   type Operation,
+  overdueMs,
   stackOf,
   transferLimitMs,
   volumeJobId,
@@ -193,7 +194,7 @@ function deadlineAfter(endedMs: number, target: Target): number {
 function* declaredOutages({ is, services }: Target, { view, outages }: Context): Iterable<Candidate> {
   for (const { message, holds, step } of is(SERVICE_KINDS) ? outages : [])
     if (services.some((service) => isInScope(view, holds!, sampleTask(service))))
-      yield { kind: 'deploy', message, deadlineMs: clusterMs(step!.since) + step!.limitMs, allowsLongOutage: true }
+      yield { kind: 'deploy', message, deadlineMs: overdueMs(step!), allowsLongOutage: true }
 }
 
 function* deploys(target: Target, { view, deployments }: Context): Iterable<Candidate> {

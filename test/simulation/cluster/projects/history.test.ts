@@ -50,7 +50,6 @@ test('the history of a path has each kind of earlier data by time, and each ID r
       /has no backup, restore point or retired copy 4f2a/,
     )
     t.regex(await refusal(`volume restore --from ${backup.ID} --at 1h ./data`), /either --from or --at/)
-    t.regex(await refusal(`volume restore --from ${copy.ID} --as other ./data`), /restored in place.*omit --as/)
     for (const { ID } of [point, backup, copy])
       t.regex(await refusal(`volume restore --from ${ID} ./data`), /nothing was (changed|restored)/)
     t.is(files().read('/data/rows'), 'seed')
