@@ -46,7 +46,7 @@ import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
 import { type PlannerModules, preparePlan } from './planner.js'
-import { ProjectRunner } from './project-runner.js'
+import { ProjectReconciler } from './project-reconciler.js'
 import { RevisionRecorder } from './recorder.js'
 import { deployInParts, partsHandler } from './request-parts.js'
 import { dataRevisionOf } from './rollback-target.js'
@@ -102,7 +102,6 @@ export class StackHistory {
 
   startLoops(store: Store = this.modules.store): Loop {
     const modules = { ...this.modules, store }
-    const loops = { recorder: new RevisionRecorder(modules), runner: new DeploymentRunner(modules) }
     const deploy = async (request: DeployRequest, basis: ReadView): Promise<unknown> => {
       const { stack } = request
       const specs = specsOf(basis, stack)
@@ -113,8 +112,12 @@ export class StackHistory {
         return planner(view, steps)
       })
     }
+    const loops: LeaderLoops = {
+      recorder: new RevisionRecorder(modules),
+      runner: new DeploymentRunner({ ...modules, deploy }),
+    }
     const updater = new ImageUpdater({ ...modules, deploy })
-    const projects = new ProjectRunner({ ...modules, deploy })
+    const projects = new ProjectReconciler({ ...modules, deploy })
     this.#loops = loops
     return {
       stop: async () => {

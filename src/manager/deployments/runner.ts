@@ -1,60 +1,43 @@
 import {
   type Caller,
-  CutoverState,
   type Deployment,
   DeploymentState,
-  DeploymentStep,
+  type DeploymentStep,
   type DeployRequest,
   PhaseState,
-  StepAction,
-  StepState,
 } from '#proto'
-import { STILL_STARTING } from '../../common/api/deployment.js'
 import { isKind, KeyedMutex, Mutex, matchesStack, runInSlices, ShoalError, type Timer } from '../../common/index.js'
-import { truncated } from '../../common/printable.js'
-import { isOfProject } from '../../common/rules/listening.js'
-import { callerNamed } from '../access/index.js'
-import { activeCutover, clusterMs, hasRollback, isDeploying, WorkLoop } from '../objects/index.js'
-import { beginUndo, needsUndo, phaseNamed, phaseObstacle, recordSteps, withServicesDone } from '../projects/phases.js'
-import { stopForCutover } from '../rehearsals/cutover.js'
-import { beginRestore, isRestorable } from '../rehearsals/cutover-restore.js'
-import { requireStack } from '../stack-policy/index.js'
-import { applySteps } from '../stacks/apply.js'
-import { auditedUpdate } from '../stacks/audit.js'
-import type { DeploymentModules } from '../stacks/contract.js'
-import { type Conditions, conditionsOf } from '../stacks/convergence.js'
-import { planDataRestore } from '../stacks/data-restore-plan.js'
-import { requestPointsForSteps } from '../stacks/deploy-points.js'
-import { awaitsPaths, errorOfPaths } from '../stacks/path-results.js'
-import { applyVersions } from '../stacks/path-versions.js'
-import { planDeployment } from '../stacks/plan.js'
-import { removeUnusedSpecs, storedRevision, updateWithSpecs } from '../stacks/revision-specs.js'
-import { decidedRevisions, revisionsWithLateFailures, specsOf } from '../stacks/revisions.js'
+import { activeCutover, isDeploying, WorkLoop } from '../objects/index.js'
+import type { ProjectModules } from '../projects/phase-contract.js'
+import { beginUndo, takeoverOf } from '../projects/phases.js'
+import { updateRecord } from '../projects/record.js'
+import { beginRestore } from '../rehearsals/cutover-restore.js'
+import { removeEndedCopies } from '../rehearsals/rehearsal-copies.js'
+import { removeUnusedSpecs, storedRevision } from '../stacks/revision-specs.js'
+import { decidedRevisions, revisionsWithLateFailures } from '../stacks/revisions.js'
 import { rollbackSteps } from '../stacks/rollback.js'
-import { deploymentIdOf, errorOfSteps, hasFailed, isWaiting, stepsOf, storeSteps, writeEach } from '../stacks/steps.js'
-import { changesClaims } from '../stacks/transfers.js'
-import type { ReadView, Transaction } from '../store/index.js'
+import { deploymentIdOf, storeSteps, writeEach } from '../stacks/steps.js'
 import { acceptDeployment, type Validation } from './accept.js'
+import { BackgroundJobs } from './background-jobs.js'
 import { endDeployment } from './end.js'
+import { nextAction, unfinishedDeployments } from './next-action.js'
+import { type JobOptions, PHASE_RUNNERS, type RunContext, startPhase } from './phase-runners.js'
 import type { Planner } from './planner.js'
+import { unmarkVolumes } from './rehearsal-phases.js'
+import { StepRunner } from './step-runner.js'
+import { callerOf, isUnchanged, updateIfUnchanged, updatePhase } from './transactions.js'
 
 /** How long after a change of the store a deployment is planned again, in ms. */
 const REACTION_MS = 50
 /** How often timeouts and the outcomes of revisions are checked, in ms. */
 const CHECK_INTERVAL_MS = 1000
-/** How long a pass applies the steps of one deployment, in ms. Other stacks wait for that long. */
-const PASS_MAX_MS = 2000
-/** One transaction applies at most this many steps, or bytes of steps. It writes several times these bytes. */
-const BATCH_STEPS = 20
-const BATCH_BYTES = 128 * 1024
+/** The kinds of objects that store the progress of a deployment. Their changes cause a pass at once. */
+const PROGRESS_KINDS: readonly string[] = ['deployment', 'deploymentStep', 'projectRecord']
 /** How many deployments that have ended are kept: for each stack, and in all. */
 const ENDED_PER_STACK_MAX = 10
 const ENDED_MAX = 200
-const MESSAGE_LENGTH_MAX = 2000
-/** How long a rollback waits before it removes a project's failed service, in ms. The command reads its log meanwhile. */
-const LOG_READ_MS = 2000
 
-/** Runs the deployments of all stacks, and stores the outcomes of revisions. Only on the leader. */
+/** The driver of all deployments: it carries out what `nextAction` chooses. It also stores the outcomes of revisions. Only on the leader. */
 export class DeploymentRunner {
   readonly #loop: WorkLoop
   /** Held during a pass. */
@@ -64,21 +47,36 @@ export class DeploymentRunner {
   /** The stacks whose request is being validated and stored. Passes skip them. */
   readonly #accepting = new Set<string>()
   readonly #timers = new Map<number, Timer>()
-  /** By step. A new leader starts these periods again, since nodes need time to reconnect. */
-  readonly #blocked = new Map<string, { readonly running: number; readonly sinceMs: number }>()
+  /** A deployment has at most one background job. Its key is the deployment's id. */
+  readonly #jobs: BackgroundJobs
+  readonly #jobPhases = new Map<string, JobOptions>()
+  readonly #context: RunContext
   #needsCleanUp = true
 
-  constructor(private readonly modules: DeploymentModules) {
+  constructor(private readonly modules: ProjectModules) {
     const { store } = modules
     this.#loop = new WorkLoop(() => this.#mutex.run(() => this.#pass()), modules)
+    this.#jobs = new BackgroundJobs(modules, (id) => {
+      this.#jobPhases.delete(id)
+      this.#loop.kick()
+    })
+    this.#context = {
+      modules,
+      steps: new StepRunner(modules, () => this.#loop.kick()),
+      startJob: (id, options, job) => {
+        if (this.#jobs.start(id, job)) this.#jobPhases.set(id, options)
+      },
+    }
     const resync = (): void => {
       this.#needsCleanUp = true
     }
     this.#loop.follow(store, resync, ({ events }) => {
       this.#needsCleanUp ||= events.some(({ kind }) => kind === 'deployment' || kind === 'stackRevision')
-      if (events.some(({ kind }) => kind === 'deployment' || kind === 'deploymentStep')) this.#loop.kick()
+      const deployments = store.view().list('deployment')
+      // A cutover is an outage, so it gets no delay.
+      if (events.some(({ kind }) => PROGRESS_KINDS.includes(kind)) || deployments.some(activeCutover)) this.#loop.kick()
       else if (!this.#timers.has(REACTION_MS))
-        this.#kickAfter(store.view().list('deployment').some(isDeploying) ? REACTION_MS : CHECK_INTERVAL_MS)
+        this.#kickAfter(deployments.some(isDeploying) ? REACTION_MS : CHECK_INTERVAL_MS)
     })
     this.#loop.kick()
   }
@@ -103,6 +101,7 @@ export class DeploymentRunner {
 
   async stop(): Promise<void> {
     await this.#loop.stop()
+    await this.#jobs.stop()
     await this.#stackMutex.idle()
     for (const timer of this.#timers.values()) timer.cancel()
   }
@@ -116,13 +115,21 @@ export class DeploymentRunner {
     this.#timers.set(ms, this.modules.clock.after(ms, kick))
   }
 
+  #abortJob(id: string): void {
+    if (!this.#jobPhases.get(id)?.mustComplete) this.#jobs.abort(id)
+  }
+
   async #pass(): Promise<void> {
     const { store, clock } = this.modules
-    const running = store.view().list('deployment').filter(isDeploying)
-    if (running.length > 0) this.#kickAfter(CHECK_INTERVAL_MS)
-    else this.#blocked.clear()
-    const ready = running.filter(({ stack }) => !this.#accepting.has(stack))
+    const unfinished = unfinishedDeployments(store.view())
+    if (unfinished.length > 0) this.#kickAfter(CHECK_INTERVAL_MS)
+    if (!unfinished.some(isDeploying)) this.#context.steps.reset()
+    for (const id of this.#jobPhases.keys()) if (!unfinished.some((d) => d.id === id)) this.#abortJob(id)
+    const ready = unfinished.filter(({ stack }) => !this.#accepting.has(stack))
     const results = await Promise.allSettled(ready.map((deployment) => this.#advance(deployment)))
+    // A rehearsal that is still storing its copy's objects would add them after the removal.
+    await removeEndedCopies(this.modules, (id) => this.#jobPhases.get(id)?.phase === 'rehearse')
+    await unmarkVolumes(store)
     for (const result of results) if (result.status === 'rejected') throw result.reason
     const decided = await runInSlices(decidedRevisions(store.view()), { clock })
     await writeEach(store, [...decided, ...revisionsWithLateFailures(store.view())], (tx, revision) => {
@@ -133,140 +140,45 @@ export class DeploymentRunner {
     if (this.#needsCleanUp && this.#accepting.size === 0) await this.#cleanUp()
   }
 
+  /** Chooses the deployment's next action, and carries it out. */
   async #advance(deployment: Deployment): Promise<void> {
-    if (deployment.dataRestore?.isComplete === false) return this.#restoreData(deployment)
-    const cutover = activeCutover(deployment)
-    if (cutover?.state === CutoverState.CUTOVER_RESTORING) return
-    if (cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && !hasRollback(deployment))
-      return this.#rollBack(deployment, deployment.error)
-    const obstacle = phaseObstacle(deployment)
-    if (obstacle?.error && deployment.project?.rehearsal) {
-      if (phaseNamed(deployment, 'check')?.state === PhaseState.PHASE_FAILED)
-        return this.#finish(deployment, obstacle.error)
-      await this.#removeUnused(deployment, deployment.createdIds)
-    }
-    // A phase before the services has changed none, and one after them does not make them bad.
-    if (obstacle) return obstacle.error ? this.#end(deployment, obstacle.error) : undefined
-    const { store, clock } = this.modules
-    const view = store.view()
-    const steps = stepsOf(view, deployment)
-    const watched = steps.filter(({ state }) => state === StepState.STEP_APPLIED || state === StepState.STEP_RELEASING)
-    if (watched.length === 0 && !steps.some(isWaiting)) return this.#finishSteps(deployment, steps)
-    const conditions = await runInSlices(conditionsOf(view, deployment.stack, watched), { clock })
-    const started = phaseNamed(deployment, 'services')?.startedAt ?? deployment.meta?.createdAt
-    const began = hasRollback(deployment) ? deployment.meta?.updatedAt : started
-    const elapsedMs = clusterMs(store.now()) - clusterMs(began)
-    const blockedMs = this.#timeBlocked(watched, conditions)
-    const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
-    await this.#storeEnded(deployment, ended)
-    await this.#applyInBatches(deployment, ready)
-  }
-
-  /** Waits for the homes of the writable paths, unless a service has failed. */
-  async #finishSteps(deployment: Deployment, steps: readonly DeploymentStep[]): Promise<void> {
     const { store } = this.modules
-    // The end of a cutover would let the pending tasks of an undone revision start.
-    if (stopForCutover(store.view(), deployment).writes.length > 0) return
-    const error = errorOfSteps(steps)
-    if (error) return this.#finish(deployment, error, steps)
-    await this.#update(deployment, (tx) => applyVersions(tx, deployment, []))
-    const endedMs = Math.max(...[deployment, ...steps].map(({ meta }) => clusterMs(meta?.updatedAt)))
-    if (awaitsPaths(store.view(), deployment, clusterMs(store.now()) - endedMs)) return
-    return this.#finish(deployment, errorOfPaths(store.view(), deployment), steps)
-  }
-
-  async #restoreData(deployment: Deployment): Promise<void> {
-    const { store } = this.modules
-    const plan = planDataRestore(store.view(), deployment, store.now())
-    if (plan.type === 'fail') return this.#finish(deployment, plan.error)
-    if (plan.type === 'apply') return this.#applyInBatches(deployment, plan.steps)
-    return writeEach(store, plan.writes, (tx, write) => write(tx))
-  }
-
-  async #applyInBatches(deployment: Deployment, ready: readonly DeploymentStep[]): Promise<void> {
-    const { clock } = this.modules
-    const deadlineMs = clock.monotonic() + PASS_MAX_MS
-    for (const batch of batchesOf(ready)) {
-      if (clock.monotonic() > deadlineMs) return this.#loop.kick()
-      await this.#apply(deployment, batch)
-      // A client's change can end the deployment at any time, and its transaction has no room for a large revision.
-      await this.#update(deployment, () => {})
+    const { id, stack } = deployment
+    const action = nextAction(store.view(), deployment, store.now())
+    if (action.type !== 'run' || action.phase !== this.#jobPhases.get(id)?.phase) this.#abortJob(id)
+    switch (action.type) {
+      case 'wait':
+        return
+      case 'start':
+        return startPhase(this.modules, deployment, action.phase)
+      case 'run':
+        return PHASE_RUNNERS[action.phase](this.#context, deployment, action.phase)
+      case 'succeed':
+      case 'skip': {
+        const state = action.type === 'skip' ? PhaseState.PHASE_SKIPPED : PhaseState.PHASE_SUCCEEDED
+        return updatePhase(this.modules, id, action.phase, () => ({ state, message: '' }))
+      }
+      case 'applySteps':
+        return this.#context.steps.apply(deployment, action.steps)
+      case 'write':
+        return writeEach(store, action.writes, (tx, write) => isUnchanged(tx, deployment) && write(tx))
+      case 'restore':
+        return updateIfUnchanged(store, deployment, (tx) =>
+          tx.update('deployment', beginRestore(tx, deployment, action)),
+        )
+      case 'rollBack':
+        return this.#rollBack(deployment, action.error)
+      case 'undo':
+        if (action.unusedIds) await this.#removeUnused(deployment, action.unusedIds)
+        return updateIfUnchanged(store, deployment, (tx) => tx.update('deployment', beginUndo(tx, deployment)))
+      case 'end':
+        if (action.unusedIds) await this.#removeUnused(deployment, action.unusedIds)
+        return this.#end(deployment, action.error)
+      case 'dropTakeover':
+        return store.update((tx) => {
+          if (takeoverOf(tx, deployment)) updateRecord(tx, stack, { takeover: null })
+        })
     }
-  }
-
-  #timeBlocked(steps: readonly DeploymentStep[], conditions: Conditions): (name: string) => number {
-    const nowMs = this.modules.clock.monotonic()
-    const periods = new Map<string, number>()
-    for (const { id, name } of steps) {
-      const condition = conditions.get(name)
-      const known = this.#blocked.get(id)
-      if (condition?.state !== 'blocked') this.#blocked.delete(id)
-      else if (known?.running === condition.running) periods.set(name, nowMs - known.sinceMs)
-      else this.#blocked.set(id, { running: condition.running, sinceMs: nowMs })
-    }
-    return (name) => periods.get(name) ?? 0
-  }
-
-  #storeEnded(deployment: Deployment, steps: readonly DeploymentStep[]): Promise<void> {
-    return writeEach(this.modules.store, steps, (tx, step) => {
-      if (isUnchanged(tx, deployment))
-        tx.update('deploymentStep', { ...step, message: truncated(step.message, MESSAGE_LENGTH_MAX) })
-    })
-  }
-
-  async #apply(deployment: Deployment, ready: readonly DeploymentStep[]): Promise<void> {
-    const { writer } = this.modules
-    try {
-      await auditedUpdate(this.modules, deployment, (tx) => {
-        if (!isUnchanged(tx, deployment)) return []
-        const context = { writer, stack: deployment.stack, caller: this.#caller(tx, deployment) }
-        requestPointsForSteps(tx, deployment, ready)
-        const changes = applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
-        applyVersions(tx, deployment, ready)
-        recordSteps(tx, deployment, ready)
-        return changes
-      })
-    } catch (caught) {
-      const { kind, code, message, fields } = ShoalError.from(caught)
-      if (kind === 'unavailable' || code === 'outOfSequence') throw caught
-      // The next pass applies the others.
-      const named = ready.filter((step) => step.name === fields.step)
-      const refused = named.length > 0 ? named : ready
-      await this.#storeEnded(
-        deployment,
-        refused.map((step) => ({ ...step, state: StepState.STEP_SKIPPED, message })),
-      )
-    }
-  }
-
-  async #finish(deployment: Deployment, cause: string, ended: readonly DeploymentStep[] = []): Promise<void> {
-    const { store } = this.modules
-    const failed = ended.filter((step) => hasFailed(step) && step.message)
-    // The containers of a takeover have to run again, so its tasks cannot be left running.
-    const isStillStarting =
-      failed.length > 0 &&
-      failed.every((step) => step.isStillStarting) &&
-      !activeCutover(deployment) &&
-      !needsUndo(store.view(), deployment)
-    const error = isStillStarting ? `${cause}\n${STILL_STARTING}` : cause
-    const { options } = deployment
-    const isRollback = deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK
-    if (error && !isRollback && options?.rollbackOnFailure && !isStillStarting) {
-      const isLogAwaited = ({ action, spec, meta }: DeploymentStep): boolean =>
-        action === StepAction.STEP_CREATE &&
-        isOfProject(spec?.task) &&
-        clusterMs(store.now()) - clusterMs(meta?.updatedAt) < LOG_READ_MS
-      if (failed.some(isLogAwaited)) return
-      if (!isRestorable(deployment)) return this.#rollBack(deployment, error)
-      return this.#update(deployment, (tx) =>
-        tx.update('deployment', beginRestore(tx, deployment, { error, isInterrupted: false })),
-      )
-    }
-    const next = error || isRollback ? null : withServicesDone(deployment)
-    if (next) return this.#update(deployment, (tx) => tx.update('deployment', next))
-    if (!error || (isRollback && !errorOfSteps(ended)))
-      await this.#removeUnused(deployment, isRollback ? deployment.createdIds : [])
-    return this.#end(deployment, error)
   }
 
   async #rollBack(deployment: Deployment, error: string): Promise<void> {
@@ -282,26 +194,21 @@ export class DeploymentRunner {
     }
     await storeSteps(store, next, steps)
     logger.warn('deployment failed, rolling back', { stack, id, error })
-    return this.#update(deployment, (tx) => tx.update('deployment', next))
+    return updateIfUnchanged(store, deployment, (tx) => tx.update('deployment', next))
   }
 
-  /** Stores the final state, once a takeover that has failed is undone. */
+  /** Stores the final state. */
   async #end(deployment: Deployment, error: string): Promise<void> {
     const { store, logger } = this.modules
     const { id, stack } = deployment
     const isRollback = deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK
-    if ((error || isRollback) && needsUndo(store.view(), deployment))
-      return this.#update(deployment, (tx) => {
-        const undoing = needsUndo(tx, deployment) ? beginUndo(tx, deployment) : deployment
-        if (undoing !== deployment) tx.update('deployment', undoing)
-      })
     const result = isRollback
       ? {
           state: error ? DeploymentState.DEPLOYMENT_ROLLBACK_FAILED : DeploymentState.DEPLOYMENT_ROLLED_BACK,
           rollbackError: error,
         }
       : { state: error ? DeploymentState.DEPLOYMENT_FAILED : DeploymentState.DEPLOYMENT_SUCCEEDED, error }
-    await this.#update(deployment, (tx) => endDeployment(tx, { ...deployment, ...result }))
+    await updateIfUnchanged(store, deployment, (tx) => endDeployment(tx, { ...deployment, ...result }))
     logger.info(`${isRollback ? 'rollback of deployment' : 'deployment'} ${error ? 'failed' : 'succeeded'}`, {
       stack,
       id,
@@ -314,7 +221,7 @@ export class DeploymentRunner {
     const { store, writer, logger } = this.modules
     const attempt = async (remove: (caller: Caller | null) => Promise<void>): Promise<void> => {
       try {
-        if (isUnchanged(store.view(), deployment)) await remove(this.#caller(store.view(), deployment))
+        if (isUnchanged(store.view(), deployment)) await remove(callerOf(this.modules, store.view(), deployment))
       } catch (e) {
         if (isKind(e, 'unavailable')) throw e
         logger.warn('failed to remove an object of a stack', {
@@ -330,21 +237,6 @@ export class DeploymentRunner {
         hasMore = await store.update(
           (tx) => isUnchanged(tx, deployment) && writer.removeOutdatedPayloads(tx, deployment.stack),
         )
-    })
-  }
-
-  /** The deployment's user with the rights that they have now. @throws if they may no longer deploy the stack */
-  #caller(view: ReadView, { author, stack }: Deployment): Caller | null {
-    const caller = author === '' ? null : callerNamed(view, author, this.modules.clock.now())
-    requireStack(caller, stack)
-    return caller
-  }
-
-  /** Also stores the specifications that a revision of the stack would need. */
-  #update(deployment: Deployment, write: (tx: Transaction) => unknown): Promise<void> {
-    const { store } = this.modules
-    return updateWithSpecs(store, specsOf(store.view(), deployment.stack), (tx) => {
-      if (isUnchanged(tx, deployment)) write(tx)
     })
   }
 
@@ -375,27 +267,4 @@ export class DeploymentRunner {
     )
     for (let hasMore = view.list('revisionSpec').length > 0; hasMore; ) hasMore = await store.update(removeUnusedSpecs)
   }
-}
-
-/** A client can supersede a deployment between its plan and the writes. */
-function isUnchanged(view: ReadView, deployment: Deployment): boolean {
-  const stored = view.get('deployment', deployment.id)
-  return stored?.state === deployment.state && activeCutover(stored)?.state === activeCutover(deployment)?.state
-}
-
-/** Services that may exchange ports or domains stay together, which saves each of them an update. */
-function* batchesOf(steps: readonly DeploymentStep[]): Generator<DeploymentStep[]> {
-  let batch: DeploymentStep[] = []
-  let bytes = 0
-  for (const step of [...steps.filter(changesClaims), ...steps.filter((s) => !changesClaims(s))]) {
-    const size = DeploymentStep.encode(step).length
-    if (batch.length === BATCH_STEPS || (batch.length > 0 && bytes + size > BATCH_BYTES)) {
-      yield batch
-      batch = []
-      bytes = 0
-    }
-    batch.push(step)
-    bytes += size
-  }
-  if (batch.length > 0) yield batch
 }

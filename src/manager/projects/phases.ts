@@ -1,19 +1,12 @@
 // The order of a deployment's phases, and their changes (docs/internals/projects.md).
 
-import {
-  type Deployment,
-  DeploymentPhase,
-  DeploymentState,
-  type DeploymentStep,
-  PhaseState,
-  TakeoverState,
-} from '#proto'
+import { type Deployment, DeploymentPhase, type DeploymentStep, PhaseState, type Takeover, TakeoverState } from '#proto'
 import type { PhaseName } from '../../common/api/project-plan.js'
 import { truncated } from '../../common/printable.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { recordHostPaths, updateRecord } from './record.js'
 
-const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED, PHASE_FAILED } = PhaseState
+const { PHASE_PENDING, PHASE_RUNNING, PHASE_FAILED } = PhaseState
 const MESSAGE_LENGTH_MAX = 2000
 
 /** The phases that follow a deployment's success, and cannot change it. */
@@ -42,24 +35,16 @@ export function withPhase(deployment: Deployment, name: PhaseName, change: Parti
   return { ...deployment, project: { ...deployment.project!, phases: all } }
 }
 
-/** Whether a running deployment's steps have to wait for a phase, and the error of one that has failed. */
-export function phaseObstacle(deployment: Deployment): { readonly error: string } | null {
-  const phase = deployment.state === DeploymentState.DEPLOYMENT_RUNNING ? currentPhase(deployment) : undefined
-  if (!phase || isFollowUp(phase) || (phase.name === 'services' && phase.state === PHASE_RUNNING)) return null
-  return { error: phase.state === PHASE_FAILED ? phase.message : '' }
-}
-
-/** The deployment after its services have converged, if it has to go on with another phase; otherwise null. */
-export function withServicesDone(deployment: Deployment): Deployment | null {
-  if (phaseNamed(deployment, 'services')?.state !== PHASE_RUNNING) return null
-  const next = withPhase(deployment, 'services', { state: PHASE_SUCCEEDED })
-  return phaseObstacle(next) ? next : null
+/** Returns the takeover that the deployment has begun, while it is in the project's record. */
+export function takeoverOf(view: ReadView, { id, stack }: Deployment): Takeover | null {
+  const takeover = view.get('projectRecord', stack)?.takeover
+  return takeover?.deploymentId === id ? takeover : null
 }
 
 /** Whether the deployment has stopped containers that have to start again if it fails. */
-export function needsUndo(view: ReadView, { id, stack }: Deployment): boolean {
-  const takeover = view.get('projectRecord', stack)?.takeover
-  return takeover?.deploymentId === id && takeover.state !== TakeoverState.TAKEOVER_REMOVING
+export function needsUndo(view: ReadView, deployment: Deployment): boolean {
+  const takeover = takeoverOf(view, deployment)
+  return takeover !== null && takeover.state !== TakeoverState.TAKEOVER_REMOVING
 }
 
 /** Has the takeover of a deployment undone, unless that has begun. Returns the deployment to store. */

@@ -35,7 +35,7 @@ import {
   OPERATION_SCOPES,
   runsOnce,
 } from '../objects/index.js'
-import { phaseNamed, withPhase } from '../projects/phases.js'
+import { withPhase } from '../projects/phases.js'
 import { specsWith } from '../projects/removals.js'
 import { revisionsOf } from '../stacks/revisions.js'
 import { stepsOf } from '../stacks/steps.js'
@@ -52,7 +52,7 @@ import {
   volumeName,
 } from '../volume-model/index.js'
 import { requireRestorable } from '../volumes/begin-point-restore.js'
-import { advanceRestore, beginRestore } from './cutover-restore.js'
+import { advanceRestore } from './cutover-restore.js'
 import { markVolumes, volumesOf, withCutover, withState } from './cutover-state.js'
 import { withRehearsal } from './rehearsal-result.js'
 import { networkIdsOf, restoredVolumes, restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
@@ -123,10 +123,16 @@ export function stepsToRepeat(view: ReadView, deployment: Deployment): Deploymen
     })
 }
 
-/** Makes the next transition that is due. Returns the deployment to store. */
+/** Returns why the data of a cutover that is updating has to be restored, whatever its services do; "" if it need not. */
+export function interruptionOf(view: ReadView, cutover: Cutover): string {
+  if (!hasSameCopies(view, cutover)) return "the stack's data has failed over or was replaced"
+  // A cancel has arrived while the update was about to be repeated.
+  return cutover.isForced ? 'it was cancelled' : ''
+}
+
+/** Makes the transition that is due in the phase "stop", "release" or "restore". Returns the deployment to store. */
 export function advanceCutover(tx: Transaction, deployment: Deployment, newId: () => string): Deployment {
-  const cutover = activeCutover(deployment)
-  if (!cutover || phaseNamed(deployment, 'stop')?.state === PHASE_FAILED) return deployment
+  const cutover = activeCutover(deployment)!
   const elapsedMs = clusterMs(tx.now) - clusterMs(cutover.since)
   switch (cutover.state) {
     case CutoverState.CUTOVER_CLOSING:
@@ -136,14 +142,7 @@ export function advanceCutover(tx: Transaction, deployment: Deployment, newId: (
     case CutoverState.CUTOVER_TAKING_POINT:
       return awaitPoint(tx, deployment)
     case CutoverState.CUTOVER_UPDATING:
-      if (!hasSameCopies(tx, cutover))
-        return beginRestore(tx, deployment, {
-          error: "the stack's data has failed over or was replaced",
-          isInterrupted: true,
-        })
-      // A cancel has arrived while the update was about to be repeated.
-      if (cutover.isForced) return beginRestore(tx, deployment, { error: 'it was cancelled', isInterrupted: true })
-      if (phaseNamed(deployment, 'release')?.state !== PHASE_RUNNING) return deployment
+      if (interruptionOf(tx, cutover)) return deployment
       markVolumes(tx, deployment, { id: cutover.id, isCommitted: true })
       return withState(tx, deployment, CutoverState.CUTOVER_SYNCING)
     case CutoverState.CUTOVER_SYNCING:

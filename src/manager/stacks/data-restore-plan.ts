@@ -12,7 +12,7 @@ const START_WAIT_MS = 20_000
 
 export type DataRestorePlan =
   | { readonly type: 'write'; readonly writes: readonly ((tx: Transaction) => void)[] }
-  | { readonly type: 'apply'; readonly steps: readonly DeploymentStep[] }
+  | { readonly type: 'applySteps'; readonly steps: readonly DeploymentStep[] }
   | { readonly type: 'fail'; readonly error: string }
 
 const WAIT: DataRestorePlan = { type: 'write', writes: [] }
@@ -38,7 +38,7 @@ export function planDataRestore(view: ReadView, deployment: Deployment, now: Tim
   }
 
   const steps = stepsOf(view, deployment).filter(isWaiting)
-  if (steps.length > 0) return { type: 'apply', steps }
+  if (steps.length > 0) return { type: 'applySteps', steps }
   const { writes, running } = stopWriters(view, [deploymentPart(view, deployment, 'dataRollback')])
   if (writes.length + running.length > 0) return { type: 'write', writes }
   if (error) return { type: 'fail', error }

@@ -4,7 +4,14 @@ import { PATH_LABEL } from '../../common/rules/project-labels.js'
 import { NO_VERSION, SOURCE_LABEL, SOURCE_REPORTS } from '../../common/rules/source-label.js'
 import { hasRollback, managersSupport } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { namedVersions, revisionVersions, type Versions, volumeObject, wantVersion } from '../volume-model/index.js'
+import {
+  namedVersions,
+  revisionVersions,
+  type Versions,
+  volumeObject,
+  wantsVersion,
+  wantVersion,
+} from '../volume-model/index.js'
 import { revisionsOf } from './revisions.js'
 import { fallbackRevision } from './rollback.js'
 import { serviceNamed, stepsOf } from './steps.js'
@@ -56,18 +63,28 @@ export function changedPaths(view: ReadView, deployment: Deployment): Deployment
  * transaction that writes their services.
  */
 export function applyVersions(tx: Transaction, deployment: Deployment, applied: readonly DeploymentStep[]): void {
-  const targets = Object.entries(targetVersions(tx, deployment))
-  if (targets.length === 0) return
-  const { stack, options } = deployment
-  const [due, mounted] = [stepVersions(tx, stack, applied), stepVersions(tx, stack, stepsOf(tx, deployment))]
   const isSupported = managersSupport(tx, SOURCE_REPORTS)
-  const isRollback = hasRollback(deployment) || Boolean(options?.rollbackTo)
-  for (const [name, version] of targets) {
+  const isRollback = hasRollback(deployment) || Boolean(deployment.options?.rollbackTo)
+  for (const [name, version] of dueVersions(tx, deployment, applied)) {
     const volume = volumeObject(tx, name)
-    if (volume === null || (name in mounted && !(name in due))) continue
-    const revertedVersion = isSupported && isRollback ? (volume.source?.version ?? '') : ''
-    wantVersion(tx, volume, { version, revertedVersion, isProvisional: isSupported })
+    const revertedVersion = isSupported && isRollback ? (volume?.source?.version ?? '') : ''
+    if (volume) wantVersion(tx, volume, { version, revertedVersion, isProvisional: isSupported })
   }
+}
+
+/** Whether a volume that no step mounts still lacks its version. */
+export const hasDueVersions = (view: ReadView, deployment: Deployment): boolean =>
+  dueVersions(view, deployment, []).some(([name, version]) => {
+    const volume = volumeObject(view, name)
+    return volume !== null && !wantsVersion(view, volume, version)
+  })
+
+function dueVersions(view: ReadView, deployment: Deployment, applied: readonly DeploymentStep[]): [string, string][] {
+  const targets = Object.entries(targetVersions(view, deployment))
+  if (targets.length === 0) return []
+  const due = stepVersions(view, deployment.stack, applied)
+  const mounted = stepVersions(view, deployment.stack, stepsOf(view, deployment))
+  return targets.filter(([name]) => name in due || !(name in mounted))
 }
 
 /** Ends the time in which homes keep replaced data of any size. */

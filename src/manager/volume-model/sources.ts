@@ -56,6 +56,11 @@ export function wantVersion(
   storeSource(tx, volume, source?.version === change.version ? { ...source, labels } : { ...change, labels })
 }
 
+/** Whether `wantVersion` with this version would change nothing. */
+export const wantsVersion = (view: ReadView, volume: Volume, version: string): boolean =>
+  volume.source?.version === version &&
+  equal(volume.source.labels, labelsOf(labelledUses(new VolumeIndex(view), volume)))
+
 /** Stores the versions that changes of services outside a deployment have led to. */
 export function* planSources(view: ReadView, index: VolumeIndex): Iterable<(tx: Transaction) => void> {
   for (const planned of view.list('volume')) {

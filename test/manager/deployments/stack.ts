@@ -36,6 +36,9 @@ export type StackFile = Record<string, FileService>
 export const annotations = (name: string, labels = {}) =>
   Annotations.create({ name: `s_${name}`, labels: { [STACK_LABEL]: 's', ...labels } })
 
+/** Stands for the modules that only the phases of projects need. */
+const unused = (): Promise<never> => Promise.reject(new Error('a stack that is no project does not need this'))
+
 export class TestStack extends TestCluster {
   readonly client = new ServiceControl(this.store, this.clock, ADMISSIONS)
   /** Of the last request. */
@@ -49,6 +52,10 @@ export class TestStack extends TestCluster {
       clock: s.clock,
       logger: nullLogger,
       writer: stackWriter(s.store, s.clock, admissions),
+      connectToNode: unused,
+      lookUpImage: unused,
+      queryNodesForImage: unused,
+      deploy: unused,
     }
     s.features.push({
       startLoops() {
