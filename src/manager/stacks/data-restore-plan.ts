@@ -11,11 +11,12 @@ import { isWaiting, stepsOf } from './steps.js'
 const START_WAIT_MS = 20_000
 
 export type DataRestorePlan =
+  | { readonly type: 'wait' }
   | { readonly type: 'write'; readonly writes: readonly ((tx: Transaction) => void)[] }
   | { readonly type: 'applySteps'; readonly steps: readonly DeploymentStep[] }
   | { readonly type: 'fail'; readonly error: string }
 
-const WAIT: DataRestorePlan = { type: 'write', writes: [] }
+const WAIT: DataRestorePlan = { type: 'wait' }
 
 export function planDataRestore(view: ReadView, deployment: Deployment, now: Timestamp): DataRestorePlan {
   const restore = deployment.dataRestore!

@@ -33,7 +33,7 @@ const project =
 function phases(text: string): Change {
   const list = text.split(' ').map((word) => {
     const [name, stateName = 'pending'] = word.split(':')
-    const state = PHASE_STATES.findIndex((known) => known === stateName) as PhaseState
+    const state = (PHASE_STATES as readonly string[]).indexOf(stateName) as PhaseState
     return proto.DeploymentPhase.create({ name: name!, state, message: stateName === 'failed' ? 'bad' : '' })
   })
   return project({ phases: list })
