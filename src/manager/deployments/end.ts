@@ -15,6 +15,7 @@ import { notFound } from '../../common/index.js'
 import {
   activeCutover,
   equal,
+  hasRollback,
   isDeploying,
   isOneOffService,
   needsCompletion,
@@ -69,7 +70,7 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
 
 /** Records the stack's services as the deployment's one revision, in place of what was recorded for it before. */
 export function recordDeployment(tx: Transaction, deployment: Deployment): number {
-  const { stack, state, options, author, baseRevision, firstStep } = deployment
+  const { stack, state, options, author, baseRevision } = deployment
   const services = specsOf(tx, stack)
   // All old services may be pruned before a new one is created. The history is still needed then.
   if (services.length === 0 && baseRevision > 0) return baseRevision
@@ -77,7 +78,7 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   const isRestored = isServicesRestored(tx, deployment)
   const lacksFiles = deployment.paths.some(({ result }) => result === PathResult.PATH_FAILED)
   const works = (isRestored && !hasFailedJob(tx, deployment)) || state === DeploymentState.DEPLOYMENT_SUCCEEDED
-  const isFailed = !works && (firstStep > 0 || lacksFiles || steps.some(hasFailed))
+  const isFailed = !works && (hasRollback(deployment) || lacksFiles || steps.some(hasFailed))
   const isPartial =
     (lacksFiles && !isRestored) ||
     steps.some((step) => {
@@ -90,7 +91,7 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   const amended =
     works && deployment.project?.isAmendment ? revisionsOf(tx, stack).find((r) => r.number === baseRevision) : undefined
   if (amended) return record(tx, { ...amended, services, countsReplicas: true, after: baseRevision - 1 })
-  const rollback = projectRollback(tx, deployment, firstStep > 0)
+  const rollback = projectRollback(tx, deployment, hasRollback(deployment))
   return record(tx, {
     stack,
     services,

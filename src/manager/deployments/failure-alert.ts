@@ -7,7 +7,7 @@ import { serviceOutage } from '../problems/problem-key.js'
 import { isUndoneWithData } from '../rehearsals/rehearsal-result.js'
 import { dataRollbackAdvice } from '../releases/index.js'
 import { isRolledBack } from '../stacks/convergence.js'
-import { hasFailed, serviceNamed, stepsOf } from '../stacks/steps.js'
+import { deployStepsOf, hasFailed, serviceNamed, stepsOf } from '../stacks/steps.js'
 import type { Transaction } from '../store/index.js'
 import { dataRevisionOf } from './rollback-target.js'
 
@@ -25,8 +25,8 @@ export function rollbackProblem(
   tx: Transaction,
   deployment: Deployment,
 ): (Problem & { readonly sinceMs: number }) | null {
-  const { stack, state, error, firstStep, stepCount, author, options, meta } = deployment
-  const failed = stepsOf(tx, { ...deployment, firstStep: 0, stepCount: firstStep || stepCount }).filter(hasFailed)
+  const { stack, state, error, author, options, meta } = deployment
+  const failed = deployStepsOf(tx, deployment).filter(hasFailed)
   const hasRolledItselfBack = failed.flatMap(({ name }) => serviceNamed(tx, stack, name) ?? []).some(isRolledBack)
   const outcomes: Partial<Record<DeploymentState, string>> = {
     [DeploymentState.DEPLOYMENT_ROLLED_BACK]: `was rolled back${isUndoneWithData(deployment) ? ' with its data' : ''}`,

@@ -92,7 +92,7 @@ function inBackground(
 /** Carries out the present state of the deployment's takeover. */
 async function runTakeover({ modules, startJob }: RunContext, deployment: Deployment, phase: PhaseName): Promise<void> {
   const takeover = takeoverOf(modules.store.view(), deployment)
-  if (!takeover) return
+  if (!takeover || takeover.state === TakeoverState.TAKEOVER_DEPLOYING) return
   // An aborted request to stop the containers could overtake the undo's request to start them.
   const mustComplete = takeover.state === TakeoverState.TAKEOVER_STOPPING
   startJob(deployment.id, { phase, mustComplete }, (signal) =>

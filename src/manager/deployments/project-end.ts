@@ -23,7 +23,7 @@ import { restoredManifest, updateRecord } from '../projects/record.js'
 import { removalsOf, specsWith } from '../projects/removals.js'
 import { markVolumes } from '../rehearsals/cutover-state.js'
 import { endedRehearsal } from '../rehearsals/rehearsal-result.js'
-import { isApplied, servicesOf, stepsOf } from '../stacks/steps.js'
+import { deployStepsOf, isApplied, servicesOf } from '../stacks/steps.js'
 import type { Transaction } from '../store/index.js'
 
 const { PHASE_PENDING, PHASE_SUCCEEDED, PHASE_FAILED, PHASE_SKIPPED } = PhaseState
@@ -31,7 +31,7 @@ const MESSAGE_LENGTH_MAX = 2000
 
 /** Updates the record for a deployment that has its final state. `isRestored`: its services were rolled back. Returns the deployment to store. */
 export function endProjectDeployment(tx: Transaction, ended: Deployment, isRestored: boolean): Deployment {
-  const steps = stepsOf(tx, { ...ended, firstStep: 0, stepCount: ended.firstStep || ended.stepCount })
+  const steps = deployStepsOf(tx, ended)
   const changes = steps.filter((s) => s.action !== StepAction.STEP_KEEP && isApplied(s))
   recordManifest(tx, ended, { hasChanged: changes.length > 0, isRestored })
   announceRemovals(tx, ended, changes)

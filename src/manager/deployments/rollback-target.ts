@@ -12,7 +12,7 @@ import { leavesData } from '../rehearsals/rehearsal-result.js'
 import { latestPointOf } from '../releases/index.js'
 import { storedRevision } from '../stacks/revision-specs.js'
 import { revisionsOf } from '../stacks/revisions.js'
-import { currentDeployment, isApplied, stepsOf } from '../stacks/steps.js'
+import { currentDeployment, deployStepsOf, isApplied } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
 /** Returns the number of the default revision of a rollback with data; 0 if there is none. */
@@ -59,9 +59,9 @@ function targetAfter(view: ReadView, deployment: Deployment): number | null {
 
 /** Whether a deployment that has ended has changed a service or a path, and has not restored the data afterwards. */
 export function mayHaveChangedData(view: ReadView, deployment: Deployment): boolean {
-  const { firstStep, stepCount, paths, project } = deployment
+  const { paths, project } = deployment
   if (project?.isAmendment || leavesData(deployment)) return false
-  const steps = stepsOf(view, { ...deployment, firstStep: 0, stepCount: firstStep || stepCount })
+  const steps = deployStepsOf(view, deployment)
   return (
     steps.some((step) => step.action !== StepAction.STEP_KEEP && isApplied(step)) ||
     paths.some(({ version, previousVersion }) => version !== previousVersion)

@@ -17,8 +17,8 @@ import {
   imageSource,
   taggedName,
 } from '../../common/rules/project-images.js'
-import { equal, managersSupport, runsOnce, serviceCondition } from '../objects/index.js'
-import { isApplied, nameOf, runningDeployment, serviceNamed, servicesOf, stepsOf } from '../stacks/steps.js'
+import { equal, hasRollback, managersSupport, runsOnce, serviceCondition } from '../objects/index.js'
+import { deployStepsOf, isApplied, nameOf, runningDeployment, serviceNamed, servicesOf } from '../stacks/steps.js'
 import { storedSpec } from '../stacks/stored-spec.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { copiesData, copyOf } from './copy-record.js'
@@ -31,7 +31,7 @@ const declaredName = (spec: ServiceSpec | null): string => spec?.annotations?.la
 
 /** The steps of a deployment, and not of its rollback, that give a service an image which it did not have. */
 export const imageChanges = (view: ReadView, deployment: Deployment): DeploymentStep[] =>
-  stepsOf(view, { ...deployment, firstStep: 0, stepCount: deployment.firstStep || deployment.stepCount }).filter(
+  deployStepsOf(view, deployment).filter(
     ({ action, spec, previousSpec }) =>
       action !== StepAction.STEP_KEEP && spec !== null && imageOf(spec) !== imageOf(previousSpec),
   )
@@ -44,10 +44,10 @@ const servicesWithName = (view: ReadView, stack: string, name: string): Service[
 
 /** Returns the record's images after the steps that a deployment has applied. After a rollback, its services decide. */
 function imagesAfter(view: ReadView, deployment: Deployment): CurrentImage[] {
-  const { stack, options, firstStep, state, project } = deployment
+  const { stack, options, state, project } = deployment
   const record = view.get('projectRecord', stack)
   const stored = record?.currentImages ?? []
-  const isRolledBack = firstStep > 0 || state === DeploymentState.DEPLOYMENT_ROLLING_BACK
+  const isRolledBack = hasRollback(deployment) || state === DeploymentState.DEPLOYMENT_ROLLING_BACK
   if (!record || isRolledBack) return stored
   // Without the setting, each service has its own `pull_policy`.
   const manifest = project?.manifest ?? record.manifest

@@ -9,7 +9,7 @@ import {
   StepAction,
   StepState,
 } from '#proto'
-import { isDeploying, isOneOffService, stackOf } from '../objects/index.js'
+import { hasRollback, isDeploying, isOneOffService, stackOf } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
 /** How many services the error of a deployment names. */
@@ -44,6 +44,10 @@ export const runningDeployment = (view: ReadView, stack: string): Deployment | u
 /** The steps of the deploy or, once that has begun, of its rollback. */
 export const stepsOf = (view: ReadView, { id, firstStep, stepCount }: Deployment): DeploymentStep[] =>
   Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`)!)
+
+/** The steps of the deploy itself, also after its rollback has begun. */
+export const deployStepsOf = (view: ReadView, deployment: Deployment): DeploymentStep[] =>
+  stepsOf(view, hasRollback(deployment) ? { ...deployment, firstStep: 0, stepCount: deployment.firstStep } : deployment)
 
 export const deploymentIdOf = (step: DeploymentStep): string => step.id.split('/')[0]!
 

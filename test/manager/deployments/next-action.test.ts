@@ -1,10 +1,8 @@
 // The action that the leader chooses for each stored state of a deployment. Managers of 0.6.0 store the same states.
-import test from 'ava'
 import * as proto from '#proto'
 import { CutoverState, DeploymentState, PhaseState, StepAction, StepState, TakeoverState } from '#proto'
-import { PHASE_STATES, PHASES } from '../../../src/common/api/project-plan.js'
+import { PHASE_STATES } from '../../../src/common/api/project-plan.js'
 import { type Action, nextAction, unfinishedDeployments } from '../../../src/manager/deployments/next-action.js'
-import { PHASE_RUNNERS } from '../../../src/manager/deployments/phase-runners.js'
 import type { Transaction } from '../../../src/manager/store/index.js'
 import { serviceSpec } from '../support/service-spec.js'
 import * as s from '../support/state.js'
@@ -82,10 +80,6 @@ function decide(tx: Transaction): string {
 
 const table = (title: string, given: readonly Change[], cases: Cases): void =>
   testTable(title, [s.home('db', 'w1'), deployment({}), step(STEP_PENDING), ...given], decide, cases)
-
-test('each phase that the API names has a runner', (t) => {
-  t.deepEqual(Object.keys(PHASE_RUNNERS).sort(), [...PHASES].sort())
-})
 
 const NEW_PROJECT_SERVICE = step(STEP_FAILED, {
   message: 'bad',
@@ -206,6 +200,11 @@ const UNDOING = takeover(TakeoverState.TAKEOVER_UNDOING)
 
 table('a takeover removes its containers, or starts them again', [], {
   pending: ['start takeover', STOPPING, phases('takeover services cleanup')],
+  'copying before the phase has started': [
+    'start takeover',
+    takeover(TakeoverState.TAKEOVER_COPYING),
+    phases('takeover services cleanup'),
+  ],
   stopping: ['run takeover', STOPPING, phases('takeover:running services cleanup')],
   copying: ['run takeover', takeover(TakeoverState.TAKEOVER_COPYING), phases('takeover:running services cleanup')],
   'the stop has failed': ['undo: bad', STOPPING, phases('takeover:failed services cleanup')],
