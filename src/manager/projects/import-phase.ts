@@ -7,7 +7,7 @@ import { humanSize } from '../../common/size.js'
 import { clusterMs, deploymentPart, isLostNode } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { type StopPlan, stopWriters } from '../volume-model/index.js'
-import { locateSource } from '../volumes/locate-source.js'
+import { locateSourceForPhase } from '../volumes/locate-source.js'
 import { askNode, hostPathRoute, type NodeModules, pipeBetweenNodes, sourcePath } from './nodes.js'
 import { phaseNamed } from './phases.js'
 
@@ -50,8 +50,9 @@ export async function importHostPaths(modules: Modules, attempt: Attempt): Promi
       await copy(modules, own, planned)
     } catch (caught) {
       attempt.signal.throwIfAborted()
-      const { kind, code, message } = ShoalError.from(abort.signal.aborted ? abort.signal.reason : caught)
-      if (code !== 'nodeRefused' && kind !== 'conflict') throw caught
+      const cause: unknown = abort.signal.aborted ? abort.signal.reason : caught
+      const { kind, code, message } = ShoalError.from(cause)
+      if (code !== 'nodeRefused' && kind !== 'conflict') throw cause
       const { path, hostname } = planned
       throw conflict(
         'notImported',
@@ -67,7 +68,7 @@ function requireImportable(view: ReadView, deploymentId: string, { nodeId, hostn
   if (view.get('deployment', deploymentId)?.state !== DeploymentState.DEPLOYMENT_RUNNING)
     throw conflict('deploymentEnded', 'the deployment has ended')
   if (isLostNode(view.get('node', nodeId))) throw conflict('nodeDown', `${hostname} is down`)
-  locateSource(view, volume)
+  locateSourceForPhase(view, volume)
 }
 
 async function stopUsers({ store, clock }: Modules, { deployment, signal, report }: Attempt): Promise<void> {
@@ -90,7 +91,7 @@ async function stopUsers({ store, clock }: Modules, { deployment, signal, report
 async function copy(modules: Modules, { signal, report }: Attempt, planned: PlannedImport): Promise<void> {
   const { store, clock } = modules
   const { path, volume: name, version, fileName: FileName } = planned
-  const { node, volume } = locateSource(store.view(), name)
+  const { node, volume } = locateSourceForPhase(store.view(), name)
   if (!node || !volume) throw conflict('volumeWithoutHome', `volume ${name} has no home`)
   const home = { nodeId: node.id, signal }
   const isInstalled = async (): Promise<boolean> =>

@@ -21,7 +21,7 @@ import { auditedUpdate } from '../stacks/audit.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { locateSource } from '../volumes/locate-source.js'
+import { locateSourceForPhase } from '../volumes/locate-source.js'
 import { askNode, composePath, type NodeModules, type NodeRequest, sourcePath } from './nodes.js'
 import { isOpen, phaseNamed, withPhase } from './phases.js'
 import { updateRecord } from './record.js'
@@ -105,7 +105,7 @@ export class TakeoverAttempt {
   async #import({ volume: name, version, containerId, destination, description, info }: TakeoverCopy): Promise<void> {
     const { store, clock } = this.modules
     const { nodeId, hostname } = this.#host
-    const { node, volume } = locateSource(store.view(), name)
+    const { node, volume } = locateSourceForPhase(store.view(), name)
     if (node?.id !== nodeId || !volume) throw conflict('volumeElsewhere', `volume ${name} is not on ${hostname}`)
     const isInstalled = async (): Promise<boolean> =>
       (await this.#ask<SourceContents>({ nodeId, path: sourcePath(name) })).Version?.ID === version

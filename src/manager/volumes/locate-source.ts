@@ -1,6 +1,6 @@
 // Finds the node that a deploy asks about a volume's contents. Pure.
-import { type Node, type Volume, VolumeOrigin, VolumeState } from '#proto'
-import { conflict } from '../../common/index.js'
+import { type Node, NodeState, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { conflict, unavailable } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { hasFeature, hostnameOf, isLostNode, requireManagers } from '../objects/index.js'
@@ -27,6 +27,21 @@ export function locateSource(view: ReadView, name: string): SourceLocation {
   return { volume: volumeObject(view, name), node }
 }
 
+/**
+ * Locates a volume for a phase that a new leader continues. Its home is ready or down within seconds of the election.
+ *
+ * @throws unavailable until then, so that the phase is repeated; otherwise as `locateSource`
+ */
+export function locateSourceForPhase(view: ReadView, name: string): SourceLocation {
+  const home = view.get('node', findVolume(view, name)?.home ?? '')
+  if (home?.status?.state === NodeState.NODE_UNKNOWN && !isLostNode(home))
+    throw unavailable(
+      'homeUnreported',
+      `volume ${name} is on ${hostnameOf(home)}, which has not reported to the leader yet`,
+    )
+  return locateSource(view, name)
+}
+
 function dataNode(index: VolumeIndex, name: string): Node | null {
   const homed = findVolume(index.view, name)
   const nodes = [...new Set(index.dataCopies(name).map(({ node }) => node))]
@@ -35,11 +50,11 @@ function dataNode(index: VolumeIndex, name: string): Node | null {
     return nodes[0] ?? null
   }
   const isActivating = homed.state === VolumeState.VOLUME_PENDING && homed.origin === VolumeOrigin.ORIGIN_COPY
-  const unavailable = unavailability(index, homed)
-  if (unavailable || isActivating)
+  const obstacle = unavailability(index, homed)
+  if (obstacle || isActivating)
     throw conflict(
       'volumeUnavailable',
-      `volume ${name} ${unavailable?.cause ?? 'is switching to another copy'}: ${unavailable?.remedy || 'try again when that has ended'}`,
+      `volume ${name} ${obstacle?.cause ?? 'is switching to another copy'}: ${obstacle?.remedy || 'try again when that has ended'}`,
     )
   // The home is about to retire the copy that it reports.
   if (homed.state === VolumeState.VOLUME_PENDING && homed.origin === VolumeOrigin.ORIGIN_EMPTY) return null
