@@ -34,7 +34,7 @@ export function locateSource(view: ReadView, name: string): SourceLocation {
  */
 export function locateSourceForPhase(view: ReadView, name: string): SourceLocation {
   const home = view.get('node', findVolume(view, name)?.home ?? '')
-  if (home?.status?.state === NodeState.NODE_UNKNOWN && !isLostNode(home))
+  if (home?.status?.state === NodeState.NODE_UNKNOWN)
     throw unavailable(
       'homeUnreported',
       `volume ${name} is on ${hostnameOf(home)}, which has not reported to the leader yet`,
