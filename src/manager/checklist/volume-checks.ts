@@ -1,12 +1,12 @@
 // The checks of the volumes that the services write to.
 import { ProtectionState, type Volume } from '#proto'
 import type { CheckFinding } from '../../common/api/checklist.js'
-import { MAX_LOSS_LABEL, SIZE_LABEL, STANDBY_LABEL } from '../../common/index.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { currentDumpFailures, dumpFailureText, dumpRemedy } from '../backups/dumps.js'
 import { replicaVolumes } from '../backups/replicas.js'
 import { lastVerification } from '../backups/verifications.js'
 import { wantsFailover } from '../failover/obstacles.js'
+import { failoverRemedy } from '../failover/remedy.js'
 import { lastBackupMs, volumeJobId } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { inProject, isProjectData, volumeText } from '../problems/projects.js'
@@ -40,14 +40,14 @@ const protect = (flags: readonly string[]): Remedy => inProject(step`run \`shoal
 
 export const failover = ofVolumes((facts, name, volume) => {
   const subject = volumeText(facts.view, name)
-  const labels = remedy(`give the volume the labels ${SIZE_LABEL}, ${STANDBY_LABEL} and ${MAX_LOSS_LABEL}`)
-  if (!volume) return failed(`${subject} has no home, so its data stays on a host that fails`, labels)
+  const advice = failoverRemedy(new VolumeIndex(facts.view), name, volume)
+  if (!volume) return failed(`${subject} has no home, so its data stays on a host that fails`, advice)
   const { state, reason } = protectionOf(protectionContext(facts), volume)
   if (state === ProtectionState.PROTECTION_PROTECTED) return null
   const cause = `${subject} would not fail over automatically: ${reason}`
   if (wantsStandby(volume) && wantsFailover(volume))
     return failed(cause, remedy('correct that', step`see when it is protected with shoal volume ls --cluster`))
-  return failed(cause, isProjectData(facts.view, name) ? protect(['--standby']) : labels)
+  return failed(cause, advice)
 })
 
 export const backups = ofVolumes(({ view }, name) => {

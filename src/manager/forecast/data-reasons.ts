@@ -3,21 +3,15 @@
 import { posix } from 'node:path'
 import { type Mount, MountType, type Node, type Task, type Volume } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
-import {
-  FAILOVER_AFTER_LABEL,
-  MAX_LOSS_LABEL,
-  SIZE_LABEL,
-  STANDBY_LABEL,
-  secondsText,
-  timeText,
-} from '../../common/index.js'
+import { FAILOVER_AFTER_LABEL, MAX_LOSS_LABEL, secondsText, timeText } from '../../common/index.js'
 import { isSystemMount } from '../../common/rules/mount-paths.js'
 import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { wantsFailover } from '../failover/obstacles.js'
 import { unreachableManagers } from '../failover/quorum.js'
-import { hostnameOf, isRunning, lastBackupMs, stackOf } from '../objects/index.js'
+import { FAILOVER_LABELS, failoverRemedy, isSharedByStacks } from '../failover/remedy.js'
+import { hostnameOf, isRunning, lastBackupMs } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
-import { isProjectData, volumeText } from '../problems/projects.js'
+import { volumeText } from '../problems/projects.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import {
   findVolume,
@@ -32,8 +26,6 @@ import { reason } from './baseline.js'
 import type { DryRun } from './dry-run.js'
 import { type Failure, failoverWaitMs } from './failure.js'
 import { importRemedy } from './placement-reasons.js'
-
-const FAILOVER_LABELS = `the labels ${SIZE_LABEL}, ${STANDBY_LABEL} and ${MAX_LOSS_LABEL}`
 
 /** Returns the remedy for managers that could not react to the failure. */
 export function quorumRemedy({ view, commitObstacle }: Failure): string {
@@ -60,14 +52,11 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
   const name = volumeName(volume)
   const because = (cause: string, remedy: string): Reason =>
     reason('volume', `${volumeText(view, name)} is on ${volume.homeHostname}, and ${cause}`, remedy)
-  const isOfProject = isProjectData(view, name)
+  // The details can name any service that mounts the volume.
+  const isShared = isSharedByStacks(index, name)
   const backupMs = lastBackupMs(view, name)
   const backup = backupMs === null ? 'it has no backup' : `its last backup is from ${timeText(backupMs)}`
-  if (!wantsStandby(volume))
-    return because(
-      `has no standby; ${backup}`,
-      isOfProject ? 'run `shoal protect --standby`, and deploy again' : `give the volume ${FAILOVER_LABELS}`,
-    )
+  if (!wantsStandby(volume)) return because(`has no standby; ${backup}`, failoverRemedy(index, name, volume).remedy)
   const standby = lost.get(volume.standby?.nodeId ?? '')
   if (standby)
     return because(
@@ -75,15 +64,8 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
       `keep the two on hosts that do not fail together: \`shoal volume move ${name} NODE\``,
     )
   if (!wantsFailover(volume))
-    return because(
-      `would wait for \`shoal volume failover ${name}\``,
-      isOfProject
-        ? `run three managers, and deploy again with ${MAX_LOSS_LABEL} in compose.shoal.yaml`
-        : `give the volume the label ${MAX_LOSS_LABEL}`,
-    )
+    return because(`would wait for \`shoal volume failover ${name}\``, failoverRemedy(index, name, volume).remedy)
   if (!run) return because('does not fail over without a quorum that accepts changes', quorumRemedy(failure))
-  // The details can name any service that mounts the volume.
-  const isShared = new Set(index.services(name).map(({ service }) => stackOf(service.spec))).size > 1
   const details = (text: string): string => (isShared ? '' : `: ${text}`)
   const refusal = run.refusedFailovers.get(volume.id)
   if (refusal)

@@ -49,6 +49,12 @@ export function requestedFenceConflict(view: View, next: Service): string | null
   return null
 }
 
+/** Names a service that mounts the volume or group and cannot be fenced, with the setting that prevents it; "" if there is none. */
+export function unfencedServiceText(index: VolumeIndex, name: string): string {
+  const service = index.services(name).find((user) => obstacleOf(user.service))?.service
+  return service ? `service ${service.spec?.annotations?.name} ${obstacleOf(service)}` : ''
+}
+
 const REMEDY = 'remove that or the label'
 
 function keptLabelRemedy(volume: Volume): string {
