@@ -83,7 +83,7 @@ function deviceOf(volume: Volume | undefined): string | null {
 }
 
 /** Replaces the mounts of volumes whose `device` is a local or an imported path with bind mounts of that path. */
-function withoutLocalDevices(project: Project): Project {
+export function withoutLocalDevices(project: Project): Project {
   const imported = importedPaths(project)
   const isCopied = (path: string): boolean => isLocalSource(project, path) || imported.some((p) => isWithin(path, p))
   const translate = (mount: Mount): Mount => {

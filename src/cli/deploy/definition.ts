@@ -6,11 +6,15 @@ import type { ManifestJson, ProjectRecordJson } from '../../common/api/project.j
 import type { CheckoutJson } from '../../common/api/project-plan.js'
 import { disk } from '../../compose/host-files.js'
 import { type Project, withoutComments, withoutUnused } from '../../compose/index.js'
+import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import { once } from '../stack/deploy.js'
 import type { DataFlags } from './contract.js'
 import { copySettings } from './copy.js'
+import { fetchDeployedStack } from './deployed-stack.js'
+import { deployedAnonymousVolumes } from './image-volumes.js'
 import { shoalFilePath } from './load.js'
+import { omittedOfProject } from './omitted-services.js'
 import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
 
 /** A project, and what the leader compares with its last deploy. */
@@ -43,9 +47,24 @@ export async function loadDefinition(
   const loaded = await loadFiles(context, fetchRecord, isAllowedMissing, flags.services ?? [])
   const settings = copySettings(loaded.project, loaded.record?.Copy ?? null, flags)
   if (!settings) return loaded
-  const { secrets, configs, ...sealed } = sealedProject(loaded.project, settings)
+  const omitted = await findOmitted(context, loaded.project, settings)
+  const { secrets, configs, ...sealed } = sealedProject(loaded.project, settings, omitted)
   const project = { ...withoutUnused({ ...sealed, secrets, configs }), secrets, configs }
-  return { ...loaded, project, copy: { settings, lines: sealLines(loaded.project, settings) } }
+  return { ...loaded, project, copy: { settings, lines: sealLines(loaded.project, settings, omitted) } }
+}
+
+/** Returns the services that a copy leaves out, with the reasons. @throws Exit if one of them would get a domain */
+async function findOmitted(context: Context, project: Project, copy: CopySettings): Promise<Map<string, string>> {
+  if (omittedOfProject(project).size === 0) return new Map()
+  // A service may keep data in a volume that only its image declares.
+  const source = await fetchDeployedStack(await context.api(), copy.Source)
+  const omitted = omittedOfProject(project, deployedAnonymousVolumes({ ...project, name: copy.Source }, source))
+  const routed = Object.keys(copy.Domains).find((name) => omitted.has(name))
+  if (routed === undefined) return omitted
+  throw new Exit(
+    1,
+    `the copy leaves out service ${routed}, since it ${omitted.get(routed)}: give the domain to another service, and use --domain ${routed}=none`,
+  )
 }
 
 async function loadFiles(

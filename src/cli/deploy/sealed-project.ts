@@ -25,7 +25,8 @@ const OVERLAY_OPTIONS = ['encrypted', 'com.docker.network.driver.mtu']
 const allLabels = (service: Service): Record<string, string> => ({ ...service.labels, ...service.deploy?.labels })
 const isPredefined = ({ name = '' }: { readonly name?: string } = {}): boolean => name === 'host' || name === 'none'
 
-export function sealedProject(project: Project, copy: CopySettings): Project {
+/** `omitted` has the services that the copy leaves out since they cannot be sealed, with the reasons. */
+export function sealedProject(project: Project, copy: CopySettings, omitted: ReadonlyMap<string, string>): Project {
   const stack = project.name
   // A name may be made from the project's, by interpolation.
   const ownName = (key: string, name = ''): string => {
@@ -47,8 +48,11 @@ export function sealedProject(project: Project, copy: CopySettings): Project {
   const sealAll = (services: Project['services']): Project['services'] =>
     Object.fromEntries(
       Object.entries(services)
-        .filter(([, service]) => !isTriggeredJob(allLabels(service)))
-        .map(([name, service]) => [name, sealedService(project, copy, name, service)]),
+        .filter(([name, service]) => !isTriggeredJob(allLabels(service)) && !omitted.has(name))
+        .map(([name, service]) => [
+          name,
+          sealedService(project, copy, name, withoutOmitted(project, service, omitted)),
+        ]),
     )
   const [extension, key] = VOLUME_LABELS_PATH
   const volumeLabels = sealedVolumeLabels(protectionLabels(project))
@@ -69,6 +73,22 @@ export function sealedProject(project: Project, copy: CopySettings): Project {
       ...project.extensions,
       [extension]: { ...(project.extensions[extension] as object), [key]: volumeLabels },
     },
+  }
+}
+
+/** Returns a service that waits for the dependencies of the omitted services, instead of for those services. */
+function withoutOmitted(project: Project, service: Service, omitted: ReadonlyMap<string, string>): Service {
+  const dependenciesOf = ({ depends_on = {} }: Service): NonNullable<Service['depends_on']> => {
+    const inherited = Object.keys(depends_on).flatMap((name) =>
+      omitted.has(name) ? dependenciesOf(project.services[name]!) : [],
+    )
+    const own = Object.entries(depends_on).filter(([name]) => !omitted.has(name))
+    return Object.assign({}, ...inherited, Object.fromEntries(own))
+  }
+  return {
+    ...service,
+    depends_on: service.depends_on && dependenciesOf(service),
+    links: service.links?.filter((link) => !omitted.has(link.split(':')[0]!)),
   }
 }
 
@@ -112,9 +132,13 @@ function sealedService(project: Project, copy: CopySettings, name: string, servi
 }
 
 /** The lines of the plan that say what the copy lacks of the project. */
-export function sealLines(project: Project, { Source, IsOpen, Domains }: CopySettings): string[] {
+export function sealLines(
+  project: Project,
+  { Source, IsOpen, Domains }: CopySettings,
+  omittedServices: ReadonlyMap<string, string> = new Map(),
+): string[] {
   const services = (has: (service: Service) => unknown): string[] =>
-    Object.keys(project.services).filter((name) => has(project.services[name]!))
+    Object.keys(project.services).filter((name) => !omittedServices.has(name) && has(project.services[name]!))
   const networks = (has: (network: Project['networks'][string]) => unknown): string[] =>
     Object.values(project.networks).flatMap((network) => (has(network) ? (network.name ?? []) : []))
   const volumeLabels = [protectionLabels(project), ...Object.values(project.volumes).map(({ labels }) => labels ?? {})]
@@ -133,6 +157,7 @@ export function sealLines(project: Project, { Source, IsOpen, Domains }: CopySet
     IsOpen
       ? `Open copy of ${Source}: it can reach the outside, with the data of ${Source}`
       : `Sealed copy of ${Source}: it reaches nothing outside itself`,
+    ...[...omittedServices].map(([name, reason]) => `  Without the service ${name}, since it ${reason}`),
     ...omitted.flatMap(([what, names]) => (names.length > 0 ? `  Without ${what} ${nameList(names)}` : [])),
     ...Object.entries(Domains).map(([service, routes]) => `  Domain of ${service}: ${routes}`),
     ...addressLines(project, Source),

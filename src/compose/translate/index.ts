@@ -20,7 +20,8 @@ export { hasHealthCheck } from './lifecycle.js'
 export { withLiteralText } from './literal-text.js'
 export { mapServices } from './map-services.js'
 export { serviceKey, swarmServiceName } from './names.js'
-export { volumesFromSources } from './volumes-from.js'
+export { referencedService } from './namespaces.js'
+export { volumesFromSources, withVolumesFrom } from './volumes-from.js'
 
 /** What the translation needs to know of the swarm. */
 export interface SwarmFacts {
