@@ -2,6 +2,7 @@
 
 import { MIN_AGE_KEY, UPDATES_KEY, updatesText } from '../../common/rules/image-updates.js'
 import { LABELS } from '../../common/rules/label-table.js'
+import { REHEARSE_KEY, rehearseSetting } from '../../common/rules/rehearse-setting.js'
 import { scheduleOf } from '../../common/rules/schedule-words.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
 import { volumeSizeBytes } from '../../common/rules/volume-size.js'
@@ -26,7 +27,7 @@ export function protectionLabels(project: Project): Labels {
   const mistake = (path: readonly string[], text: string): Exit => new Exit(1, project.withLocation(path, text))
   const settings = project.extensions[extension] ?? {}
   if (!isMapping(settings)) throw mistake([extension], `must be a mapping with the key ${key}`)
-  const keys = [key, FOLLOW_PATHS, IMPORT_PATHS, UPDATES_KEY, MIN_AGE_KEY]
+  const keys = [key, FOLLOW_PATHS, IMPORT_PATHS, UPDATES_KEY, MIN_AGE_KEY, REHEARSE_KEY]
   const unknown = Object.keys(settings).find((other) => !keys.includes(other))
   if (unknown !== undefined) throw mistake([extension, unknown], `unknown key: use ${keys.join(', ')}`)
   const given = settings[key] ?? {}
@@ -39,6 +40,16 @@ export function protectionLabels(project: Project): Labels {
     return [name, name === BACKUP_LABEL ? scheduleOf(String(value)) : String(value)]
   })
   return Object.fromEntries(entries)
+}
+
+/** Whether the project has the setting of `protect --rehearse`. @throws Exit with the line of a mistake */
+export function projectRehearses(project: Project): boolean {
+  const [extension] = VOLUME_LABELS_PATH
+  try {
+    return rehearseSetting(project.extensions[extension])
+  } catch (error) {
+    throw new Exit(1, project.withLocation([extension, REHEARSE_KEY], (error as Error).message))
+  }
 }
 
 /** Returns x-shoal as JSON for the project's record, or "". An older leader knows no words such as weekly. */

@@ -27,6 +27,7 @@ export interface ProtectFlags {
   readonly import?: readonly string[]
   readonly updates?: string
   readonly minAge?: string
+  readonly rehearse?: boolean
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
   readonly failoverAfter?: string
@@ -47,7 +48,7 @@ export const TIME_ZONE_LABEL = `${BACKUP_LABEL}.timezone`
 const KEEP = 'last=24,daily=7,weekly=4,monthly=6'
 const STANDBY: Labels = { [STANDBY_LABEL]: '10s', [MAX_LOSS_LABEL]: '2m' }
 /** The retention of restore points, which data gets together with its size. */
-const POINT_RETENTION = '1d'
+export const POINT_RETENTION = '1d'
 
 const isNone = (text: string): boolean => text.trim().toLowerCase() === 'none'
 

@@ -35,6 +35,8 @@ export function registerProtect(parent: Command, cli: Cli): void {
       collect,
     )
     .option('--min-age <duration>', 'update only to images that have been known for this long (default: 3d)')
+    .option('--rehearse', 'rehearse each deploy that changes an image, and undo a failed one with its data')
+    .option('--no-rehearse', 'rehearse only the deploys that have the flag --rehearse')
     .option(
       '--replace-unhealthy <service>',
       'replace the tasks of a service when they fail their health check',

@@ -33,6 +33,7 @@ import { pathChanges } from './paths.js'
 import { portChanges } from './ports.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
+import { rehearseChanges, withRehearsalPoints } from './rehearse.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
 import { type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
 import { updateChanges } from './updates.js'
@@ -64,11 +65,13 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   )
   const holds = changedHolds(declared, protection.routes, flags.hold)
   const updates = updateChanges(classified.project, protection.labels, flags)
+  const rehearse = rehearseChanges(classified.project, protection.labels, flags)
   const summary = [
     ...summaryLines(classified, { ...protection, holds }),
     ...ports.lines,
     ...paths.lines,
     ...dumps.lines,
+    ...rehearse.lines,
     ...updates.lines,
     ...health.lines,
     ...memory.lines,
@@ -83,7 +86,12 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...ports.edits,
     ...memory.edits,
     ...dumps.edits,
-    ...inOwnExtension(declared, before, [...volumeEdits(declared, protection), ...paths.edits, ...updates.edits]),
+    ...inOwnExtension(declared, before, [
+      ...volumeEdits(declared, protection),
+      ...paths.edits,
+      ...updates.edits,
+      ...rehearse.edits,
+    ]),
   ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
@@ -126,6 +134,7 @@ const hasSettings = ({
     flags.failoverAfter,
     flags.updates,
     flags.minAge,
+    flags.rehearse,
   ].some((value) => value !== undefined) ||
   Boolean(flags.closePort ?? flags.localPort ?? flags.limitMemory) ||
   Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
@@ -148,7 +157,7 @@ async function chooseProtection(choice: ChoiceContext, given: ProtectFlags): Pro
   const project = { ...choice.declared, volumes: choice.classified.project.volumes }
   const current = protectionLabels(project)
   const prompt = hasSettings(given) ? null : choice.prompt
-  const flags = prompt ? await askForFlags(prompt, project, current) : given
+  const flags = prompt ? await askForFlags(prompt, project, current) : withRehearsalPoints(project, current, given)
   const routes = changedRoutes(project, flags.domain ?? [])
   const labels = changedVolumeLabels(current, flags)
   if (flags.size === undefined && !lacksSize(labels)) return { routes, labels }

@@ -124,6 +124,7 @@ const SINCE_0_7_0 = [
   'retired-copy-restore', // a retired copy is restored into another volume
   'operation-scopes', // stack cancel --force, the volumes that a cutover does not restore, and repeated backups
   'protection-holds', // gateways hold requests while a deployment changes the protection of data
+  'rehearse-setting', // `protect --rehearse`, and the published ports and tunnels that a cutover closes
 ] as const
 
 /** The features by the release that added them, the oldest first. */
