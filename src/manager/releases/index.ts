@@ -2,3 +2,4 @@ export { admitErrorLimit, type ErrorLimitResult, errorLimitResult } from './erro
 export { ReleaseMonitor } from './monitor.js'
 export { releaseProblems } from './problems.js'
 export { dataRollbackAdvice, latestPointOf } from './rollback-advice.js'
+export { type ObservedService, type Verification, verificationsOf } from './verification.js'
