@@ -147,6 +147,10 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
     return { Validated: ofLeader !== null, ...answerJson(ofLeader, found) }
   })
 
+  app.post<P>('/shoal/stacks/:name/update-safety', large, async (http) =>
+    stacks().updateSafety((await readRequest(m, http)).request),
+  )
+
   app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller, query }, reply) => {
     await stacks().cancelDeployment(params.name, caller, undefined, bool(query as Query, 'force'))
     return reply.code(204).send()

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { SHOAL_FILE } from '../../common/rules/project-labels.js'
+import { disk } from '../../compose/host-files.js'
 import { type Project, withoutUnused } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
@@ -25,9 +26,22 @@ export function loadDeployedProject(context: Context): Project {
   const { files } = context.projectFiles()
   const last = shoalFilePath(context)
   const all = files.length > 0 && existsSync(last) ? [...files.filter((file) => file !== last), last] : files
-  const project = context.fullProject({ files: all })
-  // Labels can refer to secrets and configs that no service mounts, such as a domain's certificate.
-  return { ...withoutUnused(project), secrets: project.secrets, configs: project.configs }
+  return withoutUnusedResources(context.fullProject({ files: all }))
+}
+
+/** Labels can refer to secrets and configs that no service mounts, such as a domain's certificate, so those stay. */
+const withoutUnusedResources = (project: Project): Project => ({
+  ...withoutUnused(project),
+  secrets: project.secrets,
+  configs: project.configs,
+})
+
+/** Reads a project as it will be once its compose.shoal.yaml has this text, and repeats no warnings. */
+export function loadWithShoalText(context: Context, text: string): Project {
+  const last = shoalFilePath(context)
+  const files = [...context.projectFiles().files.filter((file) => file !== last), last]
+  const read = (path: string): Uint8Array | null => (path === last ? Buffer.from(text) : disk.read(path))
+  return withoutUnusedResources(context.fullProject({ files, warn: () => {} }, { ...disk, read }))
 }
 
 /** Reads a project as it is without its compose.shoal.yaml, and repeats no warnings. */

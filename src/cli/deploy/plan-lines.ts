@@ -3,6 +3,7 @@ import type { ConversionPlan, CopyPlan, PlanJson } from '../../common/api/projec
 import { secondsText } from '../../common/rules/volume-standby.js'
 import { humanSize } from '../../common/size.js'
 import { nameList } from '../polling.js'
+import { safetyLines, verificationLines } from './safety-lines.js'
 
 /** The downtime of a move, rounded up from docs/performance.md: at worst, all data is read once more. */
 const DOWNTIME_MS = 2000
@@ -51,7 +52,16 @@ export function planLines(plan: PlanJson): string[] {
             : []),
         ]
       : []),
+    ...updateSafetyLines(plan),
   ]
+}
+
+/** A rehearsed deploy has warnings for the data that it would not restore, so its lines do not repeat those. */
+function updateSafetyLines({ UpdateSafety, Rehearsal }: PlanJson): string[] {
+  if (!UpdateSafety) return []
+  if (!Rehearsal) return safetyLines(UpdateSafety)
+  const Gaps = UpdateSafety.Gaps.filter(({ Kind }) => Kind !== 'restore' && Kind !== 'volume')
+  return verificationLines({ ...UpdateSafety, Gaps })
 }
 
 /** `paths` are the volumes of writable paths, which have lines of their own. */

@@ -36,6 +36,7 @@ import { askForFlags, Prompt } from './questions.js'
 import { rehearseChanges, withRehearsalPoints } from './rehearse.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
 import { type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
+import { updateSafetyLines } from './update-safety.js'
 import { updateChanges } from './updates.js'
 
 /** Updates the project's compose.shoal.yaml, and says what the swarm still lacks. */
@@ -95,7 +96,11 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
-  printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
+  printLines(context, [
+    ...summary,
+    ...(await updateSafetyLines(context, after)),
+    ...(flags.standby ? ['', ...STANDBY_COSTS] : []),
+  ])
   const warnings = [
     ...misplacedSettings(declared),
     ...projectWarnings(ports.project, classified, protection),

@@ -1,4 +1,5 @@
 // What `shoal deploy` tells the leader about a checkout, and the plan that it gets back (docs/api.md, "Projects").
+import type { UpdateSafetyJson } from './update-safety.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -310,6 +311,8 @@ export interface PlanJson {
   readonly Kept: readonly Kept[]
   /** With `--rehearse`: whether a failure in production also restores the data. */
   readonly Rehearsal?: { readonly RestoresData: boolean }
+  /** With a rehearsal, or settings that ask for rehearsals: what protects this update, or else later ones. */
+  readonly UpdateSafety?: UpdateSafetyJson
   readonly Removals: readonly Removal[]
   readonly Warnings: readonly PlanWarning[]
 }

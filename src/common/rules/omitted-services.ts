@@ -63,7 +63,7 @@ export function sealObstacle({ host, hasHostNetwork, hostPaths, externalVolumes 
 }
 
 /** Whether a service writes the project's data: to a mount, or to a database that its variables name. */
-const writesData = ({ writesMount, env }: CopiedService): boolean => writesMount || databaseHosts(env).length > 0
+export const writesData = ({ writesMount, env }: CopiedService): boolean => writesMount || databaseHosts(env).length > 0
 
 /**
  * Returns the services that a copy leaves out, each with the reason as text that follows "it". A service that cannot be sealed

@@ -8,6 +8,7 @@ export const HOLD_LABEL = 'shoal.domain.hold'
 export const REQUEST_HOLDS = 'request-holds'
 /** The range of the label, in ms. A request that waits must stay below the gateway's timeouts of 10 minutes. */
 const LIMIT_MS = { min: 1_000, max: 300_000 } as const
+export const HOLD_MS_MAX = LIMIT_MS.max
 /** How long a cutover or a change of protection holds the requests of a service without the label, in ms. */
 export const DEFAULT_HOLD_MS = 60_000
 /** A hold that lasts this long is an outage, in ms. Errors have to go on for as long. */

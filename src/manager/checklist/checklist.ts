@@ -7,6 +7,7 @@ import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 import { address, recovery } from './forecast-checks.js'
 import { ports } from './port-checks.js'
 import { healthChecks, memoryLimits } from './service-checks.js'
+import { updates } from './update-checks.js'
 import { backups, failover, restore } from './volume-checks.js'
 
 const CHECKS: Readonly<Record<CheckId, Check>> = {
@@ -22,6 +23,7 @@ const CHECKS: Readonly<Record<CheckId, Check>> = {
   alert_test: alertTest,
   monitor,
   ports,
+  updates,
   health_checks: healthChecks,
   memory_limits: memoryLimits,
   system_reserved: systemReserved,

@@ -40,7 +40,7 @@ const protect = (flags: readonly string[]): Remedy => inProject(step`run \`shoal
 
 export const failover = ofVolumes((facts, name, volume) => {
   const subject = volumeText(facts.view, name)
-  const advice = failoverRemedy(new VolumeIndex(facts.view), name, volume)
+  const advice = failoverRemedy(facts.view, name, volume)
   if (!volume) return failed(`${subject} has no home, so its data stays on a host that fails`, advice)
   const { state, reason } = protectionOf(protectionContext(facts), volume)
   if (state === ProtectionState.PROTECTION_PROTECTED) return null

@@ -12,9 +12,9 @@ import {
 import { conflict, type ShoalError, STACK_LABEL } from '../../common/index.js'
 import { someLines } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
-import { shortCapability } from '../../common/rules/capabilities.js'
 import { labelClaims } from '../../common/rules/domain-claims.js'
-import { rootGrantWarning } from '../../common/rules/root-grants.js'
+import { isSystemMount } from '../../common/rules/mount-paths.js'
+import { hostAccess } from '../../common/rules/omitted-services.js'
 import {
   isHarmlessHostPath,
   isProductionLabel,
@@ -22,7 +22,6 @@ import {
   isTriggeredJob,
   LOCAL_LOG_DRIVERS,
 } from '../../common/rules/sealed-copy.js'
-import { volumeDriverKind } from '../../common/rules/volume-driver.js'
 import { labelledGroup } from '../../common/rules/volume-group.js'
 import type { Admission } from '../feature/index.js'
 import { networksOf, stackOf } from '../objects/index.js'
@@ -31,6 +30,7 @@ import { checkOwnVolume } from '../stack-policy/mounts.js'
 import { StackScope } from '../stack-policy/scope.js'
 import { nameOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
+import { driverKindOf, hostSettings } from './copied-service.js'
 
 /** How many reasons a message lists. */
 const LISTED_MAX = 20
@@ -107,7 +107,9 @@ function serviceViolations(seal: Seal, spec: ServiceSpec): string[] {
       ? []
       : [`it has the log driver ${logDriver || 'of its node'}: use local`]),
     ...container.mounts.flatMap((mount) => mountViolations(seal, spec, mount)),
-    ...hostAccess(seal, container).map((what) => `${what} gives it access to its node: remove that`),
+    ...[...hostAccess(hostSettings(container)), ...foreignNamespaces(seal, container)].map(
+      (what) => `${what} gives it access to its node: remove that`,
+    ),
   ].map((reason) => `service ${nameOf(spec)}: ${reason}`)
 }
 
@@ -126,14 +128,16 @@ function networkViolations({ scope: { view, stack }, copy, networks }: Seal, spe
 }
 
 function mountViolations({ scope }: Seal, spec: ServiceSpec, mount: Mount): string[] {
-  const { type, source, target, readonly, volumeDriver, volumeLabels } = mount
+  const { type, source, target, readonly, volumeLabels } = mount
   if (type === MountType.TMPFS || type === MountType.IMAGE) return []
   if (type !== MountType.VOLUME)
     return type === MountType.BIND && readonly && isHarmlessHostPath(source)
       ? []
-      : [`it mounts ${source} of its node: use a relative path or a named volume`]
+      : [
+          `it mounts ${source} of its node: ${isSystemMount(source) ? 'remove that mount' : 'use a relative path or a named volume'}`,
+        ]
   const volume = `volume ${source || `at ${target}`}`
-  const driver = volumeDriver ? volumeDriverKind(volumeDriver.name, volumeDriver.options) : ''
+  const driver = driverKindOf(mount)
   if (driver !== '' && driver !== 'local:tmpfs') return [`${volume} has a plugin or driver options: use a plain volume`]
   const context = { scope, spec, name: nameOf(spec), isAllowed: () => true }
   const group = labelledGroup(volumeLabels, scope.stack)
@@ -146,28 +150,14 @@ function mountViolations({ scope }: Seal, spec: ServiceSpec, mount: Mount): stri
   return label ? [`${volume} has the label ${label}: remove that`] : []
 }
 
-/** The settings with which a container can leave its namespaces, or read its node's disks. */
-function hostAccess({ scope: { view, stack } }: Seal, { host, capabilityAdd }: ContainerSpec): string[] {
-  const compose = host?.compose
-  const hooks = compose ? [...compose.preStart, ...compose.postStart, ...compose.preStop] : []
+/** The namespaces that a container shares with a service outside the copy. */
+function foreignNamespaces({ scope: { view, stack } }: Seal, { host }: ContainerSpec): string[] {
   const isOutside = (name: string): boolean => {
     const service = view.byName('service', name)
     return service ? stackOf(service.spec) !== stack : !name.startsWith(`${stack}_`)
   }
-  return [
-    host?.privileged && 'privileged',
-    hooks.some(({ privileged }) => privileged) && 'a privileged hook',
-    host?.devices[0] && 'devices',
-    host?.deviceCgroupRules[0] && 'device_cgroup_rules',
-    !['', 'private'].includes(host?.pidMode ?? '') && `pid: ${host!.pidMode}`,
-    !['', 'private', 'shareable', 'none'].includes(host?.ipcMode ?? '') && `ipc: ${host!.ipcMode}`,
-    compose?.runtime && `runtime: ${compose.runtime}`,
-    ...(host?.securityOptions ?? []).map((option) => option.startsWith('systempaths') && `security_opt: ${option}`),
-    ...capabilityAdd
-      .map(shortCapability)
-      .map((name) => (name === 'ALL' || rootGrantWarning('cap-add', name)) && `cap_add: ${name}`),
-    ...[compose?.networkService, compose?.pidService, compose?.ipcService].map(
-      (name) => name && isOutside(name) && `a namespace of service ${name}`,
-    ),
-  ].flatMap((what) => what || [])
+  const { networkService, pidService, ipcService } = host?.compose ?? {}
+  return [networkService, pidService, ipcService].flatMap((name) =>
+    name && isOutside(name) ? `a namespace of service ${name}` : [],
+  )
 }

@@ -16,7 +16,6 @@ import { labelEntries } from '../../common/rules/domain-labels.js'
 import {
   COPY_OF_LABEL,
   isHarmlessHostPath,
-  isTriggeredJob,
   LOCAL_LOG_DRIVERS,
   nameInCopy,
   sealedLabels,
@@ -27,6 +26,7 @@ import { networksOf, withPayloadIds } from '../objects/index.js'
 import { AVOID_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
 import { nameOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
+import { isTriggered } from './copied-service.js'
 
 export interface CopyOfServices {
   /** The new deployment's id. */
@@ -46,9 +46,7 @@ export interface CopyOfServices {
  */
 export function sealedRequest(view: ReadView, input: CopyOfServices): DeployRequest {
   const { id, source, stack, ownerDeploymentId } = input
-  const services = input.services.filter(
-    ({ spec }) => !spec!.schedule?.cron && !isTriggeredJob({ ...spec!.annotations?.labels }),
-  )
+  const services = input.services.filter(({ spec }) => !isTriggered(spec!))
   const names = new Set(services.map(({ spec }) => nameOf(spec)))
   const networks = new Map<string, NetworkSpec>()
   const attach = (attachment: NetworkAttachmentConfig, service: string): NetworkAttachmentConfig => {

@@ -52,6 +52,7 @@ import type { ReadView, Transaction } from '../store/index.js'
 import { changesFilesOf } from '../volume-model/index.js'
 import { beginDataRestore } from './data-rollback.js'
 import { interrupt } from './end.js'
+import { withUpdateSafety } from './pending-safety.js'
 import { type Planner, requireNoTakeover } from './planner.js'
 
 const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
@@ -244,7 +245,10 @@ export async function validateDeployment(
     warnings.push(
       `${name} does not run again, since it has completed on this data. To run it: shoal service restart ${name}`,
     )
-  return { warnings: [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))], plan }
+  return {
+    warnings: [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))],
+    plan: withUpdateSafety(tx, request, plan),
+  }
 }
 
 /** Runs checks, and names the object in their errors. It pauses between them, since each may read all services. */

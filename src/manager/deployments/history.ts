@@ -18,6 +18,7 @@ import {
   LIMITS_OF_0_3_0,
 } from '../../common/api/deployment.js'
 import { PROJECT_RECORDS } from '../../common/api/project.js'
+import type { UpdateSafetyJson } from '../../common/api/update-safety.js'
 import { invalid, notFound, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { DataRollbackJson } from '../../common/rules/restore-points.js'
@@ -45,6 +46,7 @@ import { ImageUpdater } from '../updates/updater.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
+import { requestedUpdateSafety } from './pending-safety.js'
 import { type PlannerModules, preparePlan } from './planner.js'
 import { ProjectRunner } from './project-runner.js'
 import { RevisionRecorder } from './recorder.js'
@@ -184,6 +186,12 @@ export class StackHistory {
     // Other clients do not read the plan.
     const removals = request.project ? [] : (plan?.json.Removals ?? []).map(({ Message }) => `Remove ${Message}`)
     return { warnings: [...warnings, ...removals], plan: plan ? JSON.stringify(plan.json) : '' }
+  }
+
+  /** Says what would protect the updates of a stack with the request's services and settings. */
+  async updateSafety(request: DeployRequest): Promise<UpdateSafetyJson> {
+    await this.#view()
+    return requestedUpdateSafety(this.modules.store.dryRun(), request)
   }
 
   /** Cancels the deployment with this id, or else the one in progress. */

@@ -4,8 +4,9 @@ import { MAX_LOSS_LABEL, SIZE_LABEL, STANDBY_LABEL } from '../../common/index.js
 import { SHOAL_FILE } from '../../common/rules/project-labels.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { stackOf } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
 import { inProject, isProjectData, projectOfVolume } from '../problems/projects.js'
-import { unfencedServiceText, type VolumeIndex, wantsStandby } from '../volume-model/index.js'
+import { unfencedServiceText, VolumeIndex, wantsStandby } from '../volume-model/index.js'
 
 export const FAILOVER_LABELS = `the labels ${SIZE_LABEL}, ${STANDBY_LABEL} and ${MAX_LOSS_LABEL}`
 
@@ -14,8 +15,9 @@ export const isSharedByStacks = (index: VolumeIndex, name: string): boolean =>
   new Set(index.services(name).map(({ service }) => stackOf(service.spec))).size > 1
 
 /** Returns the steps that give a volume or group an automatic failover. They begin with what would make a deploy refuse it. */
-export function failoverRemedy(index: VolumeIndex, name: string, volume: Volume | null): Remedy {
-  const labels = labelRemedy(index, name, volume)
+export function failoverRemedy(view: ReadView, name: string, volume: Volume | null): Remedy {
+  const index = new VolumeIndex(view)
+  const labels = labelRemedy(view, name, volume)
   const unfenced = unfencedServiceText(index, name)
   if (!unfenced) return labels
   const cause = isSharedByStacks(index, name) ? 'a service that mounts it cannot be fenced' : unfenced
@@ -25,7 +27,7 @@ export function failoverRemedy(index: VolumeIndex, name: string, volume: Volume 
   )
 }
 
-function labelRemedy({ view }: VolumeIndex, name: string, volume: Volume | null): Remedy {
+function labelRemedy(view: ReadView, name: string, volume: Volume | null): Remedy {
   const hasStandby = volume !== null && wantsStandby(volume)
   if (!volume || !isProjectData(view, name))
     return remedy(`give the volume ${hasStandby ? `the label ${MAX_LOSS_LABEL}` : FAILOVER_LABELS}`)

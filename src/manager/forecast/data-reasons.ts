@@ -56,7 +56,7 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
   const isShared = isSharedByStacks(index, name)
   const backupMs = lastBackupMs(view, name)
   const backup = backupMs === null ? 'it has no backup' : `its last backup is from ${timeText(backupMs)}`
-  if (!wantsStandby(volume)) return because(`has no standby; ${backup}`, failoverRemedy(index, name, volume).remedy)
+  if (!wantsStandby(volume)) return because(`has no standby; ${backup}`, failoverRemedy(view, name, volume).remedy)
   const standby = lost.get(volume.standby?.nodeId ?? '')
   if (standby)
     return because(
@@ -64,7 +64,7 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
       `keep the two on hosts that do not fail together: \`shoal volume move ${name} NODE\``,
     )
   if (!wantsFailover(volume))
-    return because(`would wait for \`shoal volume failover ${name}\``, failoverRemedy(index, name, volume).remedy)
+    return because(`would wait for \`shoal volume failover ${name}\``, failoverRemedy(view, name, volume).remedy)
   if (!run) return because('does not fail over without a quorum that accepts changes', quorumRemedy(failure))
   const details = (text: string): string => (isShared ? '' : `: ${text}`)
   const refusal = run.refusedFailovers.get(volume.id)

@@ -10,6 +10,7 @@ import {
 } from '#proto'
 import { rehearsalCopyName } from '../../common/api/rehearsal.js'
 import { matchesStack } from '../../common/index.js'
+import { omittedOf } from '../copies/copied-service.js'
 import { sealedRequest } from '../copies/sealed-request.js'
 import { runsOnce } from '../objects/index.js'
 import { hasExited } from '../projects/active-services.js'
@@ -37,10 +38,23 @@ export function copyIdentity(
   return { id: hash.slice(0, 32), stack: rehearsalCopyName(stack, hash.slice(0, 4)) }
 }
 
-/** The specifications of a revision that would run in production: not those of stopped services, or of jobs that have run. */
+const changesOf = (steps: readonly DeploymentStep[], revision: Revision): DeploymentStep[] =>
+  revision === 'new' ? steps.filter(({ action }) => action !== StepAction.STEP_KEEP) : []
+
+/** Returns the services of a revision that its copy leaves out since they cannot be sealed, with the reasons. */
+export const omittedInRehearsal = (
+  view: ReadView,
+  { stack, steps }: Rehearsed,
+  revision: Revision,
+): Map<string, string> => omittedOf(specsWith(view, stack, changesOf(steps, revision), 'spec'))
+
+/** The specifications that the copy of a revision gets: not those of omitted or stopped services, or of jobs that have run. */
 export function rehearsedSpecs(view: ReadView, { stack, steps }: Rehearsed, revision: Revision): ServiceSpec[] {
-  const changes = revision === 'new' ? steps.filter(({ action }) => action !== StepAction.STEP_KEEP) : []
-  return specsWith(view, stack, changes, 'spec').filter((spec) => {
+  const changes = changesOf(steps, revision)
+  const specs = specsWith(view, stack, changes, 'spec')
+  const omitted = omittedOf(specs)
+  return specs.filter((spec) => {
+    if (omitted.has(nameOf(spec))) return false
     const change = changes.find(({ name }) => name === nameOf(spec))
     const service = serviceNamed(view, stack, nameOf(spec))
     // A service that the deploy leaves out, as of an inactive profile, does not run again in production either.

@@ -27,10 +27,10 @@ const about = (
   sinceMs,
 })
 
-export const availableProblem = (subject: Subject, canRehearse: boolean): PastProblem => ({
+export const availableProblem = (subject: Subject, flags: readonly string[]): PastProblem => ({
   kind: 'image_available',
   ...about(subject, `has a newer image in its registry: ${imagesText(subject)}`),
-  ...remedy(step`in the project, run \`shoal deploy ${canRehearse ? ['--pull', '--rehearse'] : ['--pull']}\``),
+  ...remedy(step`in the project, run \`shoal deploy --pull ${flags}\``),
 })
 
 export const updatedProblem = (subject: Subject): PastProblem => ({

@@ -33,11 +33,11 @@ import {
   withUpdate,
 } from '../projects/tags.js'
 import { UPDATE_WAIT_MS } from '../projects/update-waits.js'
-import { canRehearse } from '../rehearsals/rehearsal-plan.js'
 import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { availableProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
 import { withoutTurn } from './result.js'
+import { rehearsalFlags, scheduledUses } from './scheduled-uses.js'
 import { checkTag } from './tag-check.js'
 import { criticalObstacle, runningUpdates, waitReason } from './waits.js'
 
@@ -142,8 +142,10 @@ export class ImageUpdater {
         const isNew = newest && !known.some((seen) => isSameImage(seen, newest, architectures))
         return isNew ? { ...use, digest: newest.digest } : []
       })
-      if (schedule === '' && images.length > 0)
-        announcePastProblem(tx, availableProblem({ stack, images, sinceMs: nowMs }, canRehearse(tx, stack)))
+      const scheduled = schedule === '' ? [] : scheduledUses(tx, stack, uses)
+      const manual = images.filter(({ image }) => !scheduled.some((use) => use.image === image))
+      if (manual.length > 0)
+        announcePastProblem(tx, availableProblem({ stack, images: manual, sinceMs: nowMs }, rehearsalFlags(tx, stack)))
       const failing = tags.find(({ failures }) => failures === FAILURES_ANNOUNCED)
       if (failing) announcePastProblem(tx, uncheckedProblem({ stack, sinceMs: nowMs }, failing.image, failing.error))
       return next
@@ -160,7 +162,8 @@ export class ImageUpdater {
     const sinceMs = millis(store.now())
     const { minAgeMs } = settings
     const architectures = clusterArchitectures(view)
-    const images = dueUpdates(stateOf(record), tagUses(view, record), sinceMs - minAgeMs, { architectures, minAgeMs })
+    const uses = scheduledUses(view, stack, tagUses(view, record))
+    const images = dueUpdates(stateOf(record), uses, sinceMs - minAgeMs, { architectures, minAgeMs })
     const skip = (cause: string): Promise<void> =>
       this.#change(stack, (state, tx) => {
         if (images.length > 0) announcePastProblem(tx, notUpdatedProblem({ stack, images, sinceMs }, cause))

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { DeployedService, DeployRequest } from '#proto'
 import { withProjectImages } from '../../../../src/manager/projects/images.js'
-import { canRehearse } from '../../../../src/manager/rehearsals/rehearsal-plan.js'
+import { rehearsalFlags } from '../../../../src/manager/updates/scheduled-uses.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
@@ -29,7 +29,7 @@ test.serial('services with one image name get one image, which the leader resolv
     const web = { ...SERVER, volumes: ['data:/data'] }
     const project = new Checkout(sim, 'shop', file({ web }, settings))
     await project.succeed('deploy')
-    t.false(canRehearse(sim.view(), 'shop'), 'its data has no size')
+    t.deepEqual(rehearsalFlags(sim.view(), 'shop'), [], 'its data has no size')
     const { spec: before } = sim.service('shop_web')!
 
     publish(sim, 'b')

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { unavailable } from '../../../../src/common/index.js'
 import { isDeploying } from '../../../../src/manager/objects/index.js'
-import { canRehearse } from '../../../../src/manager/rehearsals/rehearsal-plan.js'
+import { rehearsalFlags } from '../../../../src/manager/updates/scheduled-uses.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
@@ -72,7 +72,7 @@ test.serial('with notify, an image changes only with --pull, and a newer one is 
       [{ status: 'firing' }, undefined],
     )
     t.like(JSON.parse(await project.succeed('status --json')), { ImageUpdates: [{ Newer: { Digest: digest } }] })
-    t.true(canRehearse(sim.view(), 'shop'))
+    t.deepEqual(rehearsalFlags(sim.view(), 'shop'), ['--rehearse'])
 
     await project.succeed('deploy -p staging --copy-of shop')
     t.is(releaseOf(sim, 'staging'), 'b')

@@ -1,0 +1,41 @@
+// What protects a project's updates. `shoal protect`, a deploy's plan and `shoal check` print it (docs/reference/rehearsals.md).
+
+/**
+ * - `rehearsal`: no rehearsal can run.
+ * - `restore`: a failure in production rolls back only the services.
+ * - `volume`: a failure in production does not restore some volumes.
+ * - `omitted`: the copy leaves out a service.
+ * - `verification`: a rehearsal may not notice that a service is broken.
+ * - `hold`: the start takes longer than requests are held.
+ */
+export type UpdateGapKind = 'rehearsal' | 'restore' | 'volume' | 'omitted' | 'verification' | 'hold'
+
+/** Something that limits the protection of updates. */
+export interface UpdateGap {
+  readonly Kind: UpdateGapKind
+  readonly Cause: string
+  /** It is "" if the cause ends with its own remedy. */
+  readonly Remedy: string
+}
+
+export interface UpdateSafetyJson {
+  /** Whether the project's settings have deploys rehearsed, and whether they have scheduled updates. */
+  readonly RehearsesDeploys: boolean
+  readonly HasSchedule: boolean
+  readonly CanRehearse: boolean
+  /** Whether a rehearsed update that fails in production is undone with its data. */
+  readonly RestoresData: boolean
+  /** The services that a rehearsal verifies: by their domain, health check, ports or exit status. */
+  readonly VerifiedServices: readonly string[]
+  /** If no rehearsal can run, it has only the reasons for that. */
+  readonly Gaps: readonly UpdateGap[]
+}
+
+/** Returns a gap as one line. */
+export const gapText = ({ Cause, Remedy }: UpdateGap): string => (Remedy ? `${Cause}: ${Remedy}` : Cause)
+
+/** Says what follows for a project with these settings if no rehearsal can run. */
+export const unrehearsedEffect = ({ RehearsesDeploys, HasSchedule }: UpdateSafetyJson): string =>
+  [HasSchedule && 'no scheduled update runs', RehearsesDeploys && 'a deploy that changes an image needs --no-rehearse']
+    .filter(Boolean)
+    .join(', and ')

@@ -1,0 +1,44 @@
+// The check of what protects the updates of projects.
+import type { CheckFinding } from '../../common/api/checklist.js'
+import { type UpdateGap, unrehearsedEffect } from '../../common/api/update-safety.js'
+import { remedy, step } from '../../common/rules/remedy.js'
+import { serviceName } from '../placement/placement-labels.js'
+import { inProject, projectOf } from '../problems/projects.js'
+import { POINTS_REMEDY } from '../rehearsals/rehearsal-obstacles.js'
+import { updateSafety } from '../rehearsals/update-safety.js'
+import { runningDeployment } from '../stacks/steps.js'
+import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
+
+/** It fails only for a project whose settings ask for rehearsals that cannot run. */
+export const updates: Check = (facts) => {
+  const stacks = [...new Set(facts.services.map(projectOf))].filter(Boolean)
+  return stacks.length === 0 ? null : stacks.flatMap((stack) => projectFindings(facts, stack))
+}
+
+function projectFindings({ view, services, imageHealthChecks }: ChecklistFacts, stack: string): CheckFinding[] {
+  const safety = updateSafety({
+    view,
+    stack,
+    manifest: view.get('projectRecord', stack)?.manifest ?? null,
+    observed: new Map(
+      services.map((service) => [serviceName(service), { hasHealthCheck: imageHealthChecks.get(service.id) }]),
+    ),
+    // A deploy in progress claims the volumes, and its copy takes space.
+    isPending: Boolean(runningDeployment(view, stack)),
+  })
+  const remedyOf = ({ Remedy }: UpdateGap) => remedy(Remedy || 'correct that')
+  const effect = unrehearsedEffect(safety)
+  if (effect && safety.CanRehearse)
+    return safety.Gaps.map((gap) => unknown(`in stack ${stack}, ${gap.Cause}`, remedyOf(gap)))
+  const subject = `the updates of stack ${stack} cannot be rehearsed`
+  if (effect) return safety.Gaps.map((gap) => failed(`${subject}, so ${effect}: ${gap.Cause}`, remedyOf(gap)))
+  // `protect --rehearse` also turns on restore points.
+  const obstacles = safety.Gaps.filter(({ Kind, Remedy }) => Kind === 'rehearsal' && Remedy !== POINTS_REMEDY)
+  if (obstacles.length > 0) return obstacles.map((gap) => unknown(`${subject}: ${gap.Cause}`, remedyOf(gap)))
+  return [
+    unknown(
+      `the deploys of stack ${stack} are not rehearsed by default`,
+      inProject(step`run \`shoal protect --rehearse\``),
+    ),
+  ]
+}
