@@ -5,7 +5,7 @@ import type { BuildKit } from '../buildkit/index.js'
 import type { VolumeFileJson } from '../common/api/cluster-volume.js'
 import type { DockerdProject } from '../common/api/compose-host.js'
 import type { PackageJson } from '../common/api/package.js'
-import type { DomainCheckJson } from '../common/api/rehearsal.js'
+import type { DomainCheckJson, RoutePaths } from '../common/api/rehearsal.js'
 import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { ImageRestore } from '../common/rules/backup-images.js'
@@ -279,7 +279,18 @@ export interface ApiModules {
    */
   readonly unreadBytes: (fd: number) => number
   /** Returns the status of a domain's check in place of a request, for containers without a network namespace. Null for a closed port. */
-  readonly checkContainer?: (container: { readonly id: string }, check: DomainCheckJson) => Promise<number | null>
+  readonly checkContainer?: (
+    container: { readonly id: string },
+    check: DomainCheckJson,
+    signal: AbortSignal,
+  ) => Promise<number | null>
+  /** Returns the TCP ports on which a running container listens, other than on loopback. */
+  readonly containerPorts?: (container: {
+    readonly id: string
+    readonly state: { readonly pid: number }
+  }) => Promise<readonly number[]>
+  /** Returns the paths that visitors have requested most often from this node's gateway. */
+  readonly visitedPaths?: () => Promise<readonly RoutePaths[]>
 }
 
 /** The newest version of Docker's API that is served. */

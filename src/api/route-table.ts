@@ -420,7 +420,9 @@ const FOR_ADMINS: Rules = {
   'POST /shoal/node/containers/:id/forward': {
     audit: { action: 'container forward', isStream: true, flags: queryValues('port') },
   },
+  'GET /shoal/node/containers/:id/ports': {},
   'POST /shoal/node/containers/:id/run': { audit: { action: 'container run', isStream: true } },
+  'GET /shoal/node/gateway-paths': {},
   'POST /shoal/node/images': { audit: { action: 'node images' } },
   'GET /shoal/node/packages/:digest': {},
   'PUT /shoal/node/packages/:digest': { audit: { action: 'package upload' } },

@@ -4,7 +4,7 @@ import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
 import { findDockerdProject } from '../migrate/docker/compose-project.js'
 import { native } from '../runtime/index.js'
-import { removeVolumeHome } from '../worker/index.js'
+import { reachablePorts, readSockets, removeVolumeHome } from '../worker/index.js'
 import { checkThisHost } from './check-host.js'
 import { Metrics } from './metrics.js'
 import type { EngineParts } from './start-engine.js'
@@ -47,6 +47,8 @@ export function createDaemonApi({ o, top, logger, clock, rng, facts }: Host, par
       readArchive: (...args) => backups.readArchive(...args),
       restoreImages: (...args) => backups.restoreImages(...args),
     },
+    containerPorts: async ({ state }) => reachablePorts(await readSockets(state.pid)),
+    visitedPaths: () => parts.gateway.visitedPaths(),
     diskStatus: () => disk.status,
     checkHost: () => checkThisHost(o, top, engine.containers.list()),
     clock,

@@ -7,7 +7,7 @@ export { DiskMonitor, type FileSystem, findConsumers, readFileSystems, withDiskS
 export * from './executor/index.js'
 export { isInitContainer } from './executor/lifecycle-hooks.js'
 export * from './failover/index.js'
-export { createGateway, type GatewaySupervisor, type RouteStats } from './gateway/index.js'
+export { createGateway, type GatewaySupervisor, type RouteStats, reachablePorts, readSockets } from './gateway/index.js'
 export { ImagePrefetcher, type ImagePrefetcherModules } from './images/image-prefetcher.js'
 export {
   askForSpareImages,

@@ -1,11 +1,11 @@
-// The route by which the leader has a node run `shoal.domain.check` against one of its tasks.
+// The routes by which the leader probes the tasks of a rehearsed deploy: their pages and ports, and the paths that visitors use.
 import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
 import { connect } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
-import type { DomainCheckJson, DomainCheckResult } from '../../common/api/rehearsal.js'
-import { ShoalError } from '../../common/index.js'
+import type { ContainerPorts, DomainCheckJson, DomainCheckResult } from '../../common/api/rehearsal.js'
+import { conflict, ShoalError } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import { strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
@@ -17,8 +17,23 @@ const TIMEOUT_MS = 9000
 /** As much as a gateway accepts. */
 const HEADER_BYTES_MAX = 64 * 1024
 
-/** Registers the route. */
+/** Registers the routes. */
 export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
+  app.get('/shoal/node/gateway-paths', async () => ({ Routes: (await m.visitedPaths?.()) ?? [] }))
+
+  app.get<{ Params: { id: string } }>(
+    '/shoal/node/containers/:id/ports',
+    async ({ params }): Promise<ContainerPorts> => {
+      const container = m.engine.containers.get(params.id)
+      const { pid, health } = container.state
+      if (pid <= 0) throw conflict('notRunning', `container ${container.name} is not running`)
+      return {
+        Ports: (await m.containerPorts?.(container)) ?? [],
+        HasHealthCheck: (health?.status ?? 'none') !== 'none',
+      }
+    },
+  )
+
   app.post<{ Params: { id: string } }>(
     '/shoal/node/containers/:id/check',
     async ({ params, body }): Promise<DomainCheckResult> => {
@@ -27,9 +42,10 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
       const timer = m.clock.after(TIMEOUT_MS, () => abort.abort())
       try {
         const container = m.engine.containers.get(params.id)
-        const status = await (m.checkContainer?.(container, check) ?? statusOf(container, check, abort.signal))
+        const status = await (m.checkContainer?.(container, check, abort.signal) ??
+          statusOf(container, check, abort.signal))
         if (status === null) return { Failure: 'no connection', IsClosed: true }
-        return { Failure: status < 400 ? '' : `status ${status}`, IsClosed: false }
+        return { Failure: status < 400 ? '' : `status ${status}`, IsClosed: false, Status: status }
       } catch (caught) {
         return {
           Failure: abort.signal.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : ShoalError.from(caught).message,

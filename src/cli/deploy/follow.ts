@@ -43,7 +43,7 @@ export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (de
       const isInError =
         Name === 'undo'
           ? State !== 'running'
-          : ['copy', 'takeover', 'convert', 'import', 'rehearse', 'stop', 'check'].includes(Name) &&
+          : ['copy', 'takeover', 'convert', 'import', 'rehearse', 'stop', 'check', 'monitor'].includes(Name) &&
             ['failed', 'skipped'].includes(State)
       if (Message === '' || isInError || shown.get(Name) === Message) continue
       shown.set(Name, Message)

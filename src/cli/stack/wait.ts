@@ -152,7 +152,9 @@ const failureText = (stack: string, deployment: DeploymentJson): string =>
   ].join('\n')
 
 const rehearsalLines = ({ Rehearsal }: DeploymentJson): string[] =>
-  Rehearsal?.Message && Rehearsal.Result !== 'interrupted' ? [printable(Rehearsal.Message)] : []
+  Rehearsal?.Message && Rehearsal.Result !== 'interrupted'
+    ? [...(Rehearsal.FailedPages ?? []).map((page) => `  ${printable(page)}`), printable(Rehearsal.Message)]
+    : []
 
 /** What a deployment that has not succeeded has done to the data in its other phases. */
 const phaseLines = ({ Phases = [] }: DeploymentJson): string[] =>

@@ -150,6 +150,7 @@ export const PHASES = [
   'stop',
   'check',
   'release',
+  'monitor',
   'restore',
   'copy',
   'takeover',

@@ -2,6 +2,10 @@
 
 /** The name in `features.ts`. */
 export const REHEARSALS = 'rehearsals'
+/** The name in `features.ts` of the probes of ports and pages, and of the phase `monitor`. */
+export const REHEARSAL_PROBES = 'rehearsal-probes'
+/** How many of the paths that visitors use a rehearsal requests for each route. */
+export const PATHS_PER_ROUTE_MAX = 30
 
 /** In the order of `RehearsalResult` in proto/projects.proto. */
 export const REHEARSAL_RESULTS = [
@@ -22,6 +26,10 @@ export interface RehearsalJson {
   readonly StartSeconds: number
   /** Why it has failed on the copy. */
   readonly CopyError: string
+  /** The pages that have failed on the copy, such as "shop.example.com/cart: status 500". A manager before 0.7.0 omits it. */
+  readonly FailedPages?: readonly string[]
+  /** What the copy says nothing about, each with the reason. A manager before 0.7.0 omits it. */
+  readonly NotVerified?: readonly string[]
   /** Whether the stack is closed to clients. A cancel then ends the deployment only after its rollback. */
   readonly Closed: boolean
 }
@@ -41,6 +49,22 @@ export interface DomainCheckResult {
   readonly Failure: string
   /** Whether the container has accepted no connection. */
   readonly IsClosed: boolean
+  /** The status of the response, if there was one. A node before 0.7.0 omits it. */
+  readonly Status?: number
+}
+
+/** What a node reports about one of its running containers. */
+export interface ContainerPorts {
+  /** The TCP ports on which it listens, other than on loopback. */
+  readonly Ports: readonly number[]
+  readonly HasHealthCheck: boolean
+}
+
+/** The paths of one route that a gateway has answered most often. */
+export interface RoutePaths {
+  /** The domain, with the path of the route. */
+  readonly Route: string
+  readonly Paths: readonly { readonly Path: string; readonly Requests: number }[]
 }
 
 /** The name of the copy on which a stack is rehearsed. `hash` has four hexadecimal digits. */

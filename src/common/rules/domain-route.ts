@@ -59,3 +59,6 @@ export function parseName(label: string, text: string): string {
       : 'use letters, digits, hyphens and dots, as in shop.example.com'
   throw badLabel(label, `${quoted(text)} is not a domain name: ${remedy}`)
 }
+
+/** Whether the text is an absolute path with an optional query, in the characters that RFC 3986 allows. */
+export const isRequestPath = (text: string): boolean => /^\/(?:[\w.~!$&'()*+,;=:@/?-]|%[0-9A-Fa-f]{2})*$/.test(text)

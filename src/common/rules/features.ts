@@ -120,6 +120,7 @@ const SINCE_0_7_0 = [
   'spare-images', // a node keeps spare copies of the images that run on one other node
   'project-releases', // a project's images, jobs and rollback target in its record
   'raft-format-3', // format 3 of the Raft log
+  'rehearsal-probes', // a rehearsal's probes of ports and pages, and the phase monitor
   'backup-removal', // `backup rm`
   'retired-copy-restore', // a retired copy is restored into another volume
   'operation-scopes', // stack cancel --force, the volumes that a cutover does not restore, and repeated backups

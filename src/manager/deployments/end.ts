@@ -26,6 +26,7 @@ import { recordImages } from '../projects/images.js'
 import { recordHostPaths } from '../projects/record.js'
 import { beginRestore, hasLostHome, isRestorable, requireNoCutover } from '../rehearsals/cutover-restore.js'
 import { withCutover } from '../rehearsals/cutover-state.js'
+import { dataRollbackAdvice } from '../releases/index.js'
 import { isRolledBack, rolledBackStep } from '../stacks/convergence.js'
 import { requestPointsForUpdate } from '../stacks/deploy-points.js'
 import { jobsAfterRollback } from '../stacks/job-steps.js'
@@ -48,7 +49,7 @@ import { rejectImages } from '../updates/rejections.js'
 import { endImageUpdate } from '../updates/result.js'
 import { announceRollback } from './failure-alert.js'
 import { endProjectDeployment } from './project-end.js'
-import { storeRollbackTarget } from './rollback-target.js'
+import { dataRevisionOf, storeRollbackTarget } from './rollback-target.js'
 
 /** Stores a deployment that has a final state, with the results of its paths. Returns the number of the stack's last revision. */
 export function endDeployment(tx: Transaction, ended: Deployment): number {
@@ -61,7 +62,8 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
   recordImages(tx, deployment)
   rejectImages(tx, deployment)
   const base = revisionsOf(tx, ended.stack).find(({ number }) => number === ended.baseRevision)
-  if (!endImageUpdate(tx, deployment)) announceRollback(tx, deployment)
+  if (!endImageUpdate(tx, deployment, () => dataRollbackAdvice(tx, dataRevisionOf(tx, deployment))))
+    announceRollback(tx, deployment)
   const last = recordDeployment(tx, deployment)
   storeRollbackTarget(tx, deployment, base?.rollbackTarget ?? null)
   return last

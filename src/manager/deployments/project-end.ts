@@ -15,7 +15,7 @@ import { truncated } from '../../common/printable.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { announcePastProblem } from '../alerts/index.js'
-import { hasSucceeded, millis, stackRevisions } from '../objects/index.js'
+import { hasSucceeded, hasUnreleasedCutover, millis, stackRevisions } from '../objects/index.js'
 import type { Problem } from '../problems/contract.js'
 import { discardPartialCopy } from '../projects/copy-record.js'
 import { beginUndo, isFollowUp, isOpen, needsUndo, phaseNamed } from '../projects/phases.js'
@@ -82,7 +82,7 @@ function recordManifest(
   if (isRestored) {
     const target = revisions.findLast((revision) => revision.number <= baseRevision && hasSucceeded(revision))
     // A cutover returns to the revision of its data, whether that has worked or not.
-    if (target && target.number !== baseRevision && !project?.rehearsal?.cutover)
+    if (target && target.number !== baseRevision && !hasUnreleasedCutover(deployment))
       updateRecord(tx, stack, { manifest: restoredManifest(tx, stack, target.manifest) })
   } else if (project?.manifest) {
     const isUndone = phaseNamed(deployment, 'undo') !== undefined

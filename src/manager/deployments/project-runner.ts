@@ -36,6 +36,7 @@ import { isObsolete, updateRecord } from '../projects/record.js'
 import { storedRequest } from '../projects/stored-request.js'
 import { TakeoverAttempt } from '../projects/takeover.js'
 import { UPDATE_WAIT_MS, updateBlocker } from '../projects/update-waits.js'
+import { advanceMonitoring } from '../rehearsals/monitor-phase.js'
 import { requireStack } from '../stack-policy/index.js'
 import { jobRepairSteps } from '../stacks/job-steps.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
@@ -56,6 +57,7 @@ const REPAIR_RETRY_MS = 10 * 60_000
 const PHASE_STEPS: Partial<Record<PhaseName, (context: PhaseContext) => PhaseStep>> = {
   copy: advanceCopy,
   convert: advanceConversions,
+  monitor: advanceMonitoring,
   standby: advanceStandby,
 }
 

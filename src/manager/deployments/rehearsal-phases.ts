@@ -6,9 +6,9 @@ import { activeCutover, equal, isDeploying } from '../objects/index.js'
 import type { PhaseContext, PhaseStep, ProjectModules } from '../projects/phase-contract.js'
 import { currentPhase } from '../projects/phases.js'
 import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, stopForCutover } from '../rehearsals/cutover.js'
-import { checkDomains } from '../rehearsals/domain-checks.js'
+import { checkProduction } from '../rehearsals/probes.js'
 import { isRehearsing, RehearsalAttempt, removeEndedCopies } from '../rehearsals/rehearsal-copies.js'
-import { nameOf, servicesOf, writeEach } from '../stacks/steps.js'
+import { nameOf, writeEach } from '../stacks/steps.js'
 import type { Transaction } from '../store/index.js'
 
 /** What the loop of all projects does for these phases. */
@@ -113,13 +113,9 @@ export class RehearsalPhases {
     })
   }
 
-  async #check({ id, stack }: Deployment, signal: AbortSignal): Promise<void> {
-    const services = servicesOf(this.modules.store.view(), stack).map(({ spec }) => ({
-      name: nameOf(spec),
-      spec: spec!,
-    }))
-    const failure = await checkDomains(this.modules, services, { signal })
-    await this.runner.update(id, 'check', ({ deployment: { project } }) => ({
+  async #check(deployment: Deployment, signal: AbortSignal): Promise<void> {
+    const failure = await checkProduction(this.modules, deployment, signal)
+    await this.runner.update(deployment.id, 'check', ({ deployment: { project } }) => ({
       state: failure ? PhaseState.PHASE_FAILED : PhaseState.PHASE_SUCCEEDED,
       message: failure?.message ?? '',
       ...(failure?.code === 'nodeFailed' && {

@@ -141,7 +141,9 @@ export class DeploymentRunner {
       return this.#rollBack(deployment, deployment.error)
     const obstacle = phaseObstacle(deployment)
     if (obstacle?.error && deployment.project?.rehearsal) {
-      if (phaseNamed(deployment, 'check')?.state === PhaseState.PHASE_FAILED)
+      if (
+        (['check', 'monitor'] as const).some((name) => phaseNamed(deployment, name)?.state === PhaseState.PHASE_FAILED)
+      )
         return this.#finish(deployment, obstacle.error)
       await this.#removeUnused(deployment, deployment.createdIds)
     }

@@ -13,7 +13,14 @@ import {
   REDIRECT_LABEL,
   TLS_LABEL,
 } from '../../common/rules/domain-labels.js'
-import { badLabel, PATH_LENGTH_MAX, parseName, parseRoute, quoted } from '../../common/rules/domain-route.js'
+import {
+  badLabel,
+  isRequestPath,
+  PATH_LENGTH_MAX,
+  parseName,
+  parseRoute,
+  quoted,
+} from '../../common/rules/domain-route.js'
 import { isWildcard } from '../../common/rules/gateway.js'
 import { formatCidr, parseCidr } from '../ipam/cidr.js'
 import {
@@ -47,8 +54,6 @@ export interface DomainLabels {
 }
 
 const OPTION_LABELS = [TLS_LABEL, PROTOCOL_LABEL, ALLOW_LABEL, AUTH_LABEL, ERROR_PAGE_LABEL, CHECK_LABEL]
-/** The characters of a path and a query (RFC 3986). */
-const CHECK_PATH = /^\/(?:[\w.~!$&'()*+,;=:@/?-]|%[0-9A-Fa-f]{2})*$/
 
 /**
  * Parses the gateway's labels; null if the service has none. As with `shoal.schedule`, container labels count too.
@@ -143,7 +148,7 @@ function parseReference(label: string, value: string | undefined, form: string):
 /** Checks the routes that have the path. Another port is another server, and a wildcard may not know a made-up name. */
 function withCheck(routes: DomainLabels['routes'], checkPath: string): DomainLabels['routes'] {
   if (checkPath === '') return routes
-  if (checkPath.length > PATH_LENGTH_MAX || !CHECK_PATH.test(checkPath))
+  if (checkPath.length > PATH_LENGTH_MAX || !isRequestPath(checkPath))
     throw badLabel(
       CHECK_LABEL,
       `${quoted(checkPath)} is not a path: give one such as /health, with up to ${PATH_LENGTH_MAX} characters, percent-encoded as in a URL`,

@@ -12,7 +12,7 @@ import {
 } from '#proto'
 import type { PhaseName } from '../../common/api/project-plan.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
-import { activeCutover, hasSameCopies, isScheduled } from './cutover.js'
+import { activeCutover, hasSameCopies, hasUnreleasedCutover, isScheduled } from './cutover.js'
 import { cutoverStep, outageStep, rehearsalStep, scheduledRolloutStep } from './deployment-deadlines.js'
 import { type DeploymentPartKind, type Operation, type TaskHold, volumeClaims } from './operation-contract.js'
 import { isDirty } from './outdated-task.js'
@@ -113,7 +113,7 @@ function update(view: View, deployment: Deployment): Partial<Operation> | null {
 }
 
 function rollout(view: View, deployment: Deployment): Partial<Operation> | null {
-  if (phaseState(deployment, 'services') === PHASE_PENDING || deployment.project?.rehearsal?.cutover) return null
+  if (phaseState(deployment, 'services') === PHASE_PENDING || hasUnreleasedCutover(deployment)) return null
   const { stack, paths } = deployment
   if (paths.length === 0 && !storedSteps(view, deployment).some(isChange)) return null
   return {

@@ -12,7 +12,9 @@ import type { Store } from '../store/index.js'
 const FAILING_MAX_MS = 20_000
 const RETRY_MS = 1000
 /** How long a node may take to answer, in ms. It gives the task less. */
-const NODE_TIMEOUT_MS = 15_000
+export const NODE_TIMEOUT_MS = 15_000
+
+export type CheckModules = NodeModules & { readonly store: Store }
 
 /** Why checks have not passed. With the code `nodeFailed`, that says nothing about the revision. */
 export interface CheckFailure {
@@ -34,29 +36,39 @@ interface CheckOptions {
   readonly portTimeoutMs?: number
 }
 
-/** A route without a check has the path "". */
-function checksOf(spec: ServiceSpec): DomainCheckJson[] {
+/** Returns the routes of a service, each with its check. The check of a route without the label has the path "". */
+export function routesOf(spec: ServiceSpec): { name: string; path: string; check: DomainCheckJson }[] {
   const labels = storedDomainLabels(spec)
   if (!labels || labels instanceof ShoalError) return []
-  return labels.routes.map(({ name, port, checkPath }) => {
+  return labels.routes.map(({ name, path, port, checkPath }) => {
     const Host = name.replace(/^\*/, 'shoal-check')
-    return { Port: port, Path: checkPath ?? '', Host, HTTPS: labels.tls !== 'none', H2C: labels.isH2c }
+    const check = { Port: port, Path: checkPath ?? '', Host, HTTPS: labels.tls !== 'none', H2C: labels.isH2c }
+    return { name, path, check }
   })
+}
+
+/** Has the task's node send the request. @throws if the node does not answer */
+export function sendCheck(
+  modules: NodeModules,
+  task: Task,
+  body: DomainCheckJson,
+  signal: AbortSignal,
+): Promise<DomainCheckResult> {
+  const path = `/shoal/node/containers/${taskName(task)}/check`
+  return askNode(modules, { nodeId: task.nodeId, path, body, timeoutMs: NODE_TIMEOUT_MS, signal })
 }
 
 /** Returns a failure with a line for each service with a task that has not passed; null if there is none. */
 export async function checkDomains(
-  modules: NodeModules & { readonly store: Store },
+  modules: CheckModules,
   services: readonly CheckedService[],
   { signal, portTimeoutMs }: CheckOptions,
 ): Promise<CheckFailure | null> {
   const { clock, store } = modules
   const ask = async (task: Task, check: DomainCheckJson): Promise<(CheckFailure & { isClosed?: true }) | null> => {
-    const path = `/shoal/node/containers/${taskName(task)}/check`
-    const request = { nodeId: task.nodeId, path, body: check, timeoutMs: NODE_TIMEOUT_MS, signal }
     const subject = `its check of ${check.Host}${check.Path} has failed`
     try {
-      const { Failure, IsClosed } = await askNode<DomainCheckResult>(modules, request)
+      const { Failure, IsClosed } = await sendCheck(modules, task, check, signal)
       if (IsClosed) return { ...failed(`a task does not accept connections on port ${check.Port}`), isClosed: true }
       return Failure ? failed(`${subject}: ${Failure}`) : null
     } catch (caught) {
@@ -66,7 +78,9 @@ export async function checkDomains(
   }
   const portDeadlineMs = clock.monotonic() + (portTimeoutMs ?? 0)
   const failureOf = async ({ name, spec }: CheckedService): Promise<CheckFailure | null> => {
-    const checks = checksOf(spec).filter(({ Path }) => Path !== '' || portTimeoutMs !== undefined)
+    const checks = routesOf(spec)
+      .map(({ check }) => check)
+      .filter(({ Path }) => Path !== '' || portTimeoutMs !== undefined)
     let firstIds: readonly string[] | undefined
     for (let deadlineMs = clock.monotonic() + FAILING_MAX_MS; ; await clock.sleep(RETRY_MS, signal)) {
       const service = store.view().byName('service', name)

@@ -5,6 +5,8 @@ import {
   DeploymentOptions,
   DeploymentState,
   PhaseState,
+  type ProbeFailure,
+  type ProbeResults,
   ProjectCopyState,
   type Rehearsal,
   RehearsalResult,
@@ -14,16 +16,16 @@ import {
 } from '#proto'
 import { isKind, ShoalError, secondsText } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
-import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { checkCopyTarget } from '../copies/plan.js'
 import { clusterMs, hostnameOf, isDeploying, stateOf } from '../objects/index.js'
 import { beginCopyRemoval, copyOf, isBeingCleared, lostNodeOf, updateCopy } from '../projects/copy-record.js'
 import type { PhaseStep, ProjectModules } from '../projects/phase-contract.js'
 import { phaseNamed } from '../projects/phases.js'
-import { nameOf, stepsOf, writeEach } from '../stacks/steps.js'
+import { stepsOf, writeEach } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { type CheckFailure, checkDomains } from './domain-checks.js'
+import { failureTexts, isShared } from './probe-rules.js'
+import { type ProbedCopy, probeCopy } from './probes.js'
 import { copyIdentity, copyRequestOf, type Revision, rehearsedSpecs } from './rehearsal-request.js'
 
 const POLL_MS = 250
@@ -33,7 +35,7 @@ const ERROR_LENGTH_MAX = 1500
 
 /** What a copy has shown about a revision. `unknown`: the cluster has failed, or could not make the copy. */
 type Outcome =
-  | { readonly type: 'passed'; readonly startMs: number }
+  | { readonly type: 'started'; readonly probes: ProbeResults }
   | { readonly type: 'failed' | 'unknown'; readonly error: string }
 
 /** Stores a change of the phase, and of the deployment's rehearsal. */
@@ -77,27 +79,62 @@ export class RehearsalAttempt {
   ) {}
 
   async run(): Promise<void> {
-    let { copyError } = this.deployment.project!.rehearsal!
+    let { copyError, probes } = this.deployment.project!.rehearsal!
     if (copyError === '') {
       const outcome = await this.#tryRevision('new')
-      if (outcome.type === 'passed') {
-        const { startMs } = outcome
-        const message = `The new revision has passed on the copy, where it started in ${secondsText(startMs)}`
-        return this.report({ state: PhaseState.PHASE_SUCCEEDED, message }, { startMs })
-      }
       if (outcome.type === 'unknown')
         return this.#fail(RehearsalResult.REHEARSAL_NOT_REHEARSED, `not rehearsed: ${outcome.error}`)
-      copyError = truncated(outcome.error, ERROR_LENGTH_MAX)
-      const message = 'The new revision has failed on the copy'
-      await this.report({ state: PhaseState.PHASE_RUNNING, message }, { copyError })
+      probes = outcome.type === 'started' ? outcome.probes : null
+      if (probes?.failures.length === 0) return this.#pass(probes)
+      copyError = truncated(
+        outcome.type === 'started' ? this.#errorOf(outcome.probes.failures) : outcome.error,
+        ERROR_LENGTH_MAX,
+      )
+      const message = probes
+        ? 'A probe has failed on the copy, so the present revision gets the same probe'
+        : 'The new revision has failed on the copy'
+      await this.report({ state: PhaseState.PHASE_RUNNING, message }, { copyError, probes })
       await this.modules.clock.sleep(LOG_READ_MS, this.signal)
     }
     await this.#removeFailedCopy()
-    if ((await this.#tryRevision('present')).type !== 'failed')
-      return this.#fail(RehearsalResult.REHEARSAL_FAILED, copyError)
+    const present = await this.#tryRevision('present', probes?.failures ?? [])
+    if (probes && present.type === 'started') return this.#compare(probes, present.probes.failures)
+    if (!probes && present.type !== 'failed') return this.#fail(RehearsalResult.REHEARSAL_FAILED, copyError)
     const cause =
-      'the present revision fails on a copy too, so the application needs something outside the stack, or is already broken'
+      present.type === 'unknown'
+        ? `the present revision could not be compared with it: ${present.error}`
+        : 'the present revision fails on a copy too, so the application needs something outside the stack, or is already broken'
     return this.#fail(RehearsalResult.REHEARSAL_NOT_REHEARSED, `${copyError}\nnot rehearsed: ${cause}`)
+  }
+
+  /** Ends the phase by the failures that only the new revision has. */
+  #compare(probes: ProbeResults, present: readonly ProbeFailure[]): Promise<void> {
+    const failures = probes.failures.filter((failure) => !isShared(failure, present))
+    const shared = failureTexts(probes.failures.filter((failure) => isShared(failure, present)))
+    const unverified = shared.map(({ service, text }) => `${service}: as with the present revision on a copy, ${text}`)
+    const compared = { ...probes, failures, unverified: [...probes.unverified, ...unverified] }
+    if (failures.length === 0) return this.#pass(compared)
+    const copyError = truncated(this.#errorOf(failures), ERROR_LENGTH_MAX)
+    const change = { result: RehearsalResult.REHEARSAL_FAILED, copyError, probes: compared }
+    return this.report({ state: PhaseState.PHASE_FAILED, message: copyError }, change)
+  }
+
+  #pass(probes: ProbeResults): Promise<void> {
+    const { startMs, pageCount, unverified } = probes
+    const pages = pageCount > 0 ? `, and was asked for ${pageCount} page${pageCount > 1 ? 's' : ''}` : ''
+    const message = [
+      `The new revision has passed on the copy, where it started in ${secondsText(startMs)}${pages}`,
+      ...unverified.map((entry) => `Not verified: ${entry}`),
+    ].join('\n')
+    return this.report({ state: PhaseState.PHASE_SUCCEEDED, message }, { startMs, copyError: '', probes })
+  }
+
+  /** Returns a line for each failure. It has the service's name on the copy, by which the command finds its log. */
+  #errorOf(failures: readonly ProbeFailure[]): string {
+    const names = { source: this.deployment.stack, stack: copyIdentity(this.deployment, 'new').stack }
+    return failureTexts(failures)
+      .map(({ service, text }) => `service ${nameInCopy(service, names)}: ${text}`)
+      .join('\n')
   }
 
   #fail(result: RehearsalResult, message: string): Promise<void> {
@@ -112,8 +149,8 @@ export class RehearsalAttempt {
     while (copyOf(store.view(), stack)?.error === '') await clock.sleep(POLL_MS, this.signal)
   }
 
-  async #tryRevision(revision: Revision): Promise<Outcome> {
-    const { store, clock } = this.modules
+  async #tryRevision(revision: Revision, compared?: ProbedCopy['compared']): Promise<Outcome> {
+    const { store } = this.modules
     const { id, stack } = copyIdentity(this.deployment, revision)
     const refusal = store.view().get('deployment', id) ? '' : await this.#deployCopy(revision)
     if (refusal) return { type: 'unknown', error: refusal }
@@ -123,16 +160,20 @@ export class RehearsalAttempt {
     if (!isSuccess && ended.state !== DeploymentState.DEPLOYMENT_FAILED)
       return { type: 'unknown', error: `the deploy of the copy ${stack} was ended by ${ended.error}` }
 
-    const checkedMs = clock.monotonic()
-    const failure = isSuccess ? await this.#checkCopy(revision) : null
-    const error = isSuccess ? (failure?.message ?? '') : ended.error
+    if (isSuccess)
+      await this.report({ state: PhaseState.PHASE_RUNNING, message: `Probing the ports and pages of ${stack}` })
+    const { check: failure, results } = isSuccess ? await this.#probe(revision, compared) : {}
+    const error = isSuccess
+      ? failure && [this.#errorOf(results!.failures), failure.message].join('\n').trim()
+      : ended.error
     const view = store.view()
     const [copy, lost] = [copyOf(view, stack), lostNodeOf(view, stack)]
     if (!copy || isBeingCleared(copy)) return { type: 'unknown', error: `the copy ${stack} was removed` }
-    if (error && lost) return { type: 'unknown', error: `node ${hostnameOf(lost)} went down with the copy` }
+    if ((error || results?.failures.length) && lost)
+      return { type: 'unknown', error: `node ${hostnameOf(lost)} went down with the copy` }
     if (error) return { type: failure?.code === 'nodeFailed' || hasNotRun(view, ended) ? 'unknown' : 'failed', error }
     const servicesMs = clusterMs(ended.meta?.updatedAt) - clusterMs(phaseNamed(ended, 'services')?.startedAt)
-    return { type: 'passed', startMs: Math.max(1, Math.round(servicesMs + clock.monotonic() - checkedMs)) }
+    return { type: 'started', probes: { ...results!, startMs: Math.max(1, Math.round(servicesMs) + results!.startMs) } }
   }
 
   /** Returns why the copy is refused; "" once its deployment is stored. */
@@ -172,16 +213,12 @@ export class RehearsalAttempt {
     }
   }
 
-  /** The copy has no domains, so its deployment has not waited for their ports. */
-  #checkCopy(revision: Revision): Promise<CheckFailure | null> {
+  #probe(revision: Revision, compared: ProbedCopy['compared']): ReturnType<typeof probeCopy> {
     const { id, stack: source, options } = this.deployment
     const { stack } = copyIdentity(this.deployment, revision)
     const specs = rehearsedSpecs(this.modules.store.view(), { id, stack: source, steps: this.#steps() }, revision)
-    const services = specs.map((spec) => ({ name: nameInCopy(nameOf(spec), { source, stack }), spec }))
-    return checkDomains(this.modules, services, {
-      signal: this.signal,
-      portTimeoutMs: options?.timeoutMs || PORT_TIMEOUT_MS,
-    })
+    const timeoutMs = options?.timeoutMs ?? 0
+    return probeCopy(this.modules, { source, stack, specs, timeoutMs, compared, signal: this.signal })
   }
 
   #steps(): ReturnType<typeof stepsOf> {

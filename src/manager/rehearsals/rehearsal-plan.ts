@@ -26,6 +26,7 @@ import {
 } from '../volume-model/index.js'
 import { requireRestorable } from '../volumes/begin-point-restore.js'
 import { externalDatabases } from './external-databases.js'
+import { needsMonitoring } from './monitor-phase.js'
 import { copyRequestOf, nameObstacles } from './rehearsal-request.js'
 import { restoredVolumes, restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
 
@@ -53,6 +54,7 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const obstacle = hasChanges ? restoreObstacle(view, stack, specs) : ''
   const RestoresData = hasChanges && obstacle === ''
   const update: PhaseName[] = RestoresData ? ['stop', 'services', 'check', 'release'] : ['services', 'check']
+  if (RestoresData && needsMonitoring(view, steps)) update.push('monitor')
   const Phases = ['rehearse' as const, ...plan.json.Phases.flatMap((name) => (name === 'services' ? update : name))]
   const warnings: PlanWarning[] = obstacle
     ? [

@@ -4,6 +4,7 @@ import { REHEARSAL_RESULTS, type RehearsalJson } from '../../common/api/rehearsa
 import { secondsText } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { activeCutover, hasRollback } from '../objects/index.js'
+import { pageOf } from './probe-rules.js'
 
 /** Returns the deployment with a changed rehearsal. */
 export const withRehearsal = (deployment: Deployment, change: Partial<Rehearsal>): Deployment => ({
@@ -70,6 +71,8 @@ export function rehearsalJson(deployment: Deployment): RehearsalJson | undefined
     Message: rehearsalText(deployment),
     StartSeconds: rehearsal.startMs / 1000,
     CopyError: rehearsal.copyError,
+    FailedPages: (rehearsal.probes?.failures ?? []).flatMap((f) => (f.route ? `${pageOf(f)}: ${f.message}` : [])),
+    NotVerified: rehearsal.probes?.unverified ?? [],
     Closed: activeCutover(deployment) !== null,
   }
 }

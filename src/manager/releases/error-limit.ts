@@ -1,7 +1,15 @@
 // The label that makes an update wait for the responses of its tasks, and roll back if too many are errors.
-import { ErrorLimitCheck, ReleaseState, type Service, type ServiceSpec, UpdateState } from '#proto'
+import {
+  DeploymentState,
+  ErrorLimitCheck,
+  PhaseState,
+  ReleaseState,
+  type Service,
+  type ServiceSpec,
+  UpdateState,
+} from '#proto'
 import { badLabel, quoted } from '../../common/rules/domain-route.js'
-import { clusterMs, managersSupport, usesGateway } from '../objects/index.js'
+import { activeCutover, clusterMs, isDeploying, managersSupport, stackOf, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Counts, rateOf, totalOf } from './statistics.js'
 
@@ -33,11 +41,22 @@ export const errorsText = (counts: Counts): string =>
 /** For messages: "shoal.domain.max-error-rate=5%". */
 export const limitText = (spec: ServiceSpec | null): string => `${LABEL}=${labelValue(spec)?.trim()}`
 
-/** Whether the service has an update in progress that the limit applies to. It does not apply to a rollback. */
-export const hasLimitedUpdate = (service: Service): boolean =>
-  service.updateStatus?.state === UpdateState.UPDATE_UPDATING &&
-  errorLimitOf(service.spec) !== null &&
-  usesGateway(service)
+/**
+ * Whether the limit applies to the service's last update now. It does not apply to a rollback. An update in a cutover gets no
+ * requests, so the limit applies to it afterwards, in its deployment's phase "monitor".
+ */
+export function hasLimitedUpdate(view: Pick<ReadView, 'list'>, service: Service): boolean {
+  if (errorLimitOf(service.spec) === null || !usesGateway(service)) return false
+  const { state, startedAt } = service.updateStatus ?? {}
+  const deployment = view.list('deployment').find((one) => one.stack === stackOf(service.spec) && isDeploying(one))
+  if (state === UpdateState.UPDATE_UPDATING) return !activeCutover(deployment)
+  const phases = deployment?.state === DeploymentState.DEPLOYMENT_RUNNING ? (deployment.project?.phases ?? []) : []
+  return (
+    state === UpdateState.UPDATE_COMPLETED &&
+    phases.some((phase) => phase.name === 'monitor' && phase.state === PhaseState.PHASE_RUNNING) &&
+    clusterMs(startedAt) >= clusterMs(deployment!.meta?.createdAt)
+  )
+}
 
 /** What the limit means for an update. */
 export interface ErrorLimitResult {
@@ -49,7 +68,7 @@ export interface ErrorLimitResult {
 
 /** Reads the stored result for the service's update in progress. */
 export function errorLimitResult(view: Pick<ReadView, 'get' | 'list' | 'cluster'>, service: Service): ErrorLimitResult {
-  if (!hasLimitedUpdate(service) || !managersSupport(view, 'release-errors')) return { isPending: false }
+  if (!hasLimitedUpdate(view, service) || !managersSupport(view, 'release-errors')) return { isPending: false }
   const release = view.get('serviceRelease', service.id)
   if (!release || clusterMs(release.startedAt) !== clusterMs(service.updateStatus?.startedAt))
     return { isPending: true }

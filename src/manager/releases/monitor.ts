@@ -103,7 +103,7 @@ export class ReleaseMonitor {
     const { store } = this.modules
     const view = store.view()
     const nowMs = clusterMs(store.now())
-    const objects = [...view.list('serviceRelease'), ...view.list('service').filter(hasLimitedUpdate)]
+    const objects = [...view.list('serviceRelease'), ...view.list('service').filter((s) => hasLimitedUpdate(view, s))]
     const writes: ((tx: Transaction) => void)[] = []
     for (const id of new Set([...this.#trackers.keys(), ...objects.map((object) => object.id)])) {
       const service = view.get('service', id)

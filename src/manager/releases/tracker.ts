@@ -105,7 +105,7 @@ export class ReleaseTracker {
 
   /** Returns the release with its present counts and state. */
   evaluate(view: ReadView, service: Service, nowMs: number): ServiceRelease {
-    const isLimited = hasLimitedUpdate(service)
+    const isLimited = hasLimitedUpdate(view, service)
     // The orchestrator is about to roll back, and quotes these counts.
     if (isLimited && this.#release.limitCheck === ErrorLimitCheck.LIMIT_EXCEEDED) return this.#release
     const baseline = sumOf(sinceLastChange(this.#baseline))

@@ -1,5 +1,5 @@
 import { CutoverState, type Deployment, type DeploymentStep, type StackRevision, StepAction } from '#proto'
-import { activeCutover, equal, hasSucceeded, runsOnce } from '../objects/index.js'
+import { activeCutover, equal, hasSucceeded, hasUnreleasedCutover, runsOnce } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { changesFilesOf } from '../volume-model/index.js'
 import { tracksJobs } from './completed-jobs.js'
@@ -9,12 +9,11 @@ import { revisionsOf } from './revisions.js'
 import { isApplied, nameOf, restorable, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'
 import { isRevised, storedSpec } from './stored-spec.js'
 
-/** The revision to which a failed deployment returns: the last that has succeeded or, after a cutover, that of the data. */
-export const fallbackRevision = (
-  view: ReadView,
-  { stack, baseRevision, project }: Deployment,
-): StackRevision | undefined =>
-  revisionsOf(view, stack).findLast((r) => r.number <= baseRevision && (project?.rehearsal?.cutover || hasSucceeded(r)))
+/** The revision to which a failed deployment returns: the last that has succeeded or, in a cutover, that of the data. */
+export const fallbackRevision = (view: ReadView, deployment: Deployment): StackRevision | undefined =>
+  revisionsOf(view, deployment.stack).findLast(
+    (r) => r.number <= deployment.baseRevision && (hasUnreleasedCutover(deployment) || hasSucceeded(r)),
+  )
 
 /** The rollback of a project that a deployment is, or that follows its failure. Null for any other stack. */
 export function projectRollback(view: ReadView, deployment: Deployment, hasFailed: boolean): Rollback | null {
@@ -25,7 +24,7 @@ export function projectRollback(view: ReadView, deployment: Deployment, hasFaile
   if (!target || !tracksJobs(view, target.services)) return null
   const { cutover, restoreObstacle } = project?.rehearsal ?? {}
   const isUndone = cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && restoreObstacle === ''
-  return { target, hasData: isUndone || Boolean(dataRestore?.committedAt), isStopped: Boolean(cutover) }
+  return { target, hasData: isUndone || Boolean(dataRestore?.committedAt), isStopped: hasUnreleasedCutover(deployment) }
 }
 
 /**

@@ -2,7 +2,7 @@
 import { listOf } from '../../common/list-of.js'
 import { truncated } from '../../common/printable.js'
 import { shortDigest } from '../../common/rules/image-updates.js'
-import { remedy, step } from '../../common/rules/remedy.js'
+import { type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import type { Problem } from '../problems/contract.js'
 
 type PastProblem = Problem & { readonly sinceMs: number }
@@ -33,22 +33,33 @@ export const availableProblem = (subject: Subject, canRehearse: boolean): PastPr
   ...remedy(step`in the project, run \`shoal deploy ${canRehearse ? ['--pull', '--rehearse'] : ['--pull']}\``),
 })
 
-export const updatedProblem = (subject: Subject): PastProblem => ({
+export const updatedProblem = (subject: Subject, unverified: readonly string[] = []): PastProblem => ({
   kind: 'image_updated',
-  ...about(subject, `was updated to ${imagesText(subject)}, after a rehearsal`),
+  ...about(
+    subject,
+    [
+      `was updated to ${imagesText(subject)}, after a rehearsal`,
+      ...unverified.map((entry) => `not verified: ${entry}`),
+    ].join('\n'),
+  ),
   ...remedy(step`see what has changed with \`shoal stack history ${subject.stack}\``),
 })
 
-/** `isSkipped`: the images are not tried again. */
-export const notUpdatedProblem = (subject: Subject, cause: string, isSkipped = false): PastProblem => ({
+/** `isSkipped`: the images are not tried again. `dataAdvice`: how to restore the data, if only the services were rolled back. */
+export const notUpdatedProblem = (
+  subject: Subject,
+  cause: string,
+  { isSkipped = false, dataAdvice = null as RemedyStep | null } = {},
+): PastProblem => ({
   kind: 'image_update_failed',
   ...about(subject, `was not updated to ${imagesText(subject)}: ${cause}`),
   ...(isSkipped
     ? remedy(
         step`see the logs with \`shoal timeline --logs --stack ${subject.stack}\``,
+        dataAdvice,
         'the next newer image is tried, and this one only by a deploy with --pull',
       )
-    : remedy('correct the cause before the next scheduled update')),
+    : remedy(dataAdvice, 'correct the cause before the next scheduled update')),
 })
 
 export const uncheckedProblem = (subject: Omit<Subject, 'images'>, image: string, error: string): PastProblem => ({

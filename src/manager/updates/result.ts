@@ -1,5 +1,6 @@
 // The end of a scheduled update (docs/internals/updates.md). Pure.
 import { type Deployment, type ImageUpdates, RehearsalResult } from '#proto'
+import type { RemedyStep } from '../../common/rules/remedy.js'
 import { announcePastProblem } from '../alerts/index.js'
 import { millis } from '../objects/index.js'
 import { updateRecord } from '../projects/record.js'
@@ -16,8 +17,11 @@ export const withoutTurn = (state: ImageUpdates, nowMs: number): ImageUpdates =>
   planned: [],
 })
 
-/** Stores and announces the result of a deployment that has ended. Returns false if it is no scheduled update. */
-export function endImageUpdate(tx: Transaction, deployment: Deployment): boolean {
+/**
+ * Stores and announces the result of a deployment that has ended. Returns false if it is no scheduled update. `dataAdvice` returns
+ * the step that restores the data from before it, if there is one.
+ */
+export function endImageUpdate(tx: Transaction, deployment: Deployment, dataAdvice: () => RemedyStep | null): boolean {
   const { id, stack, error, rollbackError, project, meta } = deployment
   const state = tx.get('projectRecord', stack)?.updates
   if (state?.deploymentId !== id || !project?.rehearsal) return false
@@ -27,8 +31,11 @@ export function endImageUpdate(tx: Transaction, deployment: Deployment): boolean
   announcePastProblem(
     tx,
     project.rehearsal.result === RehearsalResult.REHEARSAL_PASSED
-      ? updatedProblem(subject)
-      : notUpdatedProblem(subject, causes.filter(Boolean).join('\n'), hasRevisionFailed(deployment)),
+      ? updatedProblem(subject, project.rehearsal.probes?.unverified)
+      : notUpdatedProblem(subject, causes.filter(Boolean).join('\n'), {
+          isSkipped: hasRevisionFailed(deployment),
+          dataAdvice: dataAdvice(),
+        }),
   )
   return true
 }

@@ -1,4 +1,5 @@
 import type { GatewayStatus, TaskResponses } from '#proto'
+import type { RoutePaths } from '../../common/api/rehearsal.js'
 import type { BackendStats } from './haproxy-socket.js'
 import type { DesiredState, Server } from './proxy-state.js'
 
@@ -60,6 +61,8 @@ export interface GatewayProxy {
   countResponses?(): Promise<void>
   /** Returns those readings, each only once. */
   takeResponses?(): TaskResponses[]
+  /** Returns the paths that visitors have requested most often since the proxy was started or reloaded. */
+  visitedPaths?(): Promise<RoutePaths[]>
   /** Never rejects. After a failure, the next call tries again. */
   setHealth?(health: GatewayHealth): Promise<void>
   /**

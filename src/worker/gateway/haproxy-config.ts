@@ -6,6 +6,7 @@ import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
 import { FRONTEND_DEFAULTS, HOLD_RULES, holdSections } from './haproxy-hold.js'
 import { HOLD_FILE, HOLD_SCRIPT } from './haproxy-hold-script.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
+import { PATH_RULES, PATH_SECTIONS } from './haproxy-paths.js'
 import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HEADERS_MAX } from './options.js'
 import type { Host, ProxyState, Route } from './proxy-state.js'
@@ -68,6 +69,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
         CHECK_FRONTEND,
         ...accessSections(state),
         ...RESPONSE_SECTIONS,
+        ...PATH_SECTIONS,
         ...holdSections(SOCKETS_DIR),
         ...backendSections(state),
       ]),
@@ -186,6 +188,7 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
       ['x-forwarded-host', '%[req.hdr(host)]'],
     ].map(([name, value]) => `http-request add-header ${name} ${value} unless { req.hdr(${name}) -m found }`),
     ...RESPONSE_RULES,
+    ...PATH_RULES,
     ...HOLD_RULES,
     `use_backend %[${routeField('backend')}]`,
   ]

@@ -1,4 +1,5 @@
 import { GatewayAssignment, type ServedDomain, type TaskResponses } from '#proto'
+import type { RoutePaths } from '../../common/api/rehearsal.js'
 import { type Clock, Mutex, ShoalError, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { printable } from '../../common/printable.js'
@@ -7,6 +8,7 @@ import { sendCheck } from './haproxy-check.js'
 import { closeCommand, healthCommand, runtimeCommands } from './haproxy-commands.js'
 import { ADMIN_SOCKET, certificateFile, MASTER_SOCKET, renderFiles } from './haproxy-config.js'
 import { parseHeldRequests, SHOW_HOLDS } from './haproxy-hold.js'
+import { parsePaths, SHOW_PATHS } from './haproxy-paths.js'
 import { checkConfig, findProgram, type Program } from './haproxy-program.js'
 import { parseClientResponses, parseResponses, SHOW_RESPONSES } from './haproxy-responses.js'
 import { parseStats, sendCommand } from './haproxy-socket.js'
@@ -137,6 +139,12 @@ export class Haproxy implements GatewayProxy {
     const responses = parseClientResponses(await this.#send(ADMIN_SOCKET, { line: SHOW_RESPONSES }))
     const counters = { stats, responses, held, nowMs: this.modules.clock.now() }
     return state.backends.flatMap((backend) => routeStats(backend, counters) ?? [])
+  }
+
+  async visitedPaths(): Promise<RoutePaths[]> {
+    const state = this.#record?.state
+    if (!state || !this.isRunning) return []
+    return parsePaths(await this.#send(ADMIN_SOCKET, { line: SHOW_PATHS }), state.backends)
   }
 
   findStreamServers(addresses: ReadonlySet<string>): Promise<string[]> {

@@ -9,6 +9,7 @@ import {
   type ServedDomain,
   type TaskResponses,
 } from '#proto'
+import type { RoutePaths } from '../../common/api/rehearsal.js'
 import { type Clock, Mutex, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { printable } from '../../common/printable.js'
@@ -125,6 +126,11 @@ export class GatewaySupervisor {
 
   stats(): Promise<RouteStats[]> {
     return this.proxy.stats()
+  }
+
+  /** Returns the paths that visitors request most often, for a rehearsal. */
+  async visitedPaths(): Promise<RoutePaths[]> {
+    return (await this.proxy.visitedPaths?.()) ?? []
   }
 
   /** Returns the responses of tasks since the last call, for the leader. */

@@ -1,4 +1,4 @@
-// The TCP sockets that a task has on the gateway network.
+// The TCP sockets of a task.
 import { readFile } from 'node:fs/promises'
 import { endianness } from 'node:os'
 import type { Task } from '#proto'
@@ -29,6 +29,21 @@ export function listeningPorts(list: string, address: string): number[] {
   return parse(list)
     .filter((s) => s.state === LISTEN_STATE && (s.local.includes(own) || /^0+:/.test(s.local)))
     .map((s) => Number.parseInt(s.local.split(':')[1]!, 16))
+}
+
+/** The ports of the list's sockets that listen on another address than loopback, sorted. Shoal's resolver is on loopback. Pure. */
+export function reachablePorts(list: string): number[] {
+  const ports = parse(list).flatMap(({ state, local }) => {
+    const [address = '', port = ''] = local.split(':')
+    return state === LISTEN_STATE && !isLoopback(address) ? Number.parseInt(port, 16) : []
+  })
+  return [...new Set(ports)].sort((a, b) => a - b)
+}
+
+/** Whether a listed address is in 127.0.0.0/8, also mapped to IPv6, or is ::1. The list has 32-bit words in the host's byte order. */
+function isLoopback(listed: string): boolean {
+  const bytes = Buffer.from(listed, 'hex')
+  return /^(7f.{6}|0{20}ffff7f.{6}|0{31}1)$/.test((endianness() === 'LE' ? bytes.swap32() : bytes).toString('hex'))
 }
 
 function listedForm(address: string): string {

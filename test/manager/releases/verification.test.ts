@@ -1,6 +1,6 @@
 // How a rehearsal verifies a service, and which ports it expects.
 import test from 'ava'
-import { HealthConfig, ReplicatedJob, ServiceSpec } from '#proto'
+import { HealthConfig, ServiceMode, ServiceSpec } from '#proto'
 import {
   expectedPorts,
   type ObservedService,
@@ -10,7 +10,7 @@ import {
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 
 const check = (...test: string[]): ServiceOptions => ({ container: { healthcheck: HealthConfig.create({ test }) } })
-const job: ServiceOptions = { mode: { replicatedJob: ReplicatedJob.create() } }
+const job: ServiceOptions = { mode: ServiceMode.create({ replicatedJob: {} }) }
 const { schedule } = ServiceSpec.create({ schedule: { cron: '@daily' } })
 
 const CASES: readonly [string, ServiceOptions, ObservedService, Verification][] = [

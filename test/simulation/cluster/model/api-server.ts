@@ -12,6 +12,7 @@ import type { AttachmentClient } from '../../../../src/manager/index.js'
 import { listServiceImages, removeVolumeHome } from '../../../../src/worker/index.js'
 import type { Daemon } from './daemon.js'
 import { createBuilder } from './engine/builder.js'
+import { Gateways } from './gateway-holds.js'
 import { partialModel, unmodelled } from './unmodelled.js'
 
 export { bindUser } from '../../../../src/cli/system/bind-user.js'
@@ -60,11 +61,15 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
     },
     checkHost: async () => [],
     unreadBytes: () => 0,
-    async checkContainer({ id }, { Path }) {
+    async checkContainer({ id }, { Path }, signal) {
       const container = host.containers.get(id)
       if (!container?.isRunning || container.listeningPorts?.length === 0) return null
-      return Path === '' ? 200 : (container.behaviour.checkStatus ?? 200)
+      const { pages, checkStatus = 200 } = container.behaviour
+      if (pages?.[Path] === null) await process.sleep(3_600_000, signal)
+      return Path === '' ? 200 : (pages?.[Path] ?? checkStatus)
     },
+    containerPorts: async ({ id }) => host.containers.get(id)?.listeningPorts ?? [],
+    visitedPaths: async () => sim.state(Gateways).visitedPaths,
   }
   return createApi(modules)
 }

@@ -26,6 +26,8 @@ export interface Behaviour {
   readonly exitCode?: number
   /** Its response to `shoal.domain.check`; by default 200. */
   readonly checkStatus?: number
+  /** Its responses to other paths, in place of `checkStatus`. With null, it does not answer. */
+  readonly pages?: Readonly<Record<string, number | null>>
   readonly stopMs?: number
   readonly cpus?: number
   /** The engine starts no second one on its volume. */

@@ -1,5 +1,6 @@
 // The holds of a host's gateway. The rules and the reports are the real ones; HAProxy's requests are modelled.
 import { type GatewayUpdate, NetworkEndpoint, type ServedDomain } from '#proto'
+import type { RoutePaths } from '../../../../src/common/api/rehearsal.js'
 import { intBetween } from '../../../../src/common/index.js'
 import type { RouteStats } from '../../../../src/worker/gateway/contract.js'
 import { HoldMonitor } from '../../../../src/worker/gateway/hold-monitor.js'
@@ -16,6 +17,8 @@ export class Gateways {
   readonly byHost = new Map<Host, GatewayHolds>()
   /** The domains whose requests each host's proxy passes on. It keeps that state without its daemon. */
   readonly openDomains = new Map<Host, ReadonlySet<string>>()
+  /** What each gateway reports as the paths that visitors use. */
+  readonly visitedPaths: RoutePaths[] = []
 }
 
 export class GatewayHolds {

@@ -21,6 +21,10 @@ export const STORE = 'store'
 const DOMAIN = 'store.internal'
 const IMAGE = 'registry.example.com/store:latest'
 const SCHEMA = '/db/schema'
+/** A page that visitors use. */
+const CART = '/cart'
+/** The kinds of releases that fail on the copy: in their migration, on one page, on all but the check, or before the API's port opens. */
+const FAILS_ON_COPY = /(rows|page|hang|port)$/
 /** It outlasts the hold. */
 const SLOW_MIGRATION_MS = 100_000
 /** The bound that `shoal protect --standby` states, in ms. */
@@ -31,6 +35,7 @@ const PROJECT: Project = {
   services: {
     db: { mounts: ['db:/db'] },
     migrate: { kind: 'job', env: true, dependsOn: 'db', more: { image: IMAGE } },
+    api: { env: true, dependsOn: 'migrate', more: { image: IMAGE } },
     web: { env: true, dependsOn: 'migrate', more: { image: IMAGE, labels: { 'shoal.domain.check': '/health' } } },
   },
 }
@@ -60,6 +65,7 @@ export class RehearsedStore {
     private readonly transcript: Transcript,
   ) {
     sim.programs.push((container) => this.#behaviourOf(container))
+    sim.state(Gateways).visitedPaths.push({ Route: DOMAIN, Paths: [{ Path: CART, Requests: 10 }] })
   }
 
   #database(stack = STORE): Container | undefined {
@@ -71,10 +77,14 @@ export class RehearsedStore {
   }
 
   #behaviourOf(container: Container): Behaviour | undefined {
-    const [, stack = '', service] = /^(store.*)_(migrate|web)$/.exec(container.service) ?? []
+    const [, stack = '', service] = /^(store.*)_(migrate|api|web)$/.exec(container.service) ?? []
     if (!service) return undefined
     const version = versionOf(container)
     if (stack === STORE) this.#started.add(version)
+    if (service === 'api')
+      return version.endsWith('port') ? { listenMs: 3_600_000, runMs: 30_000, exitCode: 1 } : { listenMs: 0 }
+    if (service === 'web' && version.endsWith('page')) return { pages: { [CART]: 500 } }
+    if (service === 'web' && version.endsWith('hang')) return { pages: { '/': null, [CART]: null } }
     if (service === 'web') return stack === STORE && version.endsWith('production') ? { checkStatus: 500 } : undefined
     const database = this.#database(stack)
     if (!database) return { runMs: 100, exitCode: 1 }
@@ -238,7 +248,7 @@ export class RehearsedStore {
     const isLive = this.#version === version
     if (!isLive && this.#version !== before) return `version ${this.#version} runs after ${before} and ${version}`
     if (!isLive && this.#served.has(version)) return `version ${version} has answered a client, and was undone`
-    if (version.endsWith('rows') && this.#started.has(version)) return `version ${version} has run in production`
+    if (FAILS_ON_COPY.test(version) && this.#started.has(version)) return `version ${version} has run in production`
     // `stack wait` may report another deploy, which has superseded the update.
     const isSuccess = status === 0 && (args[0] === 'deploy' || !isDisturbed)
     if (!isGood && (isLive || isSuccess)) return `version ${version} has passed`
@@ -247,7 +257,7 @@ export class RehearsedStore {
     if (isDisturbed) return ''
     const verdict = isGood
       ? /it started in \d|Converged/
-      : version.endsWith('rows')
+      : FAILS_ON_COPY.test(version)
         ? /has failed on a copy/
         : /The data is as before/
     return verdict.test(output) && isGood === (status === 0) ? '' : `version ${version} has the wrong verdict`

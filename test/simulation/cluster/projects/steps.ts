@@ -134,7 +134,7 @@ export interface PublishStep {
 
 /** Deploys a release of rehearsed-store.ts with `--rehearse`. It is good, fails on real rows or in production, or migrates slowly. */
 export interface RehearsalStep {
-  readonly rehearse: 'good' | 'rows' | 'production' | 'slow'
+  readonly rehearse: 'good' | 'rows' | 'production' | 'slow' | 'page' | 'hang' | 'port'
   /** The release is an image under the same tag, which the leader deploys by its schedule. */
   readonly isScheduled?: boolean
   readonly meanwhile?: Disturbance | undefined

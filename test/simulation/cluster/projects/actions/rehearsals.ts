@@ -8,7 +8,7 @@ import { deploy, edit, spoil } from './releases.js'
 import { type Action, drawFault, type Team } from './team.js'
 
 const PHASES = ['rehearse', 'stop', 'services', 'services', 'check', 'release', 'restore']
-const KINDS = ['good', 'rows', 'production', 'slow'] as const
+const KINDS = ['good', 'rows', 'production', 'slow', 'page', 'hang', 'port'] as const
 const COMMANDS = [
   `stack cancel ${STORE}`,
   'deploy --rehearse',
@@ -47,6 +47,12 @@ export const REHEARSAL_ACTIONS: readonly Action[] = [
     name: 'rehearse a release that fails in production',
     weight: () => 0.5,
     run: (team) => rehearse(team, 'production'),
+  },
+  { name: 'rehearse a release that breaks one page', weight: () => 0.15, run: (team) => rehearse(team, 'page') },
+  {
+    name: 'rehearse a release that hangs',
+    weight: () => 0.15,
+    run: (team) => rehearse(team, pick(team.rng, ['hang', 'port'] as const)),
   },
   { name: 'rehearse a slow migration', weight: () => 0.3, run: (team) => rehearse(team, 'slow') },
   {

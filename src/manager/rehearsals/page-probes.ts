@@ -1,0 +1,78 @@
+// Requests the pages of a route from a task of a sealed copy. The gateways say which pages visitors use.
+import { ProbeFailure } from '#proto'
+import type { DomainCheckJson, DomainCheckResult, RoutePaths } from '../../common/api/rehearsal.js'
+import { isServing } from '../gateway/gateway-nodes.js'
+import { isRunning } from '../objects/index.js'
+import { askNode } from '../projects/nodes.js'
+import { type CheckModules, NODE_TIMEOUT_MS, sendCheck } from './domain-checks.js'
+import { tasksNamed } from './port-probes.js'
+import { isFailedPage, NO_RESPONSE, retryMs } from './probe-rules.js'
+
+const RETRY_MS = 2000
+/** How many requests a task gets at once. Small servers have few workers. */
+const PARALLELISM = 3
+/** How often a page is requested at least before it fails. The first request may fill a cache. */
+const ATTEMPTS_MIN = 3
+
+/** The pages of one route. */
+export interface PageRequests {
+  /** The name of the service in production, and on the copy. */
+  readonly service: string
+  readonly nameInCopy: string
+  /** The domain with the route's path. */
+  readonly route: string
+  readonly root: string
+  readonly paths: readonly string[]
+  readonly check: DomainCheckJson
+}
+
+/** Asks all gateways for the paths that visitors use. One that does not answer adds none. */
+export async function visitedPaths(modules: CheckModules, signal: AbortSignal): Promise<RoutePaths[]> {
+  const view = modules.store.view()
+  const request = { path: '/shoal/node/gateway-paths', timeoutMs: NODE_TIMEOUT_MS, signal }
+  const gateways = view.list('node').filter((node) => isServing(view, node))
+  const answers = await Promise.allSettled(
+    gateways.map(({ id }) => askNode<{ Routes: RoutePaths[] }>(modules, { ...request, nodeId: id })),
+  )
+  signal.throwIfAborted()
+  return answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value.Routes : []))
+}
+
+/** Returns the pages that keep failing; null if the task's node could not be asked. */
+export async function requestPages(
+  modules: CheckModules,
+  { service, nameInCopy, route, root, paths, check }: PageRequests,
+  { startingWaitMs, signal }: { readonly startingWaitMs: number; readonly signal: AbortSignal },
+): Promise<ProbeFailure[] | null> {
+  const { store, clock } = modules
+  const request = async (Path: string): Promise<Pick<DomainCheckResult, 'Status' | 'Failure'> | null> => {
+    const task = tasksNamed(store.view(), nameInCopy).find(isRunning)
+    if (!task) return { Failure: 'no running task' }
+    // A node that fails is asked again with the next attempt.
+    return sendCheck(modules, task, { ...check, Path }, signal).catch(() => null)
+  }
+  /** When each path has first failed, by its limit and the path. The first 500 after a long start gets its own retries. */
+  const firstFailures = new Map<string, number>()
+  for (let [pending, attempt] = [paths, 1]; ; attempt++) {
+    const failures: ProbeFailure[] = []
+    let [isFinal, isNodeFailed] = [attempt >= ATTEMPTS_MIN, false]
+    for (let i = 0; i < pending.length; i += PARALLELISM) {
+      const batch = pending.slice(i, i + PARALLELISM)
+      const results = await Promise.all(batch.map(request))
+      signal.throwIfAborted()
+      for (const [index, result] of results.entries()) {
+        const [path, status] = [batch[index]!, result?.Status ?? NO_RESPONSE]
+        if (!isFailedPage(status, path === root)) continue
+        const limitMs = retryMs(status, result ? startingWaitMs : 0)
+        const sinceMs = firstFailures.get(limitMs + path) ?? clock.monotonic()
+        firstFailures.set(limitMs + path, sinceMs)
+        isFinal &&= clock.monotonic() - sinceMs >= limitMs
+        isNodeFailed ||= !result
+        failures.push(ProbeFailure.create({ service, route, path, status, message: result?.Failure ?? '' }))
+      }
+    }
+    if (isFinal || failures.length === 0) return isNodeFailed ? null : failures
+    pending = failures.map(({ path }) => path)
+    await clock.sleep(RETRY_MS, signal)
+  }
+}

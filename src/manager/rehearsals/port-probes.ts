@@ -1,0 +1,120 @@
+// Waits until the tasks of a service listen on the expected ports. Their nodes read the ports.
+import type { ServiceSpec, Task } from '#proto'
+import type { ContainerPorts } from '../../common/api/rehearsal.js'
+import { secondsText } from '../../common/index.js'
+import { listOf } from '../../common/list-of.js'
+import { taskName } from '../../common/rules/task-template.js'
+import {
+  errorOf,
+  hasEndedByItself,
+  hasFinalExit,
+  isLostNode,
+  isRunning,
+  isStopped,
+  isTerminal,
+} from '../objects/index.js'
+import { askNode } from '../projects/nodes.js'
+import type { ObservedService } from '../releases/index.js'
+import { nameOf } from '../stacks/steps.js'
+import type { ReadView } from '../store/index.js'
+import { type CheckModules, NODE_TIMEOUT_MS } from './domain-checks.js'
+import { portResult } from './probe-rules.js'
+
+const POLL_MS = 1000
+
+/** How the wait for a service's ports has ended. With `nodeFailed`, that says nothing about the revision. */
+export type PortOutcome =
+  | { readonly type: 'open' | 'other'; readonly open: readonly number[]; readonly startMs: number }
+  | { readonly type: 'failed' | 'nodeFailed'; readonly message: string }
+
+interface PortWait {
+  readonly name: string
+  /** It is asked again with each poll, since a port that closes in production is no longer expected. */
+  readonly expected: () => Promise<readonly number[]>
+  readonly timeoutMs: number
+  readonly signal: AbortSignal
+}
+
+/** For messages: "port 80", or "ports 80 and 443". */
+export const portsText = (ports: readonly number[]): string =>
+  `port${ports.length > 1 ? 's' : ''} ${listOf(ports.map(String))}`
+
+/** Returns the tasks of the service with this name. */
+export const tasksNamed = (view: ReadView, name: string): readonly Task[] =>
+  view.tasksOfService(view.byName('service', name)?.id ?? '')
+
+/** Asks the nodes about a service's running tasks. The result is empty if it has none, or if no node answers. */
+export async function observeService(
+  modules: CheckModules,
+  name: string,
+  signal: AbortSignal,
+): Promise<ObservedService> {
+  const ask = (task: Task): Promise<ContainerPorts | null> => {
+    const path = `/shoal/node/containers/${taskName(task)}/ports`
+    // The caller treats a node that does not answer as one that knows nothing.
+    return askNode<ContainerPorts>(modules, { nodeId: task.nodeId, path, timeoutMs: NODE_TIMEOUT_MS, signal }).catch(
+      () => null,
+    )
+  }
+  const answers = await Promise.all(tasksNamed(modules.store.view(), name).filter(isRunning).map(ask))
+  signal.throwIfAborted()
+  const [first, ...others] = answers.filter((answer) => answer !== null)
+  if (!first) return {}
+  const ports = first.Ports.filter((port) => others.every(({ Ports }) => Ports.includes(port)))
+  return { hasHealthCheck: first.HasHealthCheck, ports }
+}
+
+/** Does the same for several services, for `verificationsOf`. */
+export async function observeServices(
+  modules: CheckModules,
+  specs: readonly ServiceSpec[],
+  signal: AbortSignal,
+): Promise<Map<string, ObservedService>> {
+  const observe = async (name: string) => [name, await observeService(modules, name, signal)] as const
+  return new Map(await Promise.all(specs.map(nameOf).map(observe)))
+}
+
+/** Waits until the service has the expected ports open, keeps listening on others, or has failed. */
+export async function awaitPorts(modules: CheckModules, wait: PortWait): Promise<PortOutcome> {
+  const { store, clock } = modules
+  const { name, timeoutMs, signal } = wait
+  const beganMs = clock.monotonic()
+  const earlier = new Set(
+    tasksNamed(store.view(), name)
+      .filter(isTerminal)
+      .map(({ id }) => id),
+  )
+  // A short task history drops the task of the first exit.
+  const exits = new Map<string, Task>()
+  let openSinceMs: number | null = null
+  for (; ; await clock.sleep(POLL_MS, signal)) {
+    const [expected, { ports }] = await Promise.all([wait.expected(), observeService(modules, name, signal)])
+    const [view, nowMs, open] = [store.view(), clock.monotonic(), ports ?? []]
+    const service = view.byName('service', name)
+    if (!service || isStopped(service)) return { type: 'nodeFailed', message: 'it was stopped or removed' }
+    const tasks = view.tasksOfService(service.id).filter(({ id }) => !earlier.has(id))
+    openSinceMs = open.length > 0 ? (openSinceMs ?? nowMs) : null
+    const isOverdue = nowMs - beganMs >= timeoutMs
+    const result = portResult({ expected, open, openMs: nowMs - (openSinceMs ?? nowMs), isOverdue })
+    if (result === 'open' || result === 'other')
+      return { type: result, open, startMs: (result === 'open' ? nowMs : openSinceMs!) - beganMs }
+
+    const isLost = tasks.some(({ nodeId }) => nodeId !== '' && isLostNode(view.get('node', nodeId)))
+    if (isLost || (isOverdue && !ports && tasks.some(isRunning)))
+      return { type: 'nodeFailed', message: 'its node could not be asked for its ports' }
+    for (const task of tasks.filter(hasEndedByItself)) exits.set(task.id, task)
+    const fatal = fatalExit([...exits.values()])
+    if (fatal)
+      return { type: 'failed', message: `a task has ended before it opened ${portsText(expected)}: ${errorOf(fatal)}` }
+    if (result === 'closed')
+      return { type: 'failed', message: `it has not opened ${portsText(expected)} within ${secondsText(timeoutMs)}` }
+  }
+}
+
+/** Returns a task that is not restarted, or the second exit of a slot. The first may be that of a task whose database was not ready. */
+export const fatalExit = (exits: readonly Task[]): Task | undefined =>
+  exits.findLast(
+    (task, i) =>
+      hasFinalExit(task) ||
+      exits.slice(0, i).some(({ slot, nodeId }) => slot === task.slot && (slot > 0 || nodeId === task.nodeId)),
+  )
