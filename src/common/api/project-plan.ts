@@ -151,6 +151,7 @@ export const PHASES = [
   'stop',
   'check',
   'release',
+  'monitor',
   'restore',
   'copy',
   'takeover',

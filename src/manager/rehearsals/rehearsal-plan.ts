@@ -10,6 +10,7 @@ import { specsWith } from '../projects/removals.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
+import { needsMonitoring } from './monitor-phase.js'
 import { copyRequestOf } from './rehearsal-request.js'
 import { restoreObstacle } from './restore-obstacles.js'
 import { updateSafety } from './update-safety.js'
@@ -48,6 +49,7 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const obstacle = hasChanges ? restoreObstacle(view, stack, specsWith(view, stack, steps, 'spec')) : ''
   const RestoresData = hasChanges && obstacle === ''
   const update: PhaseName[] = RestoresData ? ['stop', 'services', 'check', 'release'] : ['services', 'check']
+  if (RestoresData && needsMonitoring(view, steps)) update.push('monitor')
   const Phases = ['rehearse' as const, ...plan.json.Phases.flatMap((name) => (name === 'services' ? update : name))]
   const warnings = (hasChanges ? (safety?.Gaps ?? []) : []).flatMap((gap): PlanWarning[] => {
     const Code = WARNING_CODES[gap.Kind]
