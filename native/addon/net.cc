@@ -23,6 +23,7 @@ void RegisterNet(Napi::Env env, Napi::Object exports) {
   add("netBatch", NetBatch);
   add("netAddressVersion", NetAddressVersion);
   add("netNftWatch", NetNftWatch);
+  add("netConntrackList", NetConntrackList);
   add("netConntrackDelete", NetConntrackDelete);
   add("netRelay", NetRelay);
   add("localListen", LocalListen);

@@ -1,5 +1,6 @@
-// Deletes tracked connections that match a filter: a client would otherwise stay with a backend that is gone.
+// Lists tracked connections, and deletes those that match a filter: a client would otherwise stay with a backend that is gone.
 #include <arpa/inet.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tcp.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
@@ -212,7 +213,45 @@ unsigned Delete(NlSocket& socket, const FlowFilter& filter, const std::string& n
   return requests.size();
 }
 
+// The original direction of each connection with ports that has had a reply.
+std::vector<Tuple> ListReplied(NlSocket& socket) {
+  struct nfgenmsg g = {AF_UNSPEC, NFNETLINK_V0, 0};
+  NlMessage request((NFNL_SUBSYS_CTNETLINK << 8) | IPCTNL_MSG_CT_GET, 0, &g, sizeof g);
+  std::vector<Tuple> tuples;
+  socket.dump(request, [&](const struct nlmsghdr* h) {
+    auto at = NlAttributes(static_cast<const char*>(NLMSG_DATA(h)) + NLMSG_ALIGN(sizeof g), NLMSG_PAYLOAD(h, sizeof g), CTA_MAX);
+    bool replied = at[CTA_STATUS] && (ntohl(*static_cast<const uint32_t*>(RTA_DATA(at[CTA_STATUS]))) & IPS_SEEN_REPLY);
+    Tuple original = ReadTuple(at[CTA_TUPLE_ORIG]);
+    if (replied && original.destinationPort != 0) tuples.push_back(original);
+  });
+  return tuples;
+}
+
 }  // namespace
+
+// netConntrackList(netns) -> [{source, destination, port}]
+Napi::Value NetConntrackList(const Napi::CallbackInfo& info) {
+  std::string netns = StringOr(info[0]);
+  auto tuples = std::make_shared<std::vector<Tuple>>();
+  return RunOnThread(
+      info.Env(),
+      [netns, tuples] {
+        WithNetfilter(netns, [&](NlSocket& socket) {
+          if (CountEntries(socket) > 0) *tuples = ListReplied(socket);
+        });
+      },
+      [tuples](Napi::Env env) {
+        Napi::Array list = Napi::Array::New(env);
+        for (const Tuple& t : *tuples) {
+          Napi::Object o = Napi::Object::New(env);
+          o.Set("source", t.source);
+          o.Set("destination", t.destination);
+          o.Set("port", t.destinationPort);
+          list.Set(list.Length(), o);
+        }
+        return list;
+      });
+}
 
 // netConntrackDelete(netns or [netns], {protocol?, originalDestination?, originalDestinationPorts?: [text], replySources?: [addresses],
 // removedPeers?: [addresses], dnatOnly?})

@@ -19,6 +19,7 @@ Napi::Value NetNftGet(const Napi::CallbackInfo& info);
 Napi::Value NetBatch(const Napi::CallbackInfo& info);
 Napi::Value NetAddressVersion(const Napi::CallbackInfo& info);
 Napi::Value NetNftWatch(const Napi::CallbackInfo& info);
+Napi::Value NetConntrackList(const Napi::CallbackInfo& info);
 Napi::Value NetConntrackDelete(const Napi::CallbackInfo& info);
 Napi::Value NetRelay(const Napi::CallbackInfo& info);
 Napi::Value LocalListen(const Napi::CallbackInfo& info);

@@ -416,6 +416,7 @@ const FOR_ADMINS: Rules = {
   'POST /shoal/node/compose/:name/remove': { audit: { action: 'stack compose remove' } },
   'POST /shoal/node/compose/:name/start': { audit: { action: 'stack compose start' } },
   'POST /shoal/node/compose/:name/stop': { audit: { action: 'stack compose stop' } },
+  'GET /shoal/node/connections/:name': {},
   'POST /shoal/node/containers/:id/check': { audit: null },
   'POST /shoal/node/containers/:id/forward': {
     audit: { action: 'container forward', isStream: true, flags: queryValues('port') },

@@ -35,6 +35,7 @@ import { registerConfigs } from './routes/configs.js'
 import { registerContainers } from './routes/containers.js'
 import { registerDeployedProject } from './routes/deployed-project.js'
 import { registerDistribution } from './routes/distribution.js'
+import { registerStackConnections } from './routes/stack-connections.js'
 import { registerDomainCheck } from './routes/domain-check.js'
 import { registerEvents } from './routes/events.js'
 import { registerExec } from './routes/exec.js'
@@ -265,6 +266,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerQuotas(app, modules)
   registerServiceForward(app, modules)
   registerDomainCheck(app, modules)
+  registerStackConnections(app, modules)
   registerServiceRun(app, modules)
   registerAuditLog(app, modules)
   registerOperations(app, modules)

@@ -150,6 +150,17 @@ export interface SandboxOwner {
   readonly serviceId: string
   /** "" for a service outside any stack. */
   readonly stack: string
+  /** The container accepts no new connections from the host or the routing mesh. Other containers still reach it. */
+  readonly arePortsClosed?: boolean
+}
+
+/** The connections that a container of a service has, or has had lately. */
+export interface ServiceConnections {
+  readonly serviceId: string
+  /** It has connected to the outside, other than for DNS or NTP. */
+  readonly hasOutbound: boolean
+  /** Another container has connected to it. */
+  readonly hasInbound: boolean
 }
 
 /** A container's networking as it is. */
@@ -261,6 +272,8 @@ export interface NetworkService {
   setSandboxOwner(id: string, owner: SandboxOwner): Promise<void>
   /** Frees what `setSandboxOwner` keeps for later starts. Call it when the container is removed. */
   forgetSandboxOwner(id: string): void
+  /** Returns one entry for each container of a stack that has a network namespace of its own. */
+  connectionsOf(stack: string): Promise<readonly ServiceConnections[]>
   join(sandboxId: string, networkId: string, request: JoinRequest): Promise<EndpointRecord>
   leave(sandboxId: string, networkId: string): Promise<void>
   /** Replaces the container's published ports: all of them or none. Resolves with the numbers that they got. */

@@ -159,6 +159,14 @@ export interface ConntrackFilter {
   readonly dnatOnly?: boolean
 }
 
+/** A tracked connection, as its client has opened it. */
+export interface TrackedConnection {
+  readonly source: string
+  readonly destination: string
+  /** The destination's. */
+  readonly port: number
+}
+
 /** A socket that is to be opened. */
 export interface SocketRequest {
   /** icmp is only for echo requests. */
@@ -219,6 +227,8 @@ export interface NetNative {
    * process alive.
    */
   netNftWatch(own: readonly string[], changed: (tables: readonly string[], by: string) => void): () => void
+  /** The connections with ports that have had a reply. The kernel keeps a closed TCP connection for two minutes. */
+  netConntrackList(netns: string): Promise<TrackedConnection[]>
   /** `netns`: one namespace, or several, of which some may be gone. */
   netConntrackDelete(netns: string | null | readonly string[], filter: ConntrackFilter): Promise<number>
   /**

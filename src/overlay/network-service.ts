@@ -184,6 +184,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     sandbox: (id) => sandboxes.find(id),
     setSandboxOwner: (id, owner) => sandboxes.setOwner(id, owner),
     forgetSandboxOwner: (id) => sandboxes.forgetOwner(id),
+    connectionsOf: (stack) => sandboxes.connectionsOf(stack),
     async join(id, network, request) {
       const endpoint = await sandboxes.join(id, network, request)
       await reconciler.sync() // the first container on a cluster network also creates the gateway bridge

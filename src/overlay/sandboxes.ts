@@ -16,6 +16,7 @@ import type {
   SandboxLink,
   SandboxOwner,
   SandboxSpec,
+  ServiceConnections,
 } from './contract.js'
 import type { LocalContainer } from './doctor/expected-state.js'
 import type { Attachment } from './drivers/driver.js'
@@ -27,6 +28,7 @@ import type { PendingReleases } from './plugins/pending-releases.js'
 import type { BridgeEndpoint } from './policy/bridge-endpoint.js'
 import { HostFilters } from './policy/host-filters.js'
 import { RecordStore } from './record-store.js'
+import { readConnections } from './sandbox/connections.js'
 import { chooseGateway, chooseIpv6Gateway, dnsNamesOf } from './sandbox/default-gateway.js'
 import { Endpoints } from './sandbox/endpoints.js'
 import { SandboxFiles } from './sandbox/etc-files.js'
@@ -186,8 +188,17 @@ export class Sandboxes {
     this.#owners.set(id, owner)
     return this.#locked(id, async () => {
       const s = this.#live.get(id)
-      if (!s || (s.owner?.serviceId === owner.serviceId && s.owner.stack === owner.stack)) return
+      if (!s) return
+      const hasSameFilter = Boolean(s.owner?.arePortsClosed) === Boolean(owner.arePortsClosed)
+      if (hasSameFilter && s.owner?.serviceId === owner.serviceId && s.owner.stack === owner.stack) return
+      const earlier = s.owner
       s.owner = owner
+      if (!hasSameFilter)
+        await this.#inboundFilters.reconcile(s).catch((error: unknown) => {
+          // The next call tries again.
+          s.owner = earlier
+          throw error
+        })
       await this.hostFilters.apply()
       await this.#save(s)
     })
@@ -195,6 +206,11 @@ export class Sandboxes {
 
   forgetOwner(id: string): void {
     this.#owners.delete(id)
+  }
+
+  async connectionsOf(stack: string): Promise<ServiceConnections[]> {
+    const own = [...this.#live.values()].filter((s) => s.owner?.stack === stack && ownsNetns(s))
+    return Promise.all(own.map((s) => readConnections(this.ctx.native, this.cluster, s)))
   }
 
   join(id: string, networkId: string, request: JoinRequest): Promise<EndpointRecord> {

@@ -176,6 +176,7 @@ export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partia
     isPartial: checkout.IsPartial ?? false,
     noStart: checkout.NoStart ?? false,
     copy: null,
+    skipsRehearsal: false,
   }
 }
 

@@ -283,6 +283,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
       ? {
           ...projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId }),
           copy: body.Copy ? copyRequestFrom(body.Copy) : null,
+          skipsRehearsal: body.Rehearse === false,
         }
       : null,
   })

@@ -29,6 +29,7 @@ export interface DataFlags extends CopyFlags {
   readonly allowMissing?: readonly string[]
   /** Removals need no confirmation. */
   readonly yes?: boolean
+  /** If it is absent, the project's setting decides. */
   readonly rehearse?: boolean
   readonly json?: boolean
   readonly dryRun?: boolean

@@ -4,6 +4,8 @@ import { relative } from 'node:path'
 import type { ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson, PlanJson, PlanWarning } from '../../common/api/project-plan.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
 import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
@@ -39,6 +41,7 @@ import { mountLine } from './mount-lines.js'
 import { type ScannedMounts, scanMounts, withPlan } from './mounts.js'
 import { planLines } from './plan-lines.js'
 import { sendProjectFiles } from './project-files.js'
+import { projectRehearses } from './protection.js'
 import { renamedProjectWarnings } from './renamed-project.js'
 import { selected } from './selection.js'
 import { withStartFirst } from './start-first.js'
@@ -131,6 +134,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   const { name } = definition.project
   projectUpdates(definition.project)
+  const hasRehearseSetting = projectRehearses(definition.project)
   for (const warning of misplacedSettings(definition.project)) context.warn(warning)
   print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
@@ -139,6 +143,12 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
     selected(all, services),
   )
   const capabilities = await capabilitiesOf(run.api, name)
+  // An older manager would ignore the setting.
+  if (hasRehearseSetting && flags.rehearse !== false && !capabilities.RehearseSetting)
+    throw new Exit(
+      1,
+      `the setting rehearse needs ${versionNeededFor(REHEARSE_SETTING)} on the managers: upgrade them, or run "shoal protect --no-rehearse"`,
+    )
   const Manifest = manifestOf(
     definition,
     selected(translation.project, services),

@@ -38,6 +38,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     .option('--point <id>', 'with --copy-of: take the data of this restore point')
     .option('--pull', 'follow the tags of images, also with the setting "updates" or "pull_policy: missing"')
     .option('--rehearse', 'first run the new revision on a copy of the data, and undo a failed update with its data')
+    .option('--no-rehearse', 'skip the rehearsal that "shoal protect --rehearse" has turned on')
     .option(
       '--replace <path>',
       "replace the cluster's file or directory with this local one, and keep a retired copy",

@@ -43,16 +43,19 @@ export function planLines(plan: PlanJson): string[] {
         ]
       : []),
     ...Conversions.flatMap(conversionLines),
-    ...(Rehearsal
-      ? [
-          'Rehearse the new revision on a sealed copy of the data',
-          ...(Rehearsal.RestoresData
-            ? ['  Then requests are held while all services restart. A failure restores the services and the data']
-            : []),
-        ]
-      : []),
+    ...(Rehearsal ? rehearsalLines(Rehearsal) : []),
+    ...(plan.NotRehearsed ? [`Deploy without a rehearsal, since ${plan.NotRehearsed}`] : []),
   ]
 }
+
+const rehearsalLines = ({ RestoresData, ClosesPorts, DeferredServices = [] }: NonNullable<PlanJson['Rehearsal']>): string[] => [
+  'Rehearse the new revision on a sealed copy of the data',
+  ...(RestoresData
+    ? ['  Then requests are held while all services restart. A failure restores the services and the data']
+    : []),
+  ...(ClosesPorts ? ['  Published ports accept no connections meanwhile'] : []),
+  ...DeferredServices.map((name) => `  ${name} connects to the outside, so it is not rehearsed, and starts only after the checks`),
+]
 
 /** `paths` are the volumes of writable paths, which have lines of their own. */
 function copyLines(

@@ -181,7 +181,7 @@ async function deploymentRequest(
     Retain: Object.keys(p.disabled).map((name) => `${p.name}_${name}`),
     RollbackOnFailure: flags.rollbackOnFailure,
     TimeoutSeconds: flags.waitTimeout,
-    ...(flags.rehearse && { Rehearse: true }),
+    ...(flags.rehearse !== undefined && { Rehearse: flags.rehearse }),
   }
   const tooLarge = await sizeWarning(api, p.name, request)
   if (tooLarge) warn(tooLarge)

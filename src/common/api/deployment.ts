@@ -98,6 +98,8 @@ export interface CapabilitiesJson {
   /** Whether a deployment may have `KeepsImage`, and its built images `NodeID`. Absent before 0.7.0. */
   readonly ProjectImages?: boolean
   readonly CancelByID: boolean
+  /** Whether this manager knows the setting `rehearse` of a project. Absent before 0.7.0. */
+  readonly RehearseSetting?: boolean
   /** Whether this manager accepts `Origin` in a deployment's `Checkout`. Absent before 0.7.0. */
   readonly CheckoutOrigins?: boolean
   /** Absent before 0.7.0. */

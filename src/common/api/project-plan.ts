@@ -187,6 +187,7 @@ export type WarningCode =
   | 'failover_pending'
   | 'restore_unavailable'
   | 'volume_not_restored'
+  | 'clients_may_write'
   | 'failover_disarmed'
 
 export interface PlanWarning {
@@ -309,7 +310,14 @@ export interface PlanJson {
   readonly Phases: readonly PhaseName[]
   readonly Kept: readonly Kept[]
   /** With `--rehearse`: whether a failure in production also restores the data. */
-  readonly Rehearsal?: { readonly RestoresData: boolean }
+  readonly Rehearsal?: {
+    readonly RestoresData: boolean
+    /** Whether published ports are closed until the checks have passed, and the services that start only then. Absent before 0.7.0. */
+    readonly ClosesPorts?: boolean
+    readonly DeferredServices?: readonly string[]
+  }
+  /** Why the setting `rehearse` does not apply to this deploy of a new image. It follows the word "since". */
+  readonly NotRehearsed?: string
   readonly Removals: readonly Removal[]
   readonly Warnings: readonly PlanWarning[]
 }

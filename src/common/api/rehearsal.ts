@@ -43,6 +43,17 @@ export interface DomainCheckResult {
   readonly IsClosed: boolean
 }
 
+/** A node's answer about the connections of a stack's tasks. */
+export interface StackConnectionsJson {
+  readonly Tasks: readonly {
+    readonly ServiceID: string
+    /** The task has connected to the outside. */
+    readonly HasOutbound: boolean
+    /** Another task has connected to it. */
+    readonly HasInbound: boolean
+  }[]
+}
+
 /** The name of the copy on which a stack is rehearsed. `hash` has four hexadecimal digits. */
 export const rehearsalCopyName = (stack: string, hash: string): string => `${stack}-rehearsal-${hash}`
 

@@ -23,6 +23,7 @@ import {
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { IMAGE_UPDATES } from '../../common/rules/image-updates.js'
+import { hasRehearseSetting, REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
 import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { checkCopy, recordCopy } from '../copies/plan.js'
 import { equal, requireManagers, runsOnce, stackOf, withPayloadIds } from '../objects/index.js'
@@ -188,6 +189,7 @@ export function requireFeatures(view: ReadView, writer: StackWriter, request: De
   requireManagers(view, 'deployments', 'a deployment')
   if (project) requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
   if (project && settingsOf(project)) requireManagers(view, IMAGE_UPDATES, 'the setting updates')
+  if (hasRehearseSetting(project?.manifest)) requireManagers(view, REHEARSE_SETTING, 'the setting rehearse')
   if (project?.copy) requireManagers(view, PROJECT_COPIES, 'a sealed copy')
   if (request.options?.rehearse) requireManagers(view, REHEARSALS, '--rehearse')
   if (restorePoint) requireManagers(view, 'restore-points', '--with-data')

@@ -235,6 +235,7 @@ export class StackHistory {
       ProjectImages: managersSupport(view, 'project-releases'),
       CancelByID: managersSupport(view, 'deployment-cancel'),
       CheckoutOrigins: true,
+      RehearseSetting: true,
     }
   }
 

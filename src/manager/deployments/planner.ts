@@ -12,6 +12,8 @@ import { gatherCopyFacts, gatherFacts } from '../projects/facts.js'
 import type { NodeModules } from '../projects/nodes.js'
 import { type ProjectPlan, planProject, planWithoutCheckout } from '../projects/plan.js'
 import { projectRecord } from '../projects/record.js'
+import { readConnections } from '../rehearsals/outbound-connections.js'
+import { chooseRehearsal, mayBeRehearsed } from '../rehearsals/rehearsal-choice.js'
 import { withRehearsalPlan } from '../rehearsals/rehearsal-plan.js'
 import type { ReadView, Store } from '../store/index.js'
 import { type MeasuredMemory, readMeasuredMemory } from '../usage/index.js'
@@ -40,9 +42,17 @@ export async function preparePlan(
   isDryRun: boolean,
 ): Promise<Planner> {
   const planner = await prepareSteps(modules, request, isDryRun)
-  if (!request.options?.rehearse) return planner
-  const memory = await measureMemory(modules)
-  return (view, steps) => withRehearsalPlan({ view, request, steps, memory }, planner(view, steps)!)
+  if (!mayBeRehearsed(request)) return planner
+  const [memory, connections] = await Promise.all([
+    measureMemory(modules),
+    request.services.length > 0 ? readConnections(modules, request.stack) : undefined,
+  ])
+  return (view, steps) => {
+    const plan = planner(view, steps)!
+    const { isRehearsed, exemption } = chooseRehearsal(view, request, steps)
+    if (isRehearsed) return withRehearsalPlan({ view, request, steps, memory, connections }, plan)
+    return exemption ? { ...plan, json: { ...plan.json, NotRehearsed: exemption } } : plan
+  }
 }
 
 const measureMemory = ({ history, clock }: PlannerModules): Promise<MeasuredMemory> =>

@@ -5,8 +5,10 @@ import { isKind, newObjectId, ShoalError } from '../../common/index.js'
 import { activeCutover, equal, isDeploying } from '../objects/index.js'
 import type { PhaseContext, PhaseStep, ProjectModules } from '../projects/phase-contract.js'
 import { currentPhase } from '../projects/phases.js'
+import { openPorts } from '../rehearsals/closed-ports.js'
 import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, stopForCutover } from '../rehearsals/cutover.js'
 import { checkDomains } from '../rehearsals/domain-checks.js'
+import { mayDiscardWrites, watchConnections } from '../rehearsals/outbound-connections.js'
 import { isRehearsing, RehearsalAttempt, removeEndedCopies } from '../rehearsals/rehearsal-copies.js'
 import { nameOf, servicesOf, writeEach } from '../stacks/steps.js'
 import type { Transaction } from '../store/index.js'
@@ -40,6 +42,7 @@ export class RehearsalPhases {
       .filter((d) => d.project?.rehearsal && isDeploying(d))
     if (rehearsed.length > 0) this.runner.checkLater()
     for (const deployment of rehearsed) await this.#advance(deployment)
+    await openPorts(store)
     for (const id of this.#attempts)
       if (!isRehearsing(store.view().get('deployment', id))) this.runner.abort(rehearsalKey(id))
     // An attempt that is still storing its copy's objects would add them after the removal.
@@ -64,6 +67,8 @@ export class RehearsalPhases {
     const running = phase?.state === PhaseState.PHASE_RUNNING ? phase.name : ''
     if (running === 'rehearse') return this.runner.run(rehearsalKey(id), (signal) => this.#rehearse(deployment, signal))
     if (running === 'check') this.runner.run(`check/${id}`, (signal) => this.#check(deployment, signal))
+    if (mayDiscardWrites(deployment))
+      this.runner.run(`connections/${id}`, (signal) => watchConnections(this.modules, deployment, signal))
     if (activeCutover(deployment)) return this.#advanceCutover(deployment)
     if (running !== 'stop') return
     await this.#ifUnchanged(deployment, (tx) => beginCutover(tx, deployment, newObjectId())).catch(

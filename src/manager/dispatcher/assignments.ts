@@ -29,7 +29,7 @@ const referencesOf = (task: Task): References =>
 /** Whether the change is irrelevant to the node, which knows the status itself. */
 function sameForNode(a: Task, b: Task): boolean {
   if (a === b) return true
-  if (a.desiredState !== b.desiredState) return false
+  if (a.desiredState !== b.desiredState || a.arePortsClosed !== b.arePortsClosed) return false
   if (a.spec === b.spec && a.networks === b.networks && a.endpoint === b.endpoint) return true
   const encode = (t: Task): Uint8Array => Task.encode({ ...t, status: null, meta: null })
   return Buffer.compare(encode(a), encode(b)) === 0

@@ -1,6 +1,6 @@
 // The deployments that have closed their stack to clients (docs/internals/rehearsals.md). Pure.
-import { type Cutover, CutoverState, type Deployment, type Service } from '#proto'
-import { isDeploying } from './stack.js'
+import { type Cutover, CutoverState, type Deployment, type Service, type Task } from '#proto'
+import { isDeploying, stackOf } from './stack.js'
 import type { ReadView } from './store-contract.js'
 
 /** Returns the deployment's cutover while its stack is closed. So nothing stays closed or stopped after a deployment's end. */
@@ -19,8 +19,19 @@ export function needsCompletion(deployment: Deployment | null | undefined): bool
   return cutover !== null && (cutover.state >= CutoverState.CUTOVER_UPDATING || cutover.isRepeated)
 }
 
-/** Whether the service runs on a schedule. It does not in a cutover, since a restore cannot undo what it does elsewhere. */
-export const isScheduled = ({ spec }: Service): boolean => Boolean(spec?.schedule?.cron)
+/** Whether the task's stack is in a cutover that closes published ports. */
+export function mustClosePorts(view: Pick<ReadView, 'list'>, { serviceAnnotations: annotations }: Task): boolean {
+  const stack = stackOf({ annotations })
+  return stack !== '' && (closingDeployment(view, stack)?.project!.rehearsal!.hasSetting ?? false)
+}
+
+/**
+ * Whether the service does not run in the deployment's cutover. A restore could not undo what a scheduled job does elsewhere,
+ * and would discard what clients write through a tunnel.
+ */
+export const waitsForRelease = (deployment: Deployment, { spec }: Service): boolean =>
+  activeCutover(deployment) !== null &&
+  (Boolean(spec?.schedule?.cron) || deployment.project!.rehearsal!.deferredServices.includes(spec!.annotations!.name))
 
 /** Whether each volume still has the copy on which the cutover has begun. */
 export const hasSameCopies = (view: Pick<ReadView, 'list'>, { volumes }: Cutover): boolean =>

@@ -12,7 +12,7 @@ import {
 } from '#proto'
 import type { PhaseName } from '../../common/api/project-plan.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
-import { activeCutover, hasSameCopies, isScheduled } from './cutover.js'
+import { activeCutover, hasSameCopies, waitsForRelease } from './cutover.js'
 import { cutoverStep, outageStep, rehearsalStep, scheduledRolloutStep } from './deployment-deadlines.js'
 import { type DeploymentPartKind, type Operation, type TaskHold, volumeClaims } from './operation-contract.js'
 import { isDirty } from './outdated-task.js'
@@ -135,7 +135,7 @@ function cutover(view: View, deployment: Deployment): Partial<Operation> | null 
   const mayStart = (task: Task): boolean => {
     // A one-off task has no service.
     const service = view.get('service', task.serviceId)
-    if (!waiting || !service || stackOf(service.spec) !== stack || isScheduled(service)) return false
+    if (!waiting || !service || stackOf(service.spec) !== stack || waitsForRelease(deployment, service)) return false
     return !waiting.has(service.id) && !isOutdatedTask(view, task)
   }
   return {

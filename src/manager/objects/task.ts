@@ -62,7 +62,7 @@ export const ingressPortsOf = (ports: readonly PortConfig[] | undefined): readon
 export const usesIngress = (service: Service): boolean => ingressPortsOf(service.spec?.endpoint?.ports).length > 0
 
 /** Whether the service's tasks run to their end. */
-export const isJob = (service: Service): boolean =>
+export const isJob = (service: Pick<Service, 'spec'>): boolean =>
   (service.spec?.mode?.replicatedJob ?? null) !== null || (service.spec?.mode?.globalJob ?? null) !== null
 
 /** Whether the service has one task on each node. */

@@ -29,12 +29,13 @@ export const imageOf = (spec: ServiceSpec | null): string => spec?.task?.contain
 
 const declaredName = (spec: ServiceSpec | null): string => spec?.annotations?.labels[DECLARED_IMAGE_LABEL] ?? ''
 
-/** The steps of a deployment, and not of its rollback, that give a service an image which it did not have. */
+/** Whether the step gives a service an image which it did not have. */
+export const changesImage = ({ action, spec, previousSpec }: DeploymentStep): boolean =>
+  action !== StepAction.STEP_KEEP && spec !== null && imageOf(spec) !== imageOf(previousSpec)
+
+/** The steps of a deployment, and not of its rollback, that change an image. */
 export const imageChanges = (view: ReadView, deployment: Deployment): DeploymentStep[] =>
-  stepsOf(view, { ...deployment, firstStep: 0, stepCount: deployment.firstStep || deployment.stepCount }).filter(
-    ({ action, spec, previousSpec }) =>
-      action !== StepAction.STEP_KEEP && spec !== null && imageOf(spec) !== imageOf(previousSpec),
-  )
+  stepsOf(view, { ...deployment, firstStep: 0, stepCount: deployment.firstStep || deployment.stepCount }).filter(changesImage)
 
 /** The services of a stack whose image has this name in the Compose file, and still has it after `service update`. */
 const servicesWithName = (view: ReadView, stack: string, name: string): Service[] =>

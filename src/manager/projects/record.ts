@@ -17,6 +17,7 @@ import { MIN_AGE_KEY, UPDATES_KEY } from '../../common/rules/image-updates.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { isSystemPath } from '../../common/rules/mount-paths.js'
 import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'
+import { REHEARSE_KEY } from '../../common/rules/rehearse-setting.js'
 import { labelledVersion } from '../../common/rules/source-label.js'
 import { GROUP_LABEL, isSharedLabel } from '../../common/rules/volume-group.js'
 import { equal, hostnameOf, managersSupport, stackOf } from '../objects/index.js'
@@ -79,7 +80,7 @@ function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectM
   })
 }
 
-/** The manifest after a rollback to a revision with this one. The settings of image updates belong to the project, and stay. */
+/** The manifest after a rollback to a revision with this one. The settings of image updates and rehearsals belong to the project, and stay. */
 export function restoredManifest(
   view: ReadView,
   stack: string,
@@ -88,7 +89,7 @@ export function restoredManifest(
   if (!earlier) return null
   const present = view.get('projectRecord', stack)?.manifest ?? ProjectManifest.create()
   const [then, now] = [settingsIn(earlier), settingsIn(present)]
-  const keys = [UPDATES_KEY, MIN_AGE_KEY]
+  const keys = [UPDATES_KEY, MIN_AGE_KEY, REHEARSE_KEY]
   if (keys.every((key) => then[key] === now[key])) return earlier
   const settings = JSON.stringify({ ...then, ...Object.fromEntries(keys.map((key) => [key, now[key]])) })
   // A deploy from a checkout without compose.shoal.yaml reads the record's text, which has these settings too.

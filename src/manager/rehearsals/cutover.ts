@@ -74,7 +74,7 @@ export const newSpecsOf = (view: ReadView, deployment: Deployment): ServiceSpec[
 export function beginCutover(tx: Transaction, deployment: Deployment, id: string): void {
   const { stack } = deployment
   const specs = newSpecsOf(tx, deployment)
-  const obstacle = restoreObstacle(tx, stack, specs)
+  const obstacle = restoreObstacle(tx, stack, specs, deployment.project!.rehearsal!.hasSetting)
   if (obstacle)
     throw conflict(
       'restoreUnavailable',

@@ -5,11 +5,12 @@ import { REHEARSALS } from '../../common/api/rehearsal.js'
 import { conflict, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { hasRehearseSetting, REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
 import { POINT_USAGE_PERCENT_MAX } from '../../common/rules/restore-points.js'
 import { shellWord } from '../../common/shell-word.js'
 import { planData } from '../copies/data-plan.js'
 import { copyObstacles } from '../copies/plan.js'
-import { hasFeature, hostnameOf } from '../objects/index.js'
+import { hasFeature, hostnameOf, managersSupport } from '../objects/index.js'
 import { copyOf } from '../projects/copy-record.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { specsWith } from '../projects/removals.js'
@@ -28,18 +29,21 @@ import { requireRestorable } from '../volumes/begin-point-restore.js'
 import { externalDatabases } from './external-databases.js'
 import { copyRequestOf, nameObstacles } from './rehearsal-request.js'
 import { restoredVolumes, restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
+import { planTunnels, type StackConnections } from './tunnels.js'
 
 interface RehearsalInput {
   readonly view: ReadView
   readonly request: DeployRequest
   readonly steps: readonly DeploymentStep[]
   readonly memory: MeasuredMemory
+  readonly connections?: StackConnections | undefined
 }
 
 /** @throws conflict `notRehearsed` if no copy could tell how the deploy will go */
 export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): ProjectPlan {
-  const { view, request, steps } = input
+  const { view, request, steps, connections } = input
   const { stack } = request
+  const hasSetting = hasRehearseSetting(request.project?.manifest)
   const specs = specsWith(view, stack, steps, 'spec')
   const obstacles = [...planObstacles(view, stack, plan), ...dataObstacles(view, stack, specs)]
   // Without steps, the command asks only for the plan of its paths.
@@ -47,10 +51,10 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   if (obstacles.length > 0)
     throw conflict(
       'notRehearsed',
-      `not rehearsed: ${[...new Set(obstacles)].join('\nnot rehearsed: ')}\nNothing was changed. Without --rehearse, the deploy does not need a copy.`,
+      `not rehearsed: ${[...new Set(obstacles)].join('\nnot rehearsed: ')}\nNothing was changed. ${hasSetting ? 'With --no-rehearse' : 'Without --rehearse'}, the deploy does not need a copy.`,
     )
   const hasChanges = steps.some(({ action }) => action !== StepAction.STEP_KEEP)
-  const obstacle = hasChanges ? restoreObstacle(view, stack, specs) : ''
+  const obstacle = hasChanges ? restoreObstacle(view, stack, specs, hasSetting) : ''
   const RestoresData = hasChanges && obstacle === ''
   const update: PhaseName[] = RestoresData ? ['stop', 'services', 'check', 'release'] : ['services', 'check']
   const Phases = ['rehearse' as const, ...plan.json.Phases.flatMap((name) => (name === 'services' ? update : name))]
@@ -69,16 +73,20 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
       Code: 'volume_not_restored',
       Message: `a failure in production does not restore ${listOf(kept)}, which the stack does not own`,
     })
+  const tunnels = RestoresData && connections ? planTunnels({ connections, specs, steps, hasSetting }) : null
+  const { deferredServices = [], outboundServices = [] } = tunnels ?? {}
+  warnings.push(...(tunnels?.warnings ?? []))
+  const ClosesPorts = RestoresData && hasSetting && specs.some(({ endpoint }) => endpoint?.ports.length)
   if (steps.length > 0)
     warnings.push(...planData(view, copyRequestOf(view, { ...request, steps }, 'new'), input.memory).warnings)
   return {
     ...plan,
-    json: { ...plan.json, Phases, Rehearsal: { RestoresData }, Warnings: [...plan.json.Warnings, ...warnings] },
+    json: { ...plan.json, Phases, Rehearsal: { RestoresData, ClosesPorts, DeferredServices: deferredServices }, Warnings: [...plan.json.Warnings, ...warnings] },
     deployment: {
       ...plan.deployment!,
       isAmendment: false,
       phases: Phases.map((name) => DeploymentPhase.create({ name })),
-      rehearsal: Rehearsal.create({ restoreObstacle: obstacle }),
+      rehearsal: Rehearsal.create({ restoreObstacle: obstacle, ...(managersSupport(view, REHEARSE_SETTING) && { hasSetting, deferredServices, outboundServices }) }),
     },
   }
 }

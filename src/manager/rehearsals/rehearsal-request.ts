@@ -38,9 +38,12 @@ export function copyIdentity(
 }
 
 /** The specifications of a revision that would run in production: not those of stopped services, or of jobs that have run. */
-export function rehearsedSpecs(view: ReadView, { stack, steps }: Rehearsed, revision: Revision): ServiceSpec[] {
+export function rehearsedSpecs(view: ReadView, { id, stack, steps }: Rehearsed, revision: Revision): ServiceSpec[] {
+  const deferred = view.get('deployment', id)?.project?.rehearsal?.deferredServices ?? []
   const changes = revision === 'new' ? steps.filter(({ action }) => action !== StepAction.STEP_KEEP) : []
   return specsWith(view, stack, changes, 'spec').filter((spec) => {
+    // A tunnel cannot connect from a sealed copy, and production is checked without it too.
+    if (deferred.includes(nameOf(spec))) return false
     const change = changes.find(({ name }) => name === nameOf(spec))
     const service = serviceNamed(view, stack, nameOf(spec))
     // A service that the deploy leaves out, as of an inactive profile, does not run again in production either.

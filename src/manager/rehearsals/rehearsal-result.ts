@@ -39,8 +39,7 @@ export const leavesData = (deployment: Deployment): boolean =>
 
 /** Returns one sentence about the result; "" while there is none. */
 export function rehearsalText({ project }: Deployment): string {
-  const { result, startMs, restoreObstacle, cutover } = project!.rehearsal!
-  const unrestored = cutover?.unrestoredVolumes ?? []
+  const { result, startMs, restoreObstacle, hasSetting } = project!.rehearsal!
   switch (result) {
     case RehearsalResult.REHEARSAL_PENDING:
       return ''
@@ -49,16 +48,26 @@ export function rehearsalText({ project }: Deployment): string {
     case RehearsalResult.REHEARSAL_FAILED:
       return 'The revision has failed on a copy of the data. Production was not changed.'
     case RehearsalResult.REHEARSAL_NOT_REHEARSED:
-      return 'The revision was not rehearsed. Production was not changed.'
+      return `The revision was not rehearsed. Production was not changed.${hasSetting ? ' With --no-rehearse, a deploy does not need a copy.' : ''}`
     case RehearsalResult.REHEARSAL_UNDONE_WITH_DATA:
-      return unrestored.length > 0
-        ? `The data was restored, except for ${listOf(unrestored)}, which may have writes of the new revision. No request has reached that revision.`
-        : 'The data is as before the deploy, and no request has reached the new revision.'
+      return undoneText(project!.rehearsal!)
     case RehearsalResult.REHEARSAL_ROLLED_BACK_WITHOUT_DATA:
       return `The data was not restored${restoreObstacle && `, since ${restoreObstacle}`}.`
     case RehearsalResult.REHEARSAL_INTERRUPTED:
       return 'The rehearsed deploy has ended without a result.'
   }
+}
+
+/** Says what a restore has left, and whether it may have discarded a client's write. */
+function undoneText({ cutover, outboundServices }: Rehearsal): string {
+  const unrestored = cutover?.unrestoredVolumes ?? []
+  const data =
+    unrestored.length > 0
+      ? `The data was restored, except for ${listOf(unrestored)}, which may have writes of the new revision`
+      : 'The data is as before the deploy'
+  if (outboundServices.length > 0)
+    return `${data}. If clients have reached ${listOf(outboundServices)} through outbound connections meanwhile, their writes are only in the restore point of the failed update.`
+  return `${data}${unrestored.length > 0 ? '. No request has reached that' : ', and no request has reached the new'} revision.`
 }
 
 /** Returns the API's form of a deployment's rehearsal, if it has one. */

@@ -1,7 +1,9 @@
 // Lists the volumes that a cutover restores, and finds the ways in which others could write to them meanwhile. Pure.
 import { MountType, type Network, NodeState, type ServiceSpec, type Volume } from '#proto'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { hasRehearseSetting, REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
 import { closureObstacle } from '../gateway/closures.js'
-import { hostnameOf, isJob, isStopped, isTerminal, networksOf, stackOf, usesGateway } from '../objects/index.js'
+import { hasFeature, hostnameOf, isJob, isStopped, isTerminal, networksOf, stackOf, usesGateway } from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import {
@@ -51,31 +53,50 @@ export function networkIdsOf(view: ReadView, stack: string, next: readonly Servi
   return [...new Set(attached.flatMap(({ target }) => networkOf(view, target)?.id ?? []))]
 }
 
-/** Returns the first obstacle with its remedy, as text that follows "since"; "" if there is none. */
-export function restoreObstacle(view: ReadView, stack: string, next: readonly ServiceSpec[]): string {
+/**
+ * Returns the first obstacle with its remedy, as text that follows "since"; "" if there is none.
+ * `hasSetting` says whether the deploy has the setting of `protect --rehearse`. By default the project's record decides.
+ */
+export function restoreObstacle(
+  view: ReadView,
+  stack: string,
+  next: readonly ServiceSpec[],
+  hasSetting = hasRehearseSetting(view.get('projectRecord', stack)?.manifest),
+): string {
   const specs = allSpecs(view, stack, next)
   const [found = ''] = [
-    ...specs.flatMap((spec) => exposures(view, spec)),
+    ...specs.flatMap((spec) => openNetworks(view, spec)),
     ...networkPeers(view, stack, networkIdsOf(view, stack, next)),
     ...volumePeers(view, stack, restoredVolumes(view, stack, next)),
+    ...publishedPorts(view, specs, hasSetting),
     ...(specs.some((spec) => usesGateway({ spec })) ? [closureObstacle(view)] : []),
   ]
   return found
 }
 
-function exposures(view: ReadView, spec: ServiceSpec): string[] {
-  const name = nameOf(spec)
-  const ports = (spec.endpoint?.ports ?? []).map(
-    ({ publishedPort, targetPort }) =>
-      `${name} publishes port ${publishedPort || targetPort}, where clients can write meanwhile: remove the port in an earlier deploy, and give the service a domain`,
+/** The published ports that a cutover leaves open. It closes them only with the setting, and only if all nodes can. */
+function publishedPorts(view: ReadView, specs: readonly ServiceSpec[], hasSetting: boolean): string[] {
+  const older = view.list('node').find((node) => node.description && !hasFeature(node, REHEARSE_SETTING))
+  if (hasSetting && !older) return []
+  const remedy = hasSetting
+    ? `upgrade node ${hostnameOf(older!)} to ${versionNeededFor(REHEARSE_SETTING)}, which can close it`
+    : 'run `shoal protect --rehearse`, so that the update closes it'
+  return specs.flatMap((spec) =>
+    (spec.endpoint?.ports ?? []).map(
+      ({ publishedPort, targetPort }) =>
+        `${nameOf(spec)} publishes port ${publishedPort || targetPort}, where clients can write meanwhile: ${remedy}`,
+    ),
   )
-  const networks = networksOf(spec).flatMap(({ target }) => {
+}
+
+function openNetworks(view: ReadView, spec: ServiceSpec): string[] {
+  const name = nameOf(spec)
+  return networksOf(spec).flatMap(({ target }) => {
     const network = networkOf(view, target)
     const [label, driver] = [network ? nameOf(network.spec) : target, network?.spec?.driverConfig?.name || 'overlay']
     if ((network && driver === 'overlay') || label === 'none') return []
     return `${name} is on the network ${label}, where clients can write meanwhile: use an overlay network, and give the service a domain`
   })
-  return [...ports, ...networks]
 }
 
 function* networkPeers(view: ReadView, stack: string, ids: readonly string[]): Iterable<string> {

@@ -10,6 +10,7 @@ import {
   isWanted,
   type PlannedWrite,
   SlotReservations,
+  mustClosePorts,
   stateOf,
   TaskQueue,
   writePendingReason,
@@ -350,6 +351,7 @@ const writeAssignment =
       nodeId: assigned.nodeId,
       assignedGenericResources: assigned.assignedGenericResources,
       status: assigned.status,
+      arePortsClosed: mustClosePorts(tx, present),
     })
     return true
   }

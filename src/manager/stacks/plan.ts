@@ -21,12 +21,12 @@ import {
   hostnameOf,
   isJob,
   isLostNode,
-  isScheduled,
   isTerminal,
   isWanted,
   stackOf,
   stateOf,
   usesGateway,
+  waitsForRelease,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Conditions, judged } from './convergence.js'
@@ -139,8 +139,8 @@ function checked(
   const condition = input.conditions.get(step.name)
   const service = serviceNamed(input.view, input.deployment.stack, step.name)
   if (!condition) return fail('it was removed during the deploy')
-  // A run that is due waits for the end of the cutover.
-  if (service && isScheduled(service) && activeCutover(input.deployment))
+  // A tunnel, or a scheduled run that is due, waits for the end of the cutover.
+  if (service && waitsForRelease(input.deployment, service))
     return { ...step, state: StepState.STEP_CONVERGED }
   const { reason, message, lastError, running, desired } = condition
   if (reason === 'stopped' && isRequired) return fail(`it is stopped: run shoal service start ${step.name}`)

@@ -11,6 +11,8 @@ export interface SharedEndpoints {
   readonly gateway: Endpoint | null
   /** The ports that the routing mesh forwards to, as set elements such as "tcp . 80". */
   readonly targetPorts: readonly string[]
+  /** The names of the interfaces that accept no new connections. */
+  readonly closedInterfaces?: readonly string[]
 }
 
 /** Matches the TCP segments that cannot open a connection. */
@@ -20,9 +22,10 @@ const LATER_FRAGMENT = '@nh,48,16 & 0x1fff != 0'
 
 /**
  * The table that admits only what the ingress and gateway networks are for, and ICMP for `network doctor`. It is in the
- * receiver's namespace, which a sender cannot change, and needs no connection tracking. Pure.
+ * receiver's namespace, which a sender cannot change. Only closed interfaces need connection tracking. Pure.
  */
-export function inboundTable(instance: string, { ingress, gateway, targetPorts }: SharedEndpoints): TableModel {
+export function inboundTable(instance: string, endpoints: SharedEndpoints): TableModel {
+  const { ingress, gateway, targetPorts, closedInterfaces = [] } = endpoints
   return {
     family: 'inet',
     name: `${instance}-inbound`,
@@ -30,6 +33,7 @@ export function inboundTable(instance: string, { ingress, gateway, targetPorts }
     chains: {
       ...(ingress && { 'from-ingress': ingressRules(ingress) }),
       ...(gateway && { 'from-gateway': gatewayRules(gateway) }),
+      ...(closedInterfaces.length > 0 && { closed: closedRules(closedInterfaces) }),
       in: [
         'type filter hook prerouting priority raw; policy accept;',
         ...(ingress ? [`iifname "${ingress.interfaceName}" goto from-ingress`] : []),
@@ -38,6 +42,12 @@ export function inboundTable(instance: string, { ingress, gateway, targetPorts }
     },
   }
 }
+
+/** The chain that drops new connections, so that clients try again. Replies to the container's own connections pass. */
+const closedRules = (interfaces: readonly string[]): string[] => [
+  'type filter hook prerouting priority mangle; policy accept;',
+  ...interfaces.map((name) => `iifname "${name}" meta l4proto { tcp, udp, sctp } ct state new drop`),
+]
 
 /** The rules for the ingress network: only target ports accept connections. The routing mesh uses only IPv4. */
 function ingressRules({ ipv4Address }: Endpoint): string[] {

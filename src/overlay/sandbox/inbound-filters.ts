@@ -9,7 +9,7 @@ interface Filter {
   targetPorts: readonly string[]
 }
 
-/** Maintains the table that filters what a container receives from the ingress and gateway networks. */
+/** Maintains the table that filters what a container receives from the ingress and gateway networks, and that closes its published ports. */
 export class InboundFilters {
   readonly #filters = new WeakMap<SandboxState, Filter>()
 
@@ -23,14 +23,17 @@ export class InboundFilters {
     const endpoints = s.attachments.map(({ record }) => record)
     const ingress = endpoints.find((e) => this.cluster.get(e.networkId)?.ingress && e.ipv4Address !== '') ?? null
     const gateway = endpoints.find((e) => this.cluster.get(e.networkId)?.isGateway) ?? null
-    if (!ingress && !gateway) return this.#filters.get(s)?.writer.remove()
+    // Ports in host mode arrive on the hidden bridge, also those that a relay forwards.
+    const published = s.attachments.filter(({ hidden, record }) => hidden || record === ingress)
+    const closedInterfaces = s.owner?.arePortsClosed ? published.map(({ record }) => record.interfaceName) : []
+    if (!ingress && !gateway && closedInterfaces.length === 0) return this.#filters.get(s)?.writer.remove()
     const { native, log, options } = this.ctx
     const filter = this.#filters.get(s) ?? { writer: new TableWriter(native, s.netns, log), targetPorts: [] }
     this.#filters.set(s, filter)
     // A task that is stopping keeps its ports after the managers have removed its endpoint or service.
     if (ingress)
       filter.targetPorts = this.cluster.targetPorts(ingress.networkId, ingress.ipv4Address) ?? filter.targetPorts
-    await filter.writer.write(inboundTable(options.instance, { ingress, gateway, targetPorts: filter.targetPorts }))
+    await filter.writer.write(inboundTable(options.instance, { ingress, gateway, targetPorts: filter.targetPorts, closedInterfaces }))
   }
 
   /** Rewrites the container's table, which somebody may have changed. */

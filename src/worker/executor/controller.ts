@@ -345,9 +345,10 @@ export class ContainerController implements TaskController {
 
   /** Applies the network policy of the task's service and stack to a container. */
   #applyNetworkPolicy(containerId: string): Promise<void> {
-    const { serviceId, oneOff, serviceAnnotations } = this.#task
+    const { serviceId, oneOff, serviceAnnotations, arePortsClosed } = this.#task
     const stack = serviceAnnotations?.labels[STACK_LABEL] ?? ''
-    return this.engine.networks.setSandboxOwner(containerId, { serviceId: oneOff?.serviceId ?? serviceId, stack })
+    const owner = { serviceId: oneOff?.serviceId ?? serviceId, stack, arePortsClosed }
+    return this.engine.networks.setSandboxOwner(containerId, owner)
   }
 
   /** Spares the engine a start while the other writer still runs. One that a backup has stopped keeps its volume too. */
@@ -372,7 +373,7 @@ export class ContainerController implements TaskController {
 
   async wait(signal: AbortSignal, onReadiness?: ReadinessListener): Promise<TaskExit> {
     const c = this.#requireContainer()
-    // An older version may have started the container.
+    // An older version may have started the container, and an update of the task may have opened its ports.
     void this.#applyNetworkPolicy(c.id).catch((error: unknown) =>
       this.logger.error('failed to apply the network policy', { taskId: this.#task.id, error: String(error) }),
     )
