@@ -44,17 +44,20 @@ export function planLines(plan: PlanJson): string[] {
         ]
       : []),
     ...Conversions.flatMap(conversionLines),
-    ...(Rehearsal
-      ? [
-          'Rehearse the new revision on a sealed copy of the data',
-          ...(Rehearsal.RestoresData
-            ? ['  Then requests are held while all services restart. A failure restores the services and the data']
-            : []),
-        ]
-      : []),
+    ...(Rehearsal ? rehearsalLines(Rehearsal) : []),
+    ...(plan.NotRehearsed ? [`Deploy without a rehearsal, since ${plan.NotRehearsed}`] : []),
     ...updateSafetyLines(plan),
   ]
 }
+
+const rehearsalLines = ({ RestoresData, ClosesPorts, DeferredServices = [] }: NonNullable<PlanJson['Rehearsal']>): string[] => [
+  'Rehearse the new revision on a sealed copy of the data',
+  ...(RestoresData
+    ? ['  Then requests are held while all services restart. A failure restores the services and the data']
+    : []),
+  ...(ClosesPorts ? ['  Published ports accept no connections meanwhile'] : []),
+  ...DeferredServices.map((name) => `  ${name} connects to the outside, so it is not rehearsed, and starts only after the checks`),
+]
 
 /** A rehearsed deploy has warnings for the data that it would not restore, so its lines do not repeat those. */
 function updateSafetyLines({ UpdateSafety, Rehearsal }: PlanJson): string[] {

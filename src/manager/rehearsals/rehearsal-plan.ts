@@ -4,6 +4,9 @@ import type { PhaseName, PlanWarning, WarningCode } from '../../common/api/proje
 import { gapText, type UpdateGapKind } from '../../common/api/update-safety.js'
 import { conflict } from '../../common/index.js'
 import { planData } from '../copies/data-plan.js'
+import { hasRehearseSetting, REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
+import { managersSupport } from '../objects/index.js'
+import type { ObservedService } from '../releases/index.js'
 import { copyOf } from '../projects/copy-record.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { specsWith } from '../projects/removals.js'
@@ -14,12 +17,15 @@ import { needsMonitoring } from './monitor-phase.js'
 import { copyRequestOf } from './rehearsal-request.js'
 import { restoreObstacle } from './restore-obstacles.js'
 import { updateSafety } from './update-safety.js'
+import { planTunnels, type StackConnections } from './tunnels.js'
 
 interface RehearsalInput {
   readonly view: ReadView
   readonly request: DeployRequest
   readonly steps: readonly DeploymentStep[]
   readonly memory: MeasuredMemory
+  readonly connections?: StackConnections | undefined
+  readonly observed?: ReadonlyMap<string, ObservedService> | undefined
 }
 
 /** The gaps that are also warnings of the plan. */
@@ -30,23 +36,23 @@ const WARNING_CODES: Partial<Record<UpdateGapKind, WarningCode>> = {
 
 /** @throws conflict `notRehearsed` if no copy could tell how the deploy will go */
 export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): ProjectPlan {
-  const { view, request, steps } = input
+  const { view, request, steps, connections } = input
   const { stack } = request
-  const { id, project } = request
+  const manifest = request.project!.manifest
+  const hasSetting = hasRehearseSetting(manifest)
+  const specs = specsWith(view, stack, steps, 'spec')
   const unready = [...planObstacles(view, stack, plan)]
   // Without steps, the command asks only for the plan of its paths, and the present services decide nothing.
-  const safety =
-    steps.length > 0 && unready.length === 0
-      ? updateSafety({ view, stack, id, steps, memory: input.memory, manifest: project!.manifest })
-      : undefined
+  const isAssessed = steps.length > 0 && unready.length === 0
+  const safety = isAssessed ? updateSafety({ ...input, stack, id: request.id, manifest }) : null
   const obstacles = [...unready, ...(safety?.CanRehearse === false ? safety.Gaps.map(gapText) : [])]
   if (obstacles.length > 0)
     throw conflict(
       'notRehearsed',
-      `not rehearsed: ${[...new Set(obstacles)].join('\nnot rehearsed: ')}\nNothing was changed. Without --rehearse, the deploy does not need a copy.`,
+      `not rehearsed: ${[...new Set(obstacles)].join('\nnot rehearsed: ')}\nNothing was changed. ${hasSetting ? 'With --no-rehearse' : 'Without --rehearse'}, the deploy does not need a copy.`,
     )
   const hasChanges = steps.some(({ action }) => action !== StepAction.STEP_KEEP)
-  const obstacle = hasChanges ? restoreObstacle(view, stack, specsWith(view, stack, steps, 'spec')) : ''
+  const obstacle = hasChanges ? restoreObstacle(view, stack, specs, hasSetting) : ''
   const RestoresData = hasChanges && obstacle === ''
   const update: PhaseName[] = RestoresData ? ['stop', 'services', 'check', 'release'] : ['services', 'check']
   if (RestoresData && needsMonitoring(view, steps)) update.push('monitor')
@@ -55,6 +61,10 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
     const Code = WARNING_CODES[gap.Kind]
     return Code ? [{ Code, Message: gapText(gap) }] : []
   })
+  const tunnels = RestoresData && connections ? planTunnels({ connections, specs, steps, hasSetting }) : null
+  const { deferredServices = [], outboundServices = [] } = tunnels ?? {}
+  warnings.push(...(tunnels?.warnings ?? []))
+  const ClosesPorts = RestoresData && hasSetting && specs.some(({ endpoint }) => endpoint?.ports.length)
   if (steps.length > 0)
     warnings.push(...planData(view, copyRequestOf(view, { ...request, steps }, 'new'), input.memory).warnings)
   return {
@@ -62,15 +72,15 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
     json: {
       ...plan.json,
       Phases,
-      Rehearsal: { RestoresData },
-      ...(safety && { UpdateSafety: safety }),
+      Rehearsal: { RestoresData, ClosesPorts, DeferredServices: deferredServices },
+      ...(safety && { UpdateSafety: { ...safety, VerifiedServices: safety.VerifiedServices.filter((name) => !deferredServices.includes(name)) } }),
       Warnings: [...plan.json.Warnings, ...warnings],
     },
     deployment: {
       ...plan.deployment!,
       isAmendment: false,
       phases: Phases.map((name) => DeploymentPhase.create({ name })),
-      rehearsal: Rehearsal.create({ restoreObstacle: obstacle }),
+      rehearsal: Rehearsal.create({ restoreObstacle: obstacle, ...(managersSupport(view, REHEARSE_SETTING) && { hasSetting, deferredServices, outboundServices }) }),
     },
   }
 }

@@ -49,12 +49,15 @@ export const omittedInRehearsal = (
 ): Map<string, string> => omittedOf(specsWith(view, stack, changesOf(steps, revision), 'spec'))
 
 /** The specifications that the copy of a revision gets: not those of omitted or stopped services, or of jobs that have run. */
-export function rehearsedSpecs(view: ReadView, { stack, steps }: Rehearsed, revision: Revision): ServiceSpec[] {
+export function rehearsedSpecs(view: ReadView, { id, stack, steps }: Rehearsed, revision: Revision): ServiceSpec[] {
+  const deferred = view.get('deployment', id)?.project?.rehearsal?.deferredServices ?? []
   const changes = changesOf(steps, revision)
   const specs = specsWith(view, stack, changes, 'spec')
   const omitted = omittedOf(specs)
   return specs.filter((spec) => {
     if (omitted.has(nameOf(spec))) return false
+    // A tunnel cannot connect from a sealed copy, and production is checked without it too.
+    if (deferred.includes(nameOf(spec))) return false
     const change = changes.find(({ name }) => name === nameOf(spec))
     const service = serviceNamed(view, stack, nameOf(spec))
     // A service that the deploy leaves out, as of an inactive profile, does not run again in production either.

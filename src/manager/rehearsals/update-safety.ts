@@ -18,7 +18,7 @@ export interface SafetyInput extends AssessedRevision {
   /** It has the project's settings. */
   readonly manifest: ProjectManifest | null
   /** What is known about the running services, by name. */
-  readonly observed?: ReadonlyMap<string, ObservedService>
+  readonly observed?: ReadonlyMap<string, ObservedService> | undefined
 }
 
 /** Assesses the rehearsed update of a stack to a revision. Without steps, that is a later update of its present services. */
@@ -38,7 +38,7 @@ export function updateSafety(input: SafetyInput): UpdateSafetyJson {
   const verifications = [...verificationsOf(copied, observed)]
   const verifiedBy = (...kinds: Verification[]): string[] =>
     verifications.flatMap(([name, kind]) => (kinds.includes(kind) ? name : [])).sort()
-  const obstacle = restoreObstacle(view, stack, specs)
+  const obstacle = restoreObstacle(view, stack, specs, settings.RehearsesDeploys)
   const startsMs = view.list('deployment').flatMap((d) => (d.stack === stack && d.project?.rehearsal?.startMs) || [])
   const gaps = [
     obstacle ? restoreGap(obstacle) : volumeGap(input, specs),
