@@ -52,15 +52,16 @@ export function registerChecklist(app: FastifyInstance, m: ApiModules): void {
     const { view } = status.store
     const services = listed.filter(({ spec }) => !view.get('projectRecord', stackOf(spec))?.copy)
     const forecasts = m.cluster.features().forecast
-    const [directories, imageHealthChecks, memoryPeaks, receivers] = await Promise.all([
+    const [directories, imageHealthChecks, memoryPeaks, observed, receivers] = await Promise.all([
       forecasts.findDirectories(),
       findImageHealthChecks(m, status.store.view, services),
       m.cluster.features().usage.weeklyPeaks(),
+      m.cluster.features().stacks.observeServices([...new Set(services.map(({ spec }) => stackOf(spec)))]),
       scope ? null : m.cluster.monitoring()!.alerts.list(),
     ])
     const forecast = await forecasts.get({ nodes: [], caller, directories, signal: clientGone(request) })
     const admin = receivers && { receivers, directories }
-    return checklist({ ...status.store, services, problems, forecast, imageHealthChecks, memoryPeaks, admin })
+    return checklist({ ...status.store, services, problems, forecast, imageHealthChecks, memoryPeaks, observed, admin })
   })
 }
 

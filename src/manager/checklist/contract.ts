@@ -4,6 +4,7 @@ import type { Forecast } from '../../common/api/forecast.js'
 import type { ProblemJson } from '../../common/api/status.js'
 import type { Remedy } from '../../common/rules/remedy.js'
 import type { DirectoryReports } from '../backups/target-directories.js'
+import type { ObservedService } from '../releases/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** What the checklist is made from. Everything but the view is limited to what the caller may see. */
@@ -17,6 +18,8 @@ export interface ChecklistFacts {
   readonly forecast: Forecast
   /** By service id, for those without a health check of their own: whether the image has one. Absent if unknown. */
   readonly imageHealthChecks: ReadonlyMap<string, boolean>
+  /** By name, for the services of projects with rehearsed updates: their health checks and open ports, where those matter. */
+  readonly observed?: ReadonlyMap<string, ObservedService>
   /** By service id, for those with a week of samples: the most memory that one task has used, in bytes. */
   readonly memoryPeaks: ReadonlyMap<string, number>
   /** Null unless the caller is an admin. */

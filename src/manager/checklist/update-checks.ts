@@ -2,7 +2,6 @@
 import type { CheckFinding } from '../../common/api/checklist.js'
 import { type UpdateGap, unrehearsedEffect } from '../../common/api/update-safety.js'
 import { remedy, step } from '../../common/rules/remedy.js'
-import { serviceName } from '../placement/placement-labels.js'
 import { inProject, projectOf } from '../problems/projects.js'
 import { POINTS_REMEDY } from '../rehearsals/rehearsal-obstacles.js'
 import { updateSafety } from '../rehearsals/update-safety.js'
@@ -15,14 +14,12 @@ export const updates: Check = (facts) => {
   return stacks.length === 0 ? null : stacks.flatMap((stack) => projectFindings(facts, stack))
 }
 
-function projectFindings({ view, services, imageHealthChecks }: ChecklistFacts, stack: string): CheckFinding[] {
+function projectFindings({ view, observed }: ChecklistFacts, stack: string): CheckFinding[] {
   const safety = updateSafety({
     view,
     stack,
     manifest: view.get('projectRecord', stack)?.manifest ?? null,
-    observed: new Map(
-      services.map((service) => [serviceName(service), { hasHealthCheck: imageHealthChecks.get(service.id) }]),
-    ),
+    observed,
     // A deploy in progress claims the volumes, and its copy takes space.
     isPending: Boolean(runningDeployment(view, stack)),
   })

@@ -35,6 +35,9 @@ import {
 import { beginCopyRemoval, copyNamesOf } from '../projects/copy-record.js'
 import type { ImageModules } from '../projects/phase-contract.js'
 import { projectRecord } from '../projects/record.js'
+import { observeUndecided } from '../rehearsals/port-probes.js'
+import { asksForRehearsals } from '../rehearsals/update-safety.js'
+import type { ObservedService } from '../releases/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { updateWithSpecs } from '../stacks/revision-specs.js'
@@ -191,7 +194,16 @@ export class StackHistory {
   /** Says what would protect the updates of a stack with the request's services and settings. */
   async updateSafety(request: DeployRequest): Promise<UpdateSafetyJson> {
     await this.#view()
-    return requestedUpdateSafety(this.modules.store.dryRun(), request)
+    const observed = await observeUndecided(this.modules, request.stack)
+    return requestedUpdateSafety(this.modules.store.dryRun(), request, observed)
+  }
+
+  /** Asks the nodes what the checklist needs to know about the services of these stacks, if their updates are rehearsed. */
+  async observeServices(stacks: readonly string[]): Promise<Map<string, ObservedService>> {
+    const view = this.modules.store.view()
+    const rehearsed = stacks.filter((stack) => asksForRehearsals(view.get('projectRecord', stack)?.manifest ?? null))
+    const found = await Promise.all(rehearsed.map((stack) => observeUndecided(this.modules, stack)))
+    return new Map(found.flatMap((services) => [...services]))
   }
 
   /** Cancels the deployment with this id, or else the one in progress. */

@@ -2,12 +2,10 @@
 import { type DeployRequest, Network, Service, type ServiceSpec } from '#proto'
 import type { UpdateSafetyJson } from '../../common/api/update-safety.js'
 import { invalid, newObjectId, STACK_LABEL } from '../../common/index.js'
-import { hasRehearseSetting } from '../../common/rules/rehearse-setting.js'
 import { networksOf, stackOf } from '../objects/index.js'
 import { copyOf } from '../projects/copy-record.js'
 import type { ProjectPlan } from '../projects/plan.js'
-import { settingsOf } from '../projects/tags.js'
-import { updateSafety } from '../rehearsals/update-safety.js'
+import { asksForRehearsals, type SafetyInput, updateSafety } from '../rehearsals/update-safety.js'
 import { isRestricted, requireStack } from '../stack-policy/index.js'
 import { nameOf, serviceNamed, servicesOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -20,7 +18,7 @@ export function withUpdateSafety(
 ): ProjectPlan | null {
   if (!plan || plan.json.UpdateSafety || !project?.checkout || copyOf(view, stack)) return plan
   const { manifest } = project
-  if (!hasRehearseSetting(manifest) && !settingsOf(project)?.schedule) return plan
+  if (!asksForRehearsals(manifest)) return plan
   return { ...plan, json: { ...plan.json, UpdateSafety: updateSafety({ view, stack, manifest, isPending: true }) } }
 }
 
@@ -30,7 +28,7 @@ export function withUpdateSafety(
  *
  * @throws forbidden; invalid for an object of another stack
  */
-export function requestedUpdateSafety(tx: Transaction, request: DeployRequest): UpdateSafetyJson {
+export function requestedUpdateSafety(tx: Transaction, request: DeployRequest, observed?: SafetyInput['observed']): UpdateSafetyJson {
   const { stack, caller, services, networks, project } = request
   requireStack(caller, stack)
   const specs = services.map(({ spec }) => spec!)
@@ -43,7 +41,7 @@ export function requestedUpdateSafety(tx: Transaction, request: DeployRequest): 
     if (stored) tx.update('service', { ...stored, spec })
     else tx.create('service', Service.create({ id: newObjectId(), spec }))
   }
-  return updateSafety({ view: tx, stack, manifest: project?.manifest ?? null, isPending: true })
+  return updateSafety({ view: tx, stack, manifest: project?.manifest ?? null, observed, isPending: true })
 }
 
 /** Drops the other stacks' networks that the stack does not use yet. The result would name their services to a deployer. */

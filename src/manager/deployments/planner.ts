@@ -13,6 +13,7 @@ import type { NodeModules } from '../projects/nodes.js'
 import { type ProjectPlan, planProject, planWithoutCheckout } from '../projects/plan.js'
 import { projectRecord } from '../projects/record.js'
 import { readConnections } from '../rehearsals/outbound-connections.js'
+import { observeUndecided } from '../rehearsals/port-probes.js'
 import { chooseRehearsal, mayBeRehearsed } from '../rehearsals/rehearsal-choice.js'
 import { withRehearsalPlan } from '../rehearsals/rehearsal-plan.js'
 import type { ReadView, Store } from '../store/index.js'
@@ -43,14 +44,15 @@ export async function preparePlan(
 ): Promise<Planner> {
   const planner = await prepareSteps(modules, request, isDryRun)
   if (!mayBeRehearsed(request)) return planner
-  const [memory, connections] = await Promise.all([
+  const [memory, connections, observed] = await Promise.all([
     measureMemory(modules),
     request.services.length > 0 ? readConnections(modules, request.stack) : undefined,
+    request.services.length > 0 ? observeUndecided(modules, request.stack) : undefined,
   ])
   return (view, steps) => {
     const plan = planner(view, steps)!
     const { isRehearsed, exemption } = chooseRehearsal(view, request, steps)
-    if (isRehearsed) return withRehearsalPlan({ view, request, steps, memory, connections }, plan)
+    if (isRehearsed) return withRehearsalPlan({ view, request, steps, memory, connections, observed }, plan)
     return exemption ? { ...plan, json: { ...plan.json, NotRehearsed: exemption } } : plan
   }
 }

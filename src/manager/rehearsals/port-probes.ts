@@ -14,8 +14,8 @@ import {
   isTerminal,
 } from '../objects/index.js'
 import { askNode } from '../projects/nodes.js'
-import type { ObservedService } from '../releases/index.js'
-import { nameOf } from '../stacks/steps.js'
+import { type ObservedService, verificationsOf } from '../releases/index.js'
+import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { type CheckModules, NODE_TIMEOUT_MS } from './domain-checks.js'
 import { portResult } from './probe-rules.js'
@@ -72,6 +72,15 @@ export async function observeServices(
 ): Promise<Map<string, ObservedService>> {
   const observe = async (name: string) => [name, await observeService(modules, name, signal)] as const
   return new Map(await Promise.all(specs.map(nameOf).map(observe)))
+}
+
+/** Observes those of a stack's services whose specifications do not tell how a rehearsal verifies them. */
+export function observeUndecided(modules: CheckModules, stack: string): Promise<Map<string, ObservedService>> {
+  const specs = servicesOf(modules.store.view(), stack).map(({ spec }) => spec!)
+  const verifications = verificationsOf(specs)
+  const undecided = specs.filter((spec) => verifications.get(nameOf(spec)) === 'unknown')
+  // Each request has its own timeout.
+  return observeServices(modules, undecided, new AbortController().signal)
 }
 
 /** Waits until the service has the expected ports open, keeps listening on others, or has failed. */

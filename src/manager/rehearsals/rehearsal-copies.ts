@@ -26,6 +26,7 @@ import { stepsOf, writeEach } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { failureTexts, isShared } from './probe-rules.js'
 import { type ProbedCopy, probeCopy } from './probes.js'
+import { omittedLines, rehearsalNotices } from './rehearsal-notices.js'
 import { copyIdentity, copyRequestOf, type Revision, rehearsedSpecs } from './rehearsal-request.js'
 
 const POLL_MS = 250
@@ -104,7 +105,7 @@ export class RehearsalAttempt {
       present.type === 'unknown'
         ? `the present revision could not be compared with it: ${present.error}`
         : 'the present revision fails on a copy too, so the application needs something outside the stack, or is already broken'
-    return this.#fail(RehearsalResult.REHEARSAL_NOT_REHEARSED, `${copyError}\nnot rehearsed: ${cause}`)
+    return this.#fail(RehearsalResult.REHEARSAL_NOT_REHEARSED, [copyError, `not rehearsed: ${cause}`, ...omittedLines(this.modules.store.view(), this.deployment)].join('\n'))
   }
 
   /** Ends the phase by the failures that only the new revision has. */
@@ -125,6 +126,7 @@ export class RehearsalAttempt {
     const message = [
       `The new revision has passed on the copy, where it started in ${secondsText(startMs)}${pages}`,
       ...unverified.map((entry) => `Not verified: ${entry}`),
+      ...rehearsalNotices(this.modules.store.view(), this.deployment, startMs),
     ].join('\n')
     return this.report({ state: PhaseState.PHASE_SUCCEEDED, message }, { startMs, copyError: '', probes })
   }

@@ -38,20 +38,10 @@ export function copyIdentity(
   return { id: hash.slice(0, 32), stack: rehearsalCopyName(stack, hash.slice(0, 4)) }
 }
 
-const changesOf = (steps: readonly DeploymentStep[], revision: Revision): DeploymentStep[] =>
-  revision === 'new' ? steps.filter(({ action }) => action !== StepAction.STEP_KEEP) : []
-
-/** Returns the services of a revision that its copy leaves out since they cannot be sealed, with the reasons. */
-export const omittedInRehearsal = (
-  view: ReadView,
-  { stack, steps }: Rehearsed,
-  revision: Revision,
-): Map<string, string> => omittedOf(specsWith(view, stack, changesOf(steps, revision), 'spec'))
-
 /** The specifications that the copy of a revision gets: not those of omitted or stopped services, or of jobs that have run. */
 export function rehearsedSpecs(view: ReadView, { id, stack, steps }: Rehearsed, revision: Revision): ServiceSpec[] {
   const deferred = view.get('deployment', id)?.project?.rehearsal?.deferredServices ?? []
-  const changes = changesOf(steps, revision)
+  const changes = revision === 'new' ? steps.filter(({ action }) => action !== StepAction.STEP_KEEP) : []
   const specs = specsWith(view, stack, changes, 'spec')
   const omitted = omittedOf(specs)
   return specs.filter((spec) => {

@@ -21,6 +21,10 @@ export interface SafetyInput extends AssessedRevision {
   readonly observed?: ReadonlyMap<string, ObservedService> | undefined
 }
 
+/** Whether a project's settings have its deploys rehearsed, or have scheduled updates, which always are. */
+export const asksForRehearsals = (manifest: ProjectManifest | null): boolean =>
+  hasRehearseSetting(manifest) || Boolean(settingsOf({ manifest, copy: null })?.schedule)
+
 /** Assesses the rehearsed update of a stack to a revision. Without steps, that is a later update of its present services. */
 export function updateSafety(input: SafetyInput): UpdateSafetyJson {
   const { view, stack, steps = [], manifest, observed } = input

@@ -26,13 +26,17 @@ const ROWS = '1\trow\n'.repeat(2000)
 
 test('an output that is empty, lacks its last comment or never ends is no dump', async (t) => {
   for (const chunks of [[], ['\n']]) t.is(await defectOf(chunks), 'dumpEmpty')
+  t.is(await defectOf(['\n', ROWS, '\n']), undefined)
   for (const [first, last] of [
     ['--\n-- PostgreSQL database dump\n--\n', '--\n-- PostgreSQL database dump complete\n--\n\n\\unrestrict a\n'],
     ['--\n-- PostgreSQL database cluster dump\n--\n', '-- PostgreSQL database cluster dump complete\n'],
     ['/*M!999999\\- enable the sandbox mode */\n-- MariaDB dump 10.19\n', '-- Dump completed on 2026-01-02\n'],
+    ['-- MySQL dump 10.13\n', '-- Dump completed on 2026-01-02\n'],
   ] as const) {
     t.is(await defectOf([...first, ROWS, ...last]), undefined)
     t.is(await defectOf([first, ROWS]), 'dumpTruncated')
+    t.is(await defectOf([...first, ROWS]), 'dumpTruncated', 'the first comment spans several chunks')
+    t.is(await defectOf([first, last.replaceAll('--', '1\t--')]), 'dumpTruncated', 'a row quotes the last comment')
   }
   t.is(await defectOf(['PGDMP\n-- PostgreSQL database dump\n', ROWS]), undefined)
   t.is(await defectOf([...'1234567'], 3_600_000), 'dumpTimeout')

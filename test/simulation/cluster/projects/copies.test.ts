@@ -36,6 +36,7 @@ testOn('m1 w1', "a copy runs the checkout on production's data, stays sealed, an
       more: { container_name: 'db1' },
     },
     cron: { kind: 'scheduled job' },
+    agent: { mounts: ['/var/run/docker.sock:/s'] },
   } as const
   const files = { 'app.conf': 'one', 'token.txt': 'token' }
   const project = checkout(sim, { services, volumes: { db: { name: 'pgdata' } } }, files)
@@ -47,7 +48,7 @@ testOn('m1 w1', "a copy runs the checkout on production's data, stays sealed, an
   const production = task(sim, 'shop_db')
   production.files.write('/db/row', 'first')
 
-  t.regex(await project.succeed(COPY), /Without the published ports of db.*Copied the data that shop had at/s)
+  t.regex(await project.succeed(COPY), /Without the service agent, since it mounts .*Without the published ports of db.*Copied the data that shop had at/s)
   t.is(staging(), 'first one')
   t.not(task(sim, 'staging_db').host, production.host, "it is on the standby's node")
   const [{ spec }, ...others] = servicesOf(sim.view(), 'staging') as [ReturnType<typeof servicesOf>[number]]
@@ -95,7 +96,7 @@ testOn('m1', 'what cannot be sealed or copied is refused by name, and a deployer
 
   const more = { privileged: true, network_mode: 'host', cap_add: ['SYS_ADMIN'] }
   checkout(sim, {
-    services: { db, agent: { mounts: ['/var/run/docker.sock:/s', '/etc/localtime:/etc/localtime'], more } },
+    services: { db, agent: { mounts: ['/var/run/docker.sock:/s', '/etc/localtime:/etc/localtime', 'db:/db'], more } },
   })
   const reasons = await refusal(project, COPY)
   for (const reason of [/network host is outside/, /mounts \/var\/run\/docker.sock/, /privileged gives/, /SYS_ADMIN/])
