@@ -7,10 +7,10 @@ import { simulate } from '../run.js'
 import { publishImages } from './containers.js'
 import { composeFile, type Project, REPOSITORY } from './project.js'
 
-const SOCKET = '/var/run/docker.sock:/var/run/docker.sock'
+const PRIVILEGED = { more: { privileged: true } }
 /** Command lines are split at spaces. */
 const EVERY_MINUTE = '*\t*\t*\t*\t*'
-const LEFT_OUT = /a rehearsal leaves out service shop_agent, since it mounts \/var\/run\/docker.sock of its node/
+const LEFT_OUT = /a rehearsal leaves out service shop_agent, since it has access to its node/
 
 const filesOf = (services: Project['services']) => ({ 'compose.yaml': composeFile({ name: 'shop', services }), 'token.txt': 'token' })
 
@@ -19,13 +19,13 @@ async function updatesCheck(project: Checkout): Promise<CheckJson> {
   return Checks.find(({ ID }) => ID === 'updates')!
 }
 
-test.serial('a sidecar with the socket is left out and named, and no schedule updates it', (t) =>
+test.serial('a privileged sidecar is left out and named, and no schedule updates it', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     publishImages(sim)
     const publish = (tag: string, release: string) => sim.registry.publish(`${REPOSITORY}:${tag}`, { files: { '/etc/app/release': release } })
     const releaseOf = (service: string) => sim.containers(service)[0]?.files.read('/etc/app/release')
     for (const tag of ['1', '2']) publish(tag, 'a')
-    const project = new Checkout(sim, 'shop', filesOf({ db: { mounts: ['db:/db'], secret: true }, agent: { tag: '2', mounts: [SOCKET] } }))
+    const project = new Checkout(sim, 'shop', filesOf({ db: { mounts: ['db:/db'], secret: true }, agent: { tag: '2', ...PRIVILEGED } }))
     for (const command of [`protect --rehearse --size 256M --updates ${EVERY_MINUTE} --min-age 0`, 'deploy']) {
       const output = await project.succeed(command)
       t.regex(output, /^Updates can be rehearsed, and one that fails is undone with its data$/m)
@@ -51,8 +51,8 @@ test.serial('a sidecar with the socket is left out and named, and no schedule up
 test.serial('all three say that no update will run, and a start that outlasts the hold is announced in time', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     publishImages(sim)
-    const project = new Checkout(sim, 'shop', filesOf({ db: { mounts: ['db:/db', SOCKET] } }))
-    const obstacle = /cannot be rehearsed, so no scheduled update runs:\s+service shop_db mounts/
+    const project = new Checkout(sim, 'shop', filesOf({ db: { mounts: ['db:/db'], ...PRIVILEGED } }))
+    const obstacle = /cannot be rehearsed, so no scheduled update runs:\s+service shop_db has access/
     await project.succeed('gateway enable')
     t.regex(await project.succeed('protect --size 256M --updates weekly --domain db=shop.internal:80 --hold 10s'), obstacle)
     t.regex(await project.succeed('deploy'), obstacle)
