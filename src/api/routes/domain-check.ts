@@ -25,8 +25,8 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
     '/shoal/node/containers/:id/ports',
     async ({ params }): Promise<ContainerPorts> => {
       const container = m.engine.containers.get(params.id)
-      const { pid, health } = container.state
-      if (pid <= 0) throw conflict('notRunning', `container ${container.name} is not running`)
+      const { status, health } = container.state
+      if (status !== 'running') throw conflict('notRunning', `container ${container.name} is not running`)
       return {
         Ports: (await m.containerPorts?.(container)) ?? [],
         HasHealthCheck: (health?.status ?? 'none') !== 'none',

@@ -49,7 +49,7 @@ export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (de
       shown.set(Name, Message)
       progress.close()
       if (State === 'failed') warn(Message)
-      else print(Message)
+      else for (const line of Message.split('\n')) print(line)
     }
   }
 }

@@ -59,7 +59,7 @@ export const notUpdatedProblem = (
         dataAdvice,
         'the next newer image is tried, and this one only by a deploy with --pull',
       )
-    : remedy(dataAdvice, 'correct the cause before the next scheduled update')),
+    : remedy('correct the cause before the next scheduled update', dataAdvice)),
 })
 
 export const uncheckedProblem = (subject: Omit<Subject, 'images'>, image: string, error: string): PastProblem => ({

@@ -400,7 +400,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   image_updated: { problems: () => [updatedProblem(IMAGE_UPDATE)] },
   image_update_failed: {
     problems: () => [
-      notUpdatedProblem(IMAGE_UPDATE, 'it has failed', true),
+      notUpdatedProblem(IMAGE_UPDATE, 'it has failed', { isSkipped: true }),
       notUpdatedProblem(IMAGE_UPDATE, 'a service is stopped'),
       uncheckedProblem(IMAGE_UPDATE, 'db:1', 'denied'),
     ],

@@ -1,6 +1,6 @@
 // How a rehearsal verifies a service, and which ports it expects.
 import test from 'ava'
-import { HealthConfig, ServiceMode, ServiceSpec } from '#proto'
+import { HealthConfig, Schedule } from '#proto'
 import {
   expectedPorts,
   type ObservedService,
@@ -10,8 +10,8 @@ import {
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 
 const check = (...test: string[]): ServiceOptions => ({ container: { healthcheck: HealthConfig.create({ test }) } })
-const job: ServiceOptions = { mode: ServiceMode.create({ replicatedJob: {} }) }
-const { schedule } = ServiceSpec.create({ schedule: { cron: '@daily' } })
+const job: ServiceOptions = { mode: { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } } }
+const schedule = Schedule.create({ cron: '@daily' })
 
 const CASES: readonly [string, ServiceOptions, ObservedService, Verification][] = [
   ['a domain', { labels: { 'shoal.domain': 'shop.test:3000' }, ...check('CMD', 'true') }, {}, 'domain'],

@@ -13,7 +13,7 @@ import { hasVisiblePorts } from '../../../src/worker/executor/readiness.js'
 import { LISTEN_POLL_MS, LISTEN_TIMEOUT_MS } from '../../../src/worker/gateway/options.js'
 import { initialState } from '../../../src/worker/gateway/proxy-state.js'
 import { waitForListener } from '../../../src/worker/gateway/readiness.js'
-import { listeningPorts } from '../../../src/worker/gateway/task-sockets.js'
+import { listeningPorts, reachablePorts } from '../../../src/worker/gateway/task-sockets.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 const HEADER = '  sl  local_address rem_address   st\n'
@@ -77,4 +77,11 @@ test('a route uses the tasks that have opened its port, and those that report no
       ['both', 'checked'],
     ],
   )
+})
+
+test('a rehearsal expects the ports on any address except loopback', (t) => {
+  const mapped = `${'0'.repeat(16)}FFFF0000`
+  const loopback = ['0100007F:0001', '0B00007F:0035', `${'0'.repeat(24)}01000000:0002`, `${mapped}0100007F:0003`]
+  const reachable = ['00000000:0050', `${'0'.repeat(32)}:0050`, '7F01010A:1538', `${mapped}0A01010A:0016`]
+  t.deepEqual(reachablePorts(STARTING + [...loopback, ...reachable].map((local) => socket(local)).join('')), [22, 80, 5432])
 })

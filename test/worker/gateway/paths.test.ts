@@ -1,0 +1,38 @@
+// The paths that visitors use, as the real HAProxy counts them.
+import http from 'node:http'
+import test from 'ava'
+import { PATHS_PER_ROUTE_MAX } from '../../../src/common/api/rehearsal.js'
+import { parsePaths } from '../../../src/worker/gateway/haproxy-paths.js'
+import { proxyTest, site } from './proxy-kit.js'
+
+proxyTest('only anonymous requests for pages that have worked several times are remembered', async (t, kit) => {
+  const server = http.createServer(({ url }, response) => {
+    const headers = url === '/events' ? { 'content-type': 'text/event-stream' } : {}
+    response.writeHead(Number(url!.slice(1)) || 200, { ...headers, connection: 'close' }).end()
+  })
+  await kit.apply([site('a.test', { port: await kit.listen(server), checkPath: '/health' })])
+  const counted = ['/cart', '/302', '/a=b']
+  const ignored = ['/404', '/500', '/search?q=1', '/app.JS', '/events', `/${'a'.repeat(250)}`]
+  for (let i = 0; i < 3; i++) {
+    for (const path of [...counted, ...ignored]) await kit.get(`a.test${path}`)
+    await kit.get('a.test/account', { cookie: 'session=1' })
+    await kit.get('a.test/api', { authorization: 'Bearer 1' })
+    await kit.proxy.check({ domain: 'a.test', path: '' }, new AbortController().signal)
+  }
+  for (const path of ['/cart', '/rare', '/rare']) await kit.get(`a.test${path}`)
+  const routes = await kit.proxy.visitedPaths()
+  t.deepEqual(
+    routes.map(({ Route, Paths }) => [Route, Object.fromEntries(Paths.map(({ Path, Requests }) => [Path, Requests]))]),
+    [['a.test', { '/cart': 4, '/302': 3, '/a=b': 3 }]],
+  )
+})
+
+test('a path belongs to its longest route, which keeps only the most frequent ones', (t) => {
+  const many = Array.from({ length: 40 }, (_, i) => `a.test/${i}`)
+  const keys = ['a.test/apis', 'a.test/api', 'a.test/api/v1', 'a.test/\\x01', 'removed.test/', ...many]
+  const table = keys.map((key, i) => `0x55: key=${key} use=0 exp=1000 gpc0=${100 - i}`).join('\n')
+  const routes = ['', '/api'].map((path) => ({ domain: 'a.test', path }))
+  const [root, api, ...others] = parsePaths(table, routes).map(({ Route, Paths }) => [Route, ...Paths.map((p) => p.Path)])
+  t.deepEqual([api, others], [['a.test/api', '/api', '/api/v1'], []])
+  t.deepEqual([root!.slice(0, 3), root!.length], [['a.test', '/apis', '/0'], 1 + PATHS_PER_ROUTE_MAX])
+})
