@@ -10,10 +10,10 @@ import { isTaskContainer } from '../task-containers.js'
  */
 const FOR_CONTAINERS =
   /^\/containers\/[^/?]+\/(json|top|logs|changes|export|stats|archive|attach|attach\/ws|exec|resize|wait)(\?|$)/
-const FOR_SERVICE_ACCESS = /^\/shoal\/node\/containers\/[^/?]+\/(check|forward|run)(\?|$)/
+const FOR_SERVICE_ACCESS = /^\/shoal\/node\/containers\/[^/?]+\/(check|ports|forward|run)(\?|$)/
 const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES =
-  /^\/shoal\/(node\/stats|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/(remove|reserve))(\?|$)/
+  /^\/shoal\/(node\/stats|node\/gateway-paths|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/(remove|reserve))(\?|$)/
 const FOR_VOLUME_FILES = /^\/shoal\/node\/volume-files\/[^/?]+\/(archive|files)(\?|$)/
 /** `shoal deploy` fills the swarm's volumes, imports absolute paths, and takes over the Compose project of a stack's name. The leader checks tags. */
 const FOR_DEPLOYS = /^\/shoal\/node\/(tag-digest\/|volume-sources\/|compose\/|host-path(\/archive)?\?)/
