@@ -19,6 +19,7 @@ export class StepLogs {
   /** By service. */
   readonly #lines = new Map<string, readonly string[]>()
   readonly #failed = new Set<string>()
+  #failedOnCopy: string[] = []
   #readMs: number | null = null
 
   constructor(
@@ -33,8 +34,11 @@ export class StepLogs {
     // Once a rollback has begun, the steps are its own, and only the error names the services that have failed.
     const failed = [
       ...Services.filter((step) => step.State === 'failed').map((step) => step.Name),
-      ...[...`${Rehearsal?.CopyError ?? ''}\n${error}`.matchAll(/^service (\S+): /gm)].map(([, name]) => name!),
+      ...servicesIn(`${Rehearsal?.CopyError ?? ''}\n${error}`),
     ]
+    // A failure on the copy no longer counts once the present revision has had it too.
+    if (Rehearsal?.CopyError === '') for (const name of this.#failedOnCopy.splice(0)) this.#failed.delete(name)
+    else if (Rehearsal) this.#failedOnCopy = servicesIn(Rehearsal.CopyError)
     const names = [...new Set(failed)].slice(0, SERVICES_MAX).filter((name) => !this.#failed.has(name))
     for (const name of names) this.#failed.add(name)
     if (State === 'running' && nowMs - this.#readMs >= READ_INTERVAL_MS) {
@@ -72,6 +76,9 @@ export class StepLogs {
     if (lines.length > 0) this.#lines.set(service, lines)
   }
 }
+
+/** Returns the services that the lines of an error name. */
+const servicesIn = (error: string): string[] => [...error.matchAll(/^service (\S+): /gm)].map(([, name]) => name!)
 
 /** Chooses the task whose log explains a wait or a failure. Earlier tasks count only if they have not become ready. */
 function relevantTask(tasks: readonly TaskJson[], sinceMs: number): TaskJson | undefined {

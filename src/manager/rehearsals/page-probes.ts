@@ -1,7 +1,7 @@
 // Requests the pages of a route from a task of a sealed copy. The gateways say which pages visitors use.
 import { ProbeFailure } from '#proto'
 import type { DomainCheckJson, DomainCheckResult, RoutePaths } from '../../common/api/rehearsal.js'
-import { isServing } from '../gateway/gateway-nodes.js'
+import { isServing, nodeName } from '../gateway/gateway-nodes.js'
 import { isRunning } from '../objects/index.js'
 import { askNode } from '../projects/nodes.js'
 import { type CheckModules, NODE_TIMEOUT_MS, sendCheck } from './domain-checks.js'
@@ -26,8 +26,11 @@ export interface PageRequests {
   readonly check: DomainCheckJson
 }
 
-/** Asks all gateways for the paths that visitors use. One that does not answer adds none. */
-export async function visitedPaths(modules: CheckModules, signal: AbortSignal): Promise<RoutePaths[]> {
+/** Asks all gateways for the paths that visitors use. `silent` has the names of the nodes that have not answered. */
+export async function visitedPaths(
+  modules: CheckModules,
+  signal: AbortSignal,
+): Promise<{ reports: RoutePaths[]; silent: string[] }> {
   const view = modules.store.view()
   const request = { path: '/shoal/node/gateway-paths', timeoutMs: NODE_TIMEOUT_MS, signal }
   const gateways = view.list('node').filter((node) => isServing(view, node))
@@ -35,7 +38,10 @@ export async function visitedPaths(modules: CheckModules, signal: AbortSignal): 
     gateways.map(({ id }) => askNode<{ Routes: RoutePaths[] }>(modules, { ...request, nodeId: id })),
   )
   signal.throwIfAborted()
-  return answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value.Routes : []))
+  return {
+    reports: answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value.Routes : [])),
+    silent: gateways.filter((_, i) => answers[i]!.status === 'rejected').map(nodeName),
+  }
 }
 
 /** Returns the pages that keep failing; null if the task's node could not be asked. */

@@ -31,6 +31,8 @@ interface PortWait {
   readonly name: string
   /** It is asked again with each poll, since a port that closes in production is no longer expected. */
   readonly expected: () => Promise<readonly number[]>
+  /** The services of the stack that have neither opened their ports nor exited so far. Each wait updates its own entry. */
+  readonly starting: Set<string>
   readonly timeoutMs: number
   readonly signal: AbortSignal
 }
@@ -75,16 +77,22 @@ export async function observeServices(
 }
 
 /** Waits until the service has the expected ports open, keeps listening on others, or has failed. */
-export async function awaitPorts(modules: CheckModules, wait: PortWait): Promise<PortOutcome> {
+export function awaitPorts(modules: CheckModules, wait: PortWait): Promise<PortOutcome> {
+  wait.starting.add(wait.name)
+  return pollPorts(modules, wait).finally(() => wait.starting.delete(wait.name))
+}
+
+async function pollPorts(modules: CheckModules, wait: PortWait): Promise<PortOutcome> {
   const { store, clock } = modules
-  const { name, timeoutMs, signal } = wait
+  const { name, starting, timeoutMs, signal } = wait
   const beganMs = clock.monotonic()
   const earlier = new Set(
     tasksNamed(store.view(), name)
       .filter(isTerminal)
       .map(({ id }) => id),
   )
-  // A short task history drops the task of the first exit.
+  // With a short task history, a task is removed when it exits.
+  const seen = new Map<string, Task>()
   const exits = new Map<string, Task>()
   let openSinceMs: number | null = null
   for (; ; await clock.sleep(POLL_MS, signal)) {
@@ -92,7 +100,9 @@ export async function awaitPorts(modules: CheckModules, wait: PortWait): Promise
     const [view, nowMs, open] = [store.view(), clock.monotonic(), ports ?? []]
     const service = view.byName('service', name)
     if (!service || isStopped(service)) return { type: 'nodeFailed', message: 'it was stopped or removed' }
-    const tasks = view.tasksOfService(service.id).filter(({ id }) => !earlier.has(id))
+    for (const task of view.tasksOfService(service.id)) seen.set(task.id, task)
+    const tasks = [...seen.values()].filter(({ id }) => !earlier.has(id))
+    const isRemoved = (task: Task): boolean => isRunning(task) && !view.get('task', task.id)
     openSinceMs = open.length > 0 ? (openSinceMs ?? nowMs) : null
     const isOverdue = nowMs - beganMs >= timeoutMs
     const result = portResult({ expected, open, openMs: nowMs - (openSinceMs ?? nowMs), isOverdue })
@@ -100,12 +110,20 @@ export async function awaitPorts(modules: CheckModules, wait: PortWait): Promise
       return { type: result, open, startMs: (result === 'open' ? nowMs : openSinceMs!) - beganMs }
 
     const isLost = tasks.some(({ nodeId }) => nodeId !== '' && isLostNode(view.get('node', nodeId)))
-    if (isLost || (isOverdue && !ports && tasks.some(isRunning)))
+    if (isLost || (isOverdue && !ports && view.tasksOfService(service.id).some(isRunning)))
       return { type: 'nodeFailed', message: 'its node could not be asked for its ports' }
-    for (const task of tasks.filter(hasEndedByItself)) exits.set(task.id, task)
+    for (const task of tasks.filter((one) => hasEndedByItself(one) || isRemoved(one))) {
+      starting.delete(name)
+      // The service may be waiting for one that is still starting, such as its database.
+      if (starting.size > 0 && !hasFinalExit(task)) earlier.add(task.id)
+      else exits.set(task.id, task)
+    }
     const fatal = fatalExit([...exits.values()])
     if (fatal)
-      return { type: 'failed', message: `a task has ended before it opened ${portsText(expected)}: ${errorOf(fatal)}` }
+      return {
+        type: 'failed',
+        message: `a task has ended before it opened ${portsText(expected)}: ${errorOf(fatal) || 'it has exited'}`,
+      }
     if (result === 'closed')
       return { type: 'failed', message: `it has not opened ${portsText(expected)} within ${secondsText(timeoutMs)}` }
   }

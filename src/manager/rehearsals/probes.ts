@@ -1,6 +1,7 @@
 // Checks the services of a rehearsed deployment: on a copy, and then in production (docs/internals/rehearsals.md, "Probes").
 import { type Deployment, ProbeFailure, ProbeResults, type ServiceSpec, type Task } from '#proto'
 import { REHEARSAL_PROBES } from '../../common/api/rehearsal.js'
+import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
@@ -59,13 +60,13 @@ export async function probeCopy(
   const isSupported = !older && managersSupport(store.view(), REHEARSAL_PROBES)
   const results = ProbeResults.create()
   const services = specs.map((spec) => ({ name: nameInCopy(nameOf(spec), copy), spec }))
-  const endedEarlier = new Set(
-    services.flatMap(({ name }) => tasksNamed(store.view(), name).filter(isTerminal)).map(({ id }) => id),
-  )
 
   // A proxy's check would fail while the service behind it starts.
   const portFailure = isSupported ? await probePorts(modules, copy, results) : null
   if (portFailure) return { check: portFailure, results }
+  const endedEarlier = new Set(
+    services.flatMap(({ name }) => tasksNamed(store.view(), name).filter(isTerminal)).map(({ id }) => id),
+  )
   const checkedMs = clock.monotonic()
   // The copy has no domains, so its deployment has not waited for their ports.
   const check = await checkDomains(modules, services, { signal, portTimeoutMs: timeoutMs || PORT_TIMEOUT_MS })
@@ -92,6 +93,7 @@ async function probePorts(
 ): Promise<CheckFailure | null> {
   const { specs, timeoutMs, signal } = copy
   const production = await observeServices(modules, specs, signal)
+  const starting = new Set<string>()
   const probe = async (spec: ServiceSpec): Promise<CheckFailure | null> => {
     const [service, name] = [nameOf(spec), nameInCopy(nameOf(spec), copy)]
     // The new image decides whether there is a health check.
@@ -106,7 +108,7 @@ async function probePorts(
     if (tasksNamed(modules.store.view(), name).length === 0) return null
     if (verification === 'none') return unverified('it has no health check, and listens on no port')
     if (verification === 'unknown')
-      return unverified('it has no health check, and no task in production to compare with')
+      return unverified('it has no health check, and no task in production has reported its ports')
     if (verification !== 'port') return null
 
     const firstIds = tasksNamed(modules.store.view(), service).map(({ id }) => id)
@@ -117,7 +119,13 @@ async function probePorts(
       if (now && isSame) ports = ports!.filter((port) => now.includes(port))
       return expectedPorts(ports!)
     }
-    const outcome = await awaitPorts(modules, { name, expected, timeoutMs: timeoutMs || START_TIMEOUT_MS, signal })
+    const outcome = await awaitPorts(modules, {
+      name,
+      expected,
+      starting,
+      timeoutMs: timeoutMs || START_TIMEOUT_MS,
+      signal,
+    })
     if ('message' in outcome) {
       const { type, message } = outcome
       if (type === 'nodeFailed') return { code: type, message: `service ${name}: ${message}` }
@@ -150,7 +158,9 @@ async function probePages(
       routesOf(spec!).map(({ name, path }) => name + path),
     ),
   )
-  const reports = compared || served.size === 0 ? [] : await visitedPaths(modules, signal)
+  const { reports = [], silent = [] } = compared || served.size === 0 ? {} : await visitedPaths(modules, signal)
+  if (silent.length > 0)
+    results.unverified.push(`the pages that visitors use on ${listOf(silent)}: its gateway has not reported them`)
   // After a service has failed to start, its proxy's errors are not those of a slow start.
   const startingWaitMs = results.failures.length > 0 ? 0 : timeoutMs || STARTING_WAIT_MS
   const probe = async (spec: ServiceSpec): Promise<CheckFailure | null> => {
@@ -200,12 +210,12 @@ export async function checkProduction(
   signal: AbortSignal,
 ): Promise<CheckFailure | null> {
   const { stack, project } = deployment
-  const timeoutMs = startLimitMs(deployment)
+  const [timeoutMs, starting] = [startLimitMs(deployment), new Set<string>()]
   const failures = await Promise.all(
     (project!.rehearsal!.probes?.ports ?? []).map(async ({ service: name, ports }): Promise<CheckFailure | null> => {
       const service = modules.store.view().byName('service', name)
       if (!service || isStopped(service)) return null
-      const outcome = await awaitPorts(modules, { name, expected: async () => ports, timeoutMs, signal })
+      const outcome = await awaitPorts(modules, { name, expected: async () => ports, starting, timeoutMs, signal })
       if (!('message' in outcome)) return null
       return {
         code: outcome.type === 'failed' ? 'checkFailed' : 'nodeFailed',

@@ -9,15 +9,19 @@ import type { Simulation } from '../simulation.js'
 import { publishImages, versionOf } from './containers.js'
 import { composeFile } from './project.js'
 
-/** Deploys version 1 of a proxy with a domain, an application and a worker. Returns a function that rehearses another version. */
+/** Deploys version 1 of a proxy with a domain, an application, a database and a worker. Returns a function that rehearses another version. */
 async function deployShop(sim: Simulation, labels = {}) {
   publishImages(sim)
   const services = {
     web: { env: true, more: { labels } },
-    app: { env: true, mounts: ['db:/db'] },
+    app: { env: true },
+    db: { env: true, mounts: ['db:/db'] },
     worker: {},
   }
-  const project = new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }), '.env': 'VERSION=1' })
+  const project = new Checkout(sim, 'shop', {
+    'compose.yaml': composeFile({ name: 'shop', services }),
+    '.env': 'VERSION=1',
+  })
   for (const line of ['gateway enable', 'protect --size 512M --domain web=shop.internal:80', 'deploy'])
     await project.succeed(line)
   return async (version: string): Promise<{ status: number | null; output: string }> => {
@@ -29,10 +33,13 @@ async function deployShop(sim: Simulation, labels = {}) {
 
 test.serial('what fails with both revisions is not verified, and production waits for the port', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
+    let earlyStarts = 0
     sim.programs.push((container): Behaviour | undefined => {
       const [version, isCopy] = [versionOf(container), container.service.includes('rehearsal')]
       if (container.service.endsWith('_web')) return { pages: { '/': version === 'error' ? 500 : 404 } }
+      if (container.service.endsWith('_db')) return { listenMs: version === 'waits' && isCopy ? 60_000 : 0 }
       if (!container.service.endsWith('_app')) return undefined
+      if (version === 'waits' && isCopy && earlyStarts++ < 3) return { listenMs: 3_600_000, runMs: 15_000, exitCode: 1 }
       if (version === 'exits' && !isCopy) return { listenMs: 3_600_000, runMs: 20_000, exitCode: 1 }
       return { listenMs: version === 'slow' ? 40_000 : 0 }
     })
@@ -47,8 +54,13 @@ test.serial('what fails with both revisions is not verified, and production wait
     ])
     t.deepEqual(sim.containers('shop_app')[0]!.listeningPorts, [80])
 
+    // The application exits three times on the copy while the service that it needs is starting.
+    t.is((await rehearse('waits')).status, 0)
     t.regex((await rehearse('error')).output, /shop.internal\/ has failed: status 500.*Production was not changed/s)
-    t.regex((await rehearse('exits')).output, /shop_app: a task has ended before it opened port 80.*The data is as before/s)
+    t.regex(
+      (await rehearse('exits')).output,
+      /shop_app: a task has ended before it opened port 80.*The data is as before/s,
+    )
   }),
 )
 
@@ -74,7 +86,10 @@ test.serial('the error limit applies once the routes are open, and rolls back on
     t.is(status, 1)
     t.regex(output, /rolled back: service shop_web: .*above shoal.domain.max-error-rate=5%/)
     t.regex(output, /The data was not restored, since the routes had opened.*shoal stack rollback --with-data shop 2/s)
-    t.deepEqual(['shop_web', 'shop_app'].flatMap((name) => sim.containers(name).map(versionOf)), ['2', '2'])
+    t.deepEqual(
+      ['shop_web', 'shop_app'].flatMap((name) => sim.containers(name).map(versionOf)),
+      ['2', '2'],
+    )
     timer.cancel()
   }),
 )
