@@ -26,6 +26,8 @@ export interface Behaviour {
   readonly exitCode?: number
   /** Its response to `shoal.domain.check`; by default 200. */
   readonly checkStatus?: number
+  /** It keeps a connection to the outside, as a tunnel does. */
+  readonly connectsToOutside?: boolean
   readonly stopMs?: number
   readonly cpus?: number
   /** The engine starts no second one on its volume. */
@@ -63,6 +65,8 @@ export class Container {
   /** Whether its readiness check fails. */
   isUnready = false
   readonly readinessChanged = new Emitter<void>()
+  /** Whether its node drops connections to its published ports. */
+  arePortsClosed: boolean
   /** That of its task, if it has one. */
   readonly id: string
   /** Empty for a standalone container. */
@@ -81,6 +85,7 @@ export class Container {
     record?: ContainerRecord,
   ) {
     this.id = task.id
+    this.arePortsClosed = task.arePortsClosed
     this.files = new MountedFiles(host, task.id, record?.root)
     this.service = task.serviceAnnotations?.name ?? ''
     this.image = task.spec?.container?.image ?? ''

@@ -83,6 +83,7 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
   const { sim, containers } = host
   const { image = '', secrets = [] } = task.spec?.container ?? {}
   const behaviour = sim.images.get(image) ?? {}
+  let { arePortsClosed } = task
   const upTo = (ms: number, signal?: AbortSignal): Promise<void> => process.sleep(intBetween(sim.rng, 1, ms), signal)
   const requireContainer = (): Container => {
     if (!containers.has(task.id)) throw notFound('taskContainerGone', `the container of task ${task.id} is gone`)
@@ -116,6 +117,7 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
     },
     async wait(signal, onReadiness) {
       const container = requireContainer()
+      container.arePortsClosed = arePortsClosed
       const report = (): void => {
         if (signal.aborted || !container.isRunning) return
         if (container.isUnready) onReadiness?.(TaskReadiness.READINESS_UNHEALTHY, 'not ready: health check failed')
@@ -137,7 +139,9 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
       if (containers.has(task.id)) await stopContainer(containers.get(task.id)!, daemon)
     },
     remove: () => removeTask(daemon, task.id),
-    update: async () => {},
+    async update(next) {
+      arePortsClosed = next.arePortsClosed
+    },
     listeningPorts: async () => containers.get(task.id)?.listeningPorts ?? null,
     async status() {
       const container = containers.get(task.id)

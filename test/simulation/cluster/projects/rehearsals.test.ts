@@ -23,7 +23,7 @@ function testSteps(title: string, hosts: string, steps: readonly [RehearsalStep,
   })
 }
 
-const UNDONE = /rolled back.*The data is as before the deploy/s
+const UNDONE = /rolled back.*The data is as before the deploy, and no request/s
 const PASSED = /it started in \d.*Released the requests$/ms
 
 testSteps('a release goes live, fails on the copy, or is undone with its data', 'm1', [

@@ -31,7 +31,8 @@ const PROJECT: Project = {
   services: {
     db: { mounts: ['db:/db'] },
     migrate: { kind: 'job', env: true, dependsOn: 'db', more: { image: IMAGE } },
-    web: { env: true, dependsOn: 'migrate', more: { image: IMAGE, labels: { 'shoal.domain.check': '/health' } } },
+    web: { env: true, dependsOn: 'migrate', port: 9099, more: { image: IMAGE, labels: { 'shoal.domain.check': '/health' } } },
+    tunnel: { dependsOn: 'web' },
   },
 }
 
@@ -50,6 +51,10 @@ export class RehearsedStore {
   /** The versions that have run in production, and those that have answered a client. */
   readonly #started = new Set<string>()
   readonly #served = new Set<string>()
+  /** The version that has acknowledged each write through the tunnel in this step, by its file. */
+  readonly #tunnelled = new Map<string, string>()
+  /** Whether a deployment of this step has said that clients may write through the tunnel. */
+  #isTunnelAnnounced = false
   #mismatch = ''
   /** When the store's data has last lost its home, if it has failed over in this step. */
   #failedOverMs: number | null = null
@@ -71,6 +76,7 @@ export class RehearsedStore {
   }
 
   #behaviourOf(container: Container): Behaviour | undefined {
+    if (container.service === `${STORE}_tunnel`) return { connectsToOutside: true }
     const [, stack = '', service] = /^(store.*)_(migrate|web)$/.exec(container.service) ?? []
     if (!service) return undefined
     const version = versionOf(container)
@@ -90,7 +96,7 @@ export class RehearsedStore {
     return { runMs }
   }
 
-  /** A client writes through any gateway that has the route open. It reaches each task at once, also while it is cut off. */
+  /** A client writes through any gateway that has the route open, the published port, or the tunnel. It reaches each task at once, also while it is cut off. */
   #write(): void {
     const isOpen = [...this.sim.state(Gateways).openDomains.values()].some((names) => names.has(DOMAIN))
     // A gateway has no route to a task that the managers have replaced, as on a node that is cut off.
@@ -99,7 +105,9 @@ export class RehearsedStore {
       return stored !== null && isWanted(stored)
     }
     const [web, database] = [this.sim.containers(`${STORE}_web`).findLast(isRouted), this.#database()]
-    if (!isOpen || !web || !database) return
+    if (!web || !database) return
+    const needsTunnel = !isOpen && web.arePortsClosed
+    if (needsTunnel && !this.sim.containers(`${STORE}_tunnel`).some(isRouted)) return
     const [row, version, schema] = [`row-${this.sim.next('row')}`, versionOf(web), database.files.read(SCHEMA)]
     if (schema !== version) this.#mismatch ||= `version ${version} has answered a client with the schema ${schema}`
     try {
@@ -109,7 +117,17 @@ export class RehearsedStore {
       throw error
     }
     this.#rows.set(row, this.sim.clock.now())
-    this.#served.add(version)
+    if (needsTunnel) this.#tunnelled.set(row, version)
+    else this.#served.add(version)
+  }
+
+  /** Counts the writes through the tunnel like all others, unless a deployment has announced that it may discard them. */
+  #countTunnelledWrites(): void {
+    for (const [row, version] of this.#tunnelled)
+      if (this.#isTunnelAnnounced) this.#rows.delete(row)
+      else this.#served.add(version)
+    this.#tunnelled.clear()
+    this.#isTunnelAnnounced = false
   }
 
   async #run(line: string, options: Pick<RehearsalStep, 'meanwhile'> = {}): Promise<Command> {
@@ -127,7 +145,7 @@ export class RehearsedStore {
     const standby = this.sim.hosts.length > 2 ? ' --standby' : ''
     for (const line of [
       'gateway enable',
-      `protect --size 512M --domain web=${DOMAIN}:80${standby} --updates ${EVERY_MINUTE} --min-age 0`,
+      `protect --rehearse --size 512M --domain web=${DOMAIN}:80${standby} --updates ${EVERY_MINUTE} --min-age 0`,
       'deploy',
     ]) {
       const { status, output } = await this.#run(line)
@@ -164,7 +182,9 @@ export class RehearsedStore {
     const load = sim.clock.every(1000, () => this.#write())
     const stopWatching = sim.onCommit(({ events }) => {
       for (const e of events)
-        if (
+        if (e.kind === 'deployment' && e.object.project?.rehearsal?.outboundServices.includes(`${STORE}_tunnel`))
+          this.#isTunnelAnnounced = true
+        else if (
           e.kind === 'volume' &&
           volumeName(e.object) === `${STORE}_data.group` &&
           e.old &&
@@ -182,6 +202,7 @@ export class RehearsedStore {
       await settle(sim, STORE, command.isDisturbed ? 10_000 : 0)
       await eventually(sim, RECOVERY_MS, () => this.#leftover() ?? this.#outage())
       this.#version = versionOf(sim.containers(`${STORE}_web`)[0]!)
+      this.#countTunnelledWrites()
       const error = this.#dataError() || this.#resultError(command, { before, version })
       if (error) throw new Violation('rehearsal', `${error}: ${lastLines(command.output)}`, STORE)
       return command
@@ -210,7 +231,9 @@ export class RehearsedStore {
       ([host, names]) => host.name.startsWith('m') && !names.has(DOMAIN),
     )
     if (closed) return new Violation('rehearsal', `the gateway on ${closed[0].name} still holds the requests`, STORE)
-    const stopped = ['db', 'web'].find((service) => this.sim.containers(`${STORE}_${service}`).length !== 1)
+    if (this.sim.containers(`${STORE}_web`).some(({ arePortsClosed }) => arePortsClosed))
+      return new Violation('rehearsal', `the port of ${STORE}_web is still closed`, STORE)
+    const stopped = ['db', 'web', 'tunnel'].find((service) => this.sim.containers(`${STORE}_${service}`).length !== 1)
     return stopped === undefined
       ? undefined
       : new Violation('running', `${STORE}_${stopped} has no running task`, STORE)

@@ -1,6 +1,6 @@
 // The records of a host's networks. Containers get no addresses on them, and send no packets.
 import { swarmNetworkRecord } from '../../../../../src/api/convert/network.js'
-import { conflict, forbidden, newHexId } from '../../../../../src/common/index.js'
+import { conflict, forbidden, newHexId, STACK_LABEL } from '../../../../../src/common/index.js'
 import { findNetwork } from '../../../../../src/overlay/find-network.js'
 import type { EndpointRecord, NetworkRecord, NetworkService } from '../../../../../src/overlay/index.js'
 import type { Host } from '../host.js'
@@ -40,6 +40,15 @@ export function createNetworks(host: Host, process: Process): NetworkService {
   return partialModel<NetworkService>(host.sim, 'networks', {
     networks,
     endpoints,
+    connectionsOf: async (stack) =>
+      host
+        .running()
+        .filter(({ task }) => task.serviceAnnotations?.labels[STACK_LABEL] === stack)
+        .map(({ task, behaviour }) => ({
+          serviceId: task.serviceId,
+          hasOutbound: behaviour.connectsToOutside ?? false,
+          hasInbound: false,
+        })),
     findNetwork: (reference) => findNetwork(networks(), reference, { name: matches, id: matches }),
     async createNetwork(spec, allowsSameName) {
       await process.sleep(1)
