@@ -253,3 +253,33 @@ run('clients behind a container that forwards and masquerades reach virtual IPs'
   t.is(await servers(client, '10.0.1.100', 80), 'b,b')
   t.is((await lab.get(client, '10.0.1.101', 80)).error, 'ECONNREFUSED', 'a service without tasks')
 })
+
+run('closed ports admit no client, also after a restart, while other connections work and are reported', async (t) => {
+  const setClosed = (arePortsClosed: boolean): Promise<void> =>
+    host.service.setSandboxOwner(a.id, { serviceId: 'a', stack: 'shop', arePortsClosed })
+  const entries = [
+    [lab.outside, host.address, 8090],
+    [lab.outside, host.address, 8091],
+    [lab.outside, HOST6, 8091],
+    [host.netns, '127.0.0.1', 8091],
+  ] as const
+  await setClosed(true)
+  await host.service.publish(a.id, tcpAndUdp(8091))
+  await publishInMesh({ a: 8090 })
+  await host.kill()
+  await host.start(OPTIONS, [a.id, b.id])
+  const replies = await Promise.all(
+    entries.flatMap(([netns, address, at]) => [lab.knock(netns, address, at), lab.udp(netns, address, at)]),
+  )
+  t.deepEqual(
+    replies.flatMap(({ answers }) => answers.filter((text) => text.startsWith('a '))),
+    [],
+  )
+  t.is(await servers(b.netns, '10.0.1.11', 80), 'a,a')
+  await lab.serve(lab.outside, 'edge', 7844)
+  t.is(await servers(a.netns, host.address.replace(/\d+$/, '100'), 7844), 'edge,edge')
+  t.deepEqual(await host.service.connectionsOf('shop'), [{ serviceId: 'a', hasOutbound: true, hasInbound: true }])
+
+  await setClosed(false)
+  for (const [netns, address, at] of entries) t.is(await servers(netns, address, at), 'a,a', `${address} port ${at}`)
+})
