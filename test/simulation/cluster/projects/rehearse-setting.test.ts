@@ -50,9 +50,6 @@ test.serial('the setting rehearses each deploy of a new image, unless the comman
     await shop.succeed('protect --no-rehearse')
     t.notRegex(await plan(), REHEARSED)
     t.regex(await plan(' --rehearse'), /only the services, since shop_web publishes port 8080.*protect --rehearse/)
-    await shop.succeed('deploy')
-    await shop.succeed('stack rollback shop')
-    t.notRegex(sim.view().get('projectRecord', 'shop')!.manifest!.settings, /rehearse/)
   }),
 )
 

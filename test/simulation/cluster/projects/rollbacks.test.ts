@@ -208,14 +208,14 @@ testShop('an attempt that has changed nothing does not move the target of a roll
   t.deepEqual(shop.served(), ['1', '5'])
 })
 
-testShop('a rollback leaves the settings of image updates', async (t, shop, sim) => {
+testShop('a rollback leaves the settings of image updates and rehearsals', async (t, shop, sim) => {
   await shop.succeed('protect --updates weekly --min-age 1d')
   await shop.deploy('1')
-  await shop.succeed('protect --updates notify')
-  await shop.deploy('2')
+  await shop.succeed('protect --updates notify --rehearse')
+  await shop.deploy('2', ' --no-rehearse')
   await shop.succeed('stack rollback shop')
   const { settings, shoalFileText } = sim.view().get('projectRecord', 'shop')!.manifest!
-  t.like(JSON.parse(settings), { updates: 'notify', min_age: undefined })
+  t.like(JSON.parse(settings), { updates: 'notify', min_age: undefined, rehearse: true })
   t.regex(shoalFileText!, /updates: notify/)
 })
 
