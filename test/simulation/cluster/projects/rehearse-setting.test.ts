@@ -67,7 +67,7 @@ test.serial('a cutover closes ports and defers a tunnel, and its result names a 
 
     const started = new Set<string>()
     sim.containerStarted.on(({ service, arePortsClosed }) => {
-      started.add(`${service.replace(/-rehearsal-\w+/, '-copy')}${arePortsClosed ? ' closed' : ''}`)
+      started.add(`${service.replace(/-rehearsal-\w{4}/, '-copy')}${arePortsClosed ? ' closed' : ''}`)
     })
     write({ web: { port: 8080, tag: '2' }, tunnel: {}, poller: {} })
     const { stdout, stderr } = await shop.run('deploy')
