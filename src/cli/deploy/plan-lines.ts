@@ -48,13 +48,19 @@ export function planLines(plan: PlanJson): string[] {
   ]
 }
 
-const rehearsalLines = ({ RestoresData, ClosesPorts, DeferredServices = [] }: NonNullable<PlanJson['Rehearsal']>): string[] => [
+const rehearsalLines = ({
+  RestoresData,
+  ClosesPorts,
+  DeferredServices = [],
+}: NonNullable<PlanJson['Rehearsal']>): string[] => [
   'Rehearse the new revision on a sealed copy of the data',
   ...(RestoresData
     ? ['  Then requests are held while all services restart. A failure restores the services and the data']
     : []),
   ...(ClosesPorts ? ['  Published ports accept no connections meanwhile'] : []),
-  ...DeferredServices.map((name) => `  ${name} connects to the outside, so it is not rehearsed, and starts only after the checks`),
+  ...DeferredServices.map(
+    (name) => `  ${name} connects to the outside, so it is not rehearsed, and starts only after the checks`,
+  ),
 ]
 
 /** `paths` are the volumes of writable paths, which have lines of their own. */

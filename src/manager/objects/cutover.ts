@@ -22,7 +22,7 @@ export function needsCompletion(deployment: Deployment | null | undefined): bool
 /** Whether the task's stack is in a cutover that closes published ports. */
 export function mustClosePorts(view: Pick<ReadView, 'list'>, { serviceAnnotations: annotations }: Task): boolean {
   const stack = stackOf({ annotations })
-  return stack !== '' && (closingDeployment(view, stack)?.project!.rehearsal!.hasSetting ?? false)
+  return stack !== '' && (closingDeployment(view, stack)?.project?.rehearsal?.hasSetting ?? false)
 }
 
 /**

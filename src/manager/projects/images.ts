@@ -35,7 +35,9 @@ export const changesImage = ({ action, spec, previousSpec }: DeploymentStep): bo
 
 /** The steps of a deployment, and not of its rollback, that change an image. */
 export const imageChanges = (view: ReadView, deployment: Deployment): DeploymentStep[] =>
-  stepsOf(view, { ...deployment, firstStep: 0, stepCount: deployment.firstStep || deployment.stepCount }).filter(changesImage)
+  stepsOf(view, { ...deployment, firstStep: 0, stepCount: deployment.firstStep || deployment.stepCount }).filter(
+    changesImage,
+  )
 
 /** The services of a stack whose image has this name in the Compose file, and still has it after `service update`. */
 const servicesWithName = (view: ReadView, stack: string, name: string): Service[] =>

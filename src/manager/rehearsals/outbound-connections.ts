@@ -16,7 +16,11 @@ const NODE_TIMEOUT_MS = 5000
 const POLL_MS = 1000
 
 /** Returns the connections that the stack's tasks have, or have had in the last two minutes. */
-export async function readConnections(modules: Modules, stack: string, signal?: AbortSignal): Promise<StackConnections> {
+export async function readConnections(
+  modules: Modules,
+  stack: string,
+  signal?: AbortSignal,
+): Promise<StackConnections> {
   const view = modules.store.view()
   const services = servicesOf(view, stack)
   // The node of a task that starts reports that late, so each assigned task may be running.
@@ -27,7 +31,12 @@ export async function readConnections(modules: Modules, stack: string, signal?: 
   const silentIds = new Set<string>()
   const answers = await Promise.all(
     [...new Set(tasks.map(({ nodeId }) => nodeId))].map((nodeId) =>
-      askNode<StackConnectionsJson>(modules, { nodeId, path, timeoutMs: NODE_TIMEOUT_MS, ...(signal && { signal }) }).then(
+      askNode<StackConnectionsJson>(modules, {
+        nodeId,
+        path,
+        timeoutMs: NODE_TIMEOUT_MS,
+        ...(signal && { signal }),
+      }).then(
         ({ Tasks }) => Tasks,
         () => void silentIds.add(nodeId),
       ),
@@ -50,7 +59,11 @@ export function mayDiscardWrites(deployment: Deployment | null): boolean {
 }
 
 /** Records the services that connect to the outside during a cutover. The plan cannot know a new tunnel, or one that seldom connects. */
-export async function watchConnections(modules: Modules, { id, stack }: Deployment, signal: AbortSignal): Promise<void> {
+export async function watchConnections(
+  modules: Modules,
+  { id, stack }: Deployment,
+  signal: AbortSignal,
+): Promise<void> {
   const { store, clock } = modules
   for (; mayDiscardWrites(store.view().get('deployment', id)); await clock.sleep(POLL_MS, signal)) {
     const { outbound } = await readConnections(modules, stack, signal)
@@ -60,7 +73,8 @@ export async function watchConnections(modules: Modules, { id, stack }: Deployme
       if (!deployment || !managersSupport(tx, REHEARSE_SETTING)) return
       const known = deployment.project!.rehearsal!.outboundServices
       const outboundServices = [...new Set([...known, ...outbound])]
-      if (outboundServices.length > known.length) tx.update('deployment', withRehearsal(deployment, { outboundServices }))
+      if (outboundServices.length > known.length)
+        tx.update('deployment', withRehearsal(deployment, { outboundServices }))
     })
   }
 }

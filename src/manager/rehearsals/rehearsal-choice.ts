@@ -10,7 +10,10 @@ import type { ReadView } from '../store/index.js'
 /** Whether the request asks for a rehearsal, or the setting may. The setting applies to `shoal deploy`, and not to the leader's own deployments. */
 export const mayBeRehearsed = ({ options, project }: DeployRequest): boolean =>
   Boolean(options?.rehearse) ||
-  (hasRehearseSetting(project?.manifest) && project!.checkout !== '' && !project!.skipsRehearsal && !options?.rollbackTo)
+  (hasRehearseSetting(project?.manifest) &&
+    project!.checkout !== '' &&
+    !project!.skipsRehearsal &&
+    !options?.rollbackTo)
 
 /**
  * Returns whether a deploy is rehearsed. `exemption` says why it is not although it changes an image, as text that follows "since".

@@ -81,12 +81,20 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
     warnings.push(...planData(view, copyRequestOf(view, { ...request, steps }, 'new'), input.memory).warnings)
   return {
     ...plan,
-    json: { ...plan.json, Phases, Rehearsal: { RestoresData, ClosesPorts, DeferredServices: deferredServices }, Warnings: [...plan.json.Warnings, ...warnings] },
+    json: {
+      ...plan.json,
+      Phases,
+      Rehearsal: { RestoresData, ClosesPorts, DeferredServices: deferredServices },
+      Warnings: [...plan.json.Warnings, ...warnings],
+    },
     deployment: {
       ...plan.deployment!,
       isAmendment: false,
       phases: Phases.map((name) => DeploymentPhase.create({ name })),
-      rehearsal: Rehearsal.create({ restoreObstacle: obstacle, ...(managersSupport(view, REHEARSE_SETTING) && { hasSetting, deferredServices, outboundServices }) }),
+      rehearsal: Rehearsal.create({
+        restoreObstacle: obstacle,
+        ...(managersSupport(view, REHEARSE_SETTING) && { hasSetting, deferredServices, outboundServices }),
+      }),
     },
   }
 }

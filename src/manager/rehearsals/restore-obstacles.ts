@@ -3,7 +3,16 @@ import { MountType, type Network, NodeState, type ServiceSpec, type Volume } fro
 import { versionNeededFor } from '../../common/rules/features.js'
 import { hasRehearseSetting, REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
 import { closureObstacle } from '../gateway/closures.js'
-import { hasFeature, hostnameOf, isJob, isStopped, isTerminal, networksOf, stackOf, usesGateway } from '../objects/index.js'
+import {
+  hasFeature,
+  hostnameOf,
+  isJob,
+  isStopped,
+  isTerminal,
+  networksOf,
+  stackOf,
+  usesGateway,
+} from '../objects/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import {

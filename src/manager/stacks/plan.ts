@@ -140,8 +140,7 @@ function checked(
   const service = serviceNamed(input.view, input.deployment.stack, step.name)
   if (!condition) return fail('it was removed during the deploy')
   // A tunnel, or a scheduled run that is due, waits for the end of the cutover.
-  if (service && waitsForRelease(input.deployment, service))
-    return { ...step, state: StepState.STEP_CONVERGED }
+  if (service && waitsForRelease(input.deployment, service)) return { ...step, state: StepState.STEP_CONVERGED }
   const { reason, message, lastError, running, desired } = condition
   if (reason === 'stopped' && isRequired) return fail(`it is stopped: run shoal service start ${step.name}`)
   if (reason === 'completed' && desired > 0 && service && isServer(service, mustBeHealthy))

@@ -33,7 +33,9 @@ export class InboundFilters {
     // A task that is stopping keeps its ports after the managers have removed its endpoint or service.
     if (ingress)
       filter.targetPorts = this.cluster.targetPorts(ingress.networkId, ingress.ipv4Address) ?? filter.targetPorts
-    await filter.writer.write(inboundTable(options.instance, { ingress, gateway, targetPorts: filter.targetPorts, closedInterfaces }))
+    await filter.writer.write(
+      inboundTable(options.instance, { ingress, gateway, targetPorts: filter.targetPorts, closedInterfaces }),
+    )
   }
 
   /** Rewrites the container's table, which somebody may have changed. */

@@ -64,7 +64,10 @@ for (const [title, [deferred, warned, change]] of Object.entries(CASES))
     const { deferredServices, outboundServices, warnings } = planTunnels({ ...INPUT, ...change })
     t.deepEqual([deferredServices.join(), outboundServices.join()], [deferred, warned])
     t.deepEqual(
-      warnings.map(({ Message }) => [/if they reach (\w+) /.exec(Message)?.[1], Message.includes('protect --rehearse')]),
+      warnings.map(({ Message }) => [
+        /if they reach (\w+) /.exec(Message)?.[1],
+        Message.includes('protect --rehearse'),
+      ]),
       warned ? [[warned, change.hasSetting === false]] : [],
     )
   })

@@ -53,32 +53,34 @@ test.serial('the setting rehearses each deploy of a new image, unless the comman
   }),
 )
 
-test.serial('a cutover closes ports and defers a tunnel, and its result names a tunnel that the plan could not know', (t) =>
-  simulate({ hosts: ['m1'] }, async (sim) => {
-    const [shop, write] = createShop(sim)
-    sim.programs.push(({ service, files }) => {
-      if (/^shop_(tunnel|poller)$/.test(service)) return { connectsToOutside: true }
-      return service === 'shop_web' && files.read('/VERSION') === '2' ? { runMs: 3000, exitCode: 1 } : undefined
-    })
-    write({ web: { port: 8080 }, tunnel: {} })
-    await shop.succeed('protect --rehearse')
-    await shop.succeed('deploy')
-    t.false(sim.containers('shop_web')[0]!.arePortsClosed)
+test.serial(
+  'a cutover closes ports and defers a tunnel, and its result names a tunnel that the plan could not know',
+  (t) =>
+    simulate({ hosts: ['m1'] }, async (sim) => {
+      const [shop, write] = createShop(sim)
+      sim.programs.push(({ service, files }) => {
+        if (/^shop_(tunnel|poller)$/.test(service)) return { connectsToOutside: true }
+        return service === 'shop_web' && files.read('/VERSION') === '2' ? { runMs: 3000, exitCode: 1 } : undefined
+      })
+      write({ web: { port: 8080 }, tunnel: {} })
+      await shop.succeed('protect --rehearse')
+      await shop.succeed('deploy')
+      t.false(sim.containers('shop_web')[0]!.arePortsClosed)
 
-    const started = new Set<string>()
-    sim.containerStarted.on(({ service, arePortsClosed }) => {
-      started.add(`${service.replace(/-rehearsal-\w{4}/, '-copy')}${arePortsClosed ? ' closed' : ''}`)
-    })
-    write({ web: { port: 8080, tag: '2' }, tunnel: {}, poller: {} })
-    const { stdout, stderr } = await shop.run('deploy')
-    t.regex(stdout, /shop_tunnel connects to the outside/)
-    t.regex(stderr, /The data is as before the deploy. If clients have reached shop_poller through/)
-    const isOpen = (name: string): boolean => sim.containers(name).some(({ arePortsClosed }) => !arePortsClosed)
-    await sim.until('clients reach the stack', () => isOpen('shop_web') && isOpen('shop_tunnel'), 60_000)
-    t.deepEqual([...started].filter((name) => /web|tunnel/.test(name)).sort(), [
-      'shop-copy_web',
-      'shop_tunnel',
-      'shop_web closed',
-    ])
-  }),
+      const started = new Set<string>()
+      sim.containerStarted.on(({ service, arePortsClosed }) => {
+        started.add(`${service.replace(/-rehearsal-\w{4}/, '-copy')}${arePortsClosed ? ' closed' : ''}`)
+      })
+      write({ web: { port: 8080, tag: '2' }, tunnel: {}, poller: {} })
+      const { stdout, stderr } = await shop.run('deploy')
+      t.regex(stdout, /shop_tunnel connects to the outside/)
+      t.regex(stderr, /The data is as before the deploy. If clients have reached shop_poller through/)
+      const isOpen = (name: string): boolean => sim.containers(name).some(({ arePortsClosed }) => !arePortsClosed)
+      await sim.until('clients reach the stack', () => isOpen('shop_web') && isOpen('shop_tunnel'), 60_000)
+      t.deepEqual([...started].filter((name) => /web|tunnel/.test(name)).sort(), [
+        'shop-copy_web',
+        'shop_tunnel',
+        'shop_web closed',
+      ])
+    }),
 )

@@ -31,7 +31,12 @@ const PROJECT: Project = {
   services: {
     db: { mounts: ['db:/db'] },
     migrate: { kind: 'job', env: true, dependsOn: 'db', more: { image: IMAGE } },
-    web: { env: true, dependsOn: 'migrate', port: 9099, more: { image: IMAGE, labels: { 'shoal.domain.check': '/health' } } },
+    web: {
+      env: true,
+      dependsOn: 'migrate',
+      port: 9099,
+      more: { image: IMAGE, labels: { 'shoal.domain.check': '/health' } },
+    },
     tunnel: { dependsOn: 'web' },
   },
 }
