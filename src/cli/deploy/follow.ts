@@ -6,6 +6,7 @@ import { systemClock } from '../../common/clock.js'
 import { Exit } from '../command.js'
 import { followOperation } from '../operation-wait.js'
 import { Poller } from '../polling.js'
+import { pollCondition } from '../service/wait.js'
 import { cancelOnInterrupt, noteOnInterrupt } from '../stack/cancel.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
 import { type PlannedStack, reportResources, type StackDeploy } from '../stack/deploy.js'
@@ -19,6 +20,9 @@ import { withHeartbeat } from './heartbeat.js'
 import { unfinishedVolumesText } from './new-volumes.js'
 
 type Print = (line: string) => void
+
+/** How long the command waits for the services that start after the release, in ms. */
+const DEFERRED_TIMEOUT_MS = 60_000
 
 /** Waits until a deployment and all its phases have ended. Returns the deployment. */
 export async function followPhases(
@@ -66,6 +70,22 @@ export async function copyData(run: StackDeploy, stack: string, request: Deploym
   await (flags.cancelOnInterrupt ? cancelOnInterrupt({ cli: context.cli, api, progress }, target, copy) : copy())
 }
 
+/** Waits until the services run that a cutover has left stopped, such as a tunnel. The deploy has succeeded in any case. */
+async function awaitDeferred({ api, context, warn }: StackDeploy, names: readonly string[]): Promise<void> {
+  const poller = new Poller(api, context.warn)
+  const deadlineMs = poller.clock.monotonic() + DEFERRED_TIMEOUT_MS
+  const isRunning = async (service: string): Promise<boolean> => {
+    for await (const { condition } of pollCondition(poller, { service, acceptsRollback: true, isReplaced: () => false })) {
+      if (condition.Running >= condition.Desired) return true
+      if (poller.clock.monotonic() > deadlineMs) break
+    }
+    return false
+  }
+  for (const name of names)
+    if (!(await isRunning(name).catch(() => false)))
+      warn(`the deploy has succeeded, but ${name} is not running yet: see shoal service explain ${name}`)
+}
+
 interface Submission {
   readonly planned: PlannedStack
   readonly request: DeploymentBody
@@ -109,7 +129,9 @@ export async function submitAndFollow(run: StackDeploy, { planned, request, plan
     throw new Exit(1, error.message + unfinishedVolumesText(planned.plan.services, { before, after }))
   }
   progress.close()
-  if (flags.detach || !plan.Phases.includes('standby')) return
+  if (flags.detach) return
+  await awaitDeferred(run, plan.Rehearsal?.DeferredServices ?? [])
+  if (!plan.Phases.includes('standby')) return
   await withHeartbeat(systemClock, print, async (printStep) => {
     printLine = printStep
     // The deploy has succeeded, whatever becomes of this wait.

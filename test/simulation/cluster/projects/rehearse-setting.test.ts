@@ -82,5 +82,9 @@ test.serial(
         'shop_tunnel',
         'shop_web closed',
       ])
+
+      write({ web: { port: 8080, env: true }, tunnel: {} })
+      await shop.succeed('deploy --rehearse')
+      t.true(isOpen('shop_tunnel') && isOpen('shop_web'), 'the command ends when clients reach the stack')
     }),
 )
