@@ -80,7 +80,10 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
       ...plan.deployment!,
       isAmendment: false,
       phases: Phases.map((name) => DeploymentPhase.create({ name })),
-      rehearsal: Rehearsal.create({ restoreObstacle: obstacle, ...(managersSupport(view, REHEARSE_SETTING) && { hasSetting, deferredServices, outboundServices }) }),
+      rehearsal: Rehearsal.create({
+        restoreObstacle: obstacle,
+        ...(managersSupport(view, REHEARSE_SETTING) && { hasSetting, deferredServices, outboundServices }),
+      }),
     },
   }
 }
