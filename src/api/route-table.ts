@@ -283,6 +283,7 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/stacks/:name/deployments/cancel': { target: stackInPath, audit: { action: 'stack deploy cancel' } },
   'POST /shoal/stacks/:name/deployments/:id/cancel': { target: stackInPath, audit: { action: 'stack deploy cancel' } },
   'POST /shoal/stacks/:name/deployments/dry-run': { target: stackInPath, audit: null },
+  'POST /shoal/stacks/:name/update-safety': { target: stackInPath, audit: null },
   'POST /shoal/stacks/:name/check': { target: stackInPath, audit: null },
   'POST /containers/:id/exec': { target: containerInPath, audit: { action: 'exec create' } },
   // container-entry.ts admits only the user who has created the exec.
@@ -416,11 +417,14 @@ const FOR_ADMINS: Rules = {
   'POST /shoal/node/compose/:name/remove': { audit: { action: 'stack compose remove' } },
   'POST /shoal/node/compose/:name/start': { audit: { action: 'stack compose start' } },
   'POST /shoal/node/compose/:name/stop': { audit: { action: 'stack compose stop' } },
+  'GET /shoal/node/connections/:name': {},
   'POST /shoal/node/containers/:id/check': { audit: null },
   'POST /shoal/node/containers/:id/forward': {
     audit: { action: 'container forward', isStream: true, flags: queryValues('port') },
   },
+  'GET /shoal/node/containers/:id/ports': {},
   'POST /shoal/node/containers/:id/run': { audit: { action: 'container run', isStream: true } },
+  'GET /shoal/node/gateway-paths': {},
   'POST /shoal/node/images': { audit: { action: 'node images' } },
   'GET /shoal/node/packages/:digest': {},
   'PUT /shoal/node/packages/:digest': { audit: { action: 'package upload' } },

@@ -1,4 +1,5 @@
 // What `shoal deploy` tells the leader about a checkout, and the plan that it gets back (docs/api.md, "Projects").
+import type { UpdateSafetyJson } from './update-safety.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -150,6 +151,7 @@ export const PHASES = [
   'stop',
   'check',
   'release',
+  'monitor',
   'restore',
   'copy',
   'takeover',
@@ -187,6 +189,7 @@ export type WarningCode =
   | 'failover_pending'
   | 'restore_unavailable'
   | 'volume_not_restored'
+  | 'clients_may_write'
   | 'failover_disarmed'
 
 export interface PlanWarning {
@@ -309,7 +312,16 @@ export interface PlanJson {
   readonly Phases: readonly PhaseName[]
   readonly Kept: readonly Kept[]
   /** With `--rehearse`: whether a failure in production also restores the data. */
-  readonly Rehearsal?: { readonly RestoresData: boolean }
+  readonly Rehearsal?: {
+    readonly RestoresData: boolean
+    /** Whether published ports are closed until the checks have passed, and the services that start only then. Absent before 0.7.0. */
+    readonly ClosesPorts?: boolean
+    readonly DeferredServices?: readonly string[]
+  }
+  /** Why the setting `rehearse` does not apply to this deploy of a new image. It follows the word "since". */
+  readonly NotRehearsed?: string
+  /** With a rehearsal, or settings that ask for rehearsals: what protects this update, or else later ones. */
+  readonly UpdateSafety?: UpdateSafetyJson
   readonly Removals: readonly Removal[]
   readonly Warnings: readonly PlanWarning[]
 }

@@ -18,6 +18,7 @@ import {
   LIMITS_OF_0_3_0,
 } from '../../common/api/deployment.js'
 import { PROJECT_RECORDS } from '../../common/api/project.js'
+import type { UpdateSafetyJson } from '../../common/api/update-safety.js'
 import { invalid, notFound, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { DataRollbackJson } from '../../common/rules/restore-points.js'
@@ -34,6 +35,9 @@ import {
 import { beginCopyRemoval, copyNamesOf } from '../projects/copy-record.js'
 import type { ImageModules } from '../projects/phase-contract.js'
 import { projectRecord } from '../projects/record.js'
+import { observeUndecided } from '../rehearsals/port-probes.js'
+import { asksForRehearsals } from '../rehearsals/update-safety.js'
+import type { ObservedService } from '../releases/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { updateWithSpecs } from '../stacks/revision-specs.js'
@@ -45,6 +49,7 @@ import { ImageUpdater } from '../updates/updater.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
+import { requestedUpdateSafety } from './pending-safety.js'
 import { type PlannerModules, preparePlan } from './planner.js'
 import { ProjectReconciler } from './project-reconciler.js'
 import { RevisionRecorder } from './recorder.js'
@@ -189,6 +194,21 @@ export class StackHistory {
     return { warnings: [...warnings, ...removals], plan: plan ? JSON.stringify(plan.json) : '' }
   }
 
+  /** Says what would protect the updates of a stack with the request's services and settings. */
+  async updateSafety(request: DeployRequest): Promise<UpdateSafetyJson> {
+    await this.#view()
+    const observed = await observeUndecided(this.modules, request.stack)
+    return requestedUpdateSafety(this.modules.store.dryRun(), request, observed)
+  }
+
+  /** Asks the nodes what the checklist needs to know about the services of these stacks, if their updates are rehearsed. */
+  async observeServices(stacks: readonly string[]): Promise<Map<string, ObservedService>> {
+    const view = this.modules.store.view()
+    const rehearsed = stacks.filter((stack) => asksForRehearsals(view.get('projectRecord', stack)?.manifest ?? null))
+    const found = await Promise.all(rehearsed.map((stack) => observeUndecided(this.modules, stack)))
+    return new Map(found.flatMap((services) => [...services]))
+  }
+
   /** Cancels the deployment with this id, or else the one in progress. */
   async cancelDeployment(stack: string, caller: Caller | null, id?: string, isForced = false): Promise<void> {
     const view = await this.#viewOfDeployments()
@@ -238,6 +258,7 @@ export class StackHistory {
       ProjectImages: managersSupport(view, 'project-releases'),
       CancelByID: managersSupport(view, 'deployment-cancel'),
       CheckoutOrigins: true,
+      RehearseSetting: true,
     }
   }
 

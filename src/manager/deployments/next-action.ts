@@ -117,7 +117,7 @@ function advancePhase(view: ReadView, deployment: Deployment, now: Timestamp): A
   if (phase.state === PhaseState.PHASE_PENDING) return { type: 'start', phase: name }
   if (phase.state === PhaseState.PHASE_RUNNING) return name === 'services' ? null : { type: 'run', phase: name }
   const error = phase.message || `the phase ${name} has failed`
-  if (name === 'check') return afterFailure(view, deployment, { cause: error, now })
+  if (name === 'check' || name === 'monitor') return afterFailure(view, deployment, { cause: error, now })
   // A phase before the services has changed none, and one after them does not make them bad.
   return end(view, deployment, error, deployment.project!.rehearsal ? deployment.createdIds : null)
 }

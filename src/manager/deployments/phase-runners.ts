@@ -13,8 +13,9 @@ import { advanceStandby, prepareFailoverImages } from '../projects/protection-ph
 import { updateRecord } from '../projects/record.js'
 import { TakeoverAttempt } from '../projects/takeover.js'
 import { UPDATE_WAIT_MS, updateBlocker } from '../projects/update-waits.js'
+import { advanceMonitoring } from '../rehearsals/monitor-phase.js'
 import type { Job } from './background-jobs.js'
-import { checkProduction, rehearse, runCutover } from './rehearsal-phases.js'
+import { check, rehearse, runCutover } from './rehearsal-phases.js'
 import type { StepRunner } from './step-runner.js'
 import { callerOf, updatePhase } from './transactions.js'
 
@@ -44,8 +45,9 @@ export const PHASE_RUNNERS: Readonly<Record<PhaseName, PhaseRunner>> = {
   import: inBackground(importPaths),
   stop: runCutover,
   services: ({ steps }, deployment) => steps.advance(deployment),
-  check: inBackground(checkProduction),
+  check: inBackground(check),
   release: runCutover,
+  monitor: inTransaction(advanceMonitoring),
   cleanup: runTakeover,
   standby: inTransaction(advanceStandby),
   images: inBackground(copyImages),

@@ -6,6 +6,7 @@ import { dueLabels, liveLabels, withDataLabels } from '../projects/pending-prote
 import type { ProjectModules } from '../projects/phase-contract.js'
 import { isObsolete } from '../projects/record.js'
 import { storedRequest } from '../projects/stored-request.js'
+import { mayDiscardWrites, watchConnections } from '../rehearsals/outbound-connections.js'
 import { jobRepairSteps } from '../stacks/job-steps.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { runningDeployment } from '../stacks/steps.js'
@@ -20,7 +21,7 @@ const STANDBY_RETRY_MS = 10_000
 /** How long after one repair of a project's jobs the next may begin, in ms. */
 const REPAIR_RETRY_MS = 10 * 60_000
 
-/** Begins the deployments that the leader owes to projects, and removes copies and obsolete records. Only on the leader. */
+/** Begins the deployments that the leader owes to projects, watches the connections of cutovers, and removes copies and obsolete records. Only on the leader. */
 export class ProjectReconciler {
   readonly #loop: WorkLoop
   readonly #jobs: BackgroundJobs
@@ -57,6 +58,8 @@ export class ProjectReconciler {
 
   async #pass(): Promise<void> {
     const { store } = this.modules
+    for (const deployment of store.view().list('deployment').filter(mayDiscardWrites))
+      this.#jobs.start(`connections/${deployment.id}`, (signal) => watchConnections(this.modules, deployment, signal))
     for (const record of store.view().list('projectRecord')) {
       if (record.takeover) continue
       if (record.copy && isBeingCleared(record.copy))

@@ -4,9 +4,9 @@ import { isKind, newObjectId, ShoalError } from '../../common/index.js'
 import { activeCutover, equal } from '../objects/index.js'
 import type { ProjectModules } from '../projects/phase-contract.js'
 import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, stopForCutover } from '../rehearsals/cutover.js'
-import { checkDomains } from '../rehearsals/domain-checks.js'
+import { checkProduction } from '../rehearsals/probes.js'
 import { RehearsalAttempt } from '../rehearsals/rehearsal-copies.js'
-import { nameOf, servicesOf, writeEach } from '../stacks/steps.js'
+import { nameOf, writeEach } from '../stacks/steps.js'
 import type { Store, Transaction } from '../store/index.js'
 import { updatePhase } from './transactions.js'
 
@@ -27,17 +27,9 @@ export function rehearse(modules: ProjectModules, deployment: Deployment, signal
 }
 
 /** Runs the phase "check", which sends requests to the domains of the updated services. */
-export async function checkProduction(
-  modules: ProjectModules,
-  { id, stack }: Deployment,
-  signal: AbortSignal,
-): Promise<void> {
-  const services = servicesOf(modules.store.view(), stack).map(({ spec }) => ({
-    name: nameOf(spec),
-    spec: spec!,
-  }))
-  const failure = await checkDomains(modules, services, { signal })
-  await updatePhase(modules, id, 'check', ({ deployment: { project } }) => ({
+export async function check(modules: ProjectModules, deployment: Deployment, signal: AbortSignal): Promise<void> {
+  const failure = await checkProduction(modules, deployment, signal)
+  await updatePhase(modules, deployment.id, 'check', ({ deployment: { project } }) => ({
     state: failure ? PhaseState.PHASE_FAILED : PhaseState.PHASE_SUCCEEDED,
     message: failure?.message ?? '',
     ...(failure?.code === 'nodeFailed' && {

@@ -11,6 +11,7 @@ import { activeCutover, isDeploying, WorkLoop } from '../objects/index.js'
 import type { ProjectModules } from '../projects/phase-contract.js'
 import { beginUndo, takeoverOf } from '../projects/phases.js'
 import { updateRecord } from '../projects/record.js'
+import { openPorts } from '../rehearsals/closed-ports.js'
 import { beginRestore } from '../rehearsals/cutover-restore.js'
 import { removeEndedCopies } from '../rehearsals/rehearsal-copies.js'
 import { removeUnusedSpecs, storedRevision } from '../stacks/revision-specs.js'
@@ -127,6 +128,7 @@ export class DeploymentRunner {
     for (const id of this.#jobPhases.keys()) if (!unfinished.some((d) => d.id === id)) this.#abortJob(id)
     const ready = unfinished.filter(({ stack }) => !this.#accepting.has(stack))
     const results = await Promise.allSettled(ready.map((deployment) => this.#advance(deployment)))
+    await openPorts(store)
     // A rehearsal that is still storing its copy's objects would add them after the removal.
     await removeEndedCopies(this.modules, (id) => this.#jobPhases.get(id)?.phase === 'rehearse')
     await unmarkVolumes(store)

@@ -4,6 +4,7 @@ import { REHEARSAL_RESULTS, type RehearsalJson } from '../../common/api/rehearsa
 import { secondsText } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { activeCutover, hasRollback } from '../objects/index.js'
+import { pageOf } from './probe-rules.js'
 
 /** Returns the deployment with a changed rehearsal. */
 export const withRehearsal = (deployment: Deployment, change: Partial<Rehearsal>): Deployment => ({
@@ -39,8 +40,7 @@ export const leavesData = (deployment: Deployment): boolean =>
 
 /** Returns one sentence about the result; "" while there is none. */
 export function rehearsalText({ project }: Deployment): string {
-  const { result, startMs, restoreObstacle, cutover } = project!.rehearsal!
-  const unrestored = cutover?.unrestoredVolumes ?? []
+  const { result, startMs, restoreObstacle, hasSetting } = project!.rehearsal!
   switch (result) {
     case RehearsalResult.REHEARSAL_PENDING:
       return ''
@@ -49,16 +49,26 @@ export function rehearsalText({ project }: Deployment): string {
     case RehearsalResult.REHEARSAL_FAILED:
       return 'The revision has failed on a copy of the data. Production was not changed.'
     case RehearsalResult.REHEARSAL_NOT_REHEARSED:
-      return 'The revision was not rehearsed. Production was not changed.'
+      return `The revision was not rehearsed. Production was not changed.${hasSetting ? ' With --no-rehearse, a deploy does not need a copy.' : ''}`
     case RehearsalResult.REHEARSAL_UNDONE_WITH_DATA:
-      return unrestored.length > 0
-        ? `The data was restored, except for ${listOf(unrestored)}, which may have writes of the new revision. No request has reached that revision.`
-        : 'The data is as before the deploy, and no request has reached the new revision.'
+      return undoneText(project!.rehearsal!)
     case RehearsalResult.REHEARSAL_ROLLED_BACK_WITHOUT_DATA:
       return `The data was not restored${restoreObstacle && `, since ${restoreObstacle}`}.`
     case RehearsalResult.REHEARSAL_INTERRUPTED:
       return 'The rehearsed deploy has ended without a result.'
   }
+}
+
+/** Says what a restore has left, and whether it may have discarded a client's write. */
+function undoneText({ cutover, outboundServices }: Rehearsal): string {
+  const unrestored = cutover?.unrestoredVolumes ?? []
+  const data =
+    unrestored.length > 0
+      ? `The data was restored, except for ${listOf(unrestored)}, which may have writes of the new revision`
+      : 'The data is as before the deploy'
+  if (outboundServices.length > 0)
+    return `${data}. If clients have reached ${listOf(outboundServices)} through outbound connections meanwhile, their writes are only in the restore point of the failed update.`
+  return `${data}${unrestored.length > 0 ? '. No request has reached that' : ', and no request has reached the new'} revision.`
 }
 
 /** Returns the API's form of a deployment's rehearsal, if it has one. */
@@ -70,6 +80,8 @@ export function rehearsalJson(deployment: Deployment): RehearsalJson | undefined
     Message: rehearsalText(deployment),
     StartSeconds: rehearsal.startMs / 1000,
     CopyError: rehearsal.copyError,
+    FailedPages: (rehearsal.probes?.failures ?? []).flatMap((f) => (f.route ? `${pageOf(f)}: ${f.message}` : [])),
+    NotVerified: rehearsal.probes?.unverified ?? [],
     Closed: activeCutover(deployment) !== null,
   }
 }

@@ -320,6 +320,8 @@ table('a cutover is released, or undone with its data', [REHEARSED], {
     cutover(CutoverState.CUTOVER_RELEASED),
     CONVERGED,
   ],
+  monitoring: ['run monitor', phases('release:succeeded monitor:running'), cutover(CutoverState.CUTOVER_RELEASED)],
+  'the error limit is exceeded after the release, so the data stays': ['rollBack: bad', phases('release:succeeded monitor:failed'), cutover(CutoverState.CUTOVER_RELEASED)],
   restoring: [
     'run restore',
     phases('stop:succeeded services:failed restore:running'),
