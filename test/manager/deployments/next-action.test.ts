@@ -321,7 +321,11 @@ table('a cutover is released, or undone with its data', [REHEARSED], {
     CONVERGED,
   ],
   monitoring: ['run monitor', phases('release:succeeded monitor:running'), cutover(CutoverState.CUTOVER_RELEASED)],
-  'the error limit is exceeded after the release, so the data stays': ['rollBack: bad', phases('release:succeeded monitor:failed'), cutover(CutoverState.CUTOVER_RELEASED)],
+  'the error limit is exceeded after the release, so the data stays': [
+    'rollBack: bad',
+    phases('release:succeeded monitor:failed'),
+    cutover(CutoverState.CUTOVER_RELEASED),
+  ],
   restoring: [
     'run restore',
     phases('stop:succeeded services:failed restore:running'),
