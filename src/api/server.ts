@@ -65,6 +65,7 @@ import { registerServiceForward } from './routes/service-forward.js'
 import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServiceRun } from './routes/service-run.js'
 import { registerServices } from './routes/services.js'
+import { registerStackConnections } from './routes/stack-connections.js'
 import { registerStackPlanning } from './routes/stack-planning.js'
 import { registerStackPolicy } from './routes/stack-policy.js'
 import { registerStackVolumes } from './routes/stack-volumes.js'
@@ -265,6 +266,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerQuotas(app, modules)
   registerServiceForward(app, modules)
   registerDomainCheck(app, modules)
+  registerStackConnections(app, modules)
   registerServiceRun(app, modules)
   registerAuditLog(app, modules)
   registerOperations(app, modules)

@@ -147,6 +147,10 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
     return { Validated: ofLeader !== null, ...answerJson(ofLeader, found) }
   })
 
+  app.post<P>('/shoal/stacks/:name/update-safety', large, async (http) =>
+    stacks().updateSafety((await readRequest(m, http)).request),
+  )
+
   app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller, query }, reply) => {
     await stacks().cancelDeployment(params.name, caller, undefined, bool(query as Query, 'force'))
     return reply.code(204).send()
@@ -283,6 +287,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
       ? {
           ...projectRequestFrom(body.Manifest, { ...body.Checkout, NodeID: m.cluster.state().nodeId }),
           copy: body.Copy ? copyRequestFrom(body.Copy) : null,
+          skipsRehearsal: body.Rehearse === false,
         }
       : null,
   })

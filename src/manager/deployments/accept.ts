@@ -23,6 +23,7 @@ import {
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { IMAGE_UPDATES } from '../../common/rules/image-updates.js'
+import { hasRehearseSetting, REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
 import { PROJECT_COPIES } from '../../common/rules/sealed-copy.js'
 import { checkCopy, recordCopy } from '../copies/plan.js'
 import { equal, requireManagers, runsOnce, stackOf, withPayloadIds } from '../objects/index.js'
@@ -53,6 +54,7 @@ import type { ReadView, Transaction } from '../store/index.js'
 import { changesFilesOf } from '../volume-model/index.js'
 import { beginDataRestore } from './data-rollback.js'
 import { interrupt } from './end.js'
+import { withUpdateSafety } from './pending-safety.js'
 import { type Planner, requireNoTakeover } from './planner.js'
 
 const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
@@ -189,6 +191,7 @@ export function requireFeatures(view: ReadView, writer: StackWriter, request: De
   requireManagers(view, 'deployments', 'a deployment')
   if (project) requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
   if (project && settingsOf(project)) requireManagers(view, IMAGE_UPDATES, 'the setting updates')
+  if (hasRehearseSetting(project?.manifest)) requireManagers(view, REHEARSE_SETTING, 'the setting rehearse')
   if (project?.copy) requireManagers(view, PROJECT_COPIES, 'a sealed copy')
   if (request.options?.rehearse) requireManagers(view, REHEARSALS, '--rehearse')
   if (restorePoint) requireManagers(view, 'restore-points', '--with-data')
@@ -245,7 +248,10 @@ export async function validateDeployment(
     warnings.push(
       `${name} does not run again, since it has completed on this data. To run it: shoal service restart ${name}`,
     )
-  return { warnings: [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))], plan }
+  return {
+    warnings: [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))],
+    plan: withUpdateSafety(tx, request, plan),
+  }
 }
 
 /** Runs checks, and names the object in their errors. It pauses between them, since each may read all services. */

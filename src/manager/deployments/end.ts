@@ -15,6 +15,7 @@ import { notFound } from '../../common/index.js'
 import {
   activeCutover,
   equal,
+  hasRollback,
   isDeploying,
   isOneOffService,
   needsCompletion,
@@ -26,6 +27,7 @@ import { recordImages } from '../projects/images.js'
 import { recordHostPaths } from '../projects/record.js'
 import { beginRestore, hasLostHome, isRestorable, requireNoCutover } from '../rehearsals/cutover-restore.js'
 import { withCutover } from '../rehearsals/cutover-state.js'
+import { dataRollbackAdvice } from '../releases/index.js'
 import { isRolledBack, rolledBackStep } from '../stacks/convergence.js'
 import { requestPointsForUpdate } from '../stacks/deploy-points.js'
 import { jobsAfterRollback } from '../stacks/job-steps.js'
@@ -48,7 +50,7 @@ import { rejectImages } from '../updates/rejections.js'
 import { endImageUpdate } from '../updates/result.js'
 import { announceRollback } from './failure-alert.js'
 import { endProjectDeployment } from './project-end.js'
-import { storeRollbackTarget } from './rollback-target.js'
+import { dataRevisionOf, storeRollbackTarget } from './rollback-target.js'
 
 /** Stores a deployment that has a final state, with the results of its paths. Returns the number of the stack's last revision. */
 export function endDeployment(tx: Transaction, ended: Deployment): number {
@@ -61,7 +63,8 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
   recordImages(tx, deployment)
   rejectImages(tx, deployment)
   const base = revisionsOf(tx, ended.stack).find(({ number }) => number === ended.baseRevision)
-  if (!endImageUpdate(tx, deployment)) announceRollback(tx, deployment)
+  if (!endImageUpdate(tx, deployment, () => dataRollbackAdvice(tx, dataRevisionOf(tx, deployment))))
+    announceRollback(tx, deployment)
   const last = recordDeployment(tx, deployment)
   storeRollbackTarget(tx, deployment, base?.rollbackTarget ?? null)
   return last
@@ -69,7 +72,7 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
 
 /** Records the stack's services as the deployment's one revision, in place of what was recorded for it before. */
 export function recordDeployment(tx: Transaction, deployment: Deployment): number {
-  const { stack, state, options, author, baseRevision, firstStep } = deployment
+  const { stack, state, options, author, baseRevision } = deployment
   const services = specsOf(tx, stack)
   // All old services may be pruned before a new one is created. The history is still needed then.
   if (services.length === 0 && baseRevision > 0) return baseRevision
@@ -77,7 +80,7 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   const isRestored = isServicesRestored(tx, deployment)
   const lacksFiles = deployment.paths.some(({ result }) => result === PathResult.PATH_FAILED)
   const works = (isRestored && !hasFailedJob(tx, deployment)) || state === DeploymentState.DEPLOYMENT_SUCCEEDED
-  const isFailed = !works && (firstStep > 0 || lacksFiles || steps.some(hasFailed))
+  const isFailed = !works && (hasRollback(deployment) || lacksFiles || steps.some(hasFailed))
   const isPartial =
     (lacksFiles && !isRestored) ||
     steps.some((step) => {
@@ -90,7 +93,7 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   const amended =
     works && deployment.project?.isAmendment ? revisionsOf(tx, stack).find((r) => r.number === baseRevision) : undefined
   if (amended) return record(tx, { ...amended, services, countsReplicas: true, after: baseRevision - 1 })
-  const rollback = projectRollback(tx, deployment, firstStep > 0)
+  const rollback = projectRollback(tx, deployment, hasRollback(deployment))
   return record(tx, {
     stack,
     services,

@@ -8,6 +8,7 @@ import {
   isTerminal,
   isUnschedulable,
   isWanted,
+  mustClosePorts,
   type PlannedWrite,
   SlotReservations,
   stateOf,
@@ -350,6 +351,7 @@ const writeAssignment =
       nodeId: assigned.nodeId,
       assignedGenericResources: assigned.assignedGenericResources,
       status: assigned.status,
+      arePortsClosed: mustClosePorts(tx, present),
     })
     return true
   }

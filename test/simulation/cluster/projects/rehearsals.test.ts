@@ -23,7 +23,7 @@ function testSteps(title: string, hosts: string, steps: readonly [RehearsalStep,
   })
 }
 
-const UNDONE = /rolled back.*The data is as before the deploy/s
+const UNDONE = /rolled back.*The data is as before the deploy, and no request/s
 const PASSED = /it started in \d.*Released the requests$/ms
 
 testSteps('a release goes live, fails on the copy, or is undone with its data', 'm1', [
@@ -31,6 +31,9 @@ testSteps('a release goes live, fails on the copy, or is undone with its data', 
   [{ rehearse: 'rows' }, /service \S+_migrate: .*has failed on a copy of the data/s],
   [{ rehearse: 'production' }, /its check of store.internal\/health has failed: status 500.*The data is as before/s],
   [{ rehearse: 'slow' }, PASSED],
+  [{ rehearse: 'page' }, /a page of store.internal that visitors use has failed.*store.internal\/cart: status 500/s],
+  [{ rehearse: 'hang' }, /store.internal\/ has failed: no response within 9 s/],
+  [{ rehearse: 'port' }, /_api: a task has ended before it opened port 80/],
   [{ rehearse: 'production', isScheduled: true }, UNDONE],
   [{ rehearse: 'good', isScheduled: true }, /Converged/],
   [
