@@ -325,8 +325,8 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     s.lacks('m1', ROUTE_OPTIONS_FEATURE),
   ),
   gateway_cannot_hold: all(
-    labelled({ 'shoal.domain': 'a.example.com:80', 'shoal.domain.hold': '30s' }),
     domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', holdLimitMs: 30_000 })] }),
+    labelled({ 'shoal.domain.hold': '30s' }),
     reports('m1', { gateway: proto.GatewayStatus.create({ lacksLua: true }) }),
   ),
   gateway_isolation_missing: all(
