@@ -31,6 +31,7 @@ import {
   isDaemonRestarting,
   isDrained,
   isStable,
+  LEADERSHIP_CHANGE,
   maintenanceDeadlineMs,
   managersSupport,
   mayStillRun,
@@ -92,8 +93,6 @@ const hasMissedHeartbeat = (p: Liveness, now: number): boolean => silenceMs(p, n
 
 /** What the age of a node's last heartbeat means. */
 type Health = 'responsive' | 'unresponsive' | 'down'
-
-const NEW_LEADER = 'Node moved to "unknown" state due to leadership change in cluster'
 
 /**
  * Tracks node heartbeats on the leader. After a leader change, a node that was Ready is Unknown until it reports,
@@ -270,7 +269,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     if (p.health === 'down') return { ...status, state: NodeState.NODE_DOWN, message: HEARTBEAT_FAILURE }
     if (p.sessionId !== '') return { ...status, state: NodeState.NODE_READY, message: '' }
     return stored.state === NodeState.NODE_READY
-      ? { ...status, state: NodeState.NODE_UNKNOWN, message: NEW_LEADER }
+      ? { ...status, state: NodeState.NODE_UNKNOWN, message: LEADERSHIP_CHANGE }
       : status
   }
 

@@ -64,6 +64,8 @@ export const isDaemonRestarting = (node: Pick<Node, 'description'>): boolean => 
 
 /** The status message of a node that is down since its heartbeats have stopped. Docker has the same. */
 export const HEARTBEAT_FAILURE = 'heartbeat failure'
+/** The status message of a node that has no session with a new leader yet. The text is Docker's. */
+export const LEADERSHIP_CHANGE = 'Node moved to "unknown" state due to leadership change in cluster'
 
 /** Whether the node has the manager role. A manager has all of the cluster's keys, so its reports are trusted. */
 export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER

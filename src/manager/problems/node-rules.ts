@@ -1,7 +1,7 @@
 import { type Node, NodeRole, NodeState, Reachability } from '#proto'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/index.js'
 import { onHost, remedy, step } from '../../common/rules/remedy.js'
-import { HEARTBEAT_FAILURE, isLostNode, millis } from '../objects/index.js'
+import { HEARTBEAT_FAILURE, isLostNode, LEADERSHIP_CHANGE, millis } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { diskProblems } from './disk-rules.js'
 
@@ -10,6 +10,12 @@ const NOT_READY: Readonly<Partial<Record<NodeState, string>>> = {
   [NodeState.NODE_DOWN]: 'down',
   [NodeState.NODE_DISCONNECTED]: 'disconnected',
 }
+
+/** The causes that problems show in place of the status messages of Docker's API. */
+const CAUSES: ReadonlyMap<string, string> = new Map([
+  [HEARTBEAT_FAILURE, 'is not responding'],
+  [LEADERSHIP_CHANGE, 'has not connected to the new leader'],
+])
 
 /** The name by which users know a node. */
 export const nodeName = (node: Node): string => node.spec?.annotations?.name || node.description?.hostname || node.id
@@ -29,7 +35,7 @@ export function nodeProblems(node: Node, unresponsiveMs = 0): Problem[] {
     problems.push({
       kind: 'node_down',
       subject,
-      cause: message === HEARTBEAT_FAILURE ? 'is not responding' : `is ${state}${message && `: ${message}`}`,
+      cause: CAUSES.get(message) ?? `is ${state}${message && `: ${message}`}`,
       ...remedy(
         'check the host, its network and shoald',
         step`if it is gone for good: shoal node rm ${force} ${node.id}`,

@@ -3,7 +3,7 @@ import type { TimelineSeverity } from '../../common/api/timeline.js'
 import type { Clock } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
 import { clusterMs, millis, stackOf } from '../objects/index.js'
-import { type ActiveProblem, RESOLVE_DELAY_MS } from '../problems/index.js'
+import { type ActiveProblem, problemKey, RESOLVE_DELAY_MS } from '../problems/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { type Change, durationText, namedNode, nodeSubject, type Subject, serviceSubject } from './occurrence.js'
 import { MESSAGE_LENGTH_MAX, PROBLEM_DELAY_MS, PROGRESS_DELAY_MS, REPEAT_MS } from './options.js'
@@ -46,6 +46,7 @@ export class ProblemEntries {
     const members = byEntryKey(incidents.flatMap((incident) => incident.members))
     for (const [key, problem] of present) {
       const open = this.#open.get(key)
+      if (!open && this.#isImplied(problem, present)) continue
       if (open ? isWorse(problem, open) : this.#hasLasted(problem, members.get(key))) this.#begin(key, problem)
     }
     for (const [key, beginning] of this.#open) {
@@ -56,6 +57,12 @@ export class ProblemEntries {
       this.#end(beginning, member ?? this.#lastMembers.get(key))
     }
     this.#lastMembers = members
+  }
+
+  /** Whether the problem is that a manager is unreachable, which the entry of `node_down` for that node says already. */
+  #isImplied({ kind, subject }: ActiveProblem, present: ReadonlyMap<string, ActiveProblem>): boolean {
+    const downKey = problemKey({ kind: 'node_down', subject })
+    return kind === 'manager_unreachable' && (present.has(downKey) || this.#open.has(downKey))
   }
 
   #hasLasted(problem: ActiveProblem, member: IncidentMember | undefined): boolean {

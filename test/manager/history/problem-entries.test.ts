@@ -1,6 +1,8 @@
 import test from 'ava'
-import { TimelineEntry, TimelineProblem } from '#proto'
-import type { ActiveProblem } from '../../../src/manager/problems/index.js'
+import { ManagerStatus, Node, NodeState, NodeStatus, Reachability, TimelineEntry, TimelineProblem } from '#proto'
+import { LEADERSHIP_CHANGE } from '../../../src/manager/objects/index.js'
+import { type ActiveProblem, problemKey } from '../../../src/manager/problems/index.js'
+import { nodeProblems } from '../../../src/manager/problems/node-rules.js'
 import { EntryFolder } from '../../../src/manager/timeline/fold.js'
 import { ProblemEntries } from '../../../src/manager/timeline/problem-entries.js'
 import { leadingStore } from '../support/cluster.js'
@@ -52,6 +54,36 @@ test('a node that was recorded as unknown is recorded again when it is down, als
     entries.map(({ message }) => message),
     ['is unknown', 'is down'],
   )
+})
+
+test("a manager's restart has one entry for its beginning and one for its end, in plain words", async (t) => {
+  const clock = new FakeClock()
+  const messages: string[] = []
+  const timeline = new ProblemEntries({
+    store: leadingStore(clock).store,
+    clock,
+    record: ({ message }) => messages.push(message),
+  })
+  const since = { sinceMs: clock.now(), observedMs: clock.monotonic() }
+  const observe = (state: NodeState, reachability: Reachability): void => {
+    const status = NodeStatus.create({ state, message: state === NodeState.NODE_READY ? '' : LEADERSHIP_CHANGE })
+    const managerStatus = ManagerStatus.create({ reachability, address: 'm1:2377' })
+    const problems = nodeProblems(Node.create({ id: 'm1', status, managerStatus }))
+    timeline.observe(
+      problems.map((p) => ({ ...p, ...since, key: problemKey(p), incidentKey: problemKey(p) }) as ActiveProblem),
+    )
+  }
+  await clock.advance(6000)
+  observe(NodeState.NODE_UNKNOWN, Reachability.UNREACHABLE)
+  observe(NodeState.NODE_READY, Reachability.UNREACHABLE)
+  observe(NodeState.NODE_READY, Reachability.REACHABLE)
+  t.deepEqual(messages.splice(0), [
+    'has not connected to the new leader',
+    'resolved after 6s (has not connected to the new leader)',
+  ])
+  // A manager that is ready and stays unreachable has a problem of its own.
+  observe(NodeState.NODE_READY, Reachability.UNREACHABLE)
+  t.deepEqual(messages, ['the leader cannot reach it at m1:2377'])
 })
 
 test('outages of a service are not folded if they have different causes', async (t) => {
