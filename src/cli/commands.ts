@@ -39,6 +39,14 @@ const container = async (): Promise<Register> => {
   }
 }
 
+const backup = async (): Promise<Register> => {
+  const [verbs, rebuild] = await Promise.all([import('./backup/index.js'), import('./node/rebuild-swarm.js')])
+  return (parent, cli) => {
+    verbs.registerBackups(parent, cli)
+    rebuild.registerRebuild(parent, cli)
+  }
+}
+
 const swarm = async (): Promise<Register> => {
   const [verbs, create] = await Promise.all([import('./swarm/index.js'), import('./node/create-swarm.js')])
   return (parent, cli) => {
@@ -65,7 +73,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
   },
   backup: {
     text: 'Manage backups of volumes and of the swarm',
-    load: async () => (await import('./backup/index.js')).registerBackups,
+    load: backup,
   },
   builder: { text: 'Manage builds', load: async () => (await import('./build/index.js')).registerBuilder },
   buildx: {

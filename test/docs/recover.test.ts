@@ -55,7 +55,7 @@ test('backups bring back a volume, a host, the quorum and the whole cluster', as
 
   await kill('m2')
   await app.reinstall('m1')
-  await app.run('All hosts')
+  await app.run('Without a laptop')
   t.is(await storedValue('m1'), '7')
 
   await kill('m1')

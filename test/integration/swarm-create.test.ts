@@ -1,8 +1,8 @@
-// `swarm create`, `node add` and their context, with a real sshd. Each test continues with the swarm of the one before.
+// `swarm create`, `node add`, `backup rebuild` and their context, with a real sshd. Each test continues with the swarm of the one before.
 
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { CLIENT_VERSION } from '../../src/cli/version.js'
@@ -235,4 +235,33 @@ step('the context uses no host of another swarm', async (t) => {
   await fails(t, `${CREATE} --name other ${M1} ${M2}`, /:2222: is in a swarm already/)
   laptop.configure(`Host third ${NET}.11\nHostName ${NET}.11\nPort 23`)
   await fails(t, 'secret ls', /no manager is available.*Connection refused.*in another swarm/s)
+})
+
+step('one command rebuilds a lost swarm on a bare host, and the context forgets the old manager', async (t) => {
+  requireProgram('restic')
+  const target = mkdtempSync('/var/tmp/swarm-create-')
+  t.teardown(() => rmSync(target, { recursive: true }))
+  laptop.configure(M3_CONFIG)
+  await succeeds(t, `${CREATE} --name shop ${M1}`)
+  await succeeds(t, 'secret create kept key.pub')
+  await succeeds(t, `backup target add --output main.key main ${target}`)
+  await succeeds(t, 'backup run')
+  for (const { host } of [m1, m3]) await ok(host, 'swarm', 'leave', '--force')
+  await m3.exec(`rm /usr/local/bin/shoal /usr/local/bin/shoald
+    for name in restic wg mkfs.btrfs; do ! file=$(command -v $name) || mount --bind /dev/null $file; done`)
+  m3.program('apt-get', 'echo "$@" >>/run/apt.log')
+
+  const rebuild = 'backup rebuild --key-file main.key'
+  await fails(t, `${rebuild} --name shop ${target}`, /^--name applies only to a rebuild over SSH/)
+  await fails(t, `${rebuild} ${target} ${M2}`, /:2222: is in a swarm already.*\nNo host was changed/)
+  await fails(t, `${rebuild} --read-only --name shop ${target} third`, /^context "shop" exists, for ssh:\/\/admin@/)
+  await fails(t, `${rebuild} --name shop ${target}/other third`, /^third: there are no backups at .*\n.*again/m)
+  t.regex(await m3.exec('cat /run/apt.log'), /install -y .*restic btrfs-progs wireguard-tools$/m)
+
+  t.regex((await succeeds(t, `${rebuild} --name shop ${target} third`)).stdout, /is now its only manager/)
+  const [context] = JSON.parse((await succeeds(t, 'context inspect')).stdout)
+  t.like(context, { Name: 'shop', Endpoints: { docker: { Host: `ssh://third${SOCKET}` } } })
+  t.deepEqual(context.Metadata.ShoalManagers, [`ssh://third${SOCKET}`])
+  t.is((await succeeds(t, 'secret ls --format {{.Name}}')).stdout, 'kept\n')
+  t.false(laptop.commandLines().includes(readFileSync(join(laptop.dir, 'main.key'), 'utf8').trim()))
 })

@@ -13,21 +13,29 @@ export const API = 'curl -fsS --unix-socket /run/shoal/shoal.sock http://localho
 /** Replaces the content of `machines` with fresh hosts, in the order of HOSTS. */
 export async function bootHosts(network: CloudNetwork, laptop: Laptop, machines: Machine[]): Promise<void> {
   for (const machine of machines.splice(0)) await machine.close()
-  const publicKey = await laptop.createUser()
-  const boot = async (host: CloudHost): Promise<Machine> => {
-    const machine = await Machine.boot({
-      ...(network.isUml ? { kernel: UML, hostfs: network.backups } : emulated(host)),
-      root: `${host.suite}-server`,
-      cpus: 1,
-      tap: { netns: netnsPath(ROUTER_NETNS), name: host.name },
-      bootSeconds: HOST_SECONDS,
-    })
-    machines.push(machine)
-    await machine.ok(provisionScript(host, publicKey, network.isUml), HOST_SECONDS)
-    return machine
-  }
+  await laptop.createUser()
+  const booted = await Promise.all(HOSTS.map((host) => bootHost(host, network, laptop, machines)))
   // They were added in the order in which they came up.
-  machines.splice(0, HOSTS.length, ...(await Promise.all(HOSTS.map(boot))))
+  machines.splice(0, HOSTS.length, ...booted)
+}
+
+/** Boots a fresh host that accepts the laptop's SSH key, and adds it to `machines`. */
+export async function bootHost(
+  host: CloudHost,
+  network: CloudNetwork,
+  laptop: Laptop,
+  machines: Machine[],
+): Promise<Machine> {
+  const machine = await Machine.boot({
+    ...(network.isUml ? { kernel: UML, hostfs: network.backups } : emulated(host)),
+    root: `${host.suite}-server`,
+    cpus: 1,
+    tap: { netns: netnsPath(ROUTER_NETNS), name: host.name },
+    bootSeconds: HOST_SECONDS,
+  })
+  machines.push(machine)
+  await machine.ok(provisionScript(host, laptop.publicKey(), network.isUml), HOST_SECONDS)
+  return machine
 }
 
 /** Debian's own kernel with less to emulate: no AVX, no zeroing of kernel allocations, and the same addresses in each process. */

@@ -16,14 +16,17 @@ export class Laptop {
     this.home = join(dir, 'home')
   }
 
-  /** Creates an empty home directory with an SSH key, and returns the public key. */
-  async createUser(): Promise<string> {
+  /** Creates an empty home directory with an SSH key. */
+  async createUser(): Promise<void> {
     rmSync(this.home, { recursive: true, force: true })
     mkdirSync(this.home)
     execFileSync('chown', [`${UID}:${UID}`, this.home])
     writeFileSync(join(this.dir, 'passwd'), `user:x:${UID}:${UID}::${this.home}:/bin/sh\n`)
     writeFileSync(join(this.dir, 'resolv.conf'), `nameserver ${SERVICES}\n`)
     await this.run(`mkdir -m 700 .ssh && ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519`)
+  }
+
+  publicKey(): string {
     return readFileSync(join(this.home, '.ssh/id_ed25519.pub'), 'utf8').trim()
   }
 

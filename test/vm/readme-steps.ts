@@ -10,6 +10,7 @@ import type { Laptop } from './laptop.js'
 import { failHome } from './power-failure.js'
 import type { ReadmeContext, Step } from './readme-context.js'
 import { buildPackages, copyReleasePackages } from './readme-packages.js'
+import { rebuildSteps } from './rebuild.js'
 import { CREATE_PROJECT, checkCluster, startTraffic } from './shop.js'
 import { upgradeSteps } from './upgrade-steps.js'
 
@@ -20,7 +21,7 @@ const WIREGUARD_FLAGS = '--data-path wireguard --data-path-mtu auto'
 
 /**
  * All steps in their order. With `previous`, the checkout of an earlier release, they follow its README with its packages, and
- * end with an upgrade and a rollback. Otherwise they end with changes to the hosts and a power failure.
+ * end with an upgrade and a rollback. Otherwise they end with changes to the hosts, a power failure and a rebuild.
  */
 export function steps(context: ReadmeContext, previous: string | null): Step[] {
   const { laptop, machines, network } = context
@@ -42,6 +43,7 @@ export function steps(context: ReadmeContext, previous: string | null): Step[] {
           ...hostChangeSteps(context),
           { name: 'check the cluster', run: () => checkCluster(context) },
           { name: 'switch off the home', run: () => failHome(context) },
+          ...rebuildSteps(context),
         ]),
   ]
 }

@@ -1,8 +1,7 @@
-import { type Cli, type Command, Exit, forEach } from '../command.js'
+import { type Cli, type Command, forEach } from '../command.js'
 import { showProgress } from '../progress.js'
 import { registerCopy } from './copy.js'
 import { registerDump } from './dump.js'
-import { AT_HELP, parseAt, readSecretFile } from './input.js'
 import { type JobJson, registerLists } from './lists.js'
 import { registerPins } from './pin.js'
 import { registerRemove } from './remove.js'
@@ -10,18 +9,6 @@ import { registerRepair } from './repair.js'
 import { stackVolumes } from './stack-volumes.js'
 import { registerTargets } from './targets.js'
 import { registerVerify } from './verify.js'
-import { waitForTarget } from './waiting.js'
-
-interface RebuildFlags {
-  readonly keyFile?: string
-  readonly credentialsFile?: string
-  readonly at?: string
-  readonly volumes: boolean
-  readonly readOnly?: boolean
-  readonly listenAddr: string
-  readonly advertiseAddr: string
-  readonly dataPathAddr: string
-}
 
 export function registerBackups(parent: Command, cli: Cli): void {
   registerTargets(parent.command('target').description('Manage backup targets'), cli)
@@ -84,33 +71,5 @@ export function registerBackups(parent: Command, cli: Cli): void {
         if (Kind === 'restore' && error.startsWith('cancelled '))
           cli.err(`WARNING: the restore of ${volume} was ${error}\n`)
       })
-    })
-  parent
-    .command('rebuild')
-    .description('Start a one-manager swarm from a backup target, and restore its images and volumes')
-    .argument('<location>', "the target's directory or S3 URL")
-    .option('--advertise-addr <address>', 'advertised address or interface', '')
-    .option('--at <time>', AT_HELP)
-    .option('--credentials-file <file>', 'file with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
-    .option('--data-path-addr <address>', 'address or interface of container traffic', '')
-    .option('--key-file <file>', 'file with the key of the target ("-" for standard input); required')
-    .option('--listen-addr <address>', 'address to listen on', '0.0.0.0:2377')
-    .option('--no-volumes', "restore only the swarm's state, since the nodes still have their volumes")
-    .option('--read-only', 'write no backups from the new swarm, as for a rehearsal')
-    .action(async (location: string, f: RebuildFlags) => {
-      if (f.keyFile === undefined) throw new Exit(1, 'a rebuild needs the key of the target: use --key-file FILE')
-      if (f.keyFile === '-' && f.credentialsFile === '-') throw new Exit(1, 'only one file can be standard input')
-      const body = {
-        Location: location,
-        Key: await readSecretFile(f.keyFile, '--key-file'),
-        Credentials: f.credentialsFile && (await readSecretFile(f.credentialsFile, '--credentials-file')),
-        ...{ At: await parseAt(f.at), NoVolumes: !f.volumes, ReadOnly: f.readOnly },
-        ...{ ListenAddr: f.listenAddr, AdvertiseAddr: f.advertiseAddr, DataPathAddr: f.dataPathAddr },
-      }
-      const request = (await cli.api()).stream('POST', '/shoal/backups/rebuild', { body })
-      await showProgress(cli, await waitForTarget(cli, request), { quiet: false })
-      cli.out(
-        '\nAdd hosts with "shoal node add" or "shoal swarm join-token". The old nodes are shown as down in "shoal node ls".\n',
-      )
     })
 }

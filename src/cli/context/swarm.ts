@@ -9,9 +9,15 @@ export function swarmContext(name: string, swarmId: string | undefined): Context
   return meta?.Metadata?.ShoalSwarmID === swarmId ? meta : null
 }
 
-/** Adds a manager. It becomes the context's own host with `isEndpoint`, or if the context was not this swarm's. */
-export function saveManager(name: string, o: { swarmId: string; url: string; isEndpoint?: boolean }): void {
-  const old = swarmContext(name, o.swarmId)
+/**
+ * Adds a manager. It becomes the context's own host with `isEndpoint`, or if the context was not this swarm's. With
+ * `isOnlyManager`, it replaces all hosts that the context had.
+ */
+export function saveManager(
+  name: string,
+  o: { swarmId: string; url: string; isEndpoint?: boolean; isOnlyManager?: boolean },
+): void {
+  const old = o.isOnlyManager ? null : swarmContext(name, o.swarmId)
   const isSameHost = (url = ''): boolean => withoutSocket(url) === withoutSocket(o.url)
   const known = (old?.Metadata.ShoalManagers ?? []).map((url) => (isSameHost(url) ? o.url : url))
   const ShoalManagers = [...new Set([...known, o.url])]

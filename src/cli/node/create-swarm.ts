@@ -4,12 +4,7 @@ import { createInterface } from 'node:readline'
 import type { NodeJson } from '../../common/api/node.js'
 import { type DataPathName, parseDataPathMtu, parseDataPathName } from '../../common/rules/data-path.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
-import { readConfig } from '../config-file.js'
-import { checkName, useContext } from '../context/index.js'
-import { hasContext, readContext } from '../context/store.js'
-import { saveManager, swarmContext } from '../context/swarm.js'
-import { contextName } from '../host.js'
-import { withoutSocket } from '../ssh-address.js'
+import { saveManager } from '../context/swarm.js'
 import { DEPENDENCIES_HELP, joinHost, PACKAGE_HELP, replacedManagerText } from './add.js'
 import {
   applyAddressChange,
@@ -20,34 +15,34 @@ import {
   requireEncryption,
   type SwarmJson,
 } from './existing-swarm.js'
+import {
+  checkSetupFlags,
+  type Host,
+  inspectHosts,
+  installOnHosts,
+  onEach,
+  otherHostOfContext,
+  RESUME,
+  requireSystemd,
+  type SetupFlags,
+  switchContext,
+} from './host-setup.js'
 import { ADVERTISE_HELP, parseAdvertiseFlags } from './preflight/advertise-flag.js'
 import { advertiseArgument, errorsOf, makePlan, type Plan, type PlanInput } from './preflight/plan.js'
 import { planText, unencryptedText } from './preflight/plan-text.js'
 import { NETWORK_CHECK_HELP, preflightCheck, UNCHANGED } from './preflight-check.js'
-import { type HostState, RemoteHost } from './remote-host.js'
-import { checkPackage } from './ssh.js'
+import type { RemoteHost } from './remote-host.js'
 
-interface Flags {
-  readonly name: string
-  readonly package?: string
-  readonly dependencies?: boolean
+interface Flags extends SetupFlags {
   readonly advertiseAddr?: readonly string[]
   readonly dataPath?: string
   readonly dataPathMtu?: string
   readonly networkCheck?: boolean
   readonly publicNetwork?: boolean
-  readonly use?: boolean
-}
-
-interface Host {
-  readonly remote: RemoteHost
-  readonly url: string
-  readonly state: HostState
 }
 
 /** A script may run on a terminal that nobody watches. After this time, in ms, the answer to a question is no. */
 const ANSWER_TIMEOUT_MS = 60_000
-const RESUME = 'Correct this, and run the command again to continue.'
 
 export function registerCreateSwarm(parent: Command, cli: Cli): void {
   parent
@@ -70,11 +65,7 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
     )
     .option('--use', 'make the context the current one, for shoal and docker (default true)')
     .action(async (names: string[], f: Flags) => {
-      for (const flag of ['host', 'context'])
-        if (parent.parent?.opts()[flag])
-          throw new Exit(1, `--${flag} does not apply: give the hosts as arguments, and name the context with --name`)
-      checkName(f.name)
-      if (f.package !== undefined) checkPackage(f.package)
+      checkSetupFlags(parent, f)
       await create(cli, names, f.publicNetwork ? forPublicNetwork(f) : f)
     })
 }
@@ -95,7 +86,9 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
   // If a host is a manager already, the others join its swarm.
   const first = hosts.find((h) => h.state.swarm?.Cluster) ?? hosts[0]!
   const swarmId = first.state.swarm?.Cluster?.ID
-  checkContext(f.name, swarmId, hosts)
+  const other = otherHostOfContext(f.name, swarmId, hosts)
+  if (other !== undefined)
+    throw new Exit(1, `context "${f.name}" exists, for ${other}: choose another --name, or use shoal node add`)
   const { api } = first.remote
   const swarm = swarmId ? await readSwarm(api, f.name) : null
   if (swarm && f.publicNetwork) requireEncryption(swarm)
@@ -122,12 +115,7 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
   }
   const plan = await choosePlan(cli, input, dataPath)
 
-  await onEach(hosts, RESUME, async ({ remote, state }) => {
-    if (f.dependencies !== false) await remote.installDependencies(state, plan.dataPath)
-    await remote.installShoal(state)
-    await remote.allowSocket(state)
-    if (f.dependencies !== false) await remote.installDockerCommand(state)
-  })
+  await installOnHosts(hosts, f, plan.dataPath)
   if (swarm) await onEach([first], RESUME, () => applyAddressChange(cli, swarm, plan))
   const [firstId] = await onEach([first], RESUME, async (h) =>
     swarmId ? h.state.swarm!.NodeID : init(cli, h.remote, plan, dataPath),
@@ -140,8 +128,7 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
       await joinHost(api, cli, remote, { role: 'manager', advertiseAddr: advertiseArgument(plan, remote.name), nodeId })
       saveManager(f.name, { swarmId: ID, url: await remote.prepareContext(), isEndpoint: host === first })
     })
-  if (f.use === false) cli.err(`Saved the context "${f.name}". To use it, run: shoal context use ${f.name}\n`)
-  else switchContext(cli, f.name)
+  switchContext(cli, f)
   if ((await api.get<NodeJson[]>('/nodes')).filter((n) => n.Spec?.Role === 'manager').length === 2)
     cli.err('WARNING: two managers survive the loss of neither: add a third with shoal node add --role manager\n')
 }
@@ -181,65 +168,17 @@ async function isConfirmed(cli: Cli): Promise<boolean> {
   return false
 }
 
-/** Makes the swarm's context the current one, and says what that means for docker. */
-function switchContext(cli: Cli, name: string): void {
-  const previous = readConfig().currentContext
-  useContext(cli, name)
-  const back = previous && previous !== name ? previous : 'default'
-  if (contextName({}) === name)
-    cli.err(
-      `Both shoal and docker now act on the swarm, not on this machine. To switch back, run: shoal context use ${back}\n`,
-    )
-  else
-    cli.err(
-      `SHOAL_HOST, DOCKER_HOST or DOCKER_CONTEXT is set. In shells without them, both shoal and docker now act on the swarm. To switch back, run: shoal context use ${back}\n`,
-    )
-}
-
-function inspectHosts(cli: Cli, names: readonly string[], f: Flags): Promise<Host[]> {
-  const hosts = names.map((name) => {
-    const remote = new RemoteHost(cli, name)
-    if (remote.url === null) throw new Exit(1, `invalid host "${name}": use USER@HOST or USER@HOST:PORT`)
-    return { remote, url: remote.url }
-  })
-  return onEach(hosts, UNCHANGED, async (h) => ({ ...h, state: await h.remote.acceptNewKey().inspect(f.package) }))
-}
-
-/** Runs a step on all hosts at once. @throws Exit with each host's error, and `outcome` */
-async function onEach<H extends Pick<Host, 'remote'>, T>(
-  hosts: readonly H[],
-  outcome: string,
-  step: (host: H) => Promise<T>,
-): Promise<T[]> {
-  const steps = hosts.map(step)
-  const failures = (await Promise.allSettled(steps)).flatMap((result, i) =>
-    result.status === 'rejected' ? `${hosts[i]!.remote.name}: ${(result.reason as Error).message}` : [],
-  )
-  if (failures.length > 0) throw new Exit(1, [...failures, outcome].join('\n'))
-  return Promise.all(steps)
-}
-
-/** Another swarm's context is replaced only if it names none but these hosts, as after reinstalling them. */
-function checkContext(name: string, swarmId: string | undefined, hosts: readonly Host[]): void {
-  if (!hasContext(name) || swarmContext(name, swarmId)) return
-  const { Endpoints, Metadata } = readContext(name)
-  const urls = [Endpoints.docker?.Host ?? '', ...(Metadata?.ShoalManagers ?? [])]
-  const other = urls.find((url) => !hosts.some((h) => h.url === withoutSocket(url)))
-  if (other !== undefined)
-    throw new Exit(1, `context "${name}" exists, for ${other}: choose another --name, or use shoal node add`)
-}
-
 function checkHost(
   host: Host,
   o: { hosts: readonly Host[]; swarm: ExistingSwarm | null; given: ReadonlyMap<string, string> },
 ): void {
-  const { hostname, swarm, hasSystemd } = host.state
+  const { hostname } = host.state
   const same = o.hosts.find((h) => h.state.hostname === hostname)!
   if (same !== host)
     throw new Error(
       `has the host name "${hostname}", like ${same.remote.name}: give each host once, or rename it with hostnamectl set-hostname`,
     )
-  if (!swarm && !hasSystemd) throw new Error('has no systemd: install Shoal there, and start shoald yourself')
+  requireSystemd(host.state)
   const replaced = !isInSwarm(host.state) && replacedManagerText(o.swarm?.nodes ?? [], hostname, undefined)
   if (replaced) throw new Error(`${replaced} first`)
   const node = findNode(host.state, o.swarm, o.given.get(host.remote.name))
