@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { resolve } from 'node:path'
 import { COMPOSE_LABELS } from '../common/api/compose-host.js'
 import type { MountJson } from '../common/api/service-spec.js'
+import type { Labels } from '../common/rules/labels.js'
 import { isSystemPath, isWithin, overlap } from '../common/rules/mount-paths.js'
 import { isProjectFiles } from '../common/rules/project-files.js'
 import { HOST_PATH_LABEL } from '../common/rules/project-labels.js'
@@ -36,8 +37,6 @@ import { checkStack, createDeploy, once, planChanges, type StackDeploy } from '.
 import { fetchPlan } from './stack/deployment.js'
 import { stackNetwork } from './stack/permissions.js'
 import { createFile, finder } from './stack/secrets-configs.js'
-
-type Labels = Readonly<Record<string, string>>
 
 /** The labels of Shoal that apply to a one-off container. The others are about requests, schedules and backups of a service. */
 const KEPT_LABELS = [SECRET_ENV_LABEL, 'shoal.placement', 'shoal.placement.with', 'shoal.placement.avoid']

@@ -146,18 +146,6 @@ export function trackingHierarchy(): string {
   return roots.find((r) => /\/pids$/.test(r)) ?? roots.find((r) => r === '/sys/fs/cgroup') ?? roots[0]!
 }
 
-/** Moves a process into a control group, which is created if necessary. Its later children are in the group too. */
-export async function addToCgroup(cgroup: string, pid: number): Promise<void> {
-  const dir = join(trackingHierarchy(), cgroup)
-  await mkdir(dir, { recursive: true })
-  try {
-    writeFileSync(join(dir, 'cgroup.procs'), String(pid))
-  } catch (e) {
-    // It has exited already, which its waiter reports.
-    if ((e as NodeJS.ErrnoException).code !== 'ESRCH') throw e
-  }
-}
-
 /** The processes in a control group and in all groups below it. */
 export function processesIn(cgroup: string): number[] {
   const pids = new Set<number>()

@@ -1,10 +1,10 @@
 // One daemon for each data root, exec root, cgroup parent and pidfile; and what a daemon does not know it leaves alone.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test from 'ava'
-import { addToCgroup } from '../../src/lab/kernel.js'
+import { trackingHierarchy } from '../../src/lab/kernel.js'
 import { call, docker, type Lab, type LabHost, lab, ok, SHOALD, until, webImage } from './support.js'
 
 let l: Lab
@@ -75,7 +75,8 @@ test.serial(
   async (t) => {
     await ok(h, 'run', '-d', '--name', 'first', '-p', '8081:80', image)
     const p = spawn('nsenter', second(), { stdio: 'ignore' })
-    await addToCgroup(`${h.cgroup}/daemon`, p.pid!) // goes with the lab, whatever happens here
+    // In the host's control group, the process ends with the lab even if this test fails.
+    writeFileSync(join(trackingHierarchy(), h.cgroup, 'daemon/cgroup.procs'), String(p.pid))
     const other: LabHost = { ...h, socket: join(l.plan.dir, 'second/sock') }
     await until('the second daemon answers', 60, () => call(other.socket, 'GET', '/_ping'))
     await ok(other, 'run', '-d', '--name', 'second', '-p', '8082:80', await webImage(l, other))

@@ -21,6 +21,7 @@ import type {
   VolumeListFields,
 } from '../../common/api/filtered-json.js'
 import { STACK_LABEL } from '../../common/index.js'
+import type { OptionalLabels } from '../../common/rules/labels.js'
 import { PROBLEM_KINDS, PROBLEMS } from '../../common/rules/problem-kinds.js'
 import type { EngineEvent } from '../../engine/index.js'
 import { withoutDiskConsumers } from '../../manager/index.js'
@@ -30,9 +31,7 @@ import type { Scope } from './scope.js'
 /** Never changes its argument. @throws forbidden for a single object outside the user's stacks */
 export type Filter = (json: never, scope: Scope) => unknown
 
-type Labels = Readonly<Record<string, string>> | null | undefined
-
-const stackIn = (labels: Labels): string | undefined => labels?.[STACK_LABEL]
+const stackIn = (labels: OptionalLabels): string | undefined => labels?.[STACK_LABEL]
 const forRole = <T>(json: T, scope: Scope, stack: string | undefined): T => (scope.deploys(stack) ? json : redact(json))
 
 export const specObject = (json: SpecObjectFields, scope: Scope): SpecObjectFields =>

@@ -7,11 +7,10 @@ import {
   secondCopyText,
 } from '../../common/api/compose-host.js'
 import { conflict } from '../../common/index.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { isProjectService } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { isTaskContainer } from '../task-containers.js'
-
-type Labels = Readonly<Record<string, string>>
 
 /** How long a node waits for the managers' answer, in ms. Compose has to work without them. */
 const ANSWER_TIMEOUT_MS = 3000

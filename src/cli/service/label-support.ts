@@ -1,20 +1,19 @@
 // An older daemon stores a label that it does not know, and ignores it. So only the command can refuse that label.
 import { releaseOf, versionNeededFor } from '../../common/rules/features.js'
 import { addedUses, LABEL_GATES, type ServiceLabels } from '../../common/rules/label-gates.js'
+import type { OptionalLabels } from '../../common/rules/labels.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 
-type Labels = Readonly<Record<string, string>> | null
-
 /** The parts of the API's ServiceSpec that have labels. */
 interface LabelledSpec {
-  readonly Labels?: Labels
+  readonly Labels?: OptionalLabels
   readonly TaskTemplate?: {
     readonly ContainerSpec?: {
       readonly HostConfig?: { readonly Compose?: object }
-      readonly Labels?: Labels
+      readonly Labels?: OptionalLabels
       readonly Mounts?:
-        | readonly { readonly Source?: string; readonly VolumeOptions?: { readonly Labels?: Labels } }[]
+        | readonly { readonly Source?: string; readonly VolumeOptions?: { readonly Labels?: OptionalLabels } }[]
         | null
     }
   }

@@ -6,11 +6,10 @@ import {
   labelsWithoutClaims,
   overlaps,
 } from '../../common/rules/domain-claims.js'
+import type { Labels } from '../../common/rules/labels.js'
 import type { ServiceSpec } from '../../compose/stack/index.js'
 
 export { type DomainClaim, isSameClaim, labelClaims } from '../../common/rules/domain-claims.js'
-
-type Labels = Readonly<Record<string, string>>
 
 const containerLabels = (spec: ServiceSpec): Labels => (spec.TaskTemplate.ContainerSpec.Labels ?? {}) as Labels
 

@@ -1,9 +1,8 @@
 import { ignoredLabels, ignoredServiceLabels, labelWarning } from '../../common/rules/known-labels.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { droppedStandbyWarnings } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import type { ServiceSpec, ServiceStep } from '../../compose/stack/index.js'
-
-type Labels = Readonly<Record<string, string>>
 
 interface Mount {
   readonly Source?: string

@@ -1,5 +1,6 @@
 import { readBounded } from '../../common/bounded-read.js'
 import { labelReference, TLS_LABEL } from '../../common/rules/domain-labels.js'
+import type { Labels } from '../../common/rules/labels.js'
 import type { Project } from '../../compose/index.js'
 import { type FindFile, type Service, STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
@@ -9,7 +10,6 @@ import { usedIds } from '../secret/references.js'
 import { allLabels, labelClaims } from './domain-claims.js'
 
 type Kind = 'secret' | 'config'
-type Labels = Readonly<Record<string, string>>
 
 /** A secret or config as the Engine API lists it. */
 export interface Stored {

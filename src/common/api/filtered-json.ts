@@ -1,14 +1,13 @@
 // The fields of the API's responses that the access filters read or replace. Each type derives from the response's type,
 // or the converter uses it too, so a field that is renamed on one side does not compile.
 
+import type { OptionalLabels } from '../rules/labels.js'
 import type { ChangedObjects, ChangesJson } from './changes.js'
 import type { ClusterVolumeJson, ClusterVolumeListJson } from './cluster-volume.js'
 import type { ServiceJson } from './service.js'
 import type { ProblemJson, StatusJson } from './status.js'
 import type { TaskJson } from './task.js'
 import type { VolumeJson, VolumeListJson } from './volume.js'
-
-type Labels = Readonly<Record<string, string>> | null | undefined
 
 /** A converter's result: the fields of `T`, and others that no filter reads. */
 export type WithOtherFields<T> = T & Record<string, unknown>
@@ -34,12 +33,12 @@ export interface PayloadUpdateFields extends PayloadVersionFields {
 /** An element of `GET /containers/json`. */
 export interface ContainerFields {
   readonly Id: string
-  readonly Labels: Labels
+  readonly Labels: OptionalLabels
 }
 
 export interface NetworkFields {
   readonly Id: string
-  readonly Labels: Labels
+  readonly Labels: OptionalLabels
   readonly Containers: Readonly<Record<string, { readonly Name: string | undefined }>>
 }
 

@@ -1,6 +1,5 @@
 // What `shoal deploy` tells the leader about a checkout, and the plan that it gets back (docs/api.md, "Projects").
-
-type Labels = Readonly<Record<string, string>>
+import type { Labels } from '../rules/labels.js'
 
 /** What only one deploy needs to know beside the manifest. It is not stored. Local paths are as in the manifest. */
 export interface CheckoutJson {

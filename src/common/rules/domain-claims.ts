@@ -1,8 +1,7 @@
 // Which routes and redirects of the gateway a service's labels claim. The gateway's admission checks the labels themselves.
 import { isDeepStrictEqual } from 'node:util'
 import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from './domain-labels.js'
-
-type Labels = Readonly<Record<string, string>>
+import type { Labels } from './labels.js'
 
 /** An entry of the label `shoal.domain` or `shoal.domain.redirect`. */
 export interface DomainClaim {

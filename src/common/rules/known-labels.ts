@@ -2,8 +2,7 @@ import { printable } from '../printable.js'
 import { nearest } from '../suggest.js'
 import { DOMAIN_LABEL } from './domain-labels.js'
 import { findLabel, LABELS, type LabelPlace, labelGroup } from './label-table.js'
-
-type Labels = Readonly<Record<string, string>>
+import type { Labels } from './labels.js'
 
 const PREFIX = 'shoal'
 /** The first label of each group, without the prefix. The group's parser checks the others. Nodes' labels are not checked. */

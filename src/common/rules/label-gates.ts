@@ -9,6 +9,7 @@ import { AUTO_DUMP, AUTO_DUMPS, DUMP_LABEL, dumpCommandOf, GROUP_DUMPS } from '.
 import { extendedUnitLabels } from './extended-units.js'
 import type { FeatureName } from './features.js'
 import { LABELS, labelGroup } from './label-table.js'
+import type { Labels } from './labels.js'
 import { HEALTH_LABEL, usesReadiness } from './readiness.js'
 import { HOLD_LABEL, REQUEST_HOLDS } from './request-hold.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from './restore-points.js'
@@ -29,8 +30,6 @@ import {
   standbyMaxIntervalMs,
 } from './volume-standby.js'
 import { WRITERS_LABEL, writersOf } from './volume-writers.js'
-
-type Labels = Readonly<Record<string, string>>
 
 /** The labels of one service, by their place. */
 export interface ServiceLabels {

@@ -2,6 +2,7 @@
 import { parseNonNegativeDuration } from '../duration.js'
 import { invalid } from '../errors.js'
 import { printable } from '../printable.js'
+import type { OptionalLabels } from './labels.js'
 import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 
 /** The label that says for how long a volume keeps restore points. */
@@ -11,13 +12,11 @@ export const RESTORE_POINTS = 'restore-points'
 /** Points are deleted from this usage on, in percent. It is below the usage that raises an alert or stops a standby. */
 export const POINT_USAGE_PERCENT_MAX = 78
 
-type Labels = Readonly<Record<string, string>> | null | undefined
-
 const RETENTION_MS_MIN = 60_000
 const RETENTION_MS_MAX = 30 * 86_400_000
 
 /** Returns the label's duration: 0 for `none`, and null if the label is absent or invalid. */
-export function pointRetentionMs(labels: Labels): number | null {
+export function pointRetentionMs(labels: OptionalLabels): number | null {
   const text = labels?.[RESTORE_POINTS_LABEL]?.trim().toLowerCase()
   if (text === undefined) return null
   if (text === 'none') return 0
@@ -26,7 +25,7 @@ export function pointRetentionMs(labels: Labels): number | null {
 }
 
 /** Validates the label among a volume's labels. @throws invalid `badRestorePointsLabel` */
-export function checkRestorePointsLabel(labels: Labels): void {
+export function checkRestorePointsLabel(labels: OptionalLabels): void {
   const value = labels?.[RESTORE_POINTS_LABEL]
   if (value === undefined) return
   const refusal = (remedy: string): Error =>

@@ -2,12 +2,11 @@
 import { ADDRESS_JOB_LABEL } from './address-job.js'
 import { DOMAIN_LABEL, DOMAIN_LABELS, REDIRECT_LABEL, TLS_LABEL } from './domain-labels.js'
 import { DUMP_LABEL } from './dumps.js'
+import type { Labels } from './labels.js'
 import { isWithin } from './mount-paths.js'
 import { SURVIVE_LABEL } from './survive-label.js'
 import { isSharedLabel } from './volume-group.js'
 import { SIZE_LABEL } from './volume-size.js'
-
-type Labels = Readonly<Record<string, string>>
 
 /** The name in `features.ts`. */
 export const PROJECT_COPIES = 'project-copies'

@@ -3,20 +3,17 @@
 import { invalid } from '../errors.js'
 import { printable } from '../printable.js'
 import { labelEntries } from './domain-labels.js'
+import type { OptionalLabels } from './labels.js'
 import { STACK_LABEL } from './stack-label.js'
 
 /** A label of the containers, so that a change of it replaces the tasks. */
 export const SECRET_ENV_LABEL = 'shoal.secret-env'
-/** The name in `features.ts`. */
-export const SECRET_ENV = 'secret-env'
 /**
  * For all of a container's variables from secrets, as `NAME=VALUE` with a final NUL each. It is the limit of execve(2)
  * for one variable, and fits into a request to the shim even if JSON escapes every byte.
  */
 export const SECRET_ENV_BYTES_MAX = 128 * 1024
 const SHOWN_CHARS_MAX = 100
-
-type Labels = Readonly<Record<string, string>> | null | undefined
 
 /** A secret as a service mounts it. */
 export interface MountedSecret {
@@ -31,7 +28,7 @@ export interface SecretVariable {
 }
 
 /** A value without "=" may be the user's own, from before Shoal read the label. */
-export const usesSecretEnv = (labels: Labels): boolean => labels?.[SECRET_ENV_LABEL]?.includes('=') ?? false
+export const usesSecretEnv = (labels: OptionalLabels): boolean => labels?.[SECRET_ENV_LABEL]?.includes('=') ?? false
 
 const badLabel = (why: string): Error => invalid('badSecretEnv', `label ${SECRET_ENV_LABEL}: ${why}`)
 
@@ -42,7 +39,11 @@ export function parseSecretVariable(entry: string): SecretVariable | null {
 }
 
 /** The secrets that an entry of the label can mean: by target, or else by name, with or without the stack's prefix. */
-export function matchSecrets<T extends MountedSecret>(secrets: readonly T[], wanted: string, labels: Labels): T[] {
+export function matchSecrets<T extends MountedSecret>(
+  secrets: readonly T[],
+  wanted: string,
+  labels: OptionalLabels,
+): T[] {
   const pathOf = (target: string): string => (target.startsWith('/') ? target : `/run/secrets/${target}`)
   const byTarget = secrets.find((s) => pathOf(s.target?.name || s.secretName) === pathOf(wanted))
   if (byTarget) return [byTarget]
@@ -58,7 +59,7 @@ export function matchSecrets<T extends MountedSecret>(secrets: readonly T[], wan
  * @throws invalid `badSecretEnv`
  */
 export function secretVariables(container: {
-  readonly labels: Labels
+  readonly labels: OptionalLabels
   readonly env: readonly string[]
   readonly secrets: readonly (MountedSecret & { readonly secretId: string })[]
 }): (SecretVariable & { readonly index: number })[] {

@@ -1,9 +1,8 @@
 // Whether the swarm has the hosts for a project's standby and automatic failover. The leader and `shoal protect` ask this.
 
 import { labelsNeeding } from './label-table.js'
+import type { Labels } from './labels.js'
 import { failoverMaxLossMs, standbyIntervalMs } from './volume-standby.js'
-
-type Labels = Readonly<Record<string, string>>
 
 /** The fewest managers that keep their quorum without one of them. */
 const MANAGERS_MIN = 3

@@ -1,13 +1,12 @@
 // The label shoal.group (docs/internals/volume-groups.md).
 import { isGroupValue, LABELS } from './label-table.js'
+import type { Labels } from './labels.js'
 import { STACK_LABEL } from './stack-label.js'
 
 /** The label that gives several volumes one home, standby and backup. */
 export const GROUP_LABEL = 'shoal.group'
 /** The name in `features.ts`. */
 export const VOLUME_GROUPS = 'volume-groups'
-
-type Labels = Readonly<Record<string, string>>
 
 const SUFFIX = '.group'
 

@@ -1,11 +1,10 @@
 import { conflict, invalid } from '../errors.js'
 import { printable } from '../printable.js'
 import { binarySize, parseSize } from '../size.js'
+import type { Labels } from './labels.js'
 
 /** The label that limits the size of a volume. */
 export const SIZE_LABEL = 'shoal.size'
-
-type Labels = Readonly<Record<string, string>>
 
 const MIB = 1024 ** 2
 /** btrfs does not resize a file system below this. */

@@ -1,6 +1,7 @@
 import { goDuration, parseNonNegativeDuration } from '../duration.js'
 import { invalid } from '../errors.js'
 import { printable } from '../printable.js'
+import type { OptionalLabels } from './labels.js'
 import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN } from './volume-failover.js'
 import { isAutomatic, type ProtectionJson } from './volume-protection.js'
 import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
@@ -15,8 +16,6 @@ export const MAX_LOSS_LABEL = 'shoal.failover.max-loss'
 export const FAILOVER_AFTER_LABEL = 'shoal.failover.after'
 /** Its name in `features.ts`. */
 export const FAILOVER_AFTER = 'failover-after'
-
-type Labels = Readonly<Record<string, string>> | null | undefined
 
 const DURATIONS = {
   [STANDBY_LABEL]: { minMs: 1000, maxMs: 3_600_000, hint: 'an interval such as 10s, from 1s to 1h' },
@@ -34,36 +33,36 @@ const KEYS = [STANDBY_LABEL, MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL] as const
 const MAX_LOSS_MARGIN_MS = 30_000
 
 /** 0 if the labels ask for no standby, or are invalid. */
-export const standbyIntervalMs = (labels: Labels): number => durationMs(labels, STANDBY_LABEL) ?? 0
+export const standbyIntervalMs = (labels: OptionalLabels): number => durationMs(labels, STANDBY_LABEL) ?? 0
 
 /** 0 if the labels ask for a fixed interval, or are invalid. */
-export const standbyMaxIntervalMs = (labels: Labels): number =>
+export const standbyMaxIntervalMs = (labels: OptionalLabels): number =>
   standbyIntervalMs(labels) && (durationMs(labels, MAX_INTERVAL_LABEL) ?? 0)
 
 /** 0 if the labels allow no automatic failover, or are invalid. */
-export const failoverMaxLossMs = (labels: Labels): number =>
+export const failoverMaxLossMs = (labels: OptionalLabels): number =>
   standbyIntervalMs(labels) && (durationMs(labels, MAX_LOSS_LABEL) ?? 0)
 
 /** 0 if the labels ask for no other wait than the default, or are invalid. */
-export const failoverAfterMs = (labels: Labels): number =>
+export const failoverAfterMs = (labels: OptionalLabels): number =>
   failoverMaxLossMs(labels) && (durationMs(labels, FAILOVER_AFTER_LABEL) ?? 0)
 
 /** A standby is behind when its newest snapshot is older than this. */
-export const standbyAgeMaxMs = (labels: Labels): number =>
+export const standbyAgeMaxMs = (labels: OptionalLabels): number =>
   Math.max(60_000, 3 * standbyIntervalMs(labels), 3 * standbyMaxIntervalMs(labels))
 
 /** The age that a longer interval must not cause: the standby would soon be behind, or refuse an automatic failover. */
-export const standbyAgeLimitMs = (labels: Labels): number =>
+export const standbyAgeLimitMs = (labels: OptionalLabels): number =>
   Math.min(standbyAgeMaxMs(labels), (failoverMaxLossMs(labels) || Infinity) - MAX_LOSS_MARGIN_MS)
 
 /** Rounded up to whole seconds: "1m7s". */
 export const secondsText = (ms: number): string => goDuration(Math.ceil(ms / 1000) * 1e9)
 
-const badLabel = (labels: Labels, key: string, why: string): Error =>
+const badLabel = (labels: OptionalLabels, key: string, why: string): Error =>
   invalid('badStandbyLabel', `label ${key}=${printable(labels?.[key] ?? '', 80)}: ${why}`)
 
 /** @throws invalid `badStandbyLabel` */
-export function checkStandbyLabels(labels: Labels): void {
+export function checkStandbyLabels(labels: OptionalLabels): void {
   const refuse = (key: string, why: string): Error => badLabel(labels, key, why)
   for (const key of KEYS)
     if (durationMs(labels, key) === null) throw refuse(key, `give ${DURATIONS[key].hint}, or none`)
@@ -79,7 +78,7 @@ export function checkStandbyLabels(labels: Labels): void {
 }
 
 /** @throws invalid `badStandbyLabel` */
-export function checkMaxIntervalLabel(labels: Labels): void {
+export function checkMaxIntervalLabel(labels: OptionalLabels): void {
   const refuse = (why: string): Error => badLabel(labels, MAX_INTERVAL_LABEL, why)
   const maxMs = durationMs(labels, MAX_INTERVAL_LABEL)
   if (maxMs === null) throw refuse(`give ${DURATIONS[MAX_INTERVAL_LABEL].hint}, or none`)
@@ -95,7 +94,7 @@ export function checkMaxIntervalLabel(labels: Labels): void {
 }
 
 /** Says what an update turns off by leaving out labels, as an older stack file does. The value `none` needs no warning. */
-export function droppedStandbyWarnings(volume: string, before: Labels, after: Labels): string[] {
+export function droppedStandbyWarnings(volume: string, before: OptionalLabels, after: OptionalLabels): string[] {
   const dropped = KEYS.filter((key) => durationMs(before, key) && after?.[key] === undefined)
   const [first] = dropped
   if (!first || !KEYS.slice(0, KEYS.indexOf(first)).every((key) => durationMs(after, key))) return []
@@ -107,7 +106,7 @@ export function droppedStandbyWarnings(volume: string, before: Labels, after: La
 }
 
 /** 0 without the label, or with `none`; null if it is invalid. */
-function durationMs(labels: Labels, key: keyof typeof DURATIONS): number | null {
+function durationMs(labels: OptionalLabels, key: keyof typeof DURATIONS): number | null {
   const text = labels?.[key]?.trim().toLowerCase() ?? 'none'
   if (text === 'none') return 0
   const ms = Math.round((parseNonNegativeDuration(text) ?? 0) / 1e6)

@@ -1,5 +1,6 @@
 // How many containers may write to a volume (docs/reference/volumes.md, "Writers").
 import { conflict, type ShoalError } from '../errors.js'
+import type { OptionalLabels } from './labels.js'
 
 export const WRITERS_LABEL = 'shoal.writers'
 /** The name in `features.ts`. */
@@ -8,10 +9,9 @@ export const VOLUME_WRITERS = 'volume-writers'
 export const VOLUME_HAS_WRITER = 'volumeHasWriter'
 
 export type Writers = 'one' | 'shared'
-type Labels = Readonly<Record<string, string>> | null | undefined
 
 /** The value in the first of these labels that has a valid one. Any other value may be the user's own. */
-export function writersOf(...sources: readonly Labels[]): Writers | null {
+export function writersOf(...sources: readonly OptionalLabels[]): Writers | null {
   for (const labels of sources) {
     const value = labels?.[WRITERS_LABEL]?.trim().toLowerCase()
     if (value === 'one' || value === 'shared') return value
@@ -22,7 +22,7 @@ export function writersOf(...sources: readonly Labels[]): Writers | null {
 /** A container that mounts the volume. */
 export interface MountingContainer {
   /** The volume labels in its mount. */
-  readonly labels: Labels
+  readonly labels: OptionalLabels
   /** Null for a standalone container. */
   readonly serviceId: string | null
   /** Whether it runs, or is starting. */
@@ -36,7 +36,10 @@ export interface MountingContainer {
  * @param containers the oldest first
  * @param volumeLabels those that the managers have for it, and then those that it was created with
  */
-export function writersOnNode(containers: readonly MountingContainer[], ...volumeLabels: Labels[]): Writers | null {
+export function writersOnNode(
+  containers: readonly MountingContainer[],
+  ...volumeLabels: OptionalLabels[]
+): Writers | null {
   const newestOfServices = new Map(containers.flatMap((c) => (c.serviceId === null ? [] : [[c.serviceId, c] as const])))
   const ofServices = [...newestOfServices.values()].map((c) => c.labels)
   const ofActive = containers.filter((c) => c.isActive).map((c) => c.labels)

@@ -1,6 +1,7 @@
 import type { ServiceModeJson } from '../../common/api/service-spec.js'
 import { addInt64, clampInteger, type Int64, parseInt64 } from '../../common/int64.js'
 import { labelReference, TLS_LABEL, versionLabel } from '../../common/rules/domain-labels.js'
+import type { Labels } from '../../common/rules/labels.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { FileReference, Port } from '../service-fields.js'
@@ -11,8 +12,6 @@ import { type Json, type ServiceSpec, STACK, type StoredFile } from './types.js'
 
 /** Finds the object of the swarm that has the content of a secret or config of the project. */
 export type FindFile = (kind: 'secret' | 'config', key: string) => StoredFile
-
-type Labels = Readonly<Record<string, string>>
 
 const byText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 

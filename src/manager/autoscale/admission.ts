@@ -12,11 +12,11 @@ import {
   specPolicy,
   timestamp,
 } from '../objects/index.js'
+import { serviceName } from '../placement/placement-labels.js'
 import type { ReadView } from '../store/index.js'
 import { DECISIONS_MAX } from './options.js'
 import { checkAutoscale, policyWarnings, requireNodesForAutoscale } from './validate.js'
 
-const nameOf = (service: Service): string => service.spec?.annotations?.name ?? service.id
 const specReplicas = (spec: ServiceSpec | null): number => spec?.mode?.replicated?.replicas ?? 0
 const replicasText = (n: number): string => `${n} replica${n === 1 ? '' : 's'}`
 
@@ -43,7 +43,7 @@ export function admitAutoscale(view: ReadView, { old, next, isRollback, nowMs }:
         : null
     const count =
       given === current ? `keeps its ${replicasText(given)}` : `goes from ${current} to ${replicasText(given)}`
-    const warnings = oldPolicy ? [`service ${nameOf(next)} is no longer autoscaled, and ${count}`] : tolerated
+    const warnings = oldPolicy ? [`service ${serviceName(next)} is no longer autoscaled, and ${count}`] : tolerated
     return { service: { ...next, spec, autoscale }, warnings }
   }
 
@@ -62,7 +62,9 @@ export function admitAutoscale(view: ReadView, { old, next, isRollback, nowMs }:
   const isOverridden = !isRollback && given !== replicas && given !== 1 && given !== specReplicas(old?.spec ?? null)
   const warnings = [
     ...(isOverridden
-      ? [`service ${nameOf(next)} is autoscaled: it has ${replicasText(replicas)}, not ${given}; ${remedy(policy)}`]
+      ? [
+          `service ${serviceName(next)} is autoscaled: it has ${replicasText(replicas)}, not ${given}; ${remedy(policy)}`,
+        ]
       : []),
     ...policyWarnings(spec, policy),
   ]
@@ -81,7 +83,7 @@ function storedSpec(given: ServiceSpec, old: Service | null): ServiceSpec {
     return { ...spec, mode: { ...spec.mode!, replicated: { replicas } } }
   }
   if (!policy) return spec
-  const [name, wanted] = [nameOf(old), specReplicas(spec)]
+  const [name, wanted] = [serviceName(old), specReplicas(spec)]
   throw refused(
     'autoscaled',
     `service ${name} is autoscaled and cannot be scaled to ${wanted}: ${remedy(policy)}, or turn autoscaling off: shoal service update --autoscale none --replicas ${wanted} ${name}`,

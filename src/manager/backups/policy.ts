@@ -3,6 +3,7 @@ import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../..
 import { printable } from '../../common/printable.js'
 import { DUMP_LABEL, parseCommand } from '../../common/rules/dumps.js'
 import { labelGroup } from '../../common/rules/label-table.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { BACKUP_REPLICAS_LABEL, checkSchedule } from '../objects/index.js'
 import { backupLabels, HOME_LABEL, sampleTask, volumeUses } from '../volume-model/index.js'
@@ -30,8 +31,6 @@ export interface Policy {
   /** By how much a backup may be smaller than the one before it; 100: no check. */
   readonly maxShrinkPercent: number
 }
-
-type Labels = Readonly<Record<string, string>>
 
 const LABEL = 'shoal.backup'
 const SUFFIXES = labelGroup(LABEL).flatMap((name) => name.slice(LABEL.length + 1) || [])

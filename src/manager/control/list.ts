@@ -9,6 +9,7 @@ import {
   payloadReferences,
   resolveVersion,
   retainedSpecs,
+  specName,
   taskName,
   versionsOf,
 } from '../objects/index.js'
@@ -27,7 +28,6 @@ interface Annotated {
 }
 
 const lower = (s: string): string => s.toLowerCase()
-const nameOf = (o: Annotated): string => o.spec?.annotations?.name ?? ''
 
 /** `wanted` is `key` or `key=value`; `key=` means a label with an empty value. */
 function hasLabel(labels: Readonly<Record<string, string>>, wanted: string): boolean {
@@ -46,7 +46,7 @@ const begins = (text: string, values: readonly string[]): boolean =>
 
 const annotated: Record<string, Test<Annotated>> = {
   id: (o, v) => v.some((x) => o.id.startsWith(x)),
-  name: (o, v) => begins(nameOf(o), v),
+  name: (o, v) => begins(specName(o.spec), v),
   label: (o, v) => labelled(o.spec?.annotations?.labels, v),
 }
 
@@ -88,14 +88,14 @@ function resolves(view: ReadView, kind: 'service' | 'node', values: readonly str
 
 /** Matches all versions of a secret or config. */
 const replaced: Test<Annotated & { readonly replaced: string }> = (o, v) =>
-  v.some((name) => lower(o.replaced || nameOf(o)) === lower(name))
+  v.some((name) => lower(o.replaced || specName(o.spec)) === lower(name))
 
 /** Whether a service, a deployment or a rollback needs what a removal of the secret or config would take away. */
 const retained =
   (kind: PayloadKind): Test<Payload> =>
   ({ id }, v, view) => {
     const stored = view.get(kind, id)!
-    const ids = (stored.replaced === '' ? versionsOf(view, kind, nameOf(stored)) : [stored]).map((p) => p.id)
+    const ids = (stored.replaced === '' ? versionsOf(view, kind, specName(stored.spec)) : [stored]).map((p) => p.id)
     const references = retainedSpecs(view, { allRevisions: true }).flatMap((spec) => payloadReferences(spec, kind))
     return v.some((x) => isTrue('retained', x) === references.some((r) => ids.includes(r.id)))
   }
@@ -125,7 +125,8 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   auditEvent: {},
   node: {
     id: annotated.id as Test<Tables['node']>,
-    name: (n, v) => begins(n.description?.hostname ?? '', v) || (nameOf(n) !== '' && begins(nameOf(n), v)),
+    name: (n, v) =>
+      begins(n.description?.hostname ?? '', v) || (specName(n.spec) !== '' && begins(specName(n.spec), v)),
     label: (n, v) => labelled(n.description?.engineLabels, v),
     'node.label': (n, v) => labelled(n.spec?.annotations?.labels, v),
     role: (n, v) => v.some((x) => n.role === oneOf({ manager: NodeRole.MANAGER, worker: NodeRole.WORKER }, 'role', x)),
@@ -162,7 +163,7 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   domain: {},
   secret: {
     ...(annotated as Record<string, Test<Tables['secret']>>),
-    names: (s, v) => v.includes(nameOf(s)),
+    names: (s, v) => v.includes(specName(s.spec)),
     replaced,
     retained: retained('secret'),
   },

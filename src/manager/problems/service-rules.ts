@@ -32,6 +32,7 @@ import {
   statusMs,
   TIMED_OUT_MESSAGE,
 } from '../objects/index.js'
+import { serviceName } from '../placement/placement-labels.js'
 import type { Problem } from './contract.js'
 import {
   dependencyOutage,
@@ -71,8 +72,6 @@ const BEFORE_START: ReadonlyMap<TaskState, string> = new Map([
 
 const ROLLBACK_STATES = [UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_PAUSED, UpdateState.ROLLBACK_COMPLETED]
 
-const nameOf = (service: Service): string => service.spec?.annotations?.name ?? service.id
-
 /** The problems of one service. */
 export function serviceProblems(state: ServiceState, context: HistoryContext): Problem[] {
   const { service } = state
@@ -93,7 +92,7 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
           ...taskFindings(state, history, lostNodeIds.length),
         ]),
   ]
-  const subject = { type: 'service', name: nameOf(service) } as const
+  const subject = { type: 'service', name: serviceName(service) } as const
   const causedBy = [...lostNodeIds.flatMap(nodeFailure), volumeOutage(subject.name), resourceShortage(subject.name)]
   // Its own update is a more likely cause than another service's outage.
   const likelyCausedBy = isUpdating(service) || isPaused(service) ? [] : dependencyOutage(service)
@@ -116,7 +115,7 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
 function stableRollback(service: Service): string[] | null {
   const { stableSpec, spec, previousSpec } = service
   if (!stableSpec || [spec, previousSpec].some((other) => equal(other?.task, stableSpec.task))) return null
-  return ['--stable', nameOf(service)]
+  return ['--stable', serviceName(service)]
 }
 
 /**
@@ -134,7 +133,7 @@ function rollbackStep(lead: string, service: Service): RemedyStep | null {
       !equal(networksOf(previousSpec), networksOf(spec)))
   const stable = stableRollback(service)
   if (!stable && !canUndo) return null
-  const rollback = step`${lead} shoal service rollback ${stable ?? nameOf(service)}`
+  const rollback = step`${lead} shoal service rollback ${stable ?? serviceName(service)}`
   const dropped = droppedVolumes(spec, stable ? service.stableSpec : previousSpec)
   return dropped.length > 0
     ? discarding(`the writes to ${listOf(dropped)}, since that version mounts other data`, rollback)
@@ -157,12 +156,12 @@ function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
   return [
     {
       kind: 'update_paused',
-      causedBy: serviceFailure(nameOf(service)),
+      causedBy: serviceFailure(serviceName(service)),
       cause: isNamed ? message : `${message}; ${failure.text}`,
       ...remedy(
         projectOf(service)
           ? step`correct the project and repeat shoal deploy`
-          : step`correct the service with shoal service update ${nameOf(service)}`,
+          : step`correct the service with shoal service update ${serviceName(service)}`,
         rollbackStep('or', service),
       ),
       task: failure?.task,
@@ -180,8 +179,8 @@ function blockedUpdate(service: Service): Finding[] {
     {
       kind: 'update_blocked',
       cause,
-      causedBy: serviceFailure(nameOf(service)),
-      ...remedy(step`see shoal service explain ${nameOf(service)}`),
+      causedBy: serviceFailure(serviceName(service)),
+      ...remedy(step`see shoal service explain ${serviceName(service)}`),
     },
   ]
 }
@@ -191,7 +190,7 @@ function failedRun(service: Service): Finding[] {
     (r) => r.result !== JobResult.RUN_UNDER_WAY && r.result !== JobResult.RUN_SKIPPED,
   )
   if (run?.result !== JobResult.RUN_FAILED && run?.result !== JobResult.RUN_MISSED) return []
-  const name = nameOf(service)
+  const name = serviceName(service)
   const isMissed = run.result === JobResult.RUN_MISSED
   const runNow = step`to run it now: shoal service restart ${name}`
   return [
@@ -208,7 +207,7 @@ function failedRun(service: Service): Finding[] {
 function failedJob({ service, slots, condition }: ServiceState, context: HistoryContext): Finding[] {
   if (!isJob(service) || condition.reason !== 'task_failed') return []
   const failed = slots.filter((slot) => !slot.some(isWanted))
-  const name = nameOf(service)
+  const name = serviceName(service)
   const exit = new TaskHistory(failed, true, context).lastExit()
   return [
     {
@@ -226,7 +225,7 @@ function failedJob({ service, slots, condition }: ServiceState, context: History
 
 function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: number): Finding[] {
   const { service, condition, slots } = state
-  const name = nameOf(service)
+  const name = serviceName(service)
   const { running, wanted } = taskCounts(state, lostNodes)
   const waiting = slots
     .flat()

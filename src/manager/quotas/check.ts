@@ -4,11 +4,11 @@ import { someLines } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { QUOTA_RESOURCES } from '../../common/rules/quota.js'
 import { binarySize } from '../../common/size.js'
-import { isDeploying, stackOf } from '../objects/index.js'
+import { isDeploying, specName, stackOf } from '../objects/index.js'
 import { VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { hasNoAllowedNode, quotaConstraintsOf, quotasOf } from './nodes.js'
-import { nameOf, storedSpecs, type Usage, usageOf } from './usage.js'
+import { storedSpecs, type Usage, usageOf } from './usage.js'
 
 /** How many reasons a message lists. */
 const LISTED_MAX = 20
@@ -38,9 +38,9 @@ export function checkQuotas(
   const quotas = quotasOf(view, written[0] ?? null)
   if (quotas.length === 0) return
   const stack = stackOf(written[0])
-  const names = new Set(changes.map(({ from, to }) => nameOf(to ?? from)))
+  const names = new Set(changes.map(({ from, to }) => specName(to ?? from)))
   const others = [
-    ...storedSpecs(view).filter((spec) => !names.has(nameOf(spec))),
+    ...storedSpecs(view).filter((spec) => !names.has(specName(spec))),
     ...plannedSpecs(view).filter((spec) => !isDeployment || stackOf(spec) !== stack),
   ]
   const specs = { before: [...others, ...changes.flatMap(({ from }) => from ?? [])], after: [...others, ...written] }
@@ -111,5 +111,5 @@ function reclaimable(view: ReadView, stack: string, { retiredBytes, unusedVolume
 
 function missingNode(view: ReadView, { from, to }: SpecChange): string[] {
   if (!to || !hasNoAllowedNode(view, to) || (from && hasNoAllowedNode(view, from))) return []
-  return [`nodes: service ${nameOf(to)} can run on no node with ${quotaConstraintsOf(view, to).join(', ')}`]
+  return [`nodes: service ${specName(to)} can run on no node with ${quotaConstraintsOf(view, to).join(', ')}`]
 }

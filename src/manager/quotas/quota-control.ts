@@ -4,12 +4,12 @@ import { QUOTA_RESOURCES, type QuotaJson } from '../../common/rules/quota.js'
 import { isStackPattern, matchesStack, stacksOverlap } from '../../common/rules/stack-pattern.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import { stackOf } from '../objects/index.js'
+import { specName, stackOf } from '../objects/index.js'
 import { isRestricted, requireAdmin } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { checkQuotas } from './check.js'
 import { removeQuota, stacksOf, updateQuota } from './update.js'
-import { nameOf, storedSpecs, usageOf } from './usage.js'
+import { storedSpecs, usageOf } from './usage.js'
 
 type Modules = Pick<ApiModules, 'store' | 'link' | 'authorise' | 'readBarrier'>
 
@@ -74,12 +74,12 @@ export class QuotaControl {
     const stored = new Map(
       storedSpecs(view)
         .filter(isOwn)
-        .map((spec) => [nameOf(spec), spec]),
+        .map((spec) => [specName(spec), spec]),
     )
     const changes = [
       ...specs()
         .filter(isOwn)
-        .map((to) => ({ from: stored.get(nameOf(to)) ?? null, to })),
+        .map((to) => ({ from: stored.get(specName(to)) ?? null, to })),
       ...removed.map((name) => ({ from: stored.get(name) ?? null, to: null })),
     ]
     // The deployment itself is checked again, with the conversions of its plan.

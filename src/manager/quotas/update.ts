@@ -11,12 +11,13 @@ import {
   matchesConstraints,
   parseConstraint,
   requireManagers,
+  specName,
   stackOf,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { HOME_LABEL, VolumeIndex, volumeUses } from '../volume-model/index.js'
 import { hasNoAllowedNode, isInStacks } from './nodes.js'
-import { nameOf, storedSpecs, usageOf } from './usage.js'
+import { storedSpecs, usageOf } from './usage.js'
 
 const STACKS = /^([a-zA-Z0-9][\w-]{0,62}\*?|\*)$/
 /** Each task has a copy of the constraints. */
@@ -91,7 +92,7 @@ function checkTasksCanMove(view: ReadView, { id, constraints }: StackQuota): voi
   const index = new VolumeIndex(view)
   for (const service of view.list('service')) {
     if (service.pendingDelete || !isInStacks(id, service.spec)) continue
-    const name = nameOf(service.spec)
+    const name = specName(service.spec)
     if (hasNoAllowedNode(view, service.spec!))
       refuse(`service ${name} could run on no node with ${constraints.join(', ')}: change its constraints first`)
     for (const task of isGlobal(service) ? [] : view.tasksOfService(service.id).filter(isWanted)) {

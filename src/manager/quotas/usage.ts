@@ -16,6 +16,7 @@ import {
   oneOffQuotaSpec,
   oneOffTasks,
   requestedTasks,
+  specName,
   stackOf,
 } from '../objects/index.js'
 import { VolumeOwners } from '../stack-policy/index.js'
@@ -39,8 +40,6 @@ export interface Usage {
   /** The messages of `unlimited` about data that `shoal deploy` converts to the size of its label. */
   readonly convertible?: readonly string[]
 }
-
-export const nameOf = (spec: ServiceSpec | null): string => spec?.annotations?.name ?? ''
 
 /** The specifications of all services, and one for each one-off task that has not ended. */
 export const storedSpecs = (view: ReadView): ServiceSpec[] => [
@@ -66,13 +65,13 @@ export function usageOf(
     const { limits, reservations } = spec.task?.resources ?? {}
     raise(
       amounts,
-      nameOf(spec),
+      specName(spec),
       key === 'replicas' ? tasks : tasks * Math.max(Number(limits?.[key] ?? 0), Number(reservations?.[key] ?? 0)),
     )
     if (key !== 'replicas' && !limits?.[key])
       raise(
         unlimited,
-        `service ${nameOf(spec)} has no limit: set deploy.resources.limits.${name}, or ${key === 'nanoCpus' ? '--limit-cpu' : '--limit-memory'}`,
+        `service ${specName(spec)} has no limit: set deploy.resources.limits.${name}, or ${key === 'nanoCpus' ? '--limit-cpu' : '--limit-memory'}`,
         tasks,
       )
   }
@@ -184,13 +183,13 @@ interface MountedVolume {
 function volumesOf(view: ReadView, owners: VolumeOwners, spec: ServiceSpec, mount: Mount): MountedVolume[] {
   const alone = { ...spec, task: { ...spec.task!, container: { ...spec.task!.container!, mounts: [mount] } } }
   const useIn = (slot: number): VolumeUse | undefined =>
-    wantedHomeUses(view, sampleTask({ id: nameOf(spec), spec: alone }, slot))[0]
+    wantedHomeUses(view, sampleTask({ id: specName(spec), spec: alone }, slot))[0]
   const use = useIn(1)
   const labels = use?.labels ?? mount.volumeLabels
   const tasks = requestedTasks(spec) || tasksOf(view, spec)
   const isProjectData = isOfProject(spec.task) && mount.volumeLabels[GROUP_LABEL] === DATA_GROUP
   const size = { bytes: sizeOf(labels), hasLabel: SIZE_LABEL in labels, hasTasks: tasks > 0, home: '', isProjectData }
-  const unnamed = `at ${mount.target} of service ${nameOf(spec)}`
+  const unnamed = `at ${mount.target} of service ${specName(spec)}`
   if (!use) return [{ ...size, name: unnamed, copies: tasks }]
   const stack = stackOf(spec)
   const owner = owners.ownerOf(use.name)

@@ -15,6 +15,7 @@ import {
   desiredReplicas,
   hasSucceeded,
   ranUntilReplaced,
+  specName,
   stackOf,
   stackRevisions,
 } from '../objects/index.js'
@@ -41,8 +42,6 @@ function isInUse(release: ServiceRelease, service: Service): boolean {
   return clusterMs(service.updateStatus?.startedAt ?? release.startedAt) === clusterMs(release.startedAt)
 }
 
-const nameOf = (spec: ServiceSpec | null): string => spec?.annotations?.name ?? ''
-
 /** Whether two specifications have the same tasks, apart from restarts and credentials. */
 function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
   const compared = ({ task }: ServiceSpec): object => ({
@@ -54,7 +53,7 @@ function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
 }
 
 function problemOf(view: ReadView, release: ServiceRelease, service: Service): Problem {
-  const name = nameOf(service.spec)
+  const name = specName(service.spec)
   const { current, target } = revisionsOf(view, release, service.spec!)
   const domains = view
     .list('domain')
@@ -93,7 +92,7 @@ function revisionsOf(
 ): Record<'current' | 'target', StackRevision | undefined> {
   const revisions = stackRevisions(view).filter(({ stack }) => stack === stackOf(spec))
   const specIn = ({ services }: StackRevision): ServiceSpec | undefined =>
-    services.find((other) => nameOf(other) === nameOf(spec))
+    services.find((other) => specName(other) === specName(spec))
   const differs = (revision: StackRevision): boolean => !specIn(revision) || !hasSameTasks(specIn(revision)!, spec)
   const target = revisions.findLast(
     (revision) =>
@@ -121,7 +120,7 @@ function rollbackStep(
     return withMountChanges(rollback, { from: present, to: target.services })
   }
   if (release.failingPredecessor || !previousSpec || hasSameTasks(previousSpec, spec!)) return null
-  const rollback = step`or roll back: shoal service rollback ${nameOf(spec)}`
+  const rollback = step`or roll back: shoal service rollback ${specName(spec)}`
   return withMountChanges(rollback, { from: [spec!], to: [previousSpec] })
 }
 

@@ -12,6 +12,7 @@ import {
 } from '../../common/rules/domain-labels.js'
 import { isWildcard } from '../../common/rules/gateway.js'
 import { findLabel } from '../../common/rules/label-table.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { matchesStack } from '../../common/rules/stack-pattern.js'
 import { normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
@@ -22,8 +23,6 @@ import type { ServiceContext } from './context.js'
 import { grantedValues } from './grants.js'
 import { ADMIN_ONLY, type Finding, keyPart } from './rules.js'
 import { asConflicts, type Denial, denied, needsGrant, type StackScope, shown } from './scope.js'
-
-type Labels = Readonly<Record<string, string>>
 
 type ValueCheck = (value: string, context: ServiceContext, key: string) => Denial[]
 

@@ -44,24 +44,9 @@ export type SetSpecs = Readonly<Record<string, Pick<SetModel, 'spec'>>>
 /** The most elements in one command. Longer lists are split. */
 export const ELEMENTS_PER_COMMAND = 500
 
-const setLine = (name: string, s: SetModel): string => {
-  const elements = s.elements.size === 0 ? '' : ` elements = { ${[...s.elements].map(element).join(', ')} };`
-  return `  ${s.kind} ${name} { ${s.spec}${elements} }`
-}
+export const element = ([key, value]: readonly [string, string]): string => (value === '' ? key : `${key} : ${value}`)
 
-const element = ([key, value]: readonly [string, string]): string => (value === '' ? key : `${key} : ${value}`)
-
-/** The whole table as a script for the program nft, which replaces it in one transaction. */
-export function renderTable(m: TableModel): string {
-  const out = [`table ${m.family} ${m.name}`, `delete table ${m.family} ${m.name}`, `table ${m.family} ${m.name} {`]
-  for (const [name, s] of Object.entries(m.sets)) out.push(setLine(name, s))
-  for (const [name, lines] of Object.entries(m.chains))
-    out.push(`  chain ${name} {`, ...lines.map((l) => `    ${l}`), '  }')
-  out.push('}')
-  return `${out.join('\n')}\n`
-}
-
-/** The same with one command for each object. `tableBatch` compiles these into netlink messages. */
+/** The commands that replace the whole table in one transaction, one for each object. `tableBatch` compiles these into netlink messages. */
 export function renderReplace(m: TableModel): string {
   return deleteTable(m) + addObjects(m, Object.entries(m.sets), Object.entries(m.chains), false)
 }

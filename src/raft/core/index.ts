@@ -4,7 +4,7 @@ export { decodeConfChange, encodeConfChange, fitsV1, LEAVE_JOINT } from './confc
 export { CoreConfigError } from './config.js'
 export * from './describe.js'
 export { MemoryStorage } from './memory-storage.js'
-export { draft, isLocalType, isResponseType, isStorageThread, makeMessage, NO_BYTES } from './message.js'
+export { draft, isLocalType, isResponseType, isStorageThread, NO_BYTES } from './message.js'
 export { quoteBytes } from './quote.js'
 export { createCore } from './raw-node.js'
 export { entriesSize, entrySize, limitSize, payloadSize, payloadsSize } from './sizes.js'

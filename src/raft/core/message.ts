@@ -28,12 +28,6 @@ export function draft(type: MessageType, to: RaftId): Draft {
   }
 }
 
-/** Makes a complete message from the given fields and zero values; for callers outside of the hot path. */
-export const makeMessage = (fields: Partial<Message> & Pick<Message, 'type'>): Message => ({
-  ...draft(fields.type, fields.to ?? NONE),
-  ...fields,
-})
-
 /** Whether the id is that of a local storage thread: this member's own disk or state machine. */
 export const isStorageThread = (id: RaftId): boolean => id === APPEND_THREAD || id === APPLY_THREAD
 

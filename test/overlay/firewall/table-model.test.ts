@@ -20,7 +20,6 @@ import {
   renderDifference,
   renderGuards,
   renderReplace,
-  renderTable,
   type TableModel,
 } from '../../../src/overlay/firewall/table-model.js'
 import { unmappingTable } from '../../../src/overlay/ingress/host-route.js'
@@ -28,6 +27,7 @@ import { clusterTable, gateways, sandboxTables, udpReplyTable } from '../../../s
 import { loadNetNative } from '../../../src/overlay/native.js'
 import { inboundTable } from '../../../src/overlay/policy/inbound-table.js'
 import { whyNoLab } from '../support/lab.js'
+import { renderTable } from '../support/render-table.js'
 
 const reason = await whyNoLab()
 if (reason) console.log(`skipped: ${reason}`)

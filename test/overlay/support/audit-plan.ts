@@ -9,7 +9,6 @@ import type { OverlayContext } from '../../../src/overlay/context.js'
 import { DNS_ADDRESS, DNS_PORT } from '../../../src/overlay/dns/resolver-supervisor.js'
 import { addressesOf } from '../../../src/overlay/drivers/interface-setup.js'
 import { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
-import { renderTable } from '../../../src/overlay/firewall/table-model.js'
 import { mappedSubnet } from '../../../src/overlay/ingress/host-route.js'
 import {
   clusterTable,
@@ -32,6 +31,7 @@ import { balancedServices, type NetworkState, recordOf } from '../../../src/over
 import { OverlaySandbox } from '../../../src/overlay/swarm/overlay-sandbox.js'
 import { segmentOf, segmentsOf } from '../../../src/overlay/swarm/segments.js'
 import type { Records } from './audit-records.js'
+import { renderTable } from './render-table.js'
 
 export interface Wants {
   /** Links, addresses and routes. */

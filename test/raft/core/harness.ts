@@ -9,7 +9,6 @@ import {
   MemoryStorage,
   type Message,
   type MessageType,
-  makeMessage,
   NO_BYTES,
   type RaftCore,
   type RaftId,
@@ -19,6 +18,7 @@ import {
   UNLIMITED,
 } from '../../../src/raft/core/index.js'
 import { freezeReady } from '../testdata/freeze.js'
+import { makeMessage } from './make-message.js'
 
 /** Builders of small valid values, and members whose disk and network are in the test's hands. */
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

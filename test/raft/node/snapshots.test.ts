@@ -2,9 +2,10 @@ import { createHash } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import test from 'ava'
 import { nullLogger } from '../../../src/common/index.js'
-import { type Message, makeMessage } from '../../../src/raft/core/index.js'
+import type { Message } from '../../../src/raft/core/index.js'
 import { Members } from '../../../src/raft/node-membership.js'
 import { Snapshots } from '../../../src/raft/node-snapshots.js'
+import { makeMessage } from '../core/make-message.js'
 import { FRESH, OWNER, open, RAFT_ID, scratch } from '../log/fixture.js'
 
 const CONF = { voters: [RAFT_ID], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }

@@ -10,13 +10,13 @@ import {
   type ConfChangeSingle,
   type ConfChangeType,
   describeConfig,
-  describeProgressMap,
   NO_BYTES,
   viewProgress,
 } from '../../../src/raft/core/index.js'
 import { Inflights } from '../../../src/raft/core/inflights.js'
 import { EMPTY_CONFIG } from '../../../src/raft/core/tracker.js'
 import { booleanArg, type Directive } from './datadriven.js'
+import { describeProgressMap } from './describe.js'
 
 const LETTERS: Record<string, ConfChangeType> = { v: 'addNode', l: 'addLearnerNode', r: 'removeNode', u: 'updateNode' }
 

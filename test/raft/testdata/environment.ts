@@ -1,10 +1,6 @@
 import {
   type CoreConfig,
   decodeConfChange,
-  describeEntries,
-  describeMessage,
-  describeProgressMap,
-  describeReady,
   describeRole,
   type Entry,
   type HardState,
@@ -18,6 +14,7 @@ import {
   type StorageReader,
 } from '../../../src/raft/core/index.js'
 import { RawNode } from '../../../src/raft/core/raw-node.js'
+import { describeEntries, describeMessage, describeProgressMap, describeReady } from './describe.js'
 import { freezeReady } from './freeze.js'
 import { Output } from './output.js'
 

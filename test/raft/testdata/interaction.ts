@@ -1,16 +1,15 @@
 import {
   type ConfChange,
   type ConfChangeTransition,
-  describeMessage,
   type Message,
   type MessageType,
-  makeMessage,
   NO_BYTES,
   type ReadOnlyOption,
   type Snapshot,
   type StepError,
   UNLIMITED,
 } from '../../../src/raft/core/index.js'
+import { makeMessage } from '../core/make-message.js'
 import { parseChanges } from './confchange.js'
 import {
   booleanArg,
@@ -22,6 +21,7 @@ import {
   positionalNumbers,
   stringArg,
 } from './datadriven.js'
+import { describeMessage } from './describe.js'
 import { CommandError, Environment, type NodeOptions, STEP_ERRORS } from './environment.js'
 
 type Handler = (env: Environment, d: Directive) => void

@@ -19,7 +19,7 @@ import {
   type TlsIdentity,
 } from '../../../src/common/grpc/index.js'
 import { type Clock, nullLogger, type ShoalError, systemClock, systemRng } from '../../../src/common/index.js'
-import { type Message, makeMessage } from '../../../src/raft/core/index.js'
+import type { Message } from '../../../src/raft/core/index.js'
 import {
   createRaftHub,
   type IncomingSnapshot,
@@ -33,6 +33,7 @@ import {
 import { SNAPSHOT_BYTES_PER_S } from '../../../src/raft/options.js'
 import { sendSnapshot } from '../../../src/raft/transport/snapshot-transfer.js'
 import { until } from '../../support/until.js'
+import { makeMessage } from '../core/make-message.js'
 import { TestCa } from '../node/certificates.js'
 
 /** One end: a server, its hub, and an inbox that remembers. */

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { RaftMessage } from '#proto'
-import { makeMessage } from '../../../src/raft/core/index.js'
 import { fromWire, toWire } from '../../../src/raft/transport/wire.js'
+import { makeMessage } from '../core/make-message.js'
 
 test('a received entry does not keep the buffer that it arrived in', (t) => {
   const entries = [{ term: 1, index: 1, type: 'normal' as const, data: Buffer.alloc(100, 7) }]
