@@ -255,7 +255,7 @@ step('one command rebuilds a lost swarm on a bare host, and the context forgets 
   await fails(t, `${rebuild} --name shop ${target}`, /^--name applies only to a rebuild over SSH/)
   await fails(t, `${rebuild} ${target} ${M2}`, /:2222: is in a swarm already.*\nNo host was changed/)
   await fails(t, `${rebuild} --read-only --name shop ${target} third`, /^context "shop" exists, for ssh:\/\/admin@/)
-  await fails(t, `${rebuild} --name shop ${target}/other third`, /^third: there are no backups at .*\n.*again/m)
+  await fails(t, `${rebuild} --name shop ${target}/other third`, /^third: .*there are no backups at .*\n.*again/m)
   t.regex(await m3.exec('cat /run/apt.log'), /install -y .*restic btrfs-progs wireguard-tools$/m)
 
   t.regex((await succeeds(t, `${rebuild} --name shop ${target} third`)).stdout, /is now its only manager/)

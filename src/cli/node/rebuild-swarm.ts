@@ -6,7 +6,7 @@ import { type Cli, type Command, Exit } from '../command.js'
 import { saveManager } from '../context/swarm.js'
 import { showProgress } from '../progress.js'
 import { PACKAGE_HELP } from './add.js'
-import { isInSwarm } from './existing-swarm.js'
+import { isInSwarm, type SwarmJson } from './existing-swarm.js'
 import {
   checkSetupFlags,
   type Host,
@@ -22,7 +22,6 @@ import {
 import { parseAdvertiseFlags } from './preflight/advertise-flag.js'
 import { advertiseArgument, errorsOf, makePlan } from './preflight/plan.js'
 import { preflightCheck, UNCHANGED } from './preflight-check.js'
-import type { SwarmInfo } from './remote-host.js'
 
 interface Flags extends Partial<SetupFlags> {
   readonly keyFile?: string
@@ -123,11 +122,16 @@ async function rebuildOverSsh(cli: Cli, name: string, request: RebuildRequest, f
 
   // Only the installed programs can read the backup, so the host gets what either data path needs.
   await installOnHosts(hosts, f, 'wireguard')
-  const failure = await rebuild(cli, host.remote.api, { ...request, AdvertiseAddr }).catch((e: Error) => e)
-  // The swarm exists even if one of its volumes or images has not been restored.
-  const swarmId = await readSwarmId(host).catch((e: Error) => Promise.reject(failure ?? e))
-  if (swarmId !== undefined) await saveContext(cli, host, swarmId, f)
-  if (failure) throw swarmId === undefined ? new Exit(1, `${name}: ${failure.message}\n${RESUME}`) : failure
+  try {
+    await rebuild(cli, host.remote.api, { ...request, AdvertiseAddr })
+  } catch (e) {
+    const swarmId = await readSwarmId(host).catch(() => undefined)
+    if (swarmId === undefined) throw new Exit(1, `${name}: ${(e as Error).message}\n${RESUME}`)
+    // The swarm exists, and only a volume or an image has not been restored. The operator needs the context to see why.
+    await saveContext(cli, host, swarmId, f).catch(({ message }: Error) => cli.err(`WARNING: ${message}\n`))
+    throw e
+  }
+  await saveContext(cli, host, await readSwarmId(host), f)
 }
 
 function checkHost({ remote, state }: Host): void {
@@ -156,11 +160,8 @@ async function chooseAddress(cli: Cli, host: Host, given: ReadonlyMap<string, st
   return advertiseArgument(plan, host.remote.name) ?? ''
 }
 
-/** Returns the ID of the swarm that the host manages; undefined if it manages none. */
-async function readSwarmId({ remote }: Host): Promise<string | undefined> {
-  const { Swarm } = await remote.api.get<{ Swarm: SwarmInfo }>('/info')
-  return Swarm.Cluster?.ID
-}
+/** Returns the ID of the swarm that the host manages. @throws if it manages none */
+const readSwarmId = async ({ remote }: Host): Promise<string> => (await remote.api.get<SwarmJson>('/swarm')).ID
 
 /** Saves the context without the old managers. They have the same swarm ID, so a failover would use them if they return. */
 async function saveContext(cli: Cli, host: Host, swarmId: string, f: SetupFlags): Promise<void> {
