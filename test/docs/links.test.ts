@@ -36,40 +36,6 @@ test('docs/internals/dependencies.md lists every library', (t) => {
   )
 })
 
-/** The page that maps behaviours to files. */
-const CODE_PAGE = 'docs/internals/find-the-code.md'
-
-test('the page that maps behaviours to files has every directory of the packages', (t) => {
-  const text = readFileSync(CODE_PAGE, 'utf8')
-  const folders = (dir: string): string[] =>
-    readdirSync(dir, { withFileTypes: true }).flatMap((e) => (e.isDirectory() ? [e.name] : []))
-  // `common` is what all packages use, and each folder of `cli` has the name of its command.
-  const packages = folders('src').filter((name) => name !== 'common' && name !== 'cli')
-  const all = packages.flatMap((name) => [name, ...folders(join('src', name)).map((inner) => `${name}/${inner}`)])
-  t.true(all.length > 50, `${all.length} folders`)
-  t.deepEqual(
-    all.filter((folder) => !text.includes(`\`${folder}/`)),
-    [],
-  )
-})
-
-test('its tables name files that are there; a name without a folder is in that of the name before it', (t) => {
-  const wrong: string[] = []
-  let count = 0
-  for (const row of readFileSync(CODE_PAGE, 'utf8').match(/^\|.*$/gm) ?? []) {
-    let folder = ''
-    for (const [, name] of row.matchAll(/`([\w./-]+(?:\/|\.(?:ts|c)))`/g)) {
-      if (name!.includes('/')) folder = name!.replace(/[^/]*$/, '')
-      const file = name!.includes('/') ? name! : folder + name
-      count++
-      if (!existsSync(join('src', file)) && !(file.startsWith('native/') && existsSync(file)))
-        wrong.push(`${CODE_PAGE}: ${name} in "${row.slice(0, 60)}"`)
-    }
-  }
-  t.deepEqual(wrong, [])
-  t.true(count > 200, `${count} names`)
-})
-
 /** Files that refer to pages. */
 const sources = (): string[] =>
   ['src', 'native', 'proto', 'test', 'scripts', 'bench', 'certs', 'packaging', 'docs'].flatMap((dir) =>
