@@ -1,5 +1,14 @@
 // What a change of a node, or of an upgrade or reboot, means for the timeline. Pure.
-import { type Cluster, MaintenanceKind, type Node, NodeAvailability, NodeRole, OperationState } from '#proto'
+import {
+  type Cluster,
+  MaintenanceKind,
+  type Node,
+  NodeAvailability,
+  NodeRole,
+  NodeState,
+  OperationState,
+  Reachability,
+} from '#proto'
 import { nodeName } from '../problems/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Change, namedNode, nodeSubject, SWARM } from './occurrence.js'
@@ -16,6 +25,10 @@ export const nodeChange = (view: ReadView, node: Node, message: string): Change 
   message,
 })
 
+/** Whether the node has the problem `node_down` or `manager_unreachable`, whose entries say more than missed heartbeats. */
+const hasConnectionProblem = ({ status, managerStatus }: Node): boolean =>
+  status?.state === NodeState.NODE_UNKNOWN || managerStatus?.reachability === Reachability.UNREACHABLE
+
 /** A node that is down is a problem, and is recorded as one. */
 export function* nodeChanges(view: ReadView, old: Node | null, node: Node): Iterable<Change> {
   const changed = (message: string): Change => nodeChange(view, node, message)
@@ -27,7 +40,7 @@ export function* nodeChanges(view: ReadView, old: Node | null, node: Node): Iter
   if (old.role !== node.role) yield changed(`became a ${role}`)
   if (node.spec && old.spec?.availability !== node.spec.availability)
     yield changed(AVAILABILITIES[node.spec.availability])
-  if (node.status?.unresponsive && !old.status?.unresponsive)
+  if (node.status?.unresponsive && !old.status?.unresponsive && !hasConnectionProblem(node))
     yield { ...changed('is missing heartbeats'), severity: 'warning' }
   const [before, after] = [old.description.maintenance, node.description.maintenance]
   if (!before || !after) return

@@ -1,9 +1,19 @@
 import test from 'ava'
-import { ManagerStatus, Node, NodeState, NodeStatus, Reachability, TimelineEntry, TimelineProblem } from '#proto'
+import {
+  ManagerStatus,
+  Node,
+  NodeDescription,
+  NodeState,
+  NodeStatus,
+  Reachability,
+  TimelineEntry,
+  TimelineProblem,
+} from '#proto'
 import { LEADERSHIP_CHANGE } from '../../../src/manager/objects/index.js'
 import { type ActiveProblem, problemKey } from '../../../src/manager/problems/index.js'
 import { nodeProblems } from '../../../src/manager/problems/node-rules.js'
 import { EntryFolder } from '../../../src/manager/timeline/fold.js'
+import { nodeChanges } from '../../../src/manager/timeline/node-changes.js'
 import { ProblemEntries } from '../../../src/manager/timeline/problem-entries.js'
 import { leadingStore } from '../support/cluster.js'
 import { FakeClock } from '../support/fake-clock.js'
@@ -84,6 +94,23 @@ test("a manager's restart has one entry for its beginning and one for its end, i
   // A manager that is ready and stays unreachable has a problem of its own.
   observe(NodeState.NODE_READY, Reachability.UNREACHABLE)
   t.deepEqual(messages, ['the leader cannot reach it at m1:2377'])
+})
+
+test('missed heartbeats get an entry only if the node has no problem that says so', (t) => {
+  const view = leadingStore(new FakeClock()).store.view()
+  const entriesOf = (state: NodeState, reachability: Reachability): string[] => {
+    const node = (unresponsive: boolean): Node =>
+      Node.create({
+        id: 'm1',
+        description: NodeDescription.create({ hostname: 'm1' }),
+        status: NodeStatus.create({ state, unresponsive }),
+        managerStatus: ManagerStatus.create({ reachability }),
+      })
+    return [...nodeChanges(view, node(false), node(true))].map(({ message }) => message)
+  }
+  t.deepEqual(entriesOf(NodeState.NODE_READY, Reachability.REACHABLE), ['is missing heartbeats'])
+  t.deepEqual(entriesOf(NodeState.NODE_UNKNOWN, Reachability.REACHABLE), [])
+  t.deepEqual(entriesOf(NodeState.NODE_READY, Reachability.UNREACHABLE), [])
 })
 
 test('outages of a service are not folded if they have different causes', async (t) => {
