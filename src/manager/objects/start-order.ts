@@ -8,6 +8,8 @@ import { clusterMs } from './time.js'
 
 /** How long a replacement waits for one dependency that is starting, in ms. That may never become healthy. */
 export const DEPENDENCY_WAIT_MS = 2 * 60_000
+/** How long it waits for a dependency that has found no node, in ms. */
+const SCHEDULING_WAIT_MS = 3_000
 /** How long it waits for a whole chain of dependencies, in ms. */
 const CHAIN_WAIT_MS = 10 * 60_000
 
@@ -92,7 +94,9 @@ function isInterrupted(view: View, task: Task): boolean {
 function waitEndMs(view: View, task: Task, other: Task): number {
   // A task that cannot start yet loses no time. When a host returns, both tasks get their node at the same moment.
   if (stateOf(task) < TaskState.TASK_READY) return Number.POSITIVE_INFINITY
-  if (other.earlierFailures > 0 || isUnready(other) || isUnschedulable(other)) return 0
+  if (other.earlierFailures > 0 || isUnready(other)) return 0
+  // The scheduler may not have tried it again since the node of both tasks has returned.
+  if (isUnschedulable(other)) return createdMs(task) + SCHEDULING_WAIT_MS
   const latestMs = statusMs(task) + CHAIN_WAIT_MS
   if (isInterrupted(view, other) || other.replace !== null) return statusMs(task) + DEPENDENCY_WAIT_MS
   if (other.awaitsDependencies && other.desiredState === TaskState.TASK_READY) return latestMs
