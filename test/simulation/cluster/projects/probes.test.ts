@@ -69,7 +69,9 @@ test.serial('the error limit applies once the routes are open, and rolls back on
     const rehearse = await deployShop(sim, { 'shoal.domain.max-error-rate': '5%' })
     const isClosed = (): boolean => sim.view().list('deployment').some(activeCutover)
     let closedSeconds = 0
-    const timer = sim.clock.every(1000, () => void (closedSeconds += Number(isClosed())))
+    const timer = sim.clock.every(1000, () => {
+      if (isClosed()) closedSeconds++
+    })
     sim.leader()!.takeResponses = () =>
       (isClosed() ? [] : sim.containers('shop_web')).map((container) => ({
         taskId: container.id,
