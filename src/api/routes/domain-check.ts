@@ -86,7 +86,9 @@ export async function requestStatus(socket: Duplex, check: DomainCheckJson, sign
       const [response] = (await once(stream, 'response', { signal })) as [{ ':status': number }]
       return response[':status']
     }
-    const request = get({ path, headers: { ...headers, host }, createConnection, maxHeaderSize: HEADER_BYTES_MAX })
+    // A gateway accepts lines that end without CR, as CGI programs write them. Only the status is read from this connection.
+    const parser = { insecureHTTPParser: true, maxHeaderSize: HEADER_BYTES_MAX }
+    const request = get({ path, headers: { ...headers, host }, createConnection, ...parser })
     const [response] = (await once(request.on('error', ignore), 'response', { signal })) as [IncomingMessage]
     return response.on('error', ignore).statusCode!
   } finally {

@@ -11,6 +11,7 @@ import {
   ProjectDeployment,
   Rehearsal,
   Service,
+  Timestamp,
   UpdateState,
   UpdateStatus,
 } from '#proto'
@@ -27,7 +28,7 @@ const deployment = (cutover: CutoverState, monitor: PhaseState, change: Partial<
   Deployment.create({
     stack: 'shop',
     state: DeploymentState.DEPLOYMENT_RUNNING,
-    meta: Meta.create({ createdAt: { seconds: 100, nanos: 0 } }),
+    meta: Meta.create({ createdAt: Timestamp.create({ seconds: 100 }) }),
     project: ProjectDeployment.create({
       phases: [DeploymentPhase.create({ name: 'monitor', state: monitor })],
       rehearsal: Rehearsal.create({ cutover: Cutover.create({ state: cutover }) }),
@@ -56,7 +57,7 @@ for (const [name, state, deployments, expected, seconds = 101] of CASES)
   test(`the limit ${expected ? 'applies' : 'does not apply'} to ${name}`, (t) => {
     const service = Service.create({
       spec: serviceSpec('shop_web', { labels: { 'shoal.domain': 'shop.test', [LIMIT]: '5%' } }),
-      updateStatus: UpdateStatus.create({ state, startedAt: { seconds, nanos: 0 } }),
+      updateStatus: UpdateStatus.create({ state, startedAt: Timestamp.create({ seconds }) }),
     })
     t.is(hasLimitedUpdate({ list: () => deployments } as unknown as ReadView, service), expected)
   })

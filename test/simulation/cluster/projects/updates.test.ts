@@ -105,7 +105,7 @@ test.serial(
       await sim.clock.sleep(2.5 * MINUTE_MS)
       t.is(releaseOf(sim), 'a')
       const good = publish(sim, 'c')
-      t.regex(await next(), /^image_updated: [^\n]*after a rehearsal$/)
+      t.regex(await next(), /^image_updated: [^\n]*after a rehearsal; not verified: shop_db: [^;]* no port$/)
       const { id } = sim.containers('shop_db')[0]!
       await project.succeed('deploy')
       t.deepEqual([releaseOf(sim), sim.containers('shop_db')[0]!.id], ['c', id])
