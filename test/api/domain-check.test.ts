@@ -44,6 +44,8 @@ for (const [name, H2C] of [
 }
 
 test('a check accepts a response whose lines end without CR, as a gateway does', async (t) => {
-  const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end('HTTP/1.1 200 OK\n\n')))
+  const server = createServer((socket) =>
+    socket.on('error', () => {}).once('data', () => socket.end('HTTP/1.1 200 OK\n\n')),
+  )
   t.is(await check(t, server, false), 200)
 })
