@@ -3,6 +3,7 @@ import type { ConversionPlan, CopyPlan, PlanJson } from '../../common/api/projec
 import { secondsText } from '../../common/rules/volume-standby.js'
 import { humanSize } from '../../common/size.js'
 import { nameList } from '../polling.js'
+import { safetyLines, verificationLines } from './safety-lines.js'
 
 /** The downtime of a move, rounded up from docs/performance.md: at worst, all data is read once more. */
 const DOWNTIME_MS = 2000
@@ -43,15 +44,33 @@ export function planLines(plan: PlanJson): string[] {
         ]
       : []),
     ...Conversions.flatMap(conversionLines),
-    ...(Rehearsal
-      ? [
-          'Rehearse the new revision on a sealed copy of the data',
-          ...(Rehearsal.RestoresData
-            ? ['  Then requests are held while all services restart. A failure restores the services and the data']
-            : []),
-        ]
-      : []),
+    ...(Rehearsal ? rehearsalLines(Rehearsal) : []),
+    ...(plan.NotRehearsed ? [`Deploy without a rehearsal, since ${plan.NotRehearsed}`] : []),
+    ...updateSafetyLines(plan),
   ]
+}
+
+const rehearsalLines = ({
+  RestoresData,
+  ClosesPorts,
+  DeferredServices = [],
+}: NonNullable<PlanJson['Rehearsal']>): string[] => [
+  'Rehearse the new revision on a sealed copy of the data',
+  ...(RestoresData
+    ? ['  Then requests are held while all services restart. A failure restores the services and the data']
+    : []),
+  ...(ClosesPorts ? ['  Published ports accept no connections meanwhile'] : []),
+  ...DeferredServices.map(
+    (name) => `  ${name} connects to the outside, so it is not rehearsed, and starts only after the checks`,
+  ),
+]
+
+/** A rehearsed deploy has warnings for the data that it would not restore, so its lines do not repeat those. */
+function updateSafetyLines({ UpdateSafety, Rehearsal }: PlanJson): string[] {
+  if (!UpdateSafety) return []
+  if (!Rehearsal) return safetyLines(UpdateSafety)
+  const Gaps = UpdateSafety.Gaps.filter(({ Kind }) => Kind !== 'restore' && Kind !== 'volume')
+  return verificationLines({ ...UpdateSafety, Gaps })
 }
 
 /** `paths` are the volumes of writable paths, which have lines of their own. */

@@ -18,6 +18,7 @@ import {
   LIMITS_OF_0_3_0,
 } from '../../common/api/deployment.js'
 import { PROJECT_RECORDS } from '../../common/api/project.js'
+import type { UpdateSafetyJson } from '../../common/api/update-safety.js'
 import { invalid, notFound, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { DataRollbackJson } from '../../common/rules/restore-points.js'
@@ -34,6 +35,9 @@ import {
 import { beginCopyRemoval, copyNamesOf } from '../projects/copy-record.js'
 import type { ImageModules } from '../projects/phase-contract.js'
 import { projectRecord } from '../projects/record.js'
+import { observeUndecided } from '../rehearsals/port-probes.js'
+import { asksForRehearsals } from '../rehearsals/update-safety.js'
+import type { ObservedService } from '../releases/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { updateWithSpecs } from '../stacks/revision-specs.js'
@@ -45,8 +49,9 @@ import { ImageUpdater } from '../updates/updater.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
+import { requestedUpdateSafety } from './pending-safety.js'
 import { type PlannerModules, preparePlan } from './planner.js'
-import { ProjectRunner } from './project-runner.js'
+import { ProjectReconciler } from './project-reconciler.js'
 import { RevisionRecorder } from './recorder.js'
 import { deployInParts, partsHandler } from './request-parts.js'
 import { dataRevisionOf } from './rollback-target.js'
@@ -102,7 +107,6 @@ export class StackHistory {
 
   startLoops(store: Store = this.modules.store): Loop {
     const modules = { ...this.modules, store }
-    const loops = { recorder: new RevisionRecorder(modules), runner: new DeploymentRunner(modules) }
     const deploy = async (request: DeployRequest, basis: ReadView): Promise<unknown> => {
       const { stack } = request
       const specs = specsOf(basis, stack)
@@ -113,8 +117,12 @@ export class StackHistory {
         return planner(view, steps)
       })
     }
+    const loops: LeaderLoops = {
+      recorder: new RevisionRecorder(modules),
+      runner: new DeploymentRunner({ ...modules, deploy }),
+    }
     const updater = new ImageUpdater({ ...modules, deploy })
-    const projects = new ProjectRunner({ ...modules, deploy })
+    const projects = new ProjectReconciler({ ...modules, deploy })
     this.#loops = loops
     return {
       stop: async () => {
@@ -186,6 +194,21 @@ export class StackHistory {
     return { warnings: [...warnings, ...removals], plan: plan ? JSON.stringify(plan.json) : '' }
   }
 
+  /** Says what would protect the updates of a stack with the request's services and settings. */
+  async updateSafety(request: DeployRequest): Promise<UpdateSafetyJson> {
+    await this.#view()
+    const observed = await observeUndecided(this.modules, request.stack)
+    return requestedUpdateSafety(this.modules.store.dryRun(), request, observed)
+  }
+
+  /** Asks the nodes what the checklist needs to know about the services of these stacks, if their updates are rehearsed. */
+  async observeServices(stacks: readonly string[]): Promise<Map<string, ObservedService>> {
+    const view = this.modules.store.view()
+    const rehearsed = stacks.filter((stack) => asksForRehearsals(view.get('projectRecord', stack)?.manifest ?? null))
+    const found = await Promise.all(rehearsed.map((stack) => observeUndecided(this.modules, stack)))
+    return new Map(found.flatMap((services) => [...services]))
+  }
+
   /** Cancels the deployment with this id, or else the one in progress. */
   async cancelDeployment(stack: string, caller: Caller | null, id?: string, isForced = false): Promise<void> {
     const view = await this.#viewOfDeployments()
@@ -235,6 +258,8 @@ export class StackHistory {
       ProjectImages: managersSupport(view, 'project-releases'),
       CancelByID: managersSupport(view, 'deployment-cancel'),
       CheckoutOrigins: true,
+      ForcedCancel: managersSupport(view, OPERATION_SCOPES),
+      RehearseSetting: true,
     }
   }
 

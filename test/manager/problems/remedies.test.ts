@@ -326,6 +326,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   ),
   gateway_cannot_hold: all(
     domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', holdLimitMs: 30_000 })] }),
+    labelled({ 'shoal.domain.hold': '30s' }),
     reports('m1', { gateway: proto.GatewayStatus.create({ lacksLua: true }) }),
   ),
   gateway_isolation_missing: all(
@@ -396,7 +397,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     s.labelled('db', { 'shoal.size': '1G', 'shoal.restore-points': '1d' }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
   ),
-  image_available: { problems: () => [availableProblem(IMAGE_UPDATE, true), availableProblem(IMAGE_UPDATE, false)] },
+  image_available: { problems: () => [['--rehearse'], ['--no-rehearse'], []].map((flags) => availableProblem(IMAGE_UPDATE, flags)) },
   image_updated: { problems: () => [updatedProblem(IMAGE_UPDATE)] },
   image_update_failed: {
     problems: () => [
