@@ -1,6 +1,7 @@
 // npm run soak -- projects [NAME...]: deploys the Compose projects of the reference data four times each, with stand-in
 // programs, and compares every mount with what it would contain on one host. Then each gets a standby, and the forecast has
-// to promise that it survives any host. One project may be refused; none may be wrong.
+// to promise that it survives any host. One project may be refused; none may be wrong. Last, each gets `protect --rehearse` and a
+// release that fails only in production, which has to end as that command has said. Twelve have to be undone with their data.
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,10 +12,14 @@ import { SHOAL } from '../../src/lab/index.js'
 import { run } from '../support/run.js'
 import { sharedDir } from '../support/shared.js'
 import { type Listing, listFiles, OneHostModel } from './projects/one-host-model.js'
-import { IMAGE_VOLUME, standIns } from './projects/stand-ins.js'
+import { badRelease, IMAGE_VOLUME, standIns } from './projects/stand-ins.js'
 import { call, lab, ok, type Result, SHOALD, swarm, tasks, until } from './support.js'
 
 const REFUSED_MAX = 1
+/** How many projects may lack the undo with their data, each for a reason that `protect` has named. */
+const NOT_UNDONE_MAX = 3
+const BAD_TAG = '2'
+const UNDONE = 'undone with its data'
 const COMMAND_TIMEOUT_MS = 900_000
 
 const reference = sharedDir('real', 'compose-files')
@@ -68,7 +73,8 @@ async function soak(name: string, images: { image: string; databaseImage: string
   cpSync(join(reference!, name), join(client, name), { recursive: true })
   const flags = ['-p', name, ...filesByProject.get(name)!.flatMap((file) => ['-f', file])]
   const project = JSON.parse(output(await shoal(name, ['compose', ...flags, 'config', '--format', 'json']))) as Project
-  const { override, mounts, jobs } = standIns(project, { ...images, client, system: join(scratch, name, 'system') })
+  const programs = standIns(project, { ...images, client, system: join(scratch, name, 'system') })
+  const { override, mounts, jobs } = programs
   writeFileSync(join(client, name, 'stand-ins.yaml'), override)
   const model = new OneHostModel(mounts, { client, model: join(scratch, name, 'model') })
   // The project's installer would create them.
@@ -129,12 +135,40 @@ async function soak(name: string, images: { image: string; databaseImage: string
   assert.ok(forecast.length > 0, 'the deploy has printed no forecast')
   const obstacles = forecast.filter((lines) => !/ fails: stack \S+ (keeps serving|returns after)/.test(lines))
   const summary = `${services.length + jobs.size} services, ${mounts.length} mounts, ${outermost.size} imports`
-  return obstacles.length > 0 ? `FAILED: ${summary}\n${obstacles.join('\n')}` : `works: ${summary}`
+  if (obstacles.length > 0) return `FAILED: ${summary}\n${obstacles.join('\n')}`
+
+  const assessment = await protect('--rehearse')
+  output(await deploy(2))
+  writeFileSync(join(client, name, 'bad-release.yaml'), badRelease(project, programs, { ...images, tag: BAD_TAG }))
+  const failed = await shoal(name, ['deploy', ...flags, '-f', 'stand-ins.yaml', '-f', 'bad-release.yaml'], 2)
+  const { result, keepsData } = resultOfBadRelease(assessment, failed)
+  if (keepsData) await check('a release that fails in production')
+  return `works: ${summary}; ${result}`
+}
+
+/** Compares the end of a bad release with what `protect` has printed. `keepsData` says whether the data has to be as before. */
+function resultOfBadRelease(
+  assessment: string,
+  { status, stdout, stderr }: Result,
+): { result: string; keepsData: boolean } {
+  const said = stdout + stderr
+  const expect = (text: string): void => assert.ok(said.includes(text), `expected "${text}" in:\n${said.slice(-2000)}`)
+  assert.equal(status, 1, 'the bad release has not failed')
+  const [, headline, reason = ''] = /^Updates (can.*)(?:\n {2}(.*))?/m.exec(assessment) ?? []
+  assert.ok(headline, 'protect has not said what protects the updates')
+  if (headline.startsWith('cannot')) {
+    expect(`not rehearsed: ${reason}`)
+    return { result: `not rehearsed, since ${reason}`, keepsData: true }
+  }
+  expect('has passed on the copy')
+  const [, obstacle] = /rolls back only the services, since (.*)/.exec(assessment) ?? []
+  expect(obstacle ? `The data was not restored, since ${obstacle}` : 'The data is as before the deploy')
+  return { result: obstacle ? `not undone, since ${obstacle}` : UNDONE, keepsData: !obstacle }
 }
 
 /** Pushes an image with only busybox, which fills no volume. The manager has to read it from the registry. */
-async function pushStandIn(name: string, changes: string): Promise<string> {
-  const repo = `${l.plan.registry}/${name}:1`
+async function pushStandIn(name: string, changes: string, tag = '1'): Promise<string> {
+  const repo = `${l.plan.registry}/${name}:${tag}`
   const tar = pack()
   tar.entry({ name: 'bin/busybox', mode: 0o755 }, readFileSync('/bin/busybox'))
   for (const applet of ['true', 'md5sum']) tar.entry({ name: `bin/${applet}`, type: 'symlink', linkname: 'busybox' })
@@ -151,6 +185,8 @@ try {
   await swarm(l)
   const image = await pushStandIn('app', 'ENV PATH=/bin')
   const databaseImage = await pushStandIn('database', `VOLUME ${IMAGE_VOLUME}`)
+  await pushStandIn('app', 'ENV PATH=/bin', BAD_TAG)
+  await pushStandIn('database', `VOLUME ${IMAGE_VOLUME}`, BAD_TAG)
   const results: string[] = []
   for (const name of names) {
     results.push(await soak(name, { image, databaseImage }).catch((error: Error) => `FAILED: ${error.message}`))
@@ -159,8 +195,12 @@ try {
     await until('its ports are free', 300, async () => (await call<object[]>(m1.socket, 'GET', '/tasks')).length === 0)
   }
   const count = (result: string): number => results.filter((line) => line.startsWith(result)).length
-  console.log(`${count('works')} work, ${count('refused')} refused, ${count('FAILED')} failed`)
-  if (count('FAILED') > 0 || count('refused') > REFUSED_MAX) process.exitCode = 1
+  const undone = results.filter((line) => line.endsWith(UNDONE)).length
+  console.log(
+    `${count('works')} work, ${count('refused')} refused, ${count('FAILED')} failed; ${undone} undone with their data`,
+  )
+  if (count('FAILED') > 0 || count('refused') > REFUSED_MAX || results.length - undone > NOT_UNDONE_MAX)
+    process.exitCode = 1
 } finally {
   await l.down()
   rmSync(scratch, { recursive: true, force: true })

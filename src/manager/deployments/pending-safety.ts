@@ -28,7 +28,11 @@ export function withUpdateSafety(
  *
  * @throws forbidden; invalid for an object of another stack
  */
-export function requestedUpdateSafety(tx: Transaction, request: DeployRequest, observed?: SafetyInput['observed']): UpdateSafetyJson {
+export function requestedUpdateSafety(
+  tx: Transaction,
+  request: DeployRequest,
+  observed?: SafetyInput['observed'],
+): UpdateSafetyJson {
   const { stack, caller, services, networks, project } = request
   requireStack(caller, stack)
   const specs = services.map(({ spec }) => spec!)

@@ -105,7 +105,10 @@ export class RehearsalAttempt {
       present.type === 'unknown'
         ? `the present revision could not be compared with it: ${present.error}`
         : 'the present revision fails on a copy too, so the application needs something outside the stack, or is already broken'
-    return this.#fail(RehearsalResult.REHEARSAL_NOT_REHEARSED, [copyError, `not rehearsed: ${cause}`, ...omittedLines(this.modules.store.view(), this.deployment)].join('\n'))
+    return this.#fail(
+      RehearsalResult.REHEARSAL_NOT_REHEARSED,
+      [copyError, `not rehearsed: ${cause}`, ...omittedLines(this.modules.store.view(), this.deployment)].join('\n'),
+    )
   }
 
   /** Ends the phase by the failures that only the new revision has. */

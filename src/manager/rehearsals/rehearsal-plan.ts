@@ -3,21 +3,21 @@ import { DeploymentPhase, type DeploymentStep, type DeployRequest, Rehearsal, St
 import type { PhaseName, PlanWarning, WarningCode } from '../../common/api/project-plan.js'
 import { gapText, type UpdateGapKind } from '../../common/api/update-safety.js'
 import { conflict } from '../../common/index.js'
-import { planData } from '../copies/data-plan.js'
 import { hasRehearseSetting, REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
+import { planData } from '../copies/data-plan.js'
 import { managersSupport } from '../objects/index.js'
-import type { ObservedService } from '../releases/index.js'
 import { copyOf } from '../projects/copy-record.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { specsWith } from '../projects/removals.js'
+import type { ObservedService } from '../releases/index.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
 import { needsMonitoring } from './monitor-phase.js'
 import { copyRequestOf } from './rehearsal-request.js'
 import { restoreObstacle } from './restore-obstacles.js'
-import { updateSafety } from './update-safety.js'
 import { planTunnels, type StackConnections } from './tunnels.js'
+import { updateSafety } from './update-safety.js'
 
 interface RehearsalInput {
   readonly view: ReadView
@@ -73,7 +73,12 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
       ...plan.json,
       Phases,
       Rehearsal: { RestoresData, ClosesPorts, DeferredServices: deferredServices },
-      ...(safety && { UpdateSafety: { ...safety, VerifiedServices: safety.VerifiedServices.filter((name) => !deferredServices.includes(name)) } }),
+      ...(safety && {
+        UpdateSafety: {
+          ...safety,
+          VerifiedServices: safety.VerifiedServices.filter((name) => !deferredServices.includes(name)),
+        },
+      }),
       Warnings: [...plan.json.Warnings, ...warnings],
     },
     deployment: {

@@ -17,7 +17,10 @@ x-shoal: { import_paths: [/srv/imported] }`)
 test('each setting that cannot be sealed leaves a service out, unless that writes data', (t) => {
   for (const [agent, expected, web] of [
     ["volumes: ['/etc/localtime:/l', './conf:/c:ro', '/srv/imported/a:/a:ro']", /^$/],
-    [`volumes: ['${SOCKET}', 'data:/d:ro', 'cache:/c', './conf:/conf:ro']`, /^agent,mounts \/var\/run\/docker.sock of its node$/],
+    [
+      `volumes: ['${SOCKET}', 'data:/d:ro', 'cache:/c', './conf:/conf:ro']`,
+      /^agent,mounts \/var\/run\/docker.sock of its node$/,
+    ],
     ["volumes: ['media:/m:ro']", /^agent,mounts the volume media/],
     ['network_mode: host', /^agent,uses its node's network/],
     ['privileged: true', /privileged/],
@@ -30,7 +33,9 @@ test('each setting that cannot be sealed leaves a service out, unless that write
     ['runtime: other', /runtime: other/],
     ["security_opt: ['systempaths=unconfined']", /systempaths/],
     ['cap_add: [CHOWN, SYS_ADMIN]', /SYS_ADMIN/],
-    ...['data:/d', 'media:/m', './uploads:/u', '/srv/uploads:/u', '/anonymous'].map((mount) => [`volumes: ['${SOCKET}', '${mount}']`, /^$/] as const),
+    ...['data:/d', 'media:/m', './uploads:/u', '/srv/uploads:/u', '/anonymous'].map(
+      (mount) => [`volumes: ['${SOCKET}', '${mount}']`, /^$/] as const,
+    ),
     ['privileged: true, volumes_from: [db]', /^$/],
     ['privileged: true, environment: { DB_HOST: db }', /^$/],
     ['privileged: true', /^agent,.*,web,shares a namespace/, "network_mode: 'service:agent'"],
@@ -47,5 +52,7 @@ test('the copy names the service, and the others wait for its dependencies inste
   const { services } = sealedProject(project, copy, omitted)
   t.deepEqual(Object.keys(services).sort(), ['db', 'web'])
   t.deepEqual([Object.keys(services.web!.depends_on!), services.web!.links], [['db'], []])
-  t.deepEqual(sealLines(project, copy, omitted).slice(1), ['  Without the service agent, since it mounts /var/run/docker.sock of its node'])
+  t.deepEqual(sealLines(project, copy, omitted).slice(1), [
+    '  Without the service agent, since it mounts /var/run/docker.sock of its node',
+  ])
 })

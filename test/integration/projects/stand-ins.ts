@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { isSystemPath } from '../../../src/common/rules/mount-paths.js'
+import { shellWord } from '../../../src/common/shell-word.js'
 import type { Project, Service } from '../../../src/compose/index.js'
 import type { ModelMount } from './one-host-model.js'
 
@@ -68,6 +69,40 @@ export function standIns({ services }: Pick<Project, 'services'>, options: Stand
     ]
   })
   return { override: ['services:', ...lines.flat(), ''].join('\n'), mounts, jobs }
+}
+
+/**
+ * Returns a second override file, with a release that fails only in production. Each server gets its image with the tag `tag`,
+ * and writes to all its writable mounts. Then those that nothing depends on exit if they have a default route, which no task of a
+ * sealed copy has.
+ */
+export function badRelease(
+  { services }: Pick<Project, 'services'>,
+  { mounts, jobs }: StandIns,
+  options: Pick<StandInOptions, 'image' | 'databaseImage'> & { readonly tag: string },
+): string {
+  const needed = new Set(Object.values(services).flatMap((service) => Object.keys(service.depends_on ?? {})))
+  const servers = Object.entries(services).filter(([name]) => !jobs.has(name))
+  const entries = servers.map(([name, service]) => {
+    const targets = mounts
+      .filter((mount) => mount.service === name && mount.isWritable)
+      .map(({ target }) => shellWord(target))
+    const script = [
+      ...targets.map((path) => `if [ -d ${path} ]; then echo bad >${path}/bad-release; else echo bad >>${path}; fi`),
+      ...(needed.has(name)
+        ? []
+        : ["/bin/busybox grep -qE '^[^[:space:]]+[[:space:]]00000000' /proc/net/route && exit 1"]),
+      'exec /bin/busybox sleep 1d',
+    ]
+    const image = (DATABASE.test(service.image ?? '') ? options.databaseImage : options.image).replace(
+      /[^:]+$/,
+      options.tag,
+    )
+    // The exit has to fall within the monitor period, also on a busy machine.
+    const deploy = { update_config: { monitor: needed.has(name) ? '100ms' : '10s' } }
+    return [name, { image, command: ['sh', '-c', script.join('\n')], deploy }]
+  })
+  return JSON.stringify({ services: Object.fromEntries(entries) })
 }
 
 /** Whether the mount is of a path such as /etc/localtime, which tasks can only read. */

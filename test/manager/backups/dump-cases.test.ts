@@ -11,20 +11,32 @@ const dumped = (name: string, mounts = [dataMount()], options: ServiceOptions = 
   member(name, mounts, { labels: { 'shoal.dump': 'pg_dumpall' }, ...options })
 const DUMPED = [...SHOP, dumped('shop_db')]
 
-testTable("each service of the group adds its dump, and no other stack's", DUMPED, (tx) => [...dumpCommands(tx, GROUP).keys()], {
-  one: [['shop_db']],
-  'a second one on the second member': [['shop_db', 'shop_search'], s.group(GROUP, 'w1', ['shop_db', 'shop_index']), dumped('shop_search', [mount('shop_index', DATA)])],
-  'a second one without the label': [['shop_db'], member('shop_web', [dataMount()])],
-  'another stack that is granted the volume': [['shop_db'], dumped('blog_db', [mount('shop_db')])],
-  'a job': [['shop_db'], dumped('shop_migrate', [dataMount()], s.JOB)],
-  'it is being removed': [[], s.serviceFields('shop_db', { pendingDelete: true })],
-})
+testTable(
+  "each service of the group adds its dump, and no other stack's",
+  DUMPED,
+  (tx) => [...dumpCommands(tx, GROUP).keys()],
+  {
+    one: [['shop_db']],
+    'a second one on the second member': [
+      ['shop_db', 'shop_search'],
+      s.group(GROUP, 'w1', ['shop_db', 'shop_index']),
+      dumped('shop_search', [mount('shop_index', DATA)]),
+    ],
+    'a second one without the label': [['shop_db'], member('shop_web', [dataMount()])],
+    'another stack that is granted the volume': [['shop_db'], dumped('blog_db', [mount('shop_db')])],
+    'a job': [['shop_db'], dumped('shop_migrate', [dataMount()], s.JOB)],
+    'it is being removed': [[], s.serviceFields('shop_db', { pendingDelete: true })],
+  },
+)
 
 testTable('a dump that could never be made is refused', DUMPED, (tx) => checkDumpLabel(tx.get('service', 'shop_db')!), {
   'its second volume is in a group': [undefined, dumped('shop_db', [mount('cache'), dataMount()])],
   'no volume is in a group': [/^refused: .*mounts no volume with shoal.group/, dumped('shop_db', [mount('cache')])],
   'a job': [/^refused: .*a job has no task/, dumped('shop_db', [dataMount()], s.JOB)],
-  'no command': [/^refused: .*give a shell command/, dumped('shop_db', [dataMount()], { labels: { 'shoal.dump': '["pg_dump", 1]' } })],
+  'no command': [
+    /^refused: .*give a shell command/,
+    dumped('shop_db', [dataMount()], { labels: { 'shoal.dump': '["pg_dump", 1]' } }),
+  ],
 })
 
 const failed = (...services: string[]): Change =>
@@ -36,6 +48,10 @@ testTable(
   {
     none: [[], failed()],
     both: [['shop_db', 'shop_search'], failed('shop_db', 'shop_search')],
-    'the first has lost the label': [['shop_search'], failed('shop_db', 'shop_search'), member('shop_db', [dataMount()])],
+    'the first has lost the label': [
+      ['shop_search'],
+      failed('shop_db', 'shop_search'),
+      member('shop_db', [dataMount()]),
+    ],
   },
 )

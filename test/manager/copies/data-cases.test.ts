@@ -11,7 +11,8 @@ import { all, type Change, GIB, mount } from '../support/state.js'
 import { type Cases, testTable } from '../support/table.js'
 
 const NODES = ['m1', 'w1', 'w2', 'w3']
-const memory = (id: string, gib: number): Change => s.reports(id, { resources: proto.Resources.create({ memoryBytes: gib * GIB }) })
+const memory = (id: string, gib: number): Change =>
+  s.reports(id, { resources: proto.Resources.create({ memoryBytes: gib * GIB }) })
 const space = (id: string, gib: number): Change => s.reports(id, { volumeFreeBytes: gib * GIB })
 const ROOM = NODES.flatMap((id) => [memory(id, 4), space(id, 100)])
 const STANDBY = s.volume(GROUP, { standby: proto.VolumeStandby.create({ nodeId: 'w2', copyId: 'standby' }) })
@@ -30,7 +31,10 @@ const testPlan = (title: string, { caller, db, usedGib = 0 }: Request, cases: Ca
     title,
     [...SHOP, ...ROOM],
     (tx) => {
-      const specs = [serviceSpec('test_db', { volumes: ['test_db'], ...db }), serviceSpec('test_web', { volumes: ['test_files'] })]
+      const specs = [
+        serviceSpec('test_db', { volumes: ['test_db'], ...db }),
+        serviceSpec('test_web', { volumes: ['test_files'] }),
+      ]
       const request = proto.DeployRequest.create({
         stack: 'test',
         caller: caller ?? null,
@@ -44,44 +48,87 @@ const testPlan = (title: string, { caller, db, usedGib = 0 }: Request, cases: Ca
   )
 
 const TAKEN = (name: string): RegExp => new RegExp(`^the copy needs the name ${name} for a volume, which is taken`)
-testPlan("a copy gets all data of one instant, and overwrites nobody's volume", {}, {
-  'on the home': ['w1'],
-  "on the standby's node": ['w2', STANDBY],
-  'that node is down': ['w1', STANDBY, s.down('w2')],
-  'that node is too old': ['w1', STANDBY, s.lacks('w2', 'project-copies')],
-  'that node is full': ['w1', STANDBY, space('w2', 0.1)],
-  'all nodes are full': [/^no node can have test_data.group/, ...NODES.map((id) => space(id, 0.1))],
-  'the home is down': [/is not available on w1/, s.down('w1')],
-  'the home is too old': [/is on w1: upgrade/, s.lacks('w1', 'project-copies')],
-  'no size': [/has no size/, data(UNSIZED)],
-  'the second service has data elsewhere': [/^no restore point has all of/, s.home('shop_files', 'w1'), s.labelled('shop_files', { [STACK_LABEL]: 'shop' })],
-  "another stack has the group's name": [TAKEN('test_data.group'), s.labelled('test_data.group', { [STACK_LABEL]: 'blog' })],
-  "another stack has a member's name": [TAKEN('test_db'), s.labelled('test_db', { [STACK_LABEL]: 'blog' })],
-  'only a node has that name': [TAKEN('test_db'), s.copy('w3', 'test_db')],
-  'the earlier copy has that name': ['w1', s.labelled('test_db', { [STACK_LABEL]: 'test' }), s.copy('w3', 'test_db', { stack: 'test' })],
-  'two members would get one name': [TAKEN('test_db'), s.group(GROUP, 'w1', ['shop_db', 'shop-db']), s.currentCopy('w1', GROUP, { members: ['shop_db', 'shop-db'], ...s.sized() })],
-})
+testPlan(
+  "a copy gets all data of one instant, and overwrites nobody's volume",
+  {},
+  {
+    'on the home': ['w1'],
+    "on the standby's node": ['w2', STANDBY],
+    'that node is down': ['w1', STANDBY, s.down('w2')],
+    'that node is too old': ['w1', STANDBY, s.lacks('w2', 'project-copies')],
+    'that node is full': ['w1', STANDBY, space('w2', 0.1)],
+    'all nodes are full': [/^no node can have test_data.group/, ...NODES.map((id) => space(id, 0.1))],
+    'the home is down': [/is not available on w1/, s.down('w1')],
+    'the home is too old': [/is on w1: upgrade/, s.lacks('w1', 'project-copies')],
+    'no size': [/has no size/, data(UNSIZED)],
+    'the second service has data elsewhere': [
+      /^no restore point has all of/,
+      s.home('shop_files', 'w1'),
+      s.labelled('shop_files', { [STACK_LABEL]: 'shop' }),
+    ],
+    "another stack has the group's name": [
+      TAKEN('test_data.group'),
+      s.labelled('test_data.group', { [STACK_LABEL]: 'blog' }),
+    ],
+    "another stack has a member's name": [TAKEN('test_db'), s.labelled('test_db', { [STACK_LABEL]: 'blog' })],
+    'only a node has that name': [TAKEN('test_db'), s.copy('w3', 'test_db')],
+    'the earlier copy has that name': [
+      'w1',
+      s.labelled('test_db', { [STACK_LABEL]: 'test' }),
+      s.copy('w3', 'test_db', { stack: 'test' }),
+    ],
+    'two members would get one name': [
+      TAKEN('test_db'),
+      s.group(GROUP, 'w1', ['shop_db', 'shop-db']),
+      s.currentCopy('w1', GROUP, { members: ['shop_db', 'shop-db'], ...s.sized() }),
+    ],
+  },
+)
 
-testPlan('a smaller copy has to fit the data', { db: { volumeLabels: { 'shoal.size': '256M' } } }, {
-  'it does': ['w1'],
-  'it does not': [/more than the copy's size/, s.currentCopy('w1', GROUP, { members: ['shop_db'], ...s.sized({ usedBytes: GIB / 2 }) })],
-})
+testPlan(
+  'a smaller copy has to fit the data',
+  { db: { volumeLabels: { 'shoal.size': '256M' } } },
+  {
+    'it does': ['w1'],
+    'it does not': [
+      /more than the copy's size/,
+      s.currentCopy('w1', GROUP, { members: ['shop_db'], ...s.sized({ usedBytes: GIB / 2 }) }),
+    ],
+  },
+)
 
-testPlan('a deployer of only the copy gets no data', { caller: deployer('test') }, { refused: [/^refused: .*not a deployer of stack shop/] })
-testPlan('a deployer needs each member of the group', { caller: deployer('test', 'shop') }, {
-  'all are its own': ['w1'],
-  "the second is another stack's": [/^refused: .*blog_db/, s.volume('blog_db', { group: GROUP }), s.labelled('blog_db', { [STACK_LABEL]: 'blog' }), s.currentCopy('w1', GROUP, { members: ['shop_db', 'blog_db'], ...s.sized() })],
-})
+testPlan(
+  'a deployer of only the copy gets no data',
+  { caller: deployer('test') },
+  { refused: [/^refused: .*not a deployer of stack shop/] },
+)
+testPlan(
+  'a deployer needs each member of the group',
+  { caller: deployer('test', 'shop') },
+  {
+    'all are its own': ['w1'],
+    "the second is another stack's": [
+      /^refused: .*blog_db/,
+      s.volume('blog_db', { group: GROUP }),
+      s.labelled('blog_db', { [STACK_LABEL]: 'blog' }),
+      s.currentCopy('w1', GROUP, { members: ['shop_db', 'blog_db'], ...s.sized() }),
+    ],
+  },
+)
 
 const ONLY_W2 = ['m1', 'w1', 'w3'].map((id) => space(id, 0.1))
 const PRODUCTION = all(member('shop_db', [mount('shop_db', DATA)]), s.task('shop_db.1', 'w1'))
-testPlan('each replica of a copy needs its memory, and leaves that of a failover alone', { db: { replicas: 2 }, usedGib: 1.5 }, {
-  'both fit on the home': ['w1'],
-  'production leaves room for only one there': ['m1', PRODUCTION],
-  "the standby's node keeps room for the failover": ['m1', PRODUCTION, STANDBY],
-  'only that node is left': ['w2 failover_disarmed', PRODUCTION, STANDBY, ...ONLY_W2],
-  'no node has room for both': [/its tasks need 3/, ...NODES.map((id) => memory(id, 2))],
-})
+testPlan(
+  'each replica of a copy needs its memory, and leaves that of a failover alone',
+  { db: { replicas: 2 }, usedGib: 1.5 },
+  {
+    'both fit on the home': ['w1'],
+    'production leaves room for only one there': ['m1', PRODUCTION],
+    "the standby's node keeps room for the failover": ['m1', PRODUCTION, STANDBY],
+    'only that node is left': ['w2 failover_disarmed', PRODUCTION, STANDBY, ...ONLY_W2],
+    'no node has room for both': [/its tasks need 3/, ...NODES.map((id) => memory(id, 2))],
+  },
+)
 
 testTable(
   "the removal of a copy deletes only the copy's data",
@@ -92,8 +139,15 @@ testTable(
   },
   {
     'its volume': [['test_db', 'test_db on w2']],
-    'a volume that only a node has': [['test_cache on w3', 'test_db', 'test_db on w2'], s.copy('w3', 'test_cache', { stack: 'test' })],
-    "another stack's volumes with its prefix": [['test_db', 'test_db on w2'], s.labelled('test_eu_db', { [STACK_LABEL]: 'test_eu' }), s.copy('w3', 'test_db', { id: 'other' })],
+    'a volume that only a node has': [
+      ['test_cache on w3', 'test_db', 'test_db on w2'],
+      s.copy('w3', 'test_cache', { stack: 'test' }),
+    ],
+    "another stack's volumes with its prefix": [
+      ['test_db', 'test_db on w2'],
+      s.labelled('test_eu_db', { [STACK_LABEL]: 'test_eu' }),
+      s.copy('w3', 'test_db', { id: 'other' }),
+    ],
   },
 )
 
@@ -112,7 +166,17 @@ removal('another deployer may not', 'test', deployer('shop'), /^refused: .*not a
 removal('a project is not removed as a copy', 'shop', null, /^refused: stack shop is no copy/)
 
 const ended = (state: PhaseState, moveId: string): Change =>
-  s.put('deployment', proto.Deployment.create({ id: 'd', stack: 'test', project: proto.ProjectDeployment.create({ copy: proto.PlannedCopy.create({ moveId }), phases: [proto.DeploymentPhase.create({ name: 'copy', state })] }) }))
+  s.put(
+    'deployment',
+    proto.Deployment.create({
+      id: 'd',
+      stack: 'test',
+      project: proto.ProjectDeployment.create({
+        copy: proto.PlannedCopy.create({ moveId }),
+        phases: [proto.DeploymentPhase.create({ name: 'copy', state })],
+      }),
+    }),
+  )
 const { PROJECT_COPY_READY, PROJECT_COPY_CLEARING, PROJECT_COPY_REMOVING } = ProjectCopyState
 testTable(
   'a deployment that ends discards only data that it has copied in part',
@@ -125,6 +189,10 @@ testTable(
     'in part': [PROJECT_COPY_CLEARING, ended(PhaseState.PHASE_FAILED, 'move')],
     complete: [PROJECT_COPY_READY, ended(PhaseState.PHASE_SUCCEEDED, 'move')],
     'not begun': [PROJECT_COPY_READY, ended(PhaseState.PHASE_FAILED, '')],
-    'the copy is being removed': [PROJECT_COPY_REMOVING, ended(PhaseState.PHASE_FAILED, 'move'), copyRecord('test', { state: PROJECT_COPY_REMOVING })],
+    'the copy is being removed': [
+      PROJECT_COPY_REMOVING,
+      ended(PhaseState.PHASE_FAILED, 'move'),
+      copyRecord('test', { state: PROJECT_COPY_REMOVING }),
+    ],
   },
 )

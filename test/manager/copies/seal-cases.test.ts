@@ -17,7 +17,8 @@ import { admissionOf, type Cases, testTable } from '../support/table.js'
 const { PROJECT_COPY_READY, PROJECT_COPY_EMPTY, PROJECT_COPY_CLEARING, PROJECT_COPY_REMOVING } = ProjectCopyState
 const OWN = { [STACK_LABEL]: 'staging' }
 const logDriver = (name: string): ServiceOptions => ({ task: { logDriver: { name, options: {} } } })
-const ready = (fields: Partial<proto.ProjectCopy> = {}): Change => copyRecord('staging', { state: PROJECT_COPY_READY, ...fields })
+const ready = (fields: Partial<proto.ProjectCopy> = {}): Change =>
+  copyRecord('staging', { state: PROJECT_COPY_READY, ...fields })
 
 /** The second service of the copy. The first one meets the seal, and so does the first mount of this one. */
 const web = (options: ServiceOptions = {}, ...mounts: Mount[]): Change =>
@@ -48,7 +49,11 @@ testTable('a sealed service reaches only the networks of its copy', STAGING, vio
   'no network at all': ['', web({ networks: ['none'] })],
   'the default bridge': [only("it is on its node's default bridge"), web({ networks: [] })],
   "the host's network": [only('network host is outside'), onNetwork('host')],
-  "production's network, even if it is internal": [only('network shop_default is outside'), network('shop_default', { internal: true }), onNetwork('shop_default')],
+  "production's network, even if it is internal": [
+    only('network shop_default is outside'),
+    network('shop_default', { internal: true }),
+    onNetwork('shop_default'),
+  ],
   'an unknown network with its prefix': [only('network staging_x is outside'), onNetwork('staging_x')],
   'not internal': [only('network staging_x must be an internal'), network('staging_x'), onNetwork('staging_x')],
   'not internal, in an open copy': ['', ready({ isOpen: true }), network('staging_x'), onNetwork('staging_x')],
@@ -59,20 +64,39 @@ testTable('a sealed service reaches only the networks of its copy', STAGING, vio
       'configured on the nodes': { configFrom: 'lan' },
     }).map(([name, fields]): [string, Cases[string]] => [
       `${name}, also in an open copy`,
-      [only('network staging_x must be'), ready({ isOpen: true }), network('staging_x', { internal: true, ...fields }), onNetwork('staging_x')],
+      [
+        only('network staging_x must be'),
+        ready({ isOpen: true }),
+        network('staging_x', { internal: true, ...fields }),
+        onNetwork('staging_x'),
+      ],
     ]),
   ),
-  'a published port': [only('it publishes a port'), web({ spec: { endpoint: proto.EndpointSpec.create({ ports: [proto.PortConfig.create({ targetPort: 80 })] }) } })],
+  'a published port': [
+    only('it publishes a port'),
+    web({ spec: { endpoint: proto.EndpointSpec.create({ ports: [proto.PortConfig.create({ targetPort: 80 })] }) } }),
+  ],
 })
 
 const DOMAINS = { 'shoal.domain': 'staging.example:80,shop.example:80' }
 testTable("a sealed service has none of production's domains, jobs, labels and log servers", STAGING, violations, {
-  'its second domain': [only('it has the domain shop.example'), ready({ domainNames: ['staging.example'] }), web({ labels: DOMAINS })],
-  "a domain in its containers' labels": [only('it has the domain shop.example'), ready({ domainNames: ['staging.example'] }), web({ container: { labels: DOMAINS } })],
+  'its second domain': [
+    only('it has the domain shop.example'),
+    ready({ domainNames: ['staging.example'] }),
+    web({ labels: DOMAINS }),
+  ],
+  "a domain in its containers' labels": [
+    only('it has the domain shop.example'),
+    ready({ domainNames: ['staging.example'] }),
+    web({ container: { labels: DOMAINS } }),
+  ],
   'its own domains': ['', ready({ domainNames: ['staging.example', 'shop.example'] }), web({ labels: DOMAINS })],
   'a schedule': [only('it is a scheduled job'), web({ spec: { schedule: proto.Schedule.create({ cron: '@daily' }) } })],
   'the label of a schedule': [only('it is a scheduled job'), web({ labels: { 'shoal.schedule': '@daily' } })],
-  'an address job': [only('it is a scheduled job or an address job'), web({ labels: { 'shoal.address-job.ttl': '60s' } })],
+  'an address job': [
+    only('it is a scheduled job or an address job'),
+    web({ labels: { 'shoal.address-job.ttl': '60s' } }),
+  ],
   ...Object.fromEntries(
     ['shoal.dump', 'shoal.survive', 'shoal.min-available', 'Traefik.enable', 'caddy', 'caddy_1.reverse_proxy'].map(
       (key): [string, Cases[string]] => [key, [only(`it has the label ${key}`), web({ labels: { [key]: '1' } })]],
@@ -87,34 +111,84 @@ testTable("a sealed service has none of production's domains, jobs, labels and l
 const withDriver = (name: string, options: Record<string, string>): Mount =>
   mount('staging_x', OWN, { volumeDriver: { name, options } })
 const FOREIGN = 'is external, or belongs to another stack'
-testTable('a sealed service mounts only its own volumes, and reads only harmless paths of its node', STAGING, violations, {
-  ...Object.fromEntries(
-    ['/', '/etc', '/etc/ssl', '/etc/ssl/private', '/etc/ssl/certs-old', '/etc/ssl/certs/../private', '/usr/share/zoneinfo/{{.Node.ID}}', '/var/run/docker.sock', '/srv/data'].map(
-      (path): [string, Cases[string]] => [path, [/^service staging_web: it mounts \S+ of its node[^\n]*$/, mounting(bind(path))]],
+testTable(
+  'a sealed service mounts only its own volumes, and reads only harmless paths of its node',
+  STAGING,
+  violations,
+  {
+    ...Object.fromEntries(
+      [
+        '/',
+        '/etc',
+        '/etc/ssl',
+        '/etc/ssl/private',
+        '/etc/ssl/certs-old',
+        '/etc/ssl/certs/../private',
+        '/usr/share/zoneinfo/{{.Node.ID}}',
+        '/var/run/docker.sock',
+        '/srv/data',
+      ].map((path): [string, Cases[string]] => [
+        path,
+        [/^service staging_web: it mounts \S+ of its node[^\n]*$/, mounting(bind(path))],
+      ]),
     ),
-  ),
-  'harmless paths': ['', mounting(...['/etc/localtime', '/etc/timezone', '/usr/share/zoneinfo/UTC', '/etc/ssl/certs'].map((path) => bind(path)))],
-  'a harmless path that is writable': [only('it mounts /etc/ssl/certs'), mounting(bind('/etc/ssl/certs', { readonly: false }))],
-  'a harmless path of another type': [only('it mounts /etc/localtime'), mounting(bind('/etc/localtime', { type: MountType.CLUSTER_VOLUME }))],
-  'no volume can replace a socket': [/docker.sock of its node: remove that mount$/, mounting(SOCKET)],
-  'a tmpfs, an image and an anonymous volume': ['', mounting(mount('', {}, { type: MountType.TMPFS }), mount('files', {}, { type: MountType.IMAGE }), mount(''))],
-  'a volume that is a tmpfs': ['', mounting(withDriver('local', { type: 'tmpfs', device: 'tmpfs' }))],
-  "a volume that is its node's root": [only('volume staging_x has a plugin or driver options'), mounting(withDriver('local', { type: 'none', o: 'bind', device: '/' }))],
-  NFS: [only('volume staging_x has a plugin'), mounting(withDriver('local', { type: 'nfs', device: ':/data' }))],
-  'a plugin': [only('volume staging_x has a plugin'), mounting(withDriver('rexray', {}))],
-  "production's volume, read-only and with the copy's label": [only(`volume shop_db ${FOREIGN}`), mounting(s.readOnly('shop_db', OWN))],
-  "its own name with another stack's label": [only(`volume staging_x ${FOREIGN}`), mounting(mount('staging_x', { [STACK_LABEL]: 'shop' }))],
-  "another stack's group": [only(`volume staging_x ${FOREIGN}`), s.group('staging_data.group', 'w1', []), s.labelled('staging_data.group', { [STACK_LABEL]: 'shop' }), mounting(mount('staging_x', { ...OWN, 'shoal.group': 'data' }))],
-  'a size': ['', mounting(mount('staging_x', { ...OWN, 'shoal.size': '1G' }))],
-  ...Object.fromEntries(
-    ['shoal.standby', 'shoal.failover.max-loss', 'shoal.restore-points', 'shoal.backup', 'shoal.backup.command'].map(
-      (key): [string, Cases[string]] => [key, [only(`volume staging_x has the label ${key}`), mounting(mount('staging_x', { ...OWN, [key]: '1' }))]],
+    'harmless paths': [
+      '',
+      mounting(
+        ...['/etc/localtime', '/etc/timezone', '/usr/share/zoneinfo/UTC', '/etc/ssl/certs'].map((path) => bind(path)),
+      ),
+    ],
+    'a harmless path that is writable': [
+      only('it mounts /etc/ssl/certs'),
+      mounting(bind('/etc/ssl/certs', { readonly: false })),
+    ],
+    'a harmless path of another type': [
+      only('it mounts /etc/localtime'),
+      mounting(bind('/etc/localtime', { type: MountType.CLUSTER_VOLUME })),
+    ],
+    'no volume can replace a socket': [/docker.sock of its node: remove that mount$/, mounting(SOCKET)],
+    'a tmpfs, an image and an anonymous volume': [
+      '',
+      mounting(mount('', {}, { type: MountType.TMPFS }), mount('files', {}, { type: MountType.IMAGE }), mount('')),
+    ],
+    'a volume that is a tmpfs': ['', mounting(withDriver('local', { type: 'tmpfs', device: 'tmpfs' }))],
+    "a volume that is its node's root": [
+      only('volume staging_x has a plugin or driver options'),
+      mounting(withDriver('local', { type: 'none', o: 'bind', device: '/' })),
+    ],
+    NFS: [only('volume staging_x has a plugin'), mounting(withDriver('local', { type: 'nfs', device: ':/data' }))],
+    'a plugin': [only('volume staging_x has a plugin'), mounting(withDriver('rexray', {}))],
+    "production's volume, read-only and with the copy's label": [
+      only(`volume shop_db ${FOREIGN}`),
+      mounting(s.readOnly('shop_db', OWN)),
+    ],
+    "its own name with another stack's label": [
+      only(`volume staging_x ${FOREIGN}`),
+      mounting(mount('staging_x', { [STACK_LABEL]: 'shop' })),
+    ],
+    "another stack's group": [
+      only(`volume staging_x ${FOREIGN}`),
+      s.group('staging_data.group', 'w1', []),
+      s.labelled('staging_data.group', { [STACK_LABEL]: 'shop' }),
+      mounting(mount('staging_x', { ...OWN, 'shoal.group': 'data' })),
+    ],
+    'a size': ['', mounting(mount('staging_x', { ...OWN, 'shoal.size': '1G' }))],
+    ...Object.fromEntries(
+      ['shoal.standby', 'shoal.failover.max-loss', 'shoal.restore-points', 'shoal.backup', 'shoal.backup.command'].map(
+        (key): [string, Cases[string]] => [
+          key,
+          [only(`volume staging_x has the label ${key}`), mounting(mount('staging_x', { ...OWN, [key]: '1' }))],
+        ],
+      ),
     ),
-  ),
-})
+  },
+)
 
 const HOOKS = [proto.LifecycleHook.create(), proto.LifecycleHook.create({ privileged: true })]
-const access = (setting: string, options: ServiceOptions): Cases[string] => [only(`${setting} gives it access to its node`), web(options)]
+const access = (setting: string, options: ServiceOptions): Cases[string] => [
+  only(`${setting} gives it access to its node`),
+  web(options),
+]
 const adding = (capability: string): ServiceOptions => ({ container: { capabilityAdd: ['CAP_CHOWN', capability] } })
 testTable('a sealed service cannot leave its container', STAGING, violations, {
   privileged: access('privileged', withHost({ privileged: true })),
@@ -127,17 +201,37 @@ testTable('a sealed service cannot leave its container', STAGING, violations, {
   ipc: access('ipc: host', withHost({ ipcMode: 'host' })),
   "a container's ipc": access('ipc: container:x', withHost({ ipcMode: 'container:x' })),
   runtime: access('runtime: other', withHost({}, { runtime: 'other' })),
-  systempaths: access('security_opt: systempaths=unconfined', withHost({ securityOptions: ['no-new-privileges', 'systempaths=unconfined'] })),
+  systempaths: access(
+    'security_opt: systempaths=unconfined',
+    withHost({ securityOptions: ['no-new-privileges', 'systempaths=unconfined'] }),
+  ),
   'all capabilities': access('cap_add: ALL', adding('all')),
   ...Object.fromEntries(
-    ['BPF', 'DAC_READ_SEARCH', 'MAC_ADMIN', 'MAC_OVERRIDE', 'SYS_ADMIN', 'SYS_BOOT', 'SYS_MODULE', 'SYS_RAWIO'].map((name) => [name, access(`cap_add: ${name}`, adding(`cap_${name.toLowerCase()}`))]),
+    ['BPF', 'DAC_READ_SEARCH', 'MAC_ADMIN', 'MAC_OVERRIDE', 'SYS_ADMIN', 'SYS_BOOT', 'SYS_MODULE', 'SYS_RAWIO'].map(
+      (name) => [name, access(`cap_add: ${name}`, adding(`cap_${name.toLowerCase()}`))],
+    ),
   ),
   ...Object.fromEntries(
-    (['networkService', 'pidService', 'ipcService'] as const).map((key) => [key, access('a namespace of service shop_db', withHost({}, { [key]: 'shop_db' }))]),
+    (['networkService', 'pidService', 'ipcService'] as const).map((key) => [
+      key,
+      access('a namespace of service shop_db', withHost({}, { [key]: 'shop_db' })),
+    ]),
   ),
   'a namespace of an unknown service': access('a namespace of service other', withHost({}, { pidService: 'other' })),
-  "a namespace of another stack's service with its prefix": [only('a namespace of service staging_x'), s.service('staging_x', [], { labels: { [STACK_LABEL]: 'shop' } }), web(withHost({}, { pidService: 'staging_x' }))],
-  'harmless settings': ['', web(withHost({ pidMode: 'private', ipcMode: 'shareable' }, { networkService: 'staging_db', pidService: 'staging_new', preStart: HOOKS.slice(0, 1) }))],
+  "a namespace of another stack's service with its prefix": [
+    only('a namespace of service staging_x'),
+    s.service('staging_x', [], { labels: { [STACK_LABEL]: 'shop' } }),
+    web(withHost({}, { pidService: 'staging_x' })),
+  ],
+  'harmless settings': [
+    '',
+    web(
+      withHost(
+        { pidMode: 'private', ipcMode: 'shareable' },
+        { networkService: 'staging_db', pidService: 'staging_new', preStart: HOOKS.slice(0, 1) },
+      ),
+    ),
+  ],
 })
 
 testTable(
@@ -155,8 +249,15 @@ testTable(
 
 for (const kind of ['secret', 'config'] as const) {
   const stored = (name: string, stack: string): Change =>
-    put(kind, { ...proto.Secret.create(), ...proto.Config.create(), id: name, spec: { ...proto.SecretSpec.create(), annotations: { name, labels: { [STACK_LABEL]: stack } } } } as never)
-  const written = ['staging_a', 'staging_b', 'token'].map((name) => proto.SecretSpec.create({ annotations: annotations(name) }))
+    put(kind, {
+      ...proto.Secret.create(),
+      ...proto.Config.create(),
+      id: name,
+      spec: { ...proto.SecretSpec.create(), annotations: { name, labels: { [STACK_LABEL]: stack } } },
+    } as never)
+  const written = ['staging_a', 'staging_b', 'token'].map((name) =>
+    proto.SecretSpec.create({ annotations: annotations(name) }),
+  )
   testTable(
     `a copy writes only its own ${kind}s`,
     STAGING,
@@ -175,11 +276,17 @@ testTable("each change of a copy's service is checked", STAGING, admitted('stagi
   'not sealed': [/^refused: stack staging is a sealed copy:\n.*mounts \/ of its node/, mounting(bind('/'))],
   'before the data': [/^refused: .*without its data/, ready({ state: PROJECT_COPY_EMPTY })],
   'while the data is removed': [/^refused: .*whose data is being removed/, ready({ state: PROJECT_COPY_CLEARING })],
-  'it leaves the copy': [/^refused: .*\n.*staging_web is outside the copy/, s.service('staging_web', [], { labels: { [STACK_LABEL]: 'other' } })],
+  'it leaves the copy': [
+    /^refused: .*\n.*staging_web is outside the copy/,
+    s.service('staging_web', [], { labels: { [STACK_LABEL]: 'other' } }),
+  ],
 })
 testTable('no other service joins a copy', STAGING, admitted('shop_web'), {
   'the seal does not apply to it': ['', member('shop_web', [SOCKET])],
-  'its second network': [/^refused: stack staging is a sealed copy:\n.*shop_web is outside the copy/, member('shop_web', [], { networks: ['shop_default', 'staging_default'] })],
+  'its second network': [
+    /^refused: stack staging is a sealed copy:\n.*shop_web is outside the copy/,
+    member('shop_web', [], { networks: ['shop_default', 'staging_default'] }),
+  ],
 })
 
 const copying = (source: string, fields: Partial<proto.CopyRequest> = {}): Partial<proto.DeployRequest> => ({
@@ -198,15 +305,38 @@ target('--copy-of replaces the data of no stack but a copy', 'test', copying('sh
   'a stack with a service': [NO_COPY, s.service('test_web')],
   'a stack with only a volume': [NO_COPY, s.labelled('test_db', { [STACK_LABEL]: 'test' })],
   'a stack with only data on a node': [NO_COPY, s.copy('w2', 'test_db', { stack: 'test' })],
-  'a stack in its first deploy': [NO_COPY, put('deployment', proto.Deployment.create({ id: 'd', stack: 'test', isCurrent: true }))],
-  'a copy that is being removed': [/^refused: the copy test is being removed/, copyRecord('test', { state: PROJECT_COPY_REMOVING })],
+  'a stack in its first deploy': [
+    NO_COPY,
+    put('deployment', proto.Deployment.create({ id: 'd', stack: 'test', isCurrent: true })),
+  ],
+  'a copy that is being removed': [
+    /^refused: the copy test is being removed/,
+    copyRecord('test', { state: PROJECT_COPY_REMOVING }),
+  ],
 })
 target('a copy is not its own source', 'staging', copying('staging'), { itself: [/^refused: .*copy of itself/] })
 target('the source has to exist', 'staging', copying('shoop'), { misspelt: [/^refused: stack shoop not found/] })
-target('a deployer needs the source for its data', 'staging', { ...copying('shop'), ...deployer('staging') }, { refused: [/^refused: .*stack shop/] })
-target('a deployer needs the source to open a copy', 'staging', { ...copying('', { opens: true }), ...deployer('staging') }, { refused: [/^refused: .*stack shop/] })
-target('a deployer of both stacks may copy', 'staging', { ...copying('shop'), ...deployer('staging', 'shop') }, { accepted: [undefined] })
-target('only a copy can be opened', 'shop', copying('', { opens: true }), { refused: [/^refused: stack shop is no copy/] })
+target(
+  'a deployer needs the source for its data',
+  'staging',
+  { ...copying('shop'), ...deployer('staging') },
+  { refused: [/^refused: .*stack shop/] },
+)
+target(
+  'a deployer needs the source to open a copy',
+  'staging',
+  { ...copying('', { opens: true }), ...deployer('staging') },
+  { refused: [/^refused: .*stack shop/] },
+)
+target(
+  'a deployer of both stacks may copy',
+  'staging',
+  { ...copying('shop'), ...deployer('staging', 'shop') },
+  { accepted: [undefined] },
+)
+target('only a copy can be opened', 'shop', copying('', { opens: true }), {
+  refused: [/^refused: stack shop is no copy/],
+})
 
 testTable('a deploy of a copy is checked against its seal', STAGING, (tx) => checkCopy(tx, requestOf(tx, 'staging')), {
   sealed: [undefined],
@@ -216,7 +346,13 @@ testTable('a deploy of a copy is checked against its seal', STAGING, (tx) => che
 
 /** Makes the copy "test" of shop, and returns what the seal still refuses in it. */
 function leftUnsealed(tx: Transaction): string {
-  const request = sealedRequest(tx, { id: 'd', source: 'shop', stack: 'test', services: requestOf(tx, 'shop').services, ownerDeploymentId: 'owner' })
+  const request = sealedRequest(tx, {
+    id: 'd',
+    source: 'shop',
+    stack: 'test',
+    services: requestOf(tx, 'shop').services,
+    ownerDeploymentId: 'owner',
+  })
   const names = request.services.map(({ spec }) => spec!.annotations!.name)
   return [names.join(' '), ...sealViolations(tx, request, proto.ProjectCopy.create())].join('\n')
 }
@@ -232,11 +368,31 @@ testTable("the leader's own copy meets the seal, or keeps what the seal refuses"
       spec: { endpoint: proto.EndpointSpec.create({ ports: [proto.PortConfig.create({ targetPort: 80 })] }) },
     }),
   ],
-  'an attachable network, and one of another stack': [BOTH, network('shop_default', { attachable: true }), network('proxy_net'), member('shop_web', [], { networks: ['shop_default', 'proxy_net'] })],
-  'a standby, and a writable time zone': [BOTH, member('shop_web', [dataMount({ ...DATA, 'shoal.standby': '10s' }), bind('/etc/localtime', { readonly: false })])],
-  'namespaces of its own services': [BOTH, member('shop_web', [], withHost({}, { networkService: 'shop_db', pidService: 'shop_db', ipcService: 'shop_db' }))],
-  'scheduled jobs': [BOTH, all(member('shop_a', [], { labels: { 'shoal.schedule': '@daily' } }), member('shop_b', [], { spec: { schedule: proto.Schedule.create({ cron: '@daily' }) } }))],
-  "another stack's volume": [/\nservice test_web: volume blog_db is external/, member('shop_web', [mount('blog_db', { [STACK_LABEL]: 'blog' })])],
+  'an attachable network, and one of another stack': [
+    BOTH,
+    network('shop_default', { attachable: true }),
+    network('proxy_net'),
+    member('shop_web', [], { networks: ['shop_default', 'proxy_net'] }),
+  ],
+  'a standby, and a writable time zone': [
+    BOTH,
+    member('shop_web', [dataMount({ ...DATA, 'shoal.standby': '10s' }), bind('/etc/localtime', { readonly: false })]),
+  ],
+  'namespaces of its own services': [
+    BOTH,
+    member('shop_web', [], withHost({}, { networkService: 'shop_db', pidService: 'shop_db', ipcService: 'shop_db' })),
+  ],
+  'scheduled jobs': [
+    BOTH,
+    all(
+      member('shop_a', [], { labels: { 'shoal.schedule': '@daily' } }),
+      member('shop_b', [], { spec: { schedule: proto.Schedule.create({ cron: '@daily' }) } }),
+    ),
+  ],
+  "another stack's volume": [
+    /\nservice test_web: volume blog_db is external/,
+    member('shop_web', [mount('blog_db', { [STACK_LABEL]: 'blog' })]),
+  ],
   "the node's root": [/\nservice test_web: it mounts \/ of its node/, member('shop_web', [bind('/')])],
   "the node's network": [/\nservice test_web: network host is outside/, member('shop_web', [], { networks: ['host'] })],
 })

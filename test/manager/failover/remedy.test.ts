@@ -14,9 +14,20 @@ testTable(
   {
     'no standby': [/^in the project's directory, run `shoal protect --standby`/],
     'a standby without the label': [/^in the project's directory, add `shoal.failover.max-loss: 2m`/, data(STANDBY)],
-    'the label waits for managers': [/^once the swarm has three managers/, data(STANDBY), settings({}, { pendingLabels: ['shoal.failover.max-loss'] })],
-    'the second service cannot be fenced': [/^service shop_vpn has the capability NET_ADMIN, .*first remove .*, then .*max-loss/, data(STANDBY), member('shop_vpn', [dataMount(STANDBY)], NET_ADMIN)],
+    'the label waits for managers': [
+      /^once the swarm has three managers/,
+      data(STANDBY),
+      settings({}, { pendingLabels: ['shoal.failover.max-loss'] }),
+    ],
+    'the second service cannot be fenced': [
+      /^service shop_vpn has the capability NET_ADMIN, .*first remove .*, then .*max-loss/,
+      data(STANDBY),
+      member('shop_vpn', [dataMount(STANDBY)], NET_ADMIN),
+    ],
     'that service has no data': [/^in the project's directory/, member('shop_vpn', [], NET_ADMIN)],
-    'that service is of another stack': [/^a service that mounts it cannot be fenced/, s.service('blog_vpn', [s.mount('shop_db')], NET_ADMIN)],
+    'that service is of another stack': [
+      /^a service that mounts it cannot be fenced/,
+      s.service('blog_vpn', [s.mount('shop_db')], NET_ADMIN),
+    ],
   },
 )

@@ -396,7 +396,9 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     s.labelled('db', { 'shoal.size': '1G', 'shoal.restore-points': '1d' }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
   ),
-  image_available: { problems: () => [['--rehearse'], ['--no-rehearse'], []].map((flags) => availableProblem(IMAGE_UPDATE, flags)) },
+  image_available: {
+    problems: () => [['--rehearse'], ['--no-rehearse'], []].map((flags) => availableProblem(IMAGE_UPDATE, flags)),
+  },
   image_updated: { problems: () => [updatedProblem(IMAGE_UPDATE)] },
   image_update_failed: {
     problems: () => [

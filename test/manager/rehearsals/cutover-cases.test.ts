@@ -22,7 +22,10 @@ function cutover(state: CutoverState, fields: Partial<proto.Cutover> = {}, runni
     cutover: proto.Cutover.create({ id: 'point', state, volumes, since: minutesAgo(0), ...fields }),
   })
   const phases = ['stop', 'services', 'check', 'release'].map((name) =>
-    proto.DeploymentPhase.create({ name, state: name === running ? PhaseState.PHASE_RUNNING : PhaseState.PHASE_PENDING }),
+    proto.DeploymentPhase.create({
+      name,
+      state: name === running ? PhaseState.PHASE_RUNNING : PhaseState.PHASE_PENDING,
+    }),
   )
   return put('deployment', proto.Deployment.create({ id: 'd', stack: 'shop', isCurrent: true }), () => ({
     project: proto.ProjectDeployment.create({ rehearsal, phases }),
@@ -30,7 +33,11 @@ function cutover(state: CutoverState, fields: Partial<proto.Cutover> = {}, runni
 }
 
 const SHOP = [
-  ...VOLUMES.flatMap((name) => [s.home(name, HOMES[name]), s.currentCopy(HOMES[name], name, s.sized()), s.labelled(name, LABELS)]),
+  ...VOLUMES.flatMap((name) => [
+    s.home(name, HOMES[name]),
+    s.currentCopy(HOMES[name], name, s.sized()),
+    s.labelled(name, LABELS),
+  ]),
   network('shop_default'),
   member('shop_db', [mount('db')]),
   member('shop_web', [mount('files')], { replicas: 2, labels: { 'shoal.domain': 'a.example:80,b.example:80' } }),
@@ -46,11 +53,17 @@ function advance(tx: Transaction): string {
   const { phases, rehearsal } = advanceCutover(tx, deploymentOf(tx), newId).project!
   const state = Object.entries(CutoverState).find(([, value]) => value === rehearsal!.cutover!.state)![0]
   const failures = phases.filter((phase) => phase.state === PhaseState.PHASE_FAILED).map(({ message }) => message)
-  return [state.replace('CUTOVER_', '').toLowerCase(), ...failures, rehearsal!.restoreObstacle].filter(Boolean).join(': ')
+  return [state.replace('CUTOVER_', '').toLowerCase(), ...failures, rehearsal!.restoreObstacle]
+    .filter(Boolean)
+    .join(': ')
 }
 
 const closures = (tx: Transaction): string[] =>
-  tx.list('domain').flatMap(({ id, routes }) => routes.flatMap(({ path, closure }) => (closure ? `${id}${path} ${closure.holdLimitMs}` : [])))
+  tx
+    .list('domain')
+    .flatMap(({ id, routes }) =>
+      routes.flatMap(({ path, closure }) => (closure ? `${id}${path} ${closure.holdLimitMs}` : [])),
+    )
 
 testTable(
   'a cutover begins by closing each route of its stack, unless it could not restore the data',
@@ -61,9 +74,18 @@ testTable(
   },
   {
     closed: ['db,files,a.example 60000,b.example/shop 60000'],
-    'a route has its own hold': ['db,files,a.example 5000,b.example/shop 60000', domain('a.example', { serviceId: 'shop_web', holdLimitMs: 5000 })],
-    'the hold is turned off': ['db,files,a.example 0,b.example/shop 0', member('shop_web', [mount('files')], { labels: { 'shoal.domain': 'a.example:80', 'shoal.domain.hold': 'none' } })],
-    'another stack has joined its network': [/^refused: .*any more, since service blog_web shares/, s.service('blog_web', [], { networks: ['shop_default'] })],
+    'a route has its own hold': [
+      'db,files,a.example 5000,b.example/shop 60000',
+      domain('a.example', { serviceId: 'shop_web', holdLimitMs: 5000 }),
+    ],
+    'the hold is turned off': [
+      'db,files,a.example 0,b.example/shop 0',
+      member('shop_web', [mount('files')], { labels: { 'shoal.domain': 'a.example:80', 'shoal.domain.hold': 'none' } }),
+    ],
+    'another stack has joined its network': [
+      /^refused: .*any more, since service blog_web shares/,
+      s.service('blog_web', [], { networks: ['shop_default'] }),
+    ],
     'the second gateway fails': [/^refused: .*the gateway on w3 cannot be told/, gateways({}, { error: 'no haproxy' })],
     'the second gateway is down': [/^refused: .*the gateway on w3 cannot be told/, s.down('w3')],
     'the second volume is moving': [/^refused: .*files/, s.moving('files', 'w3')],
@@ -73,13 +95,26 @@ testTable(
 
 const CLOSED = { closureIds: ['d'] }
 const DRAINED = { ...CLOSED, drainedHoldIds: ['d'] }
-const closingSince = (seconds: number): Change => cutover(CutoverState.CUTOVER_CLOSING, { since: minutesAgo(seconds / 60) })
+const closingSince = (seconds: number): Change =>
+  cutover(CutoverState.CUTOVER_CLOSING, { since: minutesAgo(seconds / 60) })
 testTable('no task stops before each gateway has closed the routes', [...SHOP, closingSince(0), closeRoutes], advance, {
   'both are drained': ['stopping', gateways(DRAINED)],
   'the second has not confirmed': ['closing', gateways(DRAINED, {}), closingSince(20)],
-  'the second has confirmed another cutover': ['closing', gateways(DRAINED, { closureIds: ['other'] }), closingSince(20)],
-  'the second never confirms': [/^closing: the gateway on w3 has not confirmed.*No service and no data was changed/s, gateways(DRAINED, {}), closingSince(31)],
-  'a node that is no longer selected still has a gateway': ['closing', gateways(DRAINED), s.reports('w1', { gateway: proto.GatewayStatus.create() })],
+  'the second has confirmed another cutover': [
+    'closing',
+    gateways(DRAINED, { closureIds: ['other'] }),
+    closingSince(20),
+  ],
+  'the second never confirms': [
+    /^closing: the gateway on w3 has not confirmed.*No service and no data was changed/s,
+    gateways(DRAINED, {}),
+    closingSince(31),
+  ],
+  'a node that is no longer selected still has a gateway': [
+    'closing',
+    gateways(DRAINED),
+    s.reports('w1', { gateway: proto.GatewayStatus.create() }),
+  ],
   'the second still has a request': ['closing', gateways(DRAINED, CLOSED)],
   'that request takes long': ['stopping', gateways(DRAINED, CLOSED), closingSince(11)],
 })
@@ -87,47 +122,95 @@ testTable('no task stops before each gateway has closed the routes', [...SHOP, c
 testTable(
   'a gateway that would ignore the closure gets a route without tasks',
   [...SHOP, closingSince(0), closeRoutes],
-  (tx) => tx.get('domain', 'b.example')!.routes.map((route) => routeFor(tx.get('node', 'w3'), route).serviceId === route.serviceId),
+  (tx) =>
+    tx
+      .get('domain', 'b.example')!
+      .routes.map((route) => routeFor(tx.get('node', 'w3'), route).serviceId === route.serviceId),
   { 'a present node': [[true, true]], 'an older node': [[true, false], s.lacks('w3', 'rehearsals')] },
 )
 
 const stopping = (fields: Partial<proto.Cutover> = {}): Change => cutover(CutoverState.CUTOVER_STOPPING, fields)
-const ENDED = [s.task('shop_db.1', 'w1', s.ENDED), s.task('shop_web.1', 'w2', s.ENDED), s.task('shop_web.2', 'w2', s.ENDED)]
+const ENDED = [
+  s.task('shop_db.1', 'w1', s.ENDED),
+  s.task('shop_web.1', 'w2', s.ENDED),
+  s.task('shop_web.2', 'w2', s.ENDED),
+]
 const SECOND_STOPS = s.task('shop_web.2', 'w2', { ...s.STOPPING, ...s.inState(proto.TaskState.TASK_RUNNING) })
-const replaced = (name: Name): Change => all(s.volume(name, { copyId: 'other' }), s.currentCopy(HOMES[name], name, { id: 'other' }))
-const failedOver = (name: Name): Change => all(replaced(name), s.volume(name, { lastFailover: proto.VolumeFailover.create({ copyId: 'other' }) }))
+const replaced = (name: Name): Change =>
+  all(s.volume(name, { copyId: 'other' }), s.currentCopy(HOMES[name], name, { id: 'other' }))
+const failedOver = (name: Name): Change =>
+  all(replaced(name), s.volume(name, { lastFailover: proto.VolumeFailover.create({ copyId: 'other' }) }))
 const HOME_FAILED = /^stopping: the home of the stack's data has failed/
 
 testTable(
   'the restore point of each volume is taken only after each writer has stopped',
   [...SHOP, ...ENDED, stopping()],
-  (tx) => [advance(tx), ...tx.list('volume').flatMap(({ id, pointRequests, cutover }) => (pointRequests.length > 0 && cutover?.isCommitted === false ? id : []))].join(' '),
+  (tx) =>
+    [
+      advance(tx),
+      ...tx
+        .list('volume')
+        .flatMap(({ id, pointRequests, cutover }) =>
+          pointRequests.length > 0 && cutover?.isCommitted === false ? id : [],
+        ),
+    ].join(' '),
   {
     'all have stopped': ['taking_point db files'],
     "another stack's task runs": ['taking_point db files', s.task('blog_web.1', 'w3')],
     'the second replica still runs': ['stopping', SECOND_STOPS],
-    'it never stops': [/^stopping: timeout: a task of shop_web has not stopped/, SECOND_STOPS, stopping({ since: minutesAgo(11) })],
-    'a service outside all stacks still writes': ['stopping', s.service('report', [mount('files')]), s.task('report.1', 'w2')],
+    'it never stops': [
+      /^stopping: timeout: a task of shop_web has not stopped/,
+      SECOND_STOPS,
+      stopping({ since: minutesAgo(11) }),
+    ],
+    'a service outside all stacks still writes': [
+      'stopping',
+      s.service('report', [mount('files')]),
+      s.task('report.1', 'w2'),
+    ],
     'the second home is down': [HOME_FAILED, s.down('w2')],
     'the second volume has failed over': [HOME_FAILED, failedOver('files')],
-    'a repeated update goes on with the new copy': ['taking_point db files', failedOver('files'), stopping({ isRepeated: true })],
-    'a repeated update waits for a writer': ['stopping', SECOND_STOPS, stopping({ isRepeated: true, since: minutesAgo(11) })],
+    'a repeated update goes on with the new copy': [
+      'taking_point db files',
+      failedOver('files'),
+      stopping({ isRepeated: true }),
+    ],
+    'a repeated update waits for a writer': [
+      'stopping',
+      SECOND_STOPS,
+      stopping({ isRepeated: true, since: minutesAgo(11) }),
+    ],
     'a repeated update waits for the second home': ['stopping', s.down('w2'), stopping({ isRepeated: true })],
   },
 )
 
 const points = (name: Name, ...ids: string[]): Change =>
   s.reports(HOMES[name], {
-    restorePoints: [proto.RestorePointReport.create({ copyId: `${name}-copy`, points: ids.map((id) => proto.RestorePoint.create({ id })) })],
+    restorePoints: [
+      proto.RestorePointReport.create({
+        copyId: `${name}-copy`,
+        points: ids.map((id) => proto.RestorePoint.create({ id })),
+      }),
+    ],
   })
 const POINTS = VOLUMES.map((name) => points(name, 'point'))
-testTable('no service is updated before each volume has its point', [...SHOP, ...POINTS, cutover(CutoverState.CUTOVER_TAKING_POINT)], advance, {
-  'both have it': ['updating'],
-  'the second is still taking it': ['taking_point', points('files'), s.volume('files', { pointRequests: [proto.RestorePointRequest.create({ id: 'point' })] })],
-  'the second has only another one': [/^taking_point: volume files got no restore point/, points('files', 'earlier')],
-})
+testTable(
+  'no service is updated before each volume has its point',
+  [...SHOP, ...POINTS, cutover(CutoverState.CUTOVER_TAKING_POINT)],
+  advance,
+  {
+    'both have it': ['updating'],
+    'the second is still taking it': [
+      'taking_point',
+      points('files'),
+      s.volume('files', { pointRequests: [proto.RestorePointRequest.create({ id: 'point' })] }),
+    ],
+    'the second has only another one': [/^taking_point: volume files got no restore point/, points('files', 'earlier')],
+  },
+)
 
-const updating = (running: string, fields: Partial<proto.Cutover> = {}): Change => cutover(CutoverState.CUTOVER_UPDATING, fields, running)
+const updating = (running: string, fields: Partial<proto.Cutover> = {}): Change =>
+  cutover(CutoverState.CUTOVER_UPDATING, fields, running)
 testTable(
   'the standbys get the new data only after the checks',
   SHOP,
@@ -143,7 +226,9 @@ testTable(
 /** Both volumes have a standby on w3. That of the first has the new data. */
 const standbys = (second: Partial<proto.StandbyStatus>): Change =>
   all(
-    ...VOLUMES.map((name) => s.volume(name, { standby: proto.VolumeStandby.create({ nodeId: 'w3', copyId: `${name}-standby` }) })),
+    ...VOLUMES.map((name) =>
+      s.volume(name, { standby: proto.VolumeStandby.create({ nodeId: 'w3', copyId: `${name}-standby` }) }),
+    ),
     s.reports('w3', {
       volumeStandbys: [
         proto.StandbyStatus.create({ copyId: 'db-standby', hasSnapshot: true, cutoverId: 'point' }),
@@ -151,7 +236,8 @@ const standbys = (second: Partial<proto.StandbyStatus>): Change =>
       ],
     }),
   )
-const syncing = (fields: Partial<proto.Cutover> = {}): Change => cutover(CutoverState.CUTOVER_SYNCING, fields, 'release')
+const syncing = (fields: Partial<proto.Cutover> = {}): Change =>
+  cutover(CutoverState.CUTOVER_SYNCING, fields, 'release')
 const LATE = syncing({ since: minutesAgo(1) })
 testTable('the routes open only when no failover could bring back the earlier data', [...SHOP, syncing()], advance, {
   'no standby': ['released'],
@@ -170,26 +256,51 @@ testTable('the routes open only when no failover could bring back the earlier da
 
 const restoring = (fields: Partial<proto.Cutover> = {}): Change => cutover(CutoverState.CUTOVER_RESTORING, fields)
 const restored = (name: Name, { id = 'point', isApplied = true, error = '' } = {}): Change =>
-  s.volume(name, { pointRestore: proto.PointRestore.create({ id: 'move', copyId: `${name}-copy`, isApplied, error, point: proto.PointSource.create({ id }) }) })
+  s.volume(name, {
+    pointRestore: proto.PointRestore.create({
+      id: 'move',
+      copyId: `${name}-copy`,
+      isApplied,
+      error,
+      point: proto.PointSource.create({ id }),
+    }),
+  })
 const BOTH = [restored('db'), restored('files')]
 testTable(
   'the earlier revision starts only when each volume is restored, or with the reason why it is not',
   [...SHOP, ...ENDED, ...POINTS, restoring()],
-  (tx) => [advance(tx), ...tx.list('volume').flatMap(({ id, move }) => (move?.point?.id === 'point' ? id : []))].join(' '),
+  (tx) =>
+    [advance(tx), ...tx.list('volume').flatMap(({ id, move }) => (move?.point?.id === 'point' ? id : []))].join(' '),
   {
     'it begins for both': ['restoring db files'],
     'the second replica still runs': ['restoring', SECOND_STOPS],
     'both are restored': ['rolling_back', ...BOTH],
     'only the first is': ['restoring files', restored('db')],
-    'the second was restored to another point': ['restoring files', restored('db'), restored('files', { id: 'earlier' })],
+    'the second was restored to another point': [
+      'restoring files',
+      restored('db'),
+      restored('files', { id: 'earlier' }),
+    ],
     'its home has yet to confirm': ['restoring', restored('db'), restored('files', { isApplied: false })],
-    'its restore has failed': ['restoring files', restored('db'), restored('files', { isApplied: false, error: 'EIO' })],
-    'it keeps failing': [/^rolling_back: the restore of volume files has failed: EIO/, restored('db'), restored('files', { isApplied: false, error: 'EIO' }), restoring({ restoreId: 'move', restoreAttempts: 5 })],
+    'its restore has failed': [
+      'restoring files',
+      restored('db'),
+      restored('files', { isApplied: false, error: 'EIO' }),
+    ],
+    'it keeps failing': [
+      /^rolling_back: the restore of volume files has failed: EIO/,
+      restored('db'),
+      restored('files', { isApplied: false, error: 'EIO' }),
+      restoring({ restoreId: 'move', restoreAttempts: 5 }),
+    ],
     'it is moving': ['restoring', restored('db'), s.moving('files', 'w3')],
     'its home is down': ['restoring', restored('db'), s.down('w2')],
     'its standby has taken over with the earlier data': ['rolling_back', restored('db'), failedOver('files')],
     'it was replaced': ['rolling_back: volume files was replaced during the deploy', restored('db'), replaced('files')],
-    'it has lost its point, so neither is restored': [/^rolling_back: volume files has lost its restore point: see `shoal timeline`$/, points('files', 'earlier')],
+    'it has lost its point, so neither is restored': [
+      /^rolling_back: volume files has lost its restore point: see `shoal timeline`$/,
+      points('files', 'earlier'),
+    ],
   },
 )
 
@@ -202,4 +313,9 @@ const supersedes: Cases = {
   'before a repeated update': [REFUSED, stopping({ isRepeated: true })],
   'after the release': [undefined, cutover(CutoverState.CUTOVER_RELEASED)],
 }
-testTable('no deploy supersedes a cutover whose revision may have run on the data', SHOP, (tx) => requireNoCutover(tx, 'shop'), supersedes)
+testTable(
+  'no deploy supersedes a cutover whose revision may have run on the data',
+  SHOP,
+  (tx) => requireNoCutover(tx, 'shop'),
+  supersedes,
+)

@@ -12,7 +12,11 @@ const rollback = (committedAt: proto.Timestamp | null): Change =>
     dataRestore: proto.DataRestore.create({ id: 'restore', volumes: ['db', 'files'], committedAt }),
   }))
 const step = (state: StepState): Change =>
-  put('deploymentStep', proto.DeploymentStep.create({ id: 'd/0', name: 'shop_web', action: StepAction.STEP_UPDATE }), () => ({ state }))
+  put(
+    'deploymentStep',
+    proto.DeploymentStep.create({ id: 'd/0', name: 'shop_web', action: StepAction.STEP_UPDATE }),
+    () => ({ state }),
+  )
 const restore = (name: string, fields: Partial<proto.PointRestore>): Change =>
   s.volume(name, { pointRestore: proto.PointRestore.create({ id: 'restore', copyId: `${name}-copy`, ...fields }) })
 
@@ -35,11 +39,18 @@ const STARTING = s.task('shop_db.2', 'w1', s.inState(proto.TaskState.TASK_STARTI
 testTable('the earlier revision starts only on the data of each restored volume', RESTORED, decide, {
   'both are restored': ['start the services'],
   'the restore is not committed': ['wait', rollback(null), step(StepState.STEP_PENDING)],
-  'the second has failed before the commit': ['fail: volume files: EIO\nNo service was changed.', rollback(null), restore('files', { error: 'EIO' })],
+  'the second has failed before the commit': [
+    'fail: volume files: EIO\nNo service was changed.',
+    rollback(null),
+    restore('files', { error: 'EIO' }),
+  ],
   'it is committed': ['update the services', step(StepState.STEP_PENDING)],
   'the home has yet to confirm the second': ['wait', restore('files', {})],
   'the second has failed': ['fail: volume files: EIO', restore('files', { error: 'EIO' })],
-  'the second has had another restore': [/^fail: volume files: the volume was changed/, restore('files', { id: 'other', isApplied: true })],
+  'the second has had another restore': [
+    /^fail: volume files: the volume was changed/,
+    restore('files', { id: 'other', isApplied: true }),
+  ],
   'the second replica of the database starts': ['wait', s.task('shop_db.1', 'w1'), STARTING],
   'that takes long': ['start the services', STARTING, rollback(minutesAgo(1))],
 })

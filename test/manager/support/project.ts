@@ -1,5 +1,20 @@
 // The project shop for table-driven tests: a database on a sized group with restore points, and a web server.
-import { ComposeOptions, Domain, DomainRoute, GatewaySpec, GatewayState, GatewayStatus, HostOptions, type Mount, MountType, Network, NetworkSpec, ProjectCopy, ProjectManifest, ProjectRecord } from '#proto'
+import {
+  ComposeOptions,
+  Domain,
+  DomainRoute,
+  GatewaySpec,
+  GatewayState,
+  GatewayStatus,
+  HostOptions,
+  type Mount,
+  MountType,
+  Network,
+  NetworkSpec,
+  ProjectCopy,
+  ProjectManifest,
+  ProjectRecord,
+} from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { annotations, type ServiceOptions } from './service-spec.js'
 import * as s from './state.js'
@@ -24,7 +39,11 @@ export const withHost = (host: Partial<HostOptions> = {}, compose: Partial<Compo
 /** An overlay network of the stack that its name begins with. Its id is its name. */
 export const network = (name: string, fields: Partial<NetworkSpec> = {}): Change =>
   put('network', Network.create({ id: name }), () => ({
-    spec: NetworkSpec.create({ annotations: annotations(name), driverConfig: { name: 'overlay', options: {} }, ...fields }),
+    spec: NetworkSpec.create({
+      annotations: annotations(name),
+      driverConfig: { name: 'overlay', options: {} },
+      ...fields,
+    }),
   }))
 
 /** A service of a project, on the default network of its stack. */

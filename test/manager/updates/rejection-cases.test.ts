@@ -34,7 +34,11 @@ testTable(
   (tx) => {
     rejectImages(tx, tx.get('deployment', 'd')!)
     const tags = tx.get('projectRecord', 'shop')!.updates?.tags ?? []
-    return tags.flatMap(({ image, digests }) => digests.flatMap(({ digest, isSkipped }) => (isSkipped ? `${image}@${digest}` : []))).join(' ')
+    return tags
+      .flatMap(({ image, digests }) =>
+        digests.flatMap(({ digest, isSkipped }) => (isSkipped ? `${image}@${digest}` : [])),
+      )
+      .join(' ')
   },
   {
     succeeded: ['', ended(DEPLOYMENT_SUCCEEDED)],
@@ -42,12 +46,22 @@ testTable(
     failed: [BOTH, ended(DEPLOYMENT_FAILED)],
     'rolled back': [BOTH, ended(DEPLOYMENT_ROLLED_BACK)],
     'its rollback has failed too': [BOTH, ended(DEPLOYMENT_ROLLBACK_FAILED)],
-    'the second image has not changed': ['db:1@new', ended(DEPLOYMENT_FAILED), step(1, 'web', { spec: specOf('web', 'old') })],
+    'the second image has not changed': [
+      'db:1@new',
+      ended(DEPLOYMENT_FAILED),
+      step(1, 'web', { spec: specOf('web', 'old') }),
+    ],
     'the second image has not run': ['db:1@new', ended(DEPLOYMENT_FAILED), SKIPPED],
     'it has run on a copy': [BOTH, all(rehearsed({ result: RehearsalResult.REHEARSAL_FAILED }), SKIPPED)],
     'no copy could tell': ['', rehearsed({ result: RehearsalResult.REHEARSAL_NOT_REHEARSED })],
-    'a host has failed meanwhile': ['', rehearsed({ result: RehearsalResult.REHEARSAL_UNDONE_WITH_DATA, isInterrupted: true })],
-    'a rollback': ['db:1@old web:1@old', ended(DEPLOYMENT_SUCCEEDED, { options: proto.DeploymentOptions.create({ rollbackTo: 1 }) })],
+    'a host has failed meanwhile': [
+      '',
+      rehearsed({ result: RehearsalResult.REHEARSAL_UNDONE_WITH_DATA, isInterrupted: true }),
+    ],
+    'a rollback': [
+      'db:1@old web:1@old',
+      ended(DEPLOYMENT_SUCCEEDED, { options: proto.DeploymentOptions.create({ rollbackTo: 1 }) }),
+    ],
     'the stack is a copy': ['', ended(DEPLOYMENT_FAILED), copyRecord('shop')],
   },
 )

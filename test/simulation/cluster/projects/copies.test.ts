@@ -48,7 +48,10 @@ testOn('m1 w1', "a copy runs the checkout on production's data, stays sealed, an
   const production = task(sim, 'shop_db')
   production.files.write('/db/row', 'first')
 
-  t.regex(await project.succeed(COPY), /Without the service agent, since it has access .*Without the published ports of db.*Copied the data that shop had at/s)
+  t.regex(
+    await project.succeed(COPY),
+    /Without the service agent, since it has access .*Without the published ports of db.*Copied the data that shop had at/s,
+  )
   t.is(staging(), 'first one')
   t.not(task(sim, 'staging_db').host, production.host, "it is on the standby's node")
   const [{ spec }, ...others] = servicesOf(sim.view(), 'staging') as [ReturnType<typeof servicesOf>[number]]

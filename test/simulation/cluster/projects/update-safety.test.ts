@@ -12,7 +12,10 @@ const PRIVILEGED = { more: { privileged: true } }
 const EVERY_MINUTE = '*\t*\t*\t*\t*'
 const LEFT_OUT = /a rehearsal leaves out service shop_agent, since it has access to its node/
 
-const filesOf = (services: Project['services']) => ({ 'compose.yaml': composeFile({ name: 'shop', services }), 'token.txt': 'token' })
+const filesOf = (services: Project['services']) => ({
+  'compose.yaml': composeFile({ name: 'shop', services }),
+  'token.txt': 'token',
+})
 
 async function updatesCheck(project: Checkout): Promise<CheckJson> {
   const { Checks } = JSON.parse((await project.run('check shop --json')).stdout) as ChecklistJson
@@ -22,10 +25,15 @@ async function updatesCheck(project: Checkout): Promise<CheckJson> {
 test.serial('a privileged sidecar is left out and named, and no schedule updates it', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     publishImages(sim)
-    const publish = (tag: string, release: string) => sim.registry.publish(`${REPOSITORY}:${tag}`, { files: { '/etc/app/release': release } })
+    const publish = (tag: string, release: string) =>
+      sim.registry.publish(`${REPOSITORY}:${tag}`, { files: { '/etc/app/release': release } })
     const releaseOf = (service: string) => sim.containers(service)[0]?.files.read('/etc/app/release')
     for (const tag of ['1', '2']) publish(tag, 'a')
-    const project = new Checkout(sim, 'shop', filesOf({ db: { mounts: ['db:/db'], secret: true }, agent: { tag: '2', ...PRIVILEGED } }))
+    const project = new Checkout(
+      sim,
+      'shop',
+      filesOf({ db: { mounts: ['db:/db'], secret: true }, agent: { tag: '2', ...PRIVILEGED } }),
+    )
     for (const command of [`protect --rehearse --size 256M --updates ${EVERY_MINUTE} --min-age 0`, 'deploy']) {
       const output = await project.succeed(command)
       t.regex(output, /^Updates can be rehearsed, and one that fails is undone with its data$/m)
@@ -37,14 +45,21 @@ test.serial('a privileged sidecar is left out and named, and no schedule updates
     const started: string[] = []
     sim.containerStarted.on(({ service }) => void started.push(service))
     for (const tag of ['1', '2']) publish(tag, 'b')
-    const causes = (kind: string): string[] => sim.receiver.notifications.flatMap((n) => (n.kind === kind && n.status === 'firing' ? n.cause : []))
+    const causes = (kind: string): string[] =>
+      sim.receiver.notifications.flatMap((n) => (n.kind === kind && n.status === 'firing' ? n.cause : []))
     await sim.until('the database is updated', () => causes('image_updated').length > 0, 600_000)
     t.deepEqual([releaseOf('shop_db'), releaseOf('shop_agent')], ['b', 'a'])
     t.regex(causes('image_available').join('\n'), /^has a newer image in its registry: \S+app:2 \(\w+\)$/)
 
-    t.regex(await project.succeed('deploy --pull'), /passed on the copy.*^Not verified: shop_agent: the copy leaves it out/ms)
+    t.regex(
+      await project.succeed('deploy --pull'),
+      /passed on the copy.*^Not verified: shop_agent: the copy leaves it out/ms,
+    )
     t.is(releaseOf('shop_agent'), 'b')
-    t.deepEqual([...new Set(started.filter((name) => name.includes('rehearsal')).map((name) => name.split('_')[1]))], ['db'])
+    t.deepEqual(
+      [...new Set(started.filter((name) => name.includes('rehearsal')).map((name) => name.split('_')[1]))],
+      ['db'],
+    )
   }),
 )
 
@@ -54,7 +69,10 @@ test.serial('all three say that no update will run, and a start that outlasts th
     const project = new Checkout(sim, 'shop', filesOf({ db: { mounts: ['db:/db'], ...PRIVILEGED } }))
     const obstacle = /cannot be rehearsed, so no scheduled update runs:\s+service shop_db has access/
     await project.succeed('gateway enable')
-    t.regex(await project.succeed('protect --size 256M --updates weekly --domain db=shop.internal:80 --hold 10s'), obstacle)
+    t.regex(
+      await project.succeed('protect --size 256M --updates weekly --domain db=shop.internal:80 --hold 10s'),
+      obstacle,
+    )
     t.regex(await project.succeed('deploy'), obstacle)
     const { Result, Findings } = await updatesCheck(project)
     t.is(Result, 'failed')
@@ -66,7 +84,10 @@ test.serial('all three say that no update will run, and a start that outlasts th
 
     sim.programs.push(({ files }) => (files.read('/VERSION') === '2' ? { startMs: 30_000 } : undefined))
     project.write(filesOf({ db: { mounts: ['db:/db'], tag: '2' } }))
-    t.regex(await project.succeed('deploy --rehearse'), /^Warning: .* requests are held for only 10 ?s.*Stopped the services/ms)
+    t.regex(
+      await project.succeed('deploy --rehearse'),
+      /^Warning: .* requests are held for only 10 ?s.*Stopped the services/ms,
+    )
     const { Remedy } = (await updatesCheck(project)).Findings[0]!
     await project.succeed(/`shoal (protect --hold \d+s)`/.exec(Remedy)![1]!)
     await project.succeed('deploy')
