@@ -19,7 +19,8 @@ export function withUpdateSafety(
   if (!plan || plan.json.UpdateSafety || !project?.checkout || copyOf(view, stack)) return plan
   const { manifest } = project
   if (!asksForRehearsals(manifest)) return plan
-  return { ...plan, json: { ...plan.json, UpdateSafety: updateSafety({ view, stack, manifest, isPending: true }) } }
+  const UpdateSafety = updateSafety({ view, stack, manifest, observed: plan.observed, isPending: true })
+  return { ...plan, json: { ...plan.json, UpdateSafety } }
 }
 
 /**

@@ -16,6 +16,7 @@ import { readConnections } from '../rehearsals/outbound-connections.js'
 import { observeUndecided } from '../rehearsals/port-probes.js'
 import { chooseRehearsal, mayBeRehearsed } from '../rehearsals/rehearsal-choice.js'
 import { withRehearsalPlan } from '../rehearsals/rehearsal-plan.js'
+import { asksForRehearsals } from '../rehearsals/update-safety.js'
 import type { ReadView, Store } from '../store/index.js'
 import { type MeasuredMemory, readMeasuredMemory } from '../usage/index.js'
 
@@ -43,16 +44,17 @@ export async function preparePlan(
   isDryRun: boolean,
 ): Promise<Planner> {
   const planner = await prepareSteps(modules, request, isDryRun)
-  if (!mayBeRehearsed(request)) return planner
-  const [memory, connections, observed] = await Promise.all([
+  const isAssessed = mayBeRehearsed(request) || asksForRehearsals(request.project?.manifest ?? null)
+  const observed = isAssessed && request.services.length > 0 ? await observeUndecided(modules, request.stack) : undefined
+  if (!mayBeRehearsed(request)) return observed ? (view, steps) => ({ ...planner(view, steps)!, observed }) : planner
+  const [memory, connections] = await Promise.all([
     measureMemory(modules),
     request.services.length > 0 ? readConnections(modules, request.stack) : undefined,
-    request.services.length > 0 ? observeUndecided(modules, request.stack) : undefined,
   ])
   return (view, steps) => {
-    const plan = planner(view, steps)!
+    const plan = { ...planner(view, steps)!, observed }
     const { isRehearsed, exemption } = chooseRehearsal(view, request, steps)
-    if (isRehearsed) return withRehearsalPlan({ view, request, steps, memory, connections, observed }, plan)
+    if (isRehearsed) return withRehearsalPlan({ view, request, steps, memory, connections }, plan)
     return exemption ? { ...plan, json: { ...plan.json, NotRehearsed: exemption } } : plan
   }
 }

@@ -15,6 +15,7 @@ import { STEP_ACTIONS } from '../../common/api/deployment.js'
 import type { PhaseName, PlanJson, Removal } from '../../common/api/project-plan.js'
 import { standbyIntervalMs } from '../../common/index.js'
 import { managersSupport } from '../objects/index.js'
+import type { ObservedService } from '../releases/index.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { checkDefinition, originsOfFiles } from './absence.js'
@@ -37,6 +38,8 @@ export interface ProjectPlan {
   /** Null for a deployment without a manifest. */
   readonly deployment: ProjectDeployment | null
   readonly takeover: Takeover | null
+  /** What the nodes know about the running services, if the plan says how a rehearsal verifies them. */
+  readonly observed?: ReadonlyMap<string, ObservedService> | undefined
 }
 
 /** Plans a deploy of a checkout. `steps` are those of the request's services. @throws conflict with the refusal */

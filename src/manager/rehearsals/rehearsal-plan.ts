@@ -9,7 +9,6 @@ import { managersSupport } from '../objects/index.js'
 import { copyOf } from '../projects/copy-record.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { specsWith } from '../projects/removals.js'
-import type { ObservedService } from '../releases/index.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
@@ -25,7 +24,6 @@ interface RehearsalInput {
   readonly steps: readonly DeploymentStep[]
   readonly memory: MeasuredMemory
   readonly connections?: StackConnections | undefined
-  readonly observed?: ReadonlyMap<string, ObservedService> | undefined
 }
 
 /** The gaps that are also warnings of the plan. */
@@ -44,7 +42,7 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const unready = [...planObstacles(view, stack, plan)]
   // Without steps, the command asks only for the plan of its paths, and the present services decide nothing.
   const isAssessed = steps.length > 0 && unready.length === 0
-  const safety = isAssessed ? updateSafety({ ...input, stack, id: request.id, manifest }) : null
+  const safety = isAssessed ? updateSafety({ ...input, stack, id: request.id, manifest, observed: plan.observed }) : null
   const obstacles = [...unready, ...(safety?.CanRehearse === false ? safety.Gaps.map(gapText) : [])]
   if (obstacles.length > 0)
     throw conflict(

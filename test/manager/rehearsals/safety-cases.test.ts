@@ -219,7 +219,7 @@ const PORT = {
     endpoint: proto.EndpointSpec.create({ ports: [proto.PortConfig.create({ targetPort: 80, publishedPort: 8080 })] }),
   },
 }
-const container = (nodeId: string, state = proto.TaskState.TASK_RUNNING): Change =>
+const container = (nodeId: string, state: proto.TaskState = proto.TaskState.TASK_RUNNING): Change =>
   put(
     'task',
     proto.Task.create({
@@ -227,7 +227,7 @@ const container = (nodeId: string, state = proto.TaskState.TASK_RUNNING): Change
       nodeId,
       ...s.inState(state),
       spec: proto.TaskSpec.create({
-        attachment: { containerId: 'c' },
+        attachment: proto.NetworkAttachmentSpec.create({ containerId: 'c' }),
         networks: [proto.NetworkAttachmentConfig.create({ target: 'shop_default' })],
       }),
     }),
