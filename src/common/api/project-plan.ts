@@ -1,7 +1,7 @@
 // What `shoal deploy` tells the leader about a checkout, and the plan that it gets back (docs/api.md, "Projects").
+import type { Labels } from '../rules/labels.js'
 import type { UpdateSafetyJson } from './update-safety.js'
 
-type Labels = Readonly<Record<string, string>>
 
 /** What only one deploy needs to know beside the manifest. It is not stored. Local paths are as in the manifest. */
 export interface CheckoutJson {

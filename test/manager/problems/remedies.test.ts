@@ -326,6 +326,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   ),
   gateway_cannot_hold: all(
     domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', holdLimitMs: 30_000 })] }),
+    labelled({ 'shoal.domain.hold': '30s' }),
     reports('m1', { gateway: proto.GatewayStatus.create({ lacksLua: true }) }),
   ),
   gateway_isolation_missing: all(
