@@ -2,7 +2,6 @@
 import type { Labels } from '../rules/labels.js'
 import type { UpdateSafetyJson } from './update-safety.js'
 
-
 /** What only one deploy needs to know beside the manifest. It is not stored. Local paths are as in the manifest. */
 export interface CheckoutJson {
   /** The project's absolute directory. */

@@ -45,7 +45,8 @@ export async function preparePlan(
 ): Promise<Planner> {
   const planner = await prepareSteps(modules, request, isDryRun)
   const isAssessed = mayBeRehearsed(request) || asksForRehearsals(request.project?.manifest ?? null)
-  const observed = isAssessed && request.services.length > 0 ? await observeUndecided(modules, request.stack) : undefined
+  const observed =
+    isAssessed && request.services.length > 0 ? await observeUndecided(modules, request.stack) : undefined
   if (!mayBeRehearsed(request)) return observed ? (view, steps) => ({ ...planner(view, steps)!, observed }) : planner
   const [memory, connections] = await Promise.all([
     measureMemory(modules),

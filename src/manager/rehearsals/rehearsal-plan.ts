@@ -42,7 +42,9 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const unready = [...planObstacles(view, stack, plan)]
   // Without steps, the command asks only for the plan of its paths, and the present services decide nothing.
   const isAssessed = steps.length > 0 && unready.length === 0
-  const safety = isAssessed ? updateSafety({ ...input, stack, id: request.id, manifest, observed: plan.observed }) : null
+  const safety = isAssessed
+    ? updateSafety({ ...input, stack, id: request.id, manifest, observed: plan.observed })
+    : null
   const obstacles = [...unready, ...(safety?.CanRehearse === false ? safety.Gaps.map(gapText) : [])]
   if (obstacles.length > 0)
     throw conflict(

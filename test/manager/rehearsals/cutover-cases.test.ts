@@ -212,14 +212,13 @@ testTable(
 const updating = (running: string, fields: Partial<proto.Cutover> = {}): Change =>
   cutover(CutoverState.CUTOVER_UPDATING, fields, running)
 testTable(
-  'the standbys get the new data only after the checks',
+  'the standbys get the new data only if the checks have passed on it',
   SHOP,
   (tx) => [advance(tx), ...tx.list('volume').flatMap(({ id, cutover }) => (cutover?.isCommitted ? id : []))].join(' '),
   {
-    'the checks run': ['updating', updating('check')],
-    'they have passed': ['syncing db files', updating('release')],
-    'the second volume has failed over': ['restoring', updating('release'), failedOver('files')],
-    'it was cancelled': ['restoring', updating('release', { isForced: true })],
+    'nothing has interrupted the update': ['syncing db files', updating('release')],
+    'the second volume has failed over': ['updating', updating('release'), failedOver('files')],
+    'it was cancelled': ['updating', updating('release', { isForced: true })],
   },
 )
 

@@ -30,7 +30,8 @@ const RESTORED = [
 
 function decide(tx: Transaction): string {
   const plan = planDataRestore(tx, tx.get('deployment', 'd')!, tx.now)
-  if (plan.type !== 'write') return plan.type === 'fail' ? `fail: ${plan.error}` : 'update the services'
+  if (plan.type === 'fail') return `fail: ${plan.error}`
+  if (plan.type !== 'write') return plan.type === 'wait' ? 'wait' : 'update the services'
   for (const write of plan.writes) write(tx)
   return tx.get('deployment', 'd')!.dataRestore!.isComplete ? 'start the services' : 'wait'
 }
