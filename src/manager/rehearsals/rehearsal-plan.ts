@@ -3,10 +3,9 @@ import { DeploymentPhase, type DeploymentStep, type DeployRequest, Rehearsal, St
 import type { PhaseName, PlanWarning, WarningCode } from '../../common/api/project-plan.js'
 import { gapText, type UpdateGapKind } from '../../common/api/update-safety.js'
 import { conflict } from '../../common/index.js'
-import { planData } from '../copies/data-plan.js'
 import { hasRehearseSetting, REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
+import { planData } from '../copies/data-plan.js'
 import { managersSupport } from '../objects/index.js'
-import type { ObservedService } from '../releases/index.js'
 import { copyOf } from '../projects/copy-record.js'
 import type { ProjectPlan } from '../projects/plan.js'
 import { specsWith } from '../projects/removals.js'
@@ -16,8 +15,8 @@ import type { MeasuredMemory } from '../usage/index.js'
 import { needsMonitoring } from './monitor-phase.js'
 import { copyRequestOf } from './rehearsal-request.js'
 import { restoreObstacle } from './restore-obstacles.js'
-import { updateSafety } from './update-safety.js'
 import { planTunnels, type StackConnections } from './tunnels.js'
+import { updateSafety } from './update-safety.js'
 
 interface RehearsalInput {
   readonly view: ReadView
@@ -25,7 +24,6 @@ interface RehearsalInput {
   readonly steps: readonly DeploymentStep[]
   readonly memory: MeasuredMemory
   readonly connections?: StackConnections | undefined
-  readonly observed?: ReadonlyMap<string, ObservedService> | undefined
 }
 
 /** The gaps that are also warnings of the plan. */
@@ -44,7 +42,9 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const unready = [...planObstacles(view, stack, plan)]
   // Without steps, the command asks only for the plan of its paths, and the present services decide nothing.
   const isAssessed = steps.length > 0 && unready.length === 0
-  const safety = isAssessed ? updateSafety({ ...input, stack, id: request.id, manifest }) : null
+  const safety = isAssessed
+    ? updateSafety({ ...input, stack, id: request.id, manifest, observed: plan.observed })
+    : null
   const obstacles = [...unready, ...(safety?.CanRehearse === false ? safety.Gaps.map(gapText) : [])]
   if (obstacles.length > 0)
     throw conflict(
@@ -73,7 +73,12 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
       ...plan.json,
       Phases,
       Rehearsal: { RestoresData, ClosesPorts, DeferredServices: deferredServices },
-      ...(safety && { UpdateSafety: { ...safety, VerifiedServices: safety.VerifiedServices.filter((name) => !deferredServices.includes(name)) } }),
+      ...(safety && {
+        UpdateSafety: {
+          ...safety,
+          VerifiedServices: safety.VerifiedServices.filter((name) => !deferredServices.includes(name)),
+        },
+      }),
       Warnings: [...plan.json.Warnings, ...warnings],
     },
     deployment: {
