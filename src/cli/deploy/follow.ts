@@ -75,7 +75,11 @@ async function awaitDeferred({ api, context, warn }: StackDeploy, names: readonl
   const poller = new Poller(api, context.warn)
   const deadlineMs = poller.clock.monotonic() + DEFERRED_TIMEOUT_MS
   const isRunning = async (service: string): Promise<boolean> => {
-    for await (const { condition } of pollCondition(poller, { service, acceptsRollback: true, isReplaced: () => false })) {
+    for await (const { condition } of pollCondition(poller, {
+      service,
+      acceptsRollback: true,
+      isReplaced: () => false,
+    })) {
       if (condition.Running >= condition.Desired) return true
       if (poller.clock.monotonic() > deadlineMs) break
     }
