@@ -5,6 +5,7 @@ import { checkListing, checkRepeatedDeploy, checkResult, isByLostVersion, snapsh
 import { checkCompose, checkToolData, watchCompose } from './checks/compose.js'
 import { checkCopy, copyName, isAboutCopy } from './checks/copies.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage, type Usage } from './checks/deployers.js'
+import { checkHistoryCommand, withEntryId } from './checks/history.js'
 import { changedHostnames, separatedServices } from './checks/one-host.js'
 import { checkUntouched, startedServices } from './checks/parts.js'
 import { checkPlan, watchStarts } from './checks/plans.js'
@@ -154,7 +155,7 @@ export class Operator {
 
   async #command(step: CommandStep): Promise<Command | boolean> {
     const checkout = this.checkouts.get(step.in)
-    const line = checkout && this.sim.host(step.on ?? 'm1') && (await this.#withPointId(step.shoal, checkout))
+    const line = checkout && this.sim.host(step.on ?? 'm1') && (await withEntryId(this.#terminal, step.shoal, checkout))
     if (!checkout || !line) return false
     const stack = this.model.stack(checkout.project.name)
     if (isAboutCopy(line)) return this.#copyCommand(stack, checkout, step)
@@ -186,6 +187,7 @@ export class Operator {
     checkRollbackTarget(stack, command, attemptedOn)
     checkout.remove(DOWNLOADS)
     checkListing(stack, command)
+    await checkHistoryCommand(this.#terminal, command)
     const isBad = hadBadRelease || stack.mayBeBroken || this.model.mayHaveDeployedBadRelease(stack, releases, checkout)
     checkResult(this.sim, stack, command, isBad)
     this.remedies = findRemedies(command.output, command)
@@ -298,13 +300,6 @@ export class Operator {
     if (stack.current.length === 0) stack.schemaPromise = 'nothing'
     checkToolData(this.sim, stack, checkout)
     return count() > before
-  }
-
-  async #withPointId(line: string, checkout: Checkout): Promise<string | null> {
-    const [placeholder, number, volume] = /POINT:(\d+):(\S+)/.exec(line) ?? []
-    if (!placeholder) return line
-    const id = (await this.#terminal.run(`volume points -q ${volume}`, checkout)).stdout.split('\n')[Number(number) - 1]
-    return id ? line.replace(placeholder, id) : null
   }
 
   async #settleAfter(stack: StackModel, command: Command, step: CommandStep): Promise<void> {

@@ -46,7 +46,10 @@ export interface CloneStep {
 }
 
 export interface CommandStep {
-  /** The arguments, separated by spaces. `POINT:N:VOLUME` stands for the ID in line N of `volume points -q VOLUME`. */
+  /**
+   * The arguments, separated by spaces. `POINT:N:VOLUME` stands for the ID in line N of `volume points -q VOLUME`.
+   * `BACKUP:N:VOLUME` and `RETIRED:N:VOLUME` stand for that of the Nth backup or retired copy in `volume history VOLUME`.
+   */
   readonly shoal: string
   readonly in: string
   /** The manager; by default m1. */

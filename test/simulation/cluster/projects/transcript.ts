@@ -90,7 +90,12 @@ function shellText(line: Line): string {
     return `on ${isReplica ? 'm1' : container.host.name} exec ${name} sh -c '${printing(text)} >${target}'`
   }
   const { shoal, in: checkout, on = 'm1', as, api, background, writes, meanwhile, whileOff, whileIsolated } = line.step
-  const args = shoal.replace(/POINT:(\d+):(\S+)/, `$(on ${on} volume points -q $2 | sed -n $1p)`)
+  const args = shoal
+    .replace(/POINT:(\d+):(\S+)/, `$(on ${on} volume points -q $2 | sed -n $1p)`)
+    .replace(
+      /(BACKUP|RETIRED):(\d+):(\S+)/,
+      `$(on ${on} volume history --format '{{.ID}} {{.Kind}}' $3 | grep -i ' $1' | sed -n '$2s/ .*//p')`,
+    )
   const event = meanwhile?.signal
     ? `SIG${meanwhile.signal}`
     : meanwhile?.fault

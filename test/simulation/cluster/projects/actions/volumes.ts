@@ -5,6 +5,7 @@ import { DOWNLOADS, deployerOf } from '../checks/deployers.js'
 import { chance, withService } from '../draw-project.js'
 import type { StackModel } from '../model/stack.js'
 import { hasStandby, isAbsolute, mountsOf } from '../project.js'
+import type { Command } from '../terminal.js'
 import { deploy, isDeployed, replaceFlag } from './releases.js'
 import type { Action, Team } from './team.js'
 
@@ -60,6 +61,33 @@ async function restoreAs(team: Team, fromPoint: boolean): Promise<boolean> {
   )
   if (isRestored && chance(team.rng, 0.3)) await team.shoal(`volume rm --cluster ${name}`)
   return isRestored
+}
+
+/** Restores a retired copy into a new volume or into another one. Without such a copy, it first replaces the data. */
+async function restoreRetired(team: Team, flag: '--as' | '--into'): Promise<boolean> {
+  const { rng, stack, others } = team
+  const volume = anyVolume(team, stack)
+  const targets =
+    volume === stack.group ? others.map(({ group }) => group) : [stack, ...others].flatMap((s) => [...s.volumes.keys()])
+  const into =
+    flag === '--into' &&
+    pick(
+      rng,
+      targets.filter((other) => other !== volume),
+    )
+  if (into === undefined) return false
+  const target = into ? `--into ${into}` : `--as ${team.name}_copy${team.cluster.operator.sim.next('copy')}`
+  const restore = (number: number): Promise<Command | null> =>
+    team.shoal(
+      `volume restore --force --from RETIRED:${number}:${volume} ${target} ${volume}`,
+      chance(rng, 0.7) ? { as: undefined } : {},
+    )
+  const command = await restore(intBetween(rng, 1, 2))
+  if (command) return command.status === 0
+  await (team.hasPoints
+    ? team.shoal(`volume restore --force --point latest ${stack.group}`)
+    : deploy(team, await replaceFlag(team)))
+  return (await restore(1))?.status === 0
 }
 
 /** Each way to get a further copy of a stack's data. */
@@ -165,6 +193,31 @@ export const VOLUME_ACTIONS: readonly Action[] = [
         `volume restore --force --point latest --into ${pick(team.rng, team.others).group} ${team.stack.group}`,
         { as: undefined },
       ),
+  },
+  {
+    name: 'restore a retired copy to a new volume',
+    weight: (team) => hasVolumes(team) && isDeployed(team) && 1,
+    run: (team) => restoreRetired(team, '--as'),
+  },
+  {
+    name: 'restore a retired copy into another volume',
+    restartChance: 0.9,
+    weight: (team) => hasVolumes(team) && isDeployed(team) && 1,
+    run: (team) => restoreRetired(team, '--into'),
+  },
+  {
+    name: 'remove backups',
+    weight: (team) => hasVolumes(team) && (team.hasBackup ? 3 : 0.5),
+    async run(team) {
+      const { rng, stack } = team
+      await backUp(team)
+      if (chance(rng, 0.5)) await team.shoal(`backup run ${stack.group}`)
+      team.hasBackup = false
+      const backups = chance(rng, 0.3)
+        ? `--all --yes ${stack.group}`
+        : `${stack.group} BACKUP:${intBetween(rng, 1, 2)}:${stack.group}`
+      return team.succeeds(`backup rm ${chance(rng, 0.4) ? '--force ' : ''}${backups}`, { as: undefined })
+    },
   },
   {
     name: 'adopt a retired copy',
