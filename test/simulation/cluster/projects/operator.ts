@@ -46,6 +46,8 @@ const DETACHED = /--detach|^volume adopt/
 const WAITS_FOR_TASKS = /^service (scale|update|rollback|(re)?start)/
 /** How long a change may take after a command that has not waited for it, in ms. */
 const CONVERGENCE_MS = 60_000
+/** How long a task that replaces another may wait for a chain of dependencies (docs/reference/projects.md), in ms. */
+const DEPENDENCY_WAIT_MS = 10 * 60_000
 /** How long a node may take to report the disk space of a copy, in ms. */
 const MEASUREMENT_MS = 25_000
 
@@ -338,16 +340,17 @@ export class Operator {
 
   async #checkTasks(stack: StackModel, limitMs: number): Promise<void> {
     const { sim } = this
+    const isMigrating = (): boolean => sim.state(JobRuns).hangsIn(stack.name) === 'production'
     await eventually(
       sim,
-      limitMs,
+      limitMs + (isMigrating() ? DEPENDENCY_WAIT_MS : 0),
       () =>
         [wrongTasks, stoppedServices, startedServices, changedHostnames, separatedServices].flatMap((check) => [
           ...check(sim, stack),
         ])[0],
     )
     // A deploy that waits for its migration may still be rolled back.
-    if (sim.state(JobRuns).hangsIn(stack.name) !== 'production') observeData(sim, stack)
+    if (!isMigrating()) observeData(sim, stack)
     stack.record(sim.clock.now())
   }
 

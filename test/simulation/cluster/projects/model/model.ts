@@ -36,6 +36,7 @@ export class Model {
   /** Changes the expectations by what a command has promised, or may have done. */
   apply(command: Command): void {
     const { args, checkout, line } = command
+    if (args.includes('--help')) return
     const named = args.slice(2).flatMap((arg) => this.ownerOf(arg) ?? [])
     const stack = named[0] ?? this.stack(flagValue(command, '-p') ?? checkout.project.name)
     const { replaced, data, services } = stack

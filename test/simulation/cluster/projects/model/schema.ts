@@ -31,7 +31,7 @@ export const restoresGroup = ({ group }: StackModel, { stdout, stderr }: Command
 export function promiseAfter(stack: StackModel, command: Command): SchemaPromise {
   const { args, line, status, isDisturbed, output } = command
   const before = stack.schemaPromise
-  if (/--dry-run|--help/.test(line)) return before
+  if (args.includes('--dry-run')) return before
   if (SEPARATING.test(line)) return 'nothing'
   const isRollback = line.startsWith('stack rollback')
   if (!isRollback && args[0] !== 'deploy') return before
