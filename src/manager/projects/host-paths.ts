@@ -10,7 +10,7 @@ import { isRestricted } from '../stack-policy/index.js'
 import { ownVolumeFilter } from '../stack-policy/volumes.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume } from '../volume-model/index.js'
+import { findVolume, VolumeIndex } from '../volume-model/index.js'
 import { type PlanContext, refusal } from './contract.js'
 import { hostPathsOf, nodeNamed, pinnedName } from './record.js'
 
@@ -52,7 +52,8 @@ export function planHostPaths(
       `the stack has had ${paths} on ${previous.name}, and the containers of "compose up" have files there on ${takenOver!.Hostname}: ${choose} for the host whose data you want`,
     )
   const isOwn = isRestricted(request.caller) ? ownVolumeFilter(view, request.caller) : () => true
-  const homes = Volumes.filter(isOwn).map((name) => findVolume(view, name)?.home)
+  const index = new VolumeIndex(view)
+  const homes = Volumes.filter(isOwn).map((name) => dataNodeId(index, name))
   const byId = (id: string | undefined, among = eligible): Node | undefined => among.find((node) => node.id === id)
   const available = eligible.filter(
     ({ status, spec }) => status?.state === NodeState.NODE_READY && spec?.availability === NodeAvailability.ACTIVE,
@@ -76,6 +77,12 @@ export function planHostPaths(
     .some((other) => other !== node && other.status?.state !== NodeState.NODE_DOWN && hostnameOf(other) === Hostname)
   const Constraint = isAmbiguous ? `node.id==${node.id}` : `node.hostname==${Hostname}`
   return { Paths, NodeID: node.id, Hostname, Constraint }
+}
+
+/** The volume's home. Without one, as after `compose down`, the only node with its data will become that. */
+function dataNodeId(index: VolumeIndex, name: string): string | undefined {
+  const [copy, ...others] = index.dataCopies(name)
+  return findVolume(index.view, name)?.home || (others.length === 0 ? copy?.node.id : undefined)
 }
 
 export const storedHostPaths = ({ Paths, NodeID, Hostname }: HostPathsPlan): ProjectPath[] =>
