@@ -341,6 +341,7 @@ export class Operator {
   async #checkTasks(stack: StackModel, limitMs: number): Promise<void> {
     const { sim } = this
     const isMigrating = (): boolean => sim.state(JobRuns).hangsIn(stack.name) === 'production'
+    stack.isStoppedForCopy &&= isMigrating()
     await eventually(
       sim,
       limitMs + (isMigrating() ? DEPENDENCY_WAIT_MS : 0),

@@ -2,7 +2,7 @@
 import type { Container } from '../../model/container.js'
 import type { Simulation } from '../../simulation.js'
 import { taskContainers, versionOf } from '../containers.js'
-import { releaseOf } from '../migrations.js'
+import { JobRuns, releaseOf } from '../migrations.js'
 import { Contents } from '../model/contents.js'
 import { compareFiles, mayBeBroken, type Release } from '../model/release.js'
 import { ROW, type StackModel } from '../model/stack.js'
@@ -21,9 +21,10 @@ export function* stoppedServices(
     const isExcused = releases.some((r) => !r || r.definition.kind || (excusesBroken && mayBeBroken(r, stack.data)))
     // A deploy without a rollback has left it on the host's path, and other services on the volume.
     const awaitsImport = stack.mayBeBroken && new Set(stack.current.map((r) => r.settings.imported.length)).size > 1
+    const awaitsMigration = stack.isStoppedForCopy && sim.state(JobRuns).hangsIn(stack.name) === 'production'
     if (
       !isExcused &&
-      !(excusesBroken && awaitsImport) &&
+      !(excusesBroken && (awaitsImport || awaitsMigration)) &&
       !stack.stopped.has(service) &&
       taskContainers(sim, name).length === 0
     )

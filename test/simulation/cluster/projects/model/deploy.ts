@@ -74,6 +74,7 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   const isPartial = namedServices(command).length > 0
   const hasMounts = selected.map((name) => checkout.project.services[name]!).some((s) => s.mounts?.length || s.schema)
   if (args.includes('--dry-run') || (hasMounts && !/^Mount /m.test(stdout))) return
+  stack.isStoppedForCopy ||= /^(Convert |Data \/\S+: stop )/m.test(stdout)
   const members = stack.volumes.size
   noteVolumes(stack, command)
   stack.hasNewMember = members > 0 && stack.volumes.size > members

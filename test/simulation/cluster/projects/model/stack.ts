@@ -78,6 +78,8 @@ export class StackModel {
   /** Whether the last command that changed it was a deploy that has succeeded, and so has converted its data. */
   isConverted = false
   hasMovedVolume = false
+  /** Whether a deploy that may still run converts or imports data. It stops services until their turn in `depends_on`. */
+  isStoppedForCopy = false
   /** The services that `--no-start` has created, and whether they are certain to be stopped still. */
   readonly unstarted = new Map<string, boolean>()
   /** Whether an adoption has taken a volume out of the group, to which only the next deploy returns it. */
