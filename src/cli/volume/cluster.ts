@@ -166,6 +166,7 @@ export async function adoptVolume(
   if (flags.copy) await api.post(`${volumePath(name)}/adopt-copy`, { query: { node: ID, copy: flags.copy } })
   else await api.post(`${volumePath(name)}/adopt`, { query: { node: ID, retired: flags.retired } })
   cli.out(`${name}\n`)
+  if (Home !== null && Home.NodeID !== ID) await warnOfVolumesApart(cli, name, Home)
   if (members.length === 0 || Home === null) return
   // The adoption has succeeded also if this request fails.
   const after = await api.get<ClusterVolumeJson>(volumePath(name)).catch(() => null)
@@ -174,6 +175,26 @@ export async function adoptVolume(
     cli.err(
       `WARNING: ${printable(`that copy lacks ${listOf(left)}, whose tasks now wait: see \`shoal status\`. To undo the adoption: shoal volume adopt --retired ${name} ${Home.Hostname}`)}\n`,
     )
+}
+
+/** Names the volumes that an adopted volume's services also mount, and that stay on its former home. */
+async function warnOfVolumesApart(cli: Cli, name: string, former: NodeNameJson): Promise<void> {
+  // The adoption has succeeded also if this request fails.
+  const listed = await (await cli.api()).get<ClusterVolumeListJson>('/shoal/volumes').catch(() => null)
+  // A group is listed as its members.
+  const volumes = (listed?.Volumes ?? []).map((volume) => ({ ...volume, Name: volume.Group ?? volume.Name }))
+  const adopted = volumes.filter(({ Name }) => Name === name)
+  const home = adopted[0]?.Home
+  if (!home || home.NodeID === former.NodeID) return
+  const services = new Set(adopted.flatMap(({ Services }) => Services))
+  const apart = volumes.filter((v) => v.Home?.NodeID === former.NodeID && v.Services.some((s) => services.has(s)))
+  for (const [other, copies] of new Map(apart.map(({ Name, Copies }) => [Name, Copies]))) {
+    const remedies = [`bring them together with \`shoal volume move ${other} ${home.Hostname}\``]
+    if (copies.some(({ NodeID, State }) => NodeID === home.NodeID && State === 'retired'))
+      remedies.push(`go back to its earlier data with \`shoal volume adopt --retired ${other} ${home.Hostname}\``)
+    const cause = `volume ${other} stays on ${former.Hostname}, so tasks that mount both volumes wait`
+    cli.err(`WARNING: ${printable(`${cause}: ${remedies.join(', or ')}`)}\n`)
+  }
 }
 
 export async function abandonVolume(cli: Cli, name: string, flags: { force?: boolean }): Promise<void> {
