@@ -7,11 +7,14 @@ import type { Command } from '../terminal.js'
 import { Violation } from '../violation.js'
 import type { Snapshot } from './commands.js'
 
-/** The violations of the services that run although `--no-start` has created them. */
+/** The violations of the services that run although `--no-start` has created them, or a user has stopped them. */
 export function* startedServices(sim: Simulation, stack: StackModel): Iterable<Violation> {
   for (const [service, isCertain] of stack.unstarted)
     if (isCertain && taskContainers(sim, `${stack.name}_${service}`).length > 0)
       yield new Violation('no-start', `${stack.name}_${service} runs, and nothing has started it`, stack.name)
+  for (const service of stack.stillStopped)
+    if (taskContainers(sim, `${stack.name}_${service}`).length > 0)
+      yield new Violation('stopped', `${stack.name}_${service} was stopped, and runs again unasked`, stack.name)
 }
 
 /** Such a deploy stops no task of a server that it has to leave alone, also if it fails. */

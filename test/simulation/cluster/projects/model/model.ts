@@ -64,6 +64,7 @@ export class Model {
       afterPointRestore(stack, command, data)
     keepOtherServices(stack, command, services)
     noteStarts(stack, command, services)
+    noteStillStopped(stack, command)
     noteAttempt(stack, command)
     afterImport(stack, command, { form, data })
     noteSchedule(stack, command, stack.releases.slice(releases))
@@ -158,6 +159,17 @@ function afterStopOrStart(stack: StackModel, command: Command): void {
   for (const service of args.length > 2 ? args.slice(2) : stack.services.keys())
     if (args[1] === 'stop') stack.stopped.add(service)
     else if (status === 0) stack.stopped.delete(service)
+}
+
+/** A service stays stopped through deploys and rollbacks, unless they remove it (docs/reference/project-commands.md). */
+function noteStillStopped({ stillStopped, services }: StackModel, command: Command): void {
+  const { args, line, status, isDisturbed } = command
+  if (isDisturbed || /^(compose (start|restart|up|run)|service (re)?start|stack rm)|--prune/.test(line))
+    stillStopped.clear()
+  else if (line.startsWith('compose stop') && status === 0 && usesStack(command))
+    for (const name of args.length > 2 ? args.slice(2) : services.keys()) stillStopped.add(name)
+  for (const name of stillStopped)
+    if (!services.get(name)?.every((release) => release && !release.definition.kind)) stillStopped.delete(name)
 }
 
 /** Whether a command of Compose has said that it acts on the stack. */

@@ -53,6 +53,8 @@ export class StackModel {
   readonly copiedFrom = new Set<string>()
   /** The services that `compose stop` has stopped, or may have, by their names in the project. */
   readonly stopped = new Set<string>()
+  /** Those of them that are certain to be stopped still. */
+  readonly stillStopped = new Set<string>()
   /** The files, subdirectories and named volumes that `--replace` has named. */
   readonly replacedParts = new Set<string>()
   /** What the writable paths had before `--replace` named them as a whole. A rollback can bring that back. */
