@@ -25,7 +25,7 @@ const QUOTED = /[`"]shoal ([^`"]+)[`"]/g
 const AT_END = /[:;] shoal ([^;`"]+)/g
 /** The commands whose effects the model knows, and those that have none. */
 const CHANGING =
-  /^(deploy|compose (-p \S+ )?(up|down|rm|create)|stack (rollback|rm|cancel|allow|quota)|service (rollback|restart|scale)|backup (run|cancel)|volume (restore|adopt|move|prune|failover|rm|abandon)|gateway enable)\b/
+  /^(deploy(?!.*--copy-of)|compose (-p \S+ )?(up|down|rm|create)|stack (rollback|rm|cancel|allow|quota)|service (rollback|restart|scale)|backup (run|cancel)|volume (restore|adopt|move|prune|failover|rm|abandon)|gateway enable)\b/
 const READING =
   /^(status|stack (history|wait|ps)|service (explain|ps|inspect)|volume (cp|files|points|ls|inspect)|node what-if)\b/
 /** These ask for confirmation on a terminal. */
