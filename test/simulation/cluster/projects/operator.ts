@@ -31,7 +31,7 @@ import type { HistoryLine, StackModel } from './model/stack.js'
 import { RehearsedStore } from './rehearsed-store.js'
 import { ScheduledUpdates } from './scheduled-updates.js'
 import type { CommandStep, PublishStep, RemedyStep, Step } from './steps.js'
-import { type Command, CommandTimeout, lastLines, Terminal } from './terminal.js'
+import { type Command, CommandTimeout, lastLines, PATIENCE_MS, Terminal } from './terminal.js'
 import { type CommandLine, type Line, Transcript } from './transcript.js'
 import { Violation } from './violation.js'
 
@@ -292,9 +292,15 @@ export class Operator {
     const before = count()
     let hasEnded = false
     this.transcript.add({ stack: stack.name, step })
-    void this.#terminal.start(step.shoal, checkout, step).ended.then(() => {
+    const running = this.#terminal.start(step.shoal, checkout, step)
+    void running.ended.then(() => {
       hasEnded = true
     })
+    // The command waits for the conditions of its dependencies.
+    if (/^compose run (?!.*--no-deps)/.test(step.shoal) && this.sim.state(JobRuns).hangsIn(stack.name) === 'production') {
+      await this.sim.clock.sleep(PATIENCE_MS)
+      if (!hasEnded && count() === before) running.kill()
+    }
     const late = new Violation('command-end', `shoal ${step.shoal} neither starts its container nor fails`, stack.name)
     await eventually(this.sim, RECOVERY_MS, () => (hasEnded || count() > before ? undefined : late))
     this.#application.noteOneOffs(stack)

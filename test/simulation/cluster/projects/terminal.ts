@@ -18,7 +18,7 @@ const ISOLATION_MS = 60_000
 const WAITS_FOR_MIGRATION =
   /^(deploy|stack wait|compose (up|start|restart)|service (update|rollback))(?!.*--wait-timeout)/
 /** How long a person watches a migration that hangs before they kill the command, in ms. */
-const PATIENCE_MS = 15_000
+export const PATIENCE_MS = 15_000
 
 /** A command that has ended. */
 export interface Command extends CommandResult {
