@@ -84,11 +84,14 @@ export function checkRemedyRuns(remedy: Remedy, { line, status, output, checkout
   const hasNext = findRemedies(output, remedy.after).some((next) => next.line !== remedy.line && changesState(next))
   // Compose's commands need all files of the checkout.
   const lacksFile = line.startsWith('compose ') && output.includes('bind source path does not exist')
+  // A deploy can find that before its plan, and so before the model has its release.
+  const lacksImage =
+    Object.values(checkout.project.services).some(({ tag }) => tag === 'missing') && output.includes(':missing not found')
   // A warning's remedy does not apply to the error that has ended the same command.
   const errorOf = (text: string): string | undefined => /^Error response from daemon: .*/m.exec(text)?.[0]
   const hasSameError =
     remedy.text.startsWith('WARNING') && errorOf(output) && errorOf(output) === errorOf(remedy.after.output)
-  if (!mayFail && !reportsFailure && !hasNext && !lacksFile && !hasSameError) throw fail('fails')
+  if (!mayFail && !reportsFailure && !hasNext && !lacksFile && !lacksImage && !hasSameError) throw fail('fails')
 }
 
 export const isSameProblem = (a: Problem, b: Problem): boolean => a.Kind === b.Kind && a.Subject.Name === b.Subject.Name
