@@ -1,5 +1,5 @@
 // Groups of volumes on two hosts, with real btrfs.
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
@@ -59,6 +59,13 @@ test('volumes with data join a group, move and fail over with it, and leave it a
   t.deepEqual([await read('db'), await read('files')], ['row1', 'file1'])
   t.deepEqual((await run('volume ls -q', w1)).trim().split('\n').sort(), ['app_db', 'app_files'])
   t.regex((await shoal(w1, 'run', '--rm', '-v', 'app_data.group:/d', image, 'true')).stderr, /it is a group/)
+
+  // The conversion has retired the image of the volume with a size.
+  const [retiredId] = /^\S+(?= .*retired copy)/m.exec(await run('volume history app_db'))!
+  await run(`volume restore --from ${retiredId} --as earlier app_db`)
+  await run(`volume cp earlier:/f ${join(dir, 'f')}`)
+  t.is(readFileSync(join(dir, 'f'), 'utf8'), 'row1\n')
+  await run('volume rm --cluster earlier')
 
   // A volume without data needs no conversion.
   const grown = await deploy({ db: group, files: group, queue: group })

@@ -70,7 +70,8 @@ export class PeerVolumeTransport implements VolumeTransport {
     const header: Header = { labels, createdMs, bytes: await this.#bytesToSend(job), canResume: true }
     if (needsNewCopy(moveKind(job.volume.move!)))
       requireSizeForData(name, { sizeBytes: wantedSizeBytes(job.volume), dataBytes: header.bytes })
-    const root = await realpath(mountpoint)
+    // The image of a retired copy is mounted outside all mount tables, so it has only its path in /proc.
+    const root = mountpoint.startsWith('/proc/') ? mountpoint : await realpath(mountpoint)
     const port = await server.listen(this.#swarm())
     // After a failure here it stays open until the attempt ends, so that the target's error does not hide the cause.
     const frames = await this.#accept(job, port, signal)
