@@ -1,18 +1,21 @@
 // npm run bench -- steady-load [--gb 11] [--rate 100] [--interval 10] [--seconds 240] [--dir DIR] [prepare|measure]: pgbench at a fixed
-// rate on a volume of three times its data, which is aged as by a week of that rate, with a standby and restore points. With
+// rate on a volume of three times its data, which is aged as by a week of that rate, with a standby and restore points.
+// The baseline is the same load on a copy in a plain directory. Each slow period is listed with its causes. With
 // --interval 0, each snapshot follows the last at once. `prepare` needs no idle machine, and leaves the images in --dir for `measure`,
-// which takes the same --rate. Needs Debian's postgresql, and 4.5 times the size in free space.
+// which may have another --rate. Needs Debian's postgresql, and 8 times the data in free space.
 import { existsSync, statfsSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { volumeUsedPercent } from '../build/src/common/index.js'
-import { pointIntervalMs } from '../build/src/worker/volumes/point-retention.js'
+import { pointIntervalMs } from '../build/src/common/rules/restore-points.js'
 import { fail } from '../scripts/options.mjs'
 import { percentile } from './lib.mjs'
 import { Aging, dataBytesOf, describeSpace, HOUR_MS } from './volume/aging.mjs'
+import { Postgres } from './volume/postgres.mjs'
 import { PostgresVolume } from './volume/postgres-volume.mjs'
 import { Protection, RETENTION_MS } from './volume/protection.mjs'
+import { SLOW_MS, Timeline } from './volume/slow-periods.mjs'
 
 const number = (value) => ({ type: 'string', default: String(value) })
 const { values, positionals } = parseArgs({
@@ -32,6 +35,7 @@ const POINTS_MS = 3 * HOUR_MS
 const WARM_UP_SECONDS = Math.ceil(seconds / 8)
 /** As in the daemon. */
 const BALANCE_CHECK_MS = 5000
+const SAMPLE_MS = 100
 
 const volume = step ? new PostgresVolume(values.dir) : PostgresVolume.temporary('/var/tmp')
 const protection = new Protection(volume)
@@ -67,12 +71,29 @@ async function repeat(intervalMs, signal, work) {
   }
 }
 
+/** Runs the load on a copy of the database in a plain directory. Returns the transactions after the warm-up. */
+async function runBaseline() {
+  const plain = new Postgres({ root: volume.root, data: `${volume.root}/plain` })
+  try {
+    await volume.sh(`cp -a --reflink=never ${volume.server.data} plain; sync --file-system plain`)
+    for (const server of [plain, volume.server]) await server.dropCache()
+    await plain.start()
+    const warmMs = Date.now() + WARM_UP_SECONDS * 1000
+    return (await plain.latencies(rate, WARM_UP_SECONDS + seconds)).filter(({ endMs }) => endMs >= warmMs)
+  } finally {
+    await plain.stop()
+    await volume.sh('rm -rf plain; sync --file-system .')
+  }
+}
+
 /** Runs pgbench beside the daemon's work. Returns what was recorded after the warm-up. */
 async function runLoad() {
   const abort = new AbortController()
   const { signal } = abort
   const warmMs = Date.now() + WARM_UP_SECONDS * 1000
   const snapshots = []
+  const timeline = new Timeline()
+  protection.traceIn(timeline)
   let parentMs = Date.now()
   let usedPercentMax = 0
   const sendSnapshot = async () => {
@@ -96,12 +117,13 @@ async function runLoad() {
       repeat(interval * 1000, signal, sendSnapshot),
       repeat(BALANCE_CHECK_MS, signal, () => protection.balance()),
       repeat(1000, signal, checkSpace),
+      repeat(SAMPLE_MS, signal, () => timeline.sampleWaits(volume.cgroup)),
       takePoints(),
     ].map((work) => work.finally(() => abort.abort())),
   )
   for (const { reason } of results) if (reason) throw reason
-  const latenciesMs = results[0].value.filter(({ endMs }) => endMs >= warmMs).map(({ latencyMs }) => latencyMs)
-  return { latenciesMs, snapshots, usedPercentMax }
+  const transactions = results[0].value.filter(({ endMs }) => endMs >= warmMs)
+  return { transactions, slowPeriods: timeline.describe(transactions, warmMs), snapshots, usedPercentMax }
 }
 
 function describeTimes(valuesMs) {
@@ -109,18 +131,36 @@ function describeTimes(valuesMs) {
   return `p50 ${p50} ms, p99 ${p99} ms, slowest ${slowest} ms, of ${valuesMs.length}`
 }
 
+function describeTransactions(transactions) {
+  const latenciesMs = transactions.map(({ latencyMs }) => latencyMs)
+  const above = (ms) => ((100 * latenciesMs.filter((value) => value > ms).length) / latenciesMs.length).toFixed(1)
+  const shares = `${above(SLOW_MS)} % above ${SLOW_MS} ms, ${above(1000)} % above 1 s`
+  return `${describeTimes(latenciesMs)}; ${shares}; load ${loadavg()[0].toFixed(1)}`
+}
+
+async function describeMetadata(image) {
+  const { metadata, unallocatedBytes } = await image.allocation()
+  const mib = (bytes) => Math.round(bytes / 2 ** 20)
+  return `${mib(metadata.usedBytes)} of ${mib(metadata.totalBytes)} MiB used, ${mib(unallocatedBytes)} MiB unallocated`
+}
+
 async function measure() {
   for (const image of [volume.home, volume.standby]) await image.mount()
   await protection.load()
-  await readMetadata()
   // With the default of 5 minutes, the run would have no checkpoint.
   await volume.sh(`echo checkpoint_timeout=2min >>${volume.server.data}/postgresql.conf`)
+  log(`${rate} transactions a second for ${seconds} s, after a warm-up of ${WARM_UP_SECONDS} s`)
+  log(`plain directory: ${describeTransactions(await runBaseline())}`)
+  await readMetadata()
+  await protection.balance()
+  log(`the home's metadata: ${await describeMetadata(volume.home)}`)
   await volume.server.start()
   await protection.sendSnapshot()
   Object.assign(protection, { deletions: 0, timeFactor: 1 })
-  log(`${rate} transactions a second for ${seconds} s, after a warm-up of ${WARM_UP_SECONDS} s`)
-  const { latenciesMs, snapshots, usedPercentMax } = await runLoad()
-  log(`transactions: ${describeTimes(latenciesMs)}; load ${loadavg()[0].toFixed(1)}`)
+  const { transactions, slowPeriods, snapshots, usedPercentMax } = await runLoad()
+  for (const line of slowPeriods) console.log(`        slow at ${line}`)
+  log(`protected volume: ${describeTransactions(transactions)}`)
+  log(`the home's metadata: ${await describeMetadata(volume.home)}`)
   log(`from asking for a snapshot until it is stored: ${describeTimes(snapshots.map(({ storedMs }) => storedMs))}`)
   log(`the standby's greatest age: ${(Math.max(...snapshots.map(({ ageMs }) => ageMs)) / 1000).toFixed(1)} s`)
   log(`home: ${await describeSpace(protection)}`)

@@ -31,7 +31,11 @@ export class PostgresVolume {
     return new PostgresVolume(mkdtempSync(join(parent, 'shoal-snapshots-')))
   }
 
-  withWriters = (_device, snapshot) => snapshot([this.cgroup])
+  withWriters = (_device, snapshot) => this.freeze(snapshot)
+
+  freeze(snapshot) {
+    return snapshot([this.cgroup])
+  }
 
   /** Starts the server with pgbench's tables, and sends the standby its first copy. */
   async start(scale) {

@@ -59,8 +59,8 @@ export class Postgres {
     const lines = readFileSync(log, 'utf8').trim().split('\n')
     rmSync(log)
     return lines.map((line) => {
-      const [, , latencyUs, , endSeconds] = line.split(' ')
-      return { endMs: endSeconds * 1000, latencyMs: latencyUs / 1000 }
+      const [, , latencyUs, , endSeconds, endUs] = line.split(' ')
+      return { endMs: endSeconds * 1000 + endUs / 1000, latencyMs: latencyUs / 1000 }
     })
   }
 

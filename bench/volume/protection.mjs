@@ -1,5 +1,5 @@
-import { mkdirSync } from 'node:fs'
-import { basename } from 'node:path'
+import { existsSync, mkdirSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KeyedMutex, newObjectId, nullLogger, systemClock, volumeUsedPercent } from '../../build/src/common/index.js'
 import { POINT_USAGE_PERCENT_MAX } from '../../build/src/common/rules/restore-points.js'
@@ -47,6 +47,19 @@ export class Protection {
     this.#monitor = new PointSpaceMonitor({ clock, logger: nullLogger, copies: { points, sizes }, warn })
   }
 
+  /** Records the daemon's work as events of the timeline. */
+  traceIn(timeline) {
+    const { home, standby } = this.volume
+    timeline.trace(home, 'flush', 'flush')
+    timeline.trace(this.volume, 'freeze', 'freeze')
+    timeline.trace(this.standby, 'receive', 'transfer')
+    timeline.trace(this.#points, 'take', 'new restore point')
+    timeline.trace(this.#points, 'remove', 'deletion of restore points')
+    timeline.trace(this.#points, 'reclaim', 'deletion of restore points')
+    timeline.trace(home, 'balance', 'balance')
+    timeline.trace(standby, 'balance', "the standby's balance")
+  }
+
   /** The age of the volume, which is the time of its restore points. */
   nowMs = () => performance.now() + this.#offsetMs
 
@@ -86,7 +99,9 @@ export class Protection {
 
   /** Relocates block groups if that is due, as `ImageMonitor` does. After a failure, the next call tries again. */
   async balance(signal) {
-    await this.#balancer.balance(this.volume.home, signal).catch(({ message }) => console.error(message))
+    for (const image of [this.volume.home, this.volume.standby])
+      if (existsSync(join(image.top, 'snapshots')))
+        await this.#balancer.balance(image, signal).catch(({ message }) => console.error(message))
     await this.#measure()
   }
 

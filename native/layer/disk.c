@@ -7,16 +7,25 @@
 #include <linux/fs.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <time.h>
 #include <unistd.h>
 
 #define FLUSHED_TOGETHER 256
 
+long long monotonic_ms(void)
+{
+	struct timespec now;
+	(void)clock_gettime(CLOCK_MONOTONIC, &now);
+	return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
+}
+
 int command_sync(const char *root)
 {
+	long long began_ms = monotonic_ms();
 	int fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0 || syncfs(fd) != 0)
 		report_fail(errno, root, "cannot sync the file system");
-	fprintf(stderr, "{}\n");
+	fprintf(stderr, "{\"elapsedMs\":%lld}\n", monotonic_ms() - began_ms);
 	return 0;
 }
 

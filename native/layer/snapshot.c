@@ -81,13 +81,6 @@ static int create_in_child(int parent, struct btrfs_ioctl_vol_args_v2 *args, con
 	return waitpid(child, &status, WNOHANG) == child && WIFEXITED(status) ? WEXITSTATUS(status) : EINTR;
 }
 
-static long long monotonic_ms(void)
-{
-	struct timespec now;
-	(void)clock_gettime(CLOCK_MONOTONIC, &now);
-	return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
-}
-
 int command_snapshot(const struct snapshot_options *o)
 {
 	struct btrfs_ioctl_vol_args_v2 args = { .flags = o->is_read_only ? BTRFS_SUBVOL_RDONLY : 0 };

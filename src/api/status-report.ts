@@ -12,6 +12,7 @@ import {
   incidentsOf,
   listImageUpdates,
   listProtection,
+  listShortRetentions,
   missingAddressProblem,
   type Problem,
   problemKey,
@@ -43,6 +44,9 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     ? []
     : [...hostAddressProblems(m), ...hostDiskProblems(m, () => problems[0]?.sinceMs ?? m.clock.now())]
   const ImageUpdates = (status.store ? listImageUpdates(status.store.view) : []).filter((u) => names.has(u.Service))
+  const ShortRetentions = status.store
+    ? listShortRetentions(status.store.view, (name) => names.has(name), m.clock.now())
+    : []
   const RunningTasks: Record<string, number> = {}
   for (const { tasksByNode } of services)
     for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count
@@ -54,6 +58,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     Services: services.map((s) => serviceJson(s.service, s.status)),
     RunningTasks,
     ...(ImageUpdates.length > 0 && { ImageUpdates }),
+    ...(ShortRetentions.length > 0 && { ShortRetentions }),
     ...(stack &&
       ({
         Volumes: volumes.map(

@@ -89,19 +89,19 @@ export function collectDiskUsage(node: string, fileSystems: readonly FileSystem[
   add('inodes_capacity', 'Its used and free inodes; 0 if it has no limit', (fs) => fs.usedInodes + fs.availableInodes)
 }
 
-/** Adds the usage of the volumes that have a size. */
+/** Adds the usage and the pauses of the volumes that have a size. */
 export function collectVolumeUsage(node: string, volumes: ReadonlyMap<string, SizeStatus>, registry: Registry): void {
   const add = (name: string, help: string, value: (status: SizeStatus) => number): void => {
-    const gauge = new Gauge({
-      name: `shoal_volume_${name}`,
-      help,
-      labelNames: ['node', 'volume'],
-      registers: [registry],
-    })
-    for (const [volume, status] of volumes) gauge.set({ node, volume }, value(status))
+    const options = { name: `shoal_volume_${name}`, help, labelNames: ['node', 'volume'], registers: [registry] }
+    const metric = name.endsWith('_total') ? new Counter(options) : new Gauge(options)
+    for (const [volume, status] of volumes) metric.inc({ node, volume }, value(status))
   }
   add('usage_bytes', 'Used space of a volume with a size', (s) => s.usedBytes)
   add('capacity_bytes', 'Its used and available space', (s) => s.usedBytes + s.availableBytes)
+  add('freezes_total', 'Snapshots that have frozen its containers', (s) => s.pauses?.freezes ?? 0)
+  add('frozen_seconds_total', 'Time for which they were frozen', (s) => (s.pauses?.frozenMs ?? 0) / 1000)
+  add('longest_freeze_seconds', 'Longest freeze in 15 minutes', (s) => (s.pauses?.longestFreezeMs ?? 0) / 1000)
+  add('longest_write_seconds', 'Slowest flushed write in 15 minutes', (s) => (s.pauses?.longestWriteMs ?? 0) / 1000)
 }
 
 /** Adds the ages of the standbys on this node. */

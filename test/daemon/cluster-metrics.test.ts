@@ -144,15 +144,18 @@ test('promtool accepts the metrics and the rules; rules, dashboard and manual na
   await new ServiceUsage(containers(new Map([['a', 1]]))).collect('m1', registry)
   await collectNodeUsage({ node: 'm1', address: '127.0.0.1' }, registry)
   collectDiskUsage('m1', await readFileSystems('/'), registry)
+  const pauses = { longestFreezeMs: 250, longestWriteMs: 4000, isSlow: false, freezes: 3, frozenMs: 300 }
   collectVolumeUsage(
     'm1',
-    new Map([['db', { sizeBytes: 9, usedBytes: 3, availableBytes: 5, mountError: '' }]]),
+    new Map([['db', { sizeBytes: 9, usedBytes: 3, availableBytes: 5, mountError: '', pauses }]]),
     registry,
   )
   collectStandbyAges('m1', [{ name: 'files', ageMs: 7500 }], registry)
   const input = await registry.metrics()
   t.regex(input, /\nshoal_volume_standby_age_seconds\{node="m1",volume="files"\} 7\.5\n/)
   t.regex(input, /\nshoal_volume_capacity_bytes\{node="m1",volume="db"\} 8\n/)
+  t.regex(input, /\nshoal_volume_frozen_seconds_total\{node="m1",volume="db"\} 0\.3\n/)
+  t.regex(input, /\nshoal_volume_longest_write_seconds\{node="m1",volume="db"\} 4\n/)
   t.regex(input, /\nshoal_node_disk_capacity_bytes\{node="m1",path="\/"\} [1-9]\d*\n/)
   t.regex(input, /\nshoal_node_network_receive_bytes_total\{node="m1",device="lo"\} \d+\n/)
   for (const args of [

@@ -85,6 +85,24 @@ test.serial('each row in a snapshot has the file that was closed before it, for 
   }
 })
 
+test.serial(
+  'the status has the freezes of all kinds of snapshots, and the wait of a write to a busy volume',
+  async (t) => {
+    const { volumes, top } = await setUp(t)
+    const { monitor, snapshots, points, sizes } = volumes.copies
+    const pauses = async () => (await sizes.refresh()).get('db')!.pauses!
+    await snapshots.take('db', newObjectId())
+    await points.take('db', { id: newObjectId(), reason: 'periodic', revisionId: '', retentionMs: 60_000 })
+    await sizes.withSnapshot('db', async () => {})
+    t.like(await pauses(), { freezes: 3, longestWriteMs: 0 })
+    t.true((await pauses()).frozenMs > 0)
+    t.teardown(() => monitor.stop())
+    await monitor.start()
+    await until('a write is timed', async () => (await pauses()).longestWriteMs > 0)
+    t.true(existsSync(join(top, 'snapshots/probe')))
+  },
+)
+
 test.serial('a container is notified before its freeze and after its thaw', async (t) => {
   const { volumes, container, isThawed } = await setUp(t)
   const calls: object[] = []

@@ -1,3 +1,4 @@
+import type { VolumeSize } from '#proto'
 import type { FileSystemJson, VolumeJson } from '../../common/api/volume.js'
 import { rfc3339 } from '../../common/index.js'
 import type { SizeStatus, VolumeRecord } from '../../runtime/index.js'
@@ -28,10 +29,15 @@ export const sizeJson = ({
   availableBytes,
   mountError,
   reserveError,
-}: SizeStatus): FileSystemJson => ({
+  pauses,
+}: SizeStatus | VolumeSize): FileSystemJson => ({
   Size: sizeBytes,
   Used: usedBytes,
   Available: availableBytes,
   Error: mountError || undefined,
   ReserveError: reserveError || undefined,
+  Pauses:
+    pauses?.longestFreezeMs || pauses?.longestWriteMs
+      ? { LongestFreezeMs: pauses.longestFreezeMs, LongestWriteMs: pauses.longestWriteMs }
+      : undefined,
 })

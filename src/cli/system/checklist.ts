@@ -3,6 +3,7 @@ import { ShoalOnlyError } from '../../common/api/engine-client.js'
 import { printable } from '../../common/printable.js'
 import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
+import { notesText } from './status-text.js'
 
 const RESULT_TEXTS: Readonly<Record<CheckResult, string>> = {
   passed: 'ok',
@@ -33,10 +34,11 @@ export function registerChecklist(parent: Command, cli: Cli): void {
 }
 
 /** Formats the checks with their findings, and a summary. Pure. */
-export function checklistText({ Checks }: ChecklistJson): string {
+export function checklistText({ Checks, Notes }: ChecklistJson): string {
   const count = (result: CheckResult): number => Checks.filter(({ Result }) => Result === result).length
   const summary = `${count('passed')} passed, ${count('failed')} failed, ${count('unknown')} to check by hand.`
-  return [...Checks.flatMap(checkLines), '', summary].map((line) => `${printable(line)}\n`).join('')
+  const checks = Checks.flatMap(checkLines).map((line) => `${printable(line)}\n`)
+  return [checks.join(''), notesText(Notes), `${summary}\n`].filter(Boolean).join('\n')
 }
 
 /** Findings that have the same remedy share it. */

@@ -1,3 +1,4 @@
+import type { NoteJson } from '../../common/api/checklist.js'
 import type { ImageUpdateJson } from '../../common/api/status.js'
 import { humanDuration } from '../../common/duration.js'
 import { printable } from '../../common/printable.js'
@@ -79,6 +80,7 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
     table(services, { Service: 'SERVICE', Running: 'RUNNING', State: 'STATE' }, showAll),
     table(volumes, { Volume: 'VOLUME', Protection: 'PROTECTION' }, showAll),
     table(images, { Service: 'SERVICE', Image: 'IMAGE', Newer: 'NEWER IMAGE' }, showAll),
+    notesText(report.ShortRetentions),
     problems.length > 0
       ? `Problems:\n${cut(problems, showAll).join('\n')}${more(problems, showAll)}\n`
       : 'No problems found.\n',
@@ -86,6 +88,10 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
     .filter(Boolean)
     .join('\n')
 }
+
+/** Formats advice that does not change the exit status. */
+export const notesText = (notes: readonly NoteJson[] = []): string =>
+  notes.map(({ Cause, Remedy }) => `Note: ${printable(Cause)}\n  remedy: ${printable(Remedy)}\n`).join('')
 
 function newerImageText({ Newer, Error: error }: ImageUpdateJson, nowMs: number): string {
   const age = Newer && humanDuration(nowMs - Date.parse(Newer.FirstSeen)).toLowerCase()

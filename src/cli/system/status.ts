@@ -60,7 +60,14 @@ export async function showStatus(cli: Cli, f: StatusFlags, stack = ''): Promise<
 }
 
 /** `Wrong` is the earlier form of `Problems`, which scripts read. */
-export function statusJson({ Nodes, Services, Problems, Volumes, ImageUpdates }: StatusReport): string {
+export function statusJson({
+  Nodes,
+  Services,
+  Problems,
+  Volumes,
+  ImageUpdates,
+  ShortRetentions,
+}: StatusReport): string {
   const Wrong = Problems.map((p) => ({
     kind: p.Subject.Type,
     name: p.Subject.Name,
@@ -69,7 +76,7 @@ export function statusJson({ Nodes, Services, Problems, Volumes, ImageUpdates }:
     taskId: p.TaskID,
     log: p.Log,
   }))
-  return `${stringifyJson({ Nodes, Services, Wrong, Problems, Volumes, ImageUpdates })}\n`
+  return `${stringifyJson({ Nodes, Services, Wrong, Problems, Volumes, ImageUpdates, ShortRetentions })}\n`
 }
 
 /** Prints each new status until the command is interrupted, also across restarts of the daemon. */

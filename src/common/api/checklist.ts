@@ -41,8 +41,13 @@ export interface CheckJson {
   readonly Findings: readonly CheckFinding[]
 }
 
+/** Advice that does not make a check fail. */
+export type NoteJson = Pick<CheckFinding, 'Cause' | 'Remedy'>
+
 export interface ChecklistJson {
   /** False if a check has failed. */
   readonly Passed: boolean
   readonly Checks: readonly CheckJson[]
+  /** Absent if there are none. */
+  readonly Notes?: readonly NoteJson[]
 }

@@ -17,6 +17,8 @@ export interface StatusJson {
   readonly Volumes?: readonly StatusVolumeJson[]
   /** Only if a project with the setting `updates` has any. */
   readonly ImageUpdates?: readonly ImageUpdateJson[]
+  /** Only if a volume has no space for the restore points of its retention. */
+  readonly ShortRetentions?: readonly ShortRetentionJson[]
   /** By node id. */
   readonly RunningTasks: Readonly<Record<string, number>>
   /** Only on a host without a swarm. */
@@ -32,6 +34,19 @@ export interface ImageUpdateJson {
   readonly Newer: { readonly Digest: string; readonly FirstSeen: string; readonly Skipped: boolean } | null
   /** Of the last check. */
   readonly Error: string
+}
+
+/** A volume whose restore points are deleted for space long before their retention ends. That is no problem of the cluster. */
+export interface ShortRetentionJson {
+  readonly Volume: string
+  /** The age of the oldest point. */
+  readonly ReachSeconds: number
+  readonly RetentionSeconds: number
+  /** An estimate, in bytes. */
+  readonly SizeNeeded: number
+  /** One sentence that names the volume. */
+  readonly Cause: string
+  readonly Remedy: string
 }
 
 export interface StatusVolumeJson extends Required<Pick<ClusterVolumeJson, 'Name' | 'Members'>> {

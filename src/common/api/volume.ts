@@ -27,4 +27,6 @@ export interface FileSystemJson {
   readonly Available: number
   readonly Error?: string
   readonly ReserveError?: string
+  /** The longest pauses of its writers in the last 15 minutes. Absent if none was measured. */
+  readonly Pauses?: { readonly LongestFreezeMs: number; readonly LongestWriteMs: number }
 }

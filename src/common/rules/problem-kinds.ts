@@ -616,6 +616,14 @@ const DEFINITIONS = {
     meaning: '80 % of its `shoal.size` are used, or 80 % of the space for its metadata, which cannot grow',
     remedy: 'Raise the label, or delete files',
   },
+  volume_slow: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning:
+      'Its writers have [waited](volumes.md#pauses) for 2 s or more in 5 of the last 15 minutes. It ends after 15 minutes without such a pause',
+    remedy:
+      "Raise its size, which leaves btrfs more space for metadata. If that does not help, check the load of the host's disk, or move the volume to a faster one",
+  },
   volume_files_outdated: {
     subjects: ['volume'],
     severity: 'warning',

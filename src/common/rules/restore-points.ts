@@ -15,6 +15,11 @@ type Labels = Readonly<Record<string, string>> | null | undefined
 
 const RETENTION_MS_MIN = 60_000
 const RETENTION_MS_MAX = 30 * 86_400_000
+/** The bounds of the time between two periodic points, in ms. */
+const INTERVAL_MS_MIN = 10_000
+const INTERVAL_MS_MAX = 5 * 60_000
+/** Within those bounds, the retention has this many intervals. */
+const INTERVALS = 60
 
 /** Returns the label's duration: 0 for `none`, and null if the label is absent or invalid. */
 export function pointRetentionMs(labels: Labels): number | null {
@@ -23,6 +28,16 @@ export function pointRetentionMs(labels: Labels): number | null {
   if (text === 'none') return 0
   const ms = Math.round((parseNonNegativeDuration(text) ?? 0) / 1e6)
   return ms >= RETENTION_MS_MIN && ms <= RETENTION_MS_MAX ? ms : null
+}
+
+/** Returns the time between two periodic points. */
+export const pointIntervalMs = (retentionMs: number): number =>
+  Math.min(INTERVAL_MS_MAX, Math.max(INTERVAL_MS_MIN, retentionMs / INTERVALS))
+
+/** Returns the distance between the periodic points that are kept at an age. It doubles whenever the age does. */
+export function pointPeriodMs(retentionMs: number, ageMs: number): number {
+  const intervalMs = pointIntervalMs(retentionMs)
+  return intervalMs * 2 ** Math.max(0, Math.floor(Math.log2(ageMs / intervalMs)) - 1)
 }
 
 /** Validates the label among a volume's labels. @throws invalid `badRestorePointsLabel` */

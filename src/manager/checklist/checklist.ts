@@ -2,6 +2,9 @@
 import { CHECK_TITLES, type CheckFinding, type CheckId, type ChecklistJson } from '../../common/api/checklist.js'
 import { problemText } from '../../common/rules/incidents.js'
 import { remedy, step } from '../../common/rules/remedy.js'
+import { millis } from '../objects/index.js'
+import { serviceName } from '../placement/placement-labels.js'
+import { listShortRetentions } from '../volumes/point-reach.js'
 import { alerts, alertTest, backupKey, backupTargets, managers, monitor, systemReserved } from './cluster-checks.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 import { address, recovery } from './forecast-checks.js'
@@ -28,7 +31,12 @@ const CHECKS: Readonly<Record<CheckId, Check>> = {
   problems: ({ problems }) => problems.map(problemFinding),
 }
 
-export const checklist = (facts: ChecklistFacts): ChecklistJson => collect((id) => CHECKS[id](facts))
+export function checklist(facts: ChecklistFacts): ChecklistJson {
+  const names = new Set(facts.services.map(serviceName))
+  const short = listShortRetentions(facts.view, (name) => names.has(name), millis(facts.now))
+  const Notes = short.map(({ Cause, Remedy }) => ({ Cause, Remedy }))
+  return { ...collect((id) => CHECKS[id](facts)), ...(Notes.length > 0 && { Notes }) }
+}
 
 /** The checklist of a cluster that cannot be read, as without a quorum. The problems say why. */
 export function unavailableChecklist(problems: ChecklistFacts['problems']): ChecklistJson {

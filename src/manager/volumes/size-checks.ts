@@ -8,6 +8,7 @@ import {
   requireSizeForData,
   ShoalError,
   SIZE_LABEL,
+  secondsText,
   standbyIntervalMs,
   VOLUME_NEARLY_FULL_PERCENT,
   volumeSizeBytes,
@@ -15,13 +16,13 @@ import {
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { conversionStep, type PendingConversion } from '../../common/rules/conversion-remedy.js'
-import { discarding, remedy, step } from '../../common/rules/remedy.js'
+import { discarding, type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, desiredReplicas, hostnameOf, isLostNode, matchingNodes } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
-import { volumeOutage } from '../problems/problem-key.js'
+import { problemKey, volumeOutage } from '../problems/problem-key.js'
 import { conversionRemedy, inProject, isProjectData } from '../problems/projects.js'
 import {
   currentCopy,
@@ -171,7 +172,7 @@ function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pendin
   }
 }
 
-/** Sized volumes that are nearly full, not reserved or not mounted, and volumes that lack the size in their label. */
+/** Sized volumes that are nearly full, slow, not reserved or not mounted, and volumes that lack the size in their label. */
 export const sizeProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
   const ofCopies = [...index.allCopies].flatMap(([name, copies]) => {
@@ -233,8 +234,23 @@ export function fileSystemProblems(
       },
     ]
   const percent = volumeUsedPercent(size)
-  const unreserved = notReserved(name, { host, error: size.reserveError })
-  if (percent < VOLUME_NEARLY_FULL_PERCENT && !size.isMetadataFull) return unreserved
+  const grow = (alternative: string): Remedy =>
+    isOfProject()
+      ? inProject(
+          step`raise its size with \`shoal protect --size ${Math.ceil((2 * size.sizeBytes) / 2 ** 30)}G\``,
+          alternative,
+        )
+      : remedy(`raise its label ${SIZE_LABEL}, ${alternative}`)
+  const others = notReserved(name, { host, error: size.reserveError })
+  if (size.pauses?.isSlow)
+    others.push({
+      kind: 'volume_slow',
+      subject,
+      cause: `makes its writers on ${host} wait again and again, for up to ${secondsText(Math.max(size.pauses.longestFreezeMs, size.pauses.longestWriteMs))}`,
+      ...grow(`or check the load of the disk of ${host}`),
+      causedBy: [problemKey({ kind: 'volume_nearly_full', subject })],
+    })
+  if (percent < VOLUME_NEARLY_FULL_PERCENT && !size.isMetadataFull) return others
   return [
     {
       kind: 'volume_nearly_full',
@@ -244,14 +260,9 @@ export function fileSystemProblems(
         percent < VOLUME_NEARLY_FULL_PERCENT
           ? `has little space left for metadata on ${host}, although it is only ${percent} % full`
           : `is ${percent} % full on ${host}: ${binarySize(size.availableBytes)} of ${binarySize(size.sizeBytes)} are available`,
-      ...(isOfProject()
-        ? inProject(
-            step`raise its size with \`shoal protect --size ${Math.ceil((2 * size.sizeBytes) / 2 ** 30)}G\``,
-            'or delete files',
-          )
-        : remedy(`raise its label ${SIZE_LABEL}, or delete files`)),
+      ...grow('or delete files'),
     },
-    ...unreserved,
+    ...others,
   ]
 }
 

@@ -156,10 +156,11 @@ export class LocalVolumeCopies implements VolumeCopies {
     }
     this.operations = new FileOperations(table.users)
     this.monitor = new ImageMonitor(table)
-    this.sizes = new LocalVolumeSizes({ ...table, monitor: this.monitor, onGrown })
-    this.snapshots = new LocalVolumeSnapshots({ ...table, monitor: this.monitor, copies: this })
+    const writersOf = (name: string): WithWriters => this.monitor.pauses.recording(name, table.writersOf(name))
+    this.sizes = new LocalVolumeSizes({ ...table, writersOf, monitor: this.monitor, onGrown })
+    this.snapshots = new LocalVolumeSnapshots({ ...table, writersOf, monitor: this.monitor, copies: this })
     this.groups = new LocalVolumeGroups({ ...table, save: (record) => this.#save(record) })
-    this.points = new LocalVolumePoints({ ...table, operations: this.operations })
+    this.points = new LocalVolumePoints({ ...table, writersOf, operations: this.operations })
     this.retired = new LocalRetiredCopies({ ...table, inactive: this.#inactive })
   }
 

@@ -1,12 +1,13 @@
 // What the daemon does for mounted images (docs/internals/volumes.md, "Sized volumes").
 import { existsSync, realpathSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { HOST_FREE_BYTES_MIN, Mutex, ShoalError, type Timer } from '../../common/index.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerProcess, LayerTool } from '../snapshot/layer-tool.js'
 import { Balancer } from './balancer.js'
 import { canPreallocate, mountedCopies, uncommittedBytes } from './host-space.js'
+import { PauseMonitor } from './pause-monitor.js'
 import { hasVolumeImage, VolumeImage } from './volume-image.js'
 
 const CHECK_MS = 5000
@@ -29,6 +30,7 @@ interface ImageState {
 /** Keeps the images of all copies reserved, balanced, and in the order for a freeze. Does nothing while there are none. */
 export class ImageMonitor {
   readonly balancer = new Balancer()
+  readonly pauses: PauseMonitor
   readonly #abort = new AbortController()
   readonly #checks = new Mutex()
   /** By the copy's directory. */
@@ -38,7 +40,9 @@ export class ImageMonitor {
   #freezeOrder: LayerProcess | null = null
   #balancing: Promise<void> | null = null
 
-  constructor(private readonly modules: MonitorModules) {}
+  constructor(private readonly modules: MonitorModules) {
+    this.pauses = new PauseMonitor(modules.clock)
+  }
 
   start(): Promise<void> {
     this.#isStarted = true
@@ -51,6 +55,7 @@ export class ImageMonitor {
     this.#abort.abort()
     await this.#checks.idle()
     this.#timer?.cancel()
+    this.pauses.stop()
     await this.#freezeOrder?.kill()
   }
 
@@ -68,6 +73,10 @@ export class ImageMonitor {
         const directories = mountedCopies(root)
         if (this.#isStarted && directories.length > 0) this.#freezeOrder ??= this.#startFreezeOrder()
         await this.#checkImages(directories)
+        await this.pauses.watch(
+          [...this.#states.values()].filter(({ image }) => dirname(image.directory) === join(root)),
+        )
+        if (this.#isStarted) this.pauses.start()
         if (directories.length === 0) return await this.#freezeOrder?.kill()
         this.#balancing ??= this.#balanceAll().finally(() => {
           this.#balancing = null

@@ -6,6 +6,7 @@ import type { LayerTool } from '../snapshot/layer-tool.js'
 import { blockGroupBytes, isMetadataFull } from './allocation.js'
 import { uncommittedBytes } from './host-space.js'
 import type { ImageMonitor } from './image-monitor.js'
+import type { PauseStatus } from './pause-history.js'
 import { hasVolumeImage, hostObstacle, VolumeImage, type WithWriters, withoutWorkSpace } from './volume-image.js'
 
 /** The file system of a volume with a size. Used and available space are counted as by `df`. */
@@ -19,6 +20,8 @@ export interface SizeStatus {
   readonly reserveError?: string
   /** Its metadata is nearly full and cannot grow, whatever is available for data. */
   readonly isMetadataFull?: boolean
+  /** How long its writers have waited. */
+  readonly pauses?: PauseStatus
 }
 
 /** This host's volumes that have a size, by name. */
@@ -151,7 +154,11 @@ export class LocalVolumeSizes implements VolumeSizes {
   async #measure(name: string): Promise<SizeStatus> {
     const [{ monitor }, image, before] = [this.modules, this.#image(name), this.#statuses.get(name)]
     const wasBalancing = await monitor.balancer.isBusy(image)
-    const now = { ...(await measure(image)), reserveError: monitor.reserveError(image.directory) }
+    const now = {
+      ...(await measure(image)),
+      reserveError: monitor.reserveError(image.directory),
+      pauses: monitor.pauses.status(name),
+    }
     if (before?.sizeBytes !== now.sizeBytes || !(wasBalancing || (await monitor.balancer.isBusy(image)))) return now
     // A block group is not available while it is relocated. That must not raise an alert, or end a standby's snapshots.
     const { usedBytes, availableBytes } = before

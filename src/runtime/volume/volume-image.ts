@@ -29,10 +29,25 @@ const MIB = 1024 ** 2
 /** Added to an image for a balance. Sizes are whole MiB, so the length of the file says whether it has this. */
 const WORK_SPACE_BYTES = 32 * MIB + 64 * 1024
 /** For how long the writers of a volume may be frozen for one snapshot. */
-const FROZEN_MS_MAX = 30_000
+export const FROZEN_MS_MAX = 30_000
+/** A flush that takes at most this long leaves little for the freeze. */
+const SHORT_FLUSH_MS = 30
+/** The limits of the flushes before one snapshot. They add to the age of a standby. */
+const FLUSHES_MAX = 6
+const FLUSHING_MS_MAX = 8000
 
-/** Calls `snapshot` with the cgroup directories of the processes that write to the device. */
-export type WithWriters = <T>(device: string, snapshot: (cgroups: readonly string[]) => Promise<T>) => Promise<T>
+/** Calls `snapshot` with the cgroup directories of the processes that write to the device. Both return the ms of the freeze. */
+export type WithWriters = (device: string, snapshot: (cgroups: readonly string[]) => Promise<number>) => Promise<number>
+
+/**
+ * Whether another flush would shorten the freeze, which has to write what has become dirty during the last one.
+ * @param flushesMs the durations of the flushes so far
+ */
+export function needsAnotherFlush(flushesMs: readonly number[]): boolean {
+  const [last = 0, previous = Infinity] = flushesMs.toReversed()
+  const totalMs = flushesMs.reduce((sum, ms) => sum + ms, 0)
+  return last > SHORT_FLUSH_MS && last < previous && flushesMs.length < FLUSHES_MAX && totalMs + last <= FLUSHING_MS_MAX
+}
 
 /** Why this host cannot have such volumes; "" if it can. A module that is loaded on demand has its device node already. */
 export const hostObstacle = (): string =>
@@ -151,8 +166,9 @@ export class VolumeImage {
     return !output.includes('relocate 0 out of')
   }
 
-  async flush(): Promise<void> {
-    await this.tool.run('sync', ['--root', this.top])
+  /** Returns how many ms it has taken. */
+  async flush(): Promise<number> {
+    return Number((await this.tool.run('sync', ['--root', this.top])).elapsedMs)
   }
 
   /** Mounts it read-only, outside all mount tables. `top` is valid until `close`, or until this process exits. */
@@ -287,9 +303,13 @@ export class VolumeImage {
     const args = ['--source', live, '--root', dirname(path), '--name', basename(path), '--timeout', `${FROZEN_MS_MAX}`]
     if (o.isReadOnly) args.push('--read-only')
     // Most data is written while the writers still run.
-    await this.flush().catch(throwSnapshotError)
-    const { pausedMs } = await o
-      .withWriters(device, (cgroups) => this.tool.run('snapshot', [...args, '--', ...cgroups]))
+    const flushesMs: number[] = []
+    do flushesMs.push(await this.flush().catch(throwSnapshotError))
+    while (needsAnotherFlush(flushesMs))
+    const pausedMs = await o
+      .withWriters(device, async (cgroups) =>
+        Number((await this.tool.run('snapshot', [...args, '--', ...cgroups])).pausedMs),
+      )
       .catch(throwSnapshotError)
     const [, nested] = / path (?:.*?_data\/)?(.*)/.exec(await run('btrfs', 'subvolume', 'list', '-o', live)) ?? []
     if (nested)
@@ -297,7 +317,7 @@ export class VolumeImage {
         'nestedSubvolume',
         `${nested} is a btrfs subvolume, which a snapshot leaves out: make it a directory`,
       )
-    return Number(pausedMs)
+    return pausedMs
   }
 
   async removeSnapshot(): Promise<void> {

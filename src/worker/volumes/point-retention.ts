@@ -1,12 +1,8 @@
 // Which restore points a volume keeps (docs/reference/restore-points.md, "Retention"). Pure.
 import { volumeUsedPercent } from '../../common/index.js'
+import { pointPeriodMs } from '../../common/rules/restore-points.js'
 import type { PointRecord, PointSpace } from '../../runtime/index.js'
 
-/** The bounds of the time between two periodic points, in ms. */
-const INTERVAL_MS_MIN = 10_000
-const INTERVAL_MS_MAX = 5 * 60_000
-/** Within those bounds, the retention has this many intervals. */
-const INTERVALS = 60
 /** How many points from before deploys and restores are kept. */
 const EVENT_POINTS_MAX = 10
 /** How many points from before one-off containers are kept beside those. */
@@ -15,10 +11,6 @@ const RUN_POINTS_MAX = 5
 const FULL_WITHIN_MS = 3000
 /** and the volume has at least this usage, in percent. A short burst on a small volume must not cost its points. */
 const BURST_USAGE_PERCENT_MIN = 60
-
-/** Returns the time between two periodic points. */
-export const pointIntervalMs = (retentionMs: number): number =>
-  Math.min(INTERVAL_MS_MAX, Math.max(INTERVAL_MS_MIN, retentionMs / INTERVALS))
 
 const isPeriodic = (point: PointRecord): boolean => point.reason === 'periodic'
 const isForRun = (point: PointRecord): boolean => point.reason === 'run'
@@ -48,8 +40,7 @@ export function expiredPoints(points: readonly PointRecord[], labelledMs: number
     const ageMs = Math.abs(nowMs - point.createdMs)
     if (ageMs >= retentionMs) return true
     if (!isPeriodic(point)) return !eventPoints.includes(point)
-    const intervalMs = pointIntervalMs(retentionMs)
-    const periodMs = intervalMs * 2 ** Math.max(0, Math.floor(Math.log2(ageMs / intervalMs)) - 1)
+    const periodMs = pointPeriodMs(retentionMs, ageMs)
     if (Math.floor(keptMs / periodMs) === Math.floor(point.createdMs / periodMs)) return true
     keptMs = point.createdMs
     return false

@@ -16,14 +16,29 @@ import {
   volumeUsedPercent,
 } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { POINT_REASONS, POINT_USAGE_PERCENT_MAX, pointRetentionMs } from '../../common/rules/restore-points.js'
+import {
+  POINT_REASONS,
+  POINT_USAGE_PERCENT_MAX,
+  pointIntervalMs,
+  pointRetentionMs,
+} from '../../common/rules/restore-points.js'
 import type { NewPoint, VolumeCopies } from '../../runtime/index.js'
-import { expiredPoints, pointIntervalMs } from './point-retention.js'
+import { expiredPoints } from './point-retention.js'
 import { PointSpaceMonitor } from './point-space-monitor.js'
 import type { VolumeState } from './volume-state.js'
 
 /** How soon a periodic point is attempted again after a failure, in ms, so that the problem ends with its cause. */
 const POINT_RETRY_MS = 20_000
+/** How often the files of a volume that lacks space for its points are measured, in ms. That reads all their inodes. */
+const MEASURE_MS = 3_600_000
+
+/** The state of a volume when its points were deleted for space. */
+interface Shortage {
+  readonly timeMs: number
+  readonly sizeBytes: number
+  /** The size of the present files; 0 until they are measured. */
+  dataBytes: number
+}
 
 export interface RestorePointModules {
   readonly clock: Clock
@@ -49,10 +64,17 @@ export class RestorePoints {
   readonly #attemptedMs = new Map<string, number>()
   /** The open requests that were handled, by volume name. A full volume cannot record them on disk. */
   readonly #handled = new Map<string, readonly string[]>()
+  readonly #shortages = new Map<string, Shortage>()
   #isStopped = false
 
   constructor(private readonly modules: RestorePointModules) {
-    this.#space = new PointSpaceMonitor({ ...modules, warn: (name, message) => this.#warn(name, message) })
+    this.#space = new PointSpaceMonitor({
+      ...modules,
+      warn: (name, message) => {
+        this.#warn(name, message)
+        void this.#recordShortage(name)
+      },
+    })
     // The restore of a cutover's point would discard the writes of such a container.
     modules.copies.setMountCheck((name, user) => {
       if (this.#volume(name)?.cutover && modules.standaloneName(user))
@@ -79,6 +101,7 @@ export class RestorePoints {
       return RestorePointReport.create({
         ...this.#warnings.get(name),
         error: this.#errors.get(name) ?? '',
+        dataBytes: this.#shortage(name)?.dataBytes ?? 0,
         copyId: copies.get(name)?.cluster?.copyId ?? '',
         points: state.points.map(({ id, createdMs, reason, revisionId, members }) =>
           RestorePoint.create({
@@ -100,7 +123,7 @@ export class RestorePoints {
   poll(): void {
     const { copies, logger } = this.modules
     const statuses = copies.sizes.statuses()
-    for (const table of [this.#warnings, this.#errors, this.#attemptedMs, this.#handled])
+    for (const table of [this.#warnings, this.#errors, this.#attemptedMs, this.#handled, this.#shortages])
       for (const name of table.keys()) if (!statuses.has(name)) table.delete(name)
     for (const [name, { mountError }] of statuses) {
       if (mountError || this.#queued.has(name)) continue
@@ -223,6 +246,27 @@ export class RestorePoints {
       this.#errors.set(name, ShoalError.from(caught).message)
       throw caught
     }
+  }
+
+  /** Measures the files, from which the managers estimate the size that the retention needs. Never rejects. */
+  async #recordShortage(name: string): Promise<void> {
+    const { clock, copies, onStatus } = this.modules
+    const [record, size, last] = [copies.get(name), copies.sizes.statuses().get(name), this.#shortage(name)]
+    if (!record || !size || (last && clock.monotonic() - last.timeMs < MEASURE_MS)) return
+    const shortage = { timeMs: clock.monotonic(), sizeBytes: size.sizeBytes, dataBytes: last?.dataBytes ?? 0 }
+    this.#shortages.set(name, shortage)
+    // The copy may be removed meanwhile.
+    shortage.dataBytes = await copies.allocatedBytes(record).catch(() => 0)
+    onStatus()
+  }
+
+  /** Returns the last shortage, unless it is older than the retention or the volume has another size now. */
+  #shortage(name: string): Shortage | null {
+    const { clock, copies } = this.modules
+    const shortage = this.#shortages.get(name)
+    if (!shortage || shortage.sizeBytes !== copies.sizes.statuses().get(name)?.sizeBytes) return null
+    const retentionMs = pointRetentionMs(this.#volume(name)?.spec?.annotations?.labels) ?? 0
+    return clock.monotonic() - shortage.timeMs < retentionMs ? shortage : null
   }
 
   #standaloneUsers(name: string): string[] {

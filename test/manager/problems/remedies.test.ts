@@ -379,6 +379,10 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     size({ usedBytes: s.GIB, availableBytes: 0 }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
   ),
+  volume_slow: all(
+    size({ pauses: { longestFreezeMs: 300, longestWriteMs: 6500, isSlow: true } }),
+    labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
+  ),
   volume_files_outdated: all(
     DB,
     s.volume('db', { source: proto.VolumeSource.create({ version: 'wanted' }) }),

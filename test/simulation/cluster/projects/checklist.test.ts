@@ -2,6 +2,7 @@
 import test from 'ava'
 import type { CheckJson, ChecklistJson } from '../../../../src/common/api/checklist.js'
 import { checklist } from '../../../../src/manager/index.js'
+import { Snapshots } from '../model/snapshots.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
@@ -65,4 +66,38 @@ test.serial('the remedies close ports and set limits, and a domain stands in for
     t.regex(await project.succeed(commandOf(ports.Findings[0]!.Remedy)), /No change/)
     t.regex(await project.succeed('protect --import /srv/certs'), /the host's later changes do not reach its copy/)
   }),
+)
+
+test.serial(
+  'status and check say how far back restore points reach, until the volume has the size that they name',
+  (t) =>
+    simulate({ hosts: ['m1'] }, async (sim) => {
+      publishImages(sim)
+      const services = { db: { mounts: ['./db:/data'] } }
+      const project = new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }) })
+      await project.succeed('protect --size 1G')
+      await project.succeed('deploy')
+      const { usage } = sim.state(Snapshots)
+      const points = (): number => sim.view.list('node')[0]!.description!.restorePoints[0]?.points.length ?? 0
+      await sim.until('it has a point', () => points() > 0, 400_000)
+      t.notRegex(await project.succeed('status'), /Note/)
+      const before = await project.run('check')
+
+      usage.set('shop_data.group', 79)
+      await sim.until('its points are deleted', () => points() === 0, 60_000)
+      usage.set('shop_data.group', 70)
+      await sim.until('it has a point again', () => points() > 0, 400_000)
+      await sim.clock.sleep(130_000)
+      const note =
+        /Note: the restore points of .* reach back 2 minutes instead of 24 hours, .* about \d+G\n {2}remedy: (.*)/
+      const [status, check] = [await project.succeed('status'), await project.run('check')]
+      t.regex(status, note)
+      t.regex(check.stdout, note)
+      t.is(check.stdout.split('\n').at(-2), before.stdout.split('\n').at(-2))
+
+      await project.succeed(commandOf(note.exec(status)![1]!))
+      await project.succeed('deploy')
+      await sim.clock.sleep(30_000)
+      t.notRegex(await project.succeed('status'), /Note/)
+    }),
 )
