@@ -50,6 +50,7 @@ export class Protection {
   /** Records the daemon's work as events of the timeline. */
   traceIn(timeline) {
     const { home, standby } = this.volume
+    timeline.trace(home, 'awaitDeletions', 'deletion of snapshots')
     timeline.trace(home, 'flush', 'flush')
     timeline.trace(this.volume, 'freeze', 'freeze')
     timeline.trace(this.standby, 'receive', 'transfer')

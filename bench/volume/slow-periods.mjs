@@ -9,7 +9,7 @@ const WAITS = [
   ['a btrfs commit', /wait_current_trans|wait_for_commit|btrfs_commit_transaction/],
   ['fsync', /sync_file|fsync/],
   ['a read', /read/],
-  ['other I/O', /./],
+  ['other I/O', /btrfs|folio|page/],
 ]
 
 /** Records what happens during a run. All times are in ms since 1970, as in pgbench's log. */
@@ -39,7 +39,7 @@ export class Timeline {
         if (!/\) D /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'))) continue
         const stack = readFileSync(`/proc/${pid}/stack`, 'utf8')
         // A frozen process has the same state. The event "freeze" covers it.
-        if (!/refrigerator|freez/.test(stack)) found.add(WAITS.find(([, pattern]) => pattern.test(stack))?.[0])
+        if (!/refrigerator|freez|get_signal/.test(stack)) found.add(WAITS.find(([, pattern]) => pattern.test(stack))?.[0])
       } catch {
         // The process has exited.
       }

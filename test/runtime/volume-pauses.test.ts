@@ -7,11 +7,11 @@ const MINUTE_MS = 60_000
 test('a flush is repeated while it is long and gets shorter, within a limit of time and of repetitions', (t) => {
   const cases: [number[], boolean][] = [
     [[10], false],
-    [[3000], true],
-    [[3000, 400], true],
-    [[3000, 400, 20], false],
+    [[2000], true],
+    [[2000, 400], true],
+    [[2000, 400, 20], false],
     [[400, 400], false],
-    [[5000], false],
+    [[3000], false],
     [[600, 500, 400, 300, 200, 100], false],
   ]
   for (const [flushesMs, expected] of cases) t.is(needsAnotherFlush(flushesMs), expected, flushesMs.join())

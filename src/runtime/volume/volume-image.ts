@@ -32,9 +32,10 @@ const WORK_SPACE_BYTES = 32 * MIB + 64 * 1024
 export const FROZEN_MS_MAX = 30_000
 /** A flush that takes at most this long leaves little for the freeze. */
 const SHORT_FLUSH_MS = 30
-/** The limits of the flushes before one snapshot. They add to the age of a standby. */
+/** The limits of the work before a freeze. It adds to the age of a standby, and a deploy waits 25 s for its restore point. */
 const FLUSHES_MAX = 6
-const FLUSHING_MS_MAX = 8000
+const FLUSHING_MS_MAX = 5000
+const DELETION_WAIT_MS_MAX = 6000
 
 /** Calls `snapshot` with the cgroup directories of the processes that write to the device. Both return the ms of the freeze. */
 export type WithWriters = (device: string, snapshot: (cgroups: readonly string[]) => Promise<number>) => Promise<number>
@@ -302,6 +303,7 @@ export class VolumeImage {
     const [device = ''] = volumeLoopDevices([await realpath(this.top)])
     const args = ['--source', live, '--root', dirname(path), '--name', basename(path), '--timeout', `${FROZEN_MS_MAX}`]
     if (o.isReadOnly) args.push('--read-only')
+    await this.awaitDeletions().catch(throwSnapshotError)
     // Most data is written while the writers still run.
     const flushesMs: number[] = []
     do flushesMs.push(await this.flush().catch(throwSnapshotError))
@@ -318,6 +320,11 @@ export class VolumeImage {
         `${nested} is a btrfs subvolume, which a snapshot leaves out: make it a directory`,
       )
     return pausedMs
+  }
+
+  /** Waits a limited time until deleted snapshots are freed. A freeze would otherwise include the commit of that work. */
+  async awaitDeletions(): Promise<void> {
+    await this.tool.run('wait-deleted', ['--root', this.top, '--timeout', `${DELETION_WAIT_MS_MAX}`])
   }
 
   async removeSnapshot(): Promise<void> {

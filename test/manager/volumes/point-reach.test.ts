@@ -13,8 +13,8 @@ test('the size for a retention grows with it, and with the space that the presen
 
 test('points that hold nothing need no space, and none needs more than the data', (t) => {
   t.is(estimate(100, 100), 141)
-  // A day has 16 points, each of which holds all data here.
-  t.is(estimate(100, 900), Math.round((17 * 100 * 1.1) / 0.78))
+  // A day has 17 points, each of which holds all data here.
+  t.is(estimate(100, 900), Math.round((18 * 100 * 1.1) / 0.78))
 })
 
 test('the estimate covers the space that pgbench has needed for a day of points, and is not far above it', (t) => {

@@ -78,7 +78,7 @@ test.serial(
       await project.succeed('protect --size 1G')
       await project.succeed('deploy')
       const { usage } = sim.state(Snapshots)
-      const points = (): number => sim.view.list('node')[0]!.description!.restorePoints[0]?.points.length ?? 0
+      const points = (): number => sim.view().list('node')[0]!.description!.restorePoints[0]?.points.length ?? 0
       await sim.until('it has a point', () => points() > 0, 400_000)
       t.notRegex(await project.succeed('status'), /Note/)
       const before = await project.run('check')
