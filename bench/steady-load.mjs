@@ -1,8 +1,8 @@
-// npm run bench -- steady-load [--gb 11] [--rate 100] [--interval 10] [--seconds 240] [--dir DIR] [prepare|measure]: pgbench at a fixed
+// npm run bench -- steady-load [--gb 11] [--rate 100] [--interval 10] [--seconds 240] [--grow GIB] [--dir DIR] [prepare|measure]: pgbench at a fixed
 // rate on a volume of three times its data, which is aged as by a week of that rate, with a standby and restore points.
 // The baseline is the same load on a copy in a plain directory. Each slow period is listed with its causes. With
 // --interval 0, each snapshot follows the last at once. `prepare` needs no idle machine, and leaves the images in --dir for `measure`,
-// which may have another --rate. Needs Debian's postgresql, and 8 times the data in free space.
+// which may have another --rate, and first adds --grow to the size. Needs Debian's postgresql, and 8 times the data in free space.
 import { existsSync, statfsSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -20,7 +20,14 @@ import { SLOW_MS, Timeline } from './volume/slow-periods.mjs'
 const number = (value) => ({ type: 'string', default: String(value) })
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { gb: number(11), rate: number(100), interval: number(10), seconds: number(240), dir: { type: 'string' } },
+  options: {
+    gb: number(11),
+    rate: number(100),
+    interval: number(10),
+    seconds: number(240),
+    grow: number(0),
+    dir: { type: 'string' },
+  },
 })
 const [gb, rate, interval, seconds] = [values.gb, values.rate, values.interval, values.seconds].map(Number)
 const [step] = positionals
@@ -151,6 +158,9 @@ async function measure() {
   await volume.sh(`echo checkpoint_timeout=2min >>${volume.server.data}/postgresql.conf`)
   log(`${rate} transactions a second for ${seconds} s, after a warm-up of ${WARM_UP_SECONDS} s`)
   log(`plain directory: ${describeTransactions(await runBaseline())}`)
+  if (values.grow > 0)
+    for (const image of [volume.home, volume.standby])
+      await image.grow((await image.fileBytes()) + values.grow * 2 ** 30)
   await readMetadata()
   await protection.balance()
   log(`the home's metadata: ${await describeMetadata(volume.home)}`)

@@ -39,7 +39,8 @@ export class Timeline {
         if (!/\) D /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'))) continue
         const stack = readFileSync(`/proc/${pid}/stack`, 'utf8')
         // A frozen process has the same state. The event "freeze" covers it.
-        if (!/refrigerator|freez|get_signal/.test(stack)) found.add(WAITS.find(([, pattern]) => pattern.test(stack))?.[0])
+        if (!/refrigerator|freez|get_signal/.test(stack))
+          found.add(WAITS.find(([, pattern]) => pattern.test(stack))?.[0])
       } catch {
         // The process has exited.
       }

@@ -245,6 +245,8 @@ static int run(int argc, char **argv)
 	}
 	if (strcmp(command, "wait-deleted") == 0)
 		return command_wait_deleted(need(apply.root, "root"), snapshot.timeout_ms);
+	if (strcmp(command, "fill-metadata") == 0)
+		return command_fill_metadata(need(apply.root, "root"));
 	if (strcmp(command, "sync") == 0)
 		return command_sync(need(apply.root, "root"));
 	if (strcmp(command, "flush") == 0)

@@ -33,5 +33,5 @@ int command_wait_deleted(const char *root, int timeout_ms)
 		report_fail(errno, root, "cannot sync the file system");
 	while (has_deleted(fd, root) && monotonic_ms() - began_ms < timeout_ms)
 		usleep(POLL_US);
-	return fputs("{}\n", stderr) < 0;
+	return fprintf(stderr, "{\"elapsedMs\":%lld}\n", monotonic_ms() - began_ms) < 0;
 }

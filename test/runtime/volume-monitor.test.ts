@@ -9,6 +9,7 @@ import { mountTable } from '../../src/common/mount-table.js'
 import { unmountBelow } from '../../src/lab/kernel.js'
 import { createVolumeService, type VolumeService } from '../../src/runtime/index.js'
 import { LayerTool } from '../../src/runtime/snapshot/layer-tool.js'
+import { growMetadata } from '../../src/runtime/volume/spare-metadata.js'
 import { VolumeImage } from '../../src/runtime/volume/volume-image.js'
 import { requireBtrfs } from '../support/btrfs.js'
 import { requireRoot } from '../support/root.js'
@@ -83,6 +84,22 @@ test.serial('a volume that was full takes small files before any balance', async
   t.like(await image.allocation(), { sizeBytes: 512 * MIB, metadata: { totalBytes: 32 * MIB } })
   await fillAndDeleteHalf(image)
   t.notThrows(() => writeSmallFiles(image))
+})
+
+test.serial('new block groups for metadata stay across a mount, although they are nearly empty', async (t) => {
+  const { root, image, start } = await setUp(t, { size: '640M' })
+  const metadata = async () => (await image.allocation())!.metadata
+  const before = await metadata()
+  await growMetadata(image, { usedBytes: 2 * before.totalBytes, unallocatedBytesMin: 640 * MIB })
+  t.is((await metadata()).totalBytes, before.totalBytes, 'it leaves the unallocated space that it has to')
+  await growMetadata(image, { usedBytes: 2 * before.totalBytes, unallocatedBytesMin: 0 })
+  await unmountBelow(root)
+  await start()
+  // This removes empty block groups, as the kernel's cleaner would.
+  await image.balance('-musage=0')
+  const after = await metadata()
+  t.true(after.totalBytes >= 2 * before.totalBytes, `${after.totalBytes}`)
+  t.true(after.usedBytes < before.usedBytes + MIB, `${after.usedBytes}`)
 })
 
 for (const isFull of [false, true])

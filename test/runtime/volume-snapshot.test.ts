@@ -103,6 +103,20 @@ test.serial(
   },
 )
 
+test.serial('deleted snapshots are freed before the writers are frozen for the next one', async (t) => {
+  const { volumes, top } = await setUp(t)
+  const { snapshots } = volumes.copies
+  const deleted = (): string => execFileSync('btrfs', ['subvolume', 'list', '-d', top], { encoding: 'utf8' })
+  await snapshots.take('db', newObjectId())
+  await snapshots.prune('db')
+  const withWriters = volumes.freezer.withWriters.bind(volumes.freezer)
+  volumes.freezer.withWriters = (...args) => {
+    t.is(deleted(), '')
+    return withWriters(...args)
+  }
+  await snapshots.take('db', newObjectId())
+})
+
 test.serial('a container is notified before its freeze and after its thaw', async (t) => {
   const { volumes, container, isThawed } = await setUp(t)
   const calls: object[] = []

@@ -26,6 +26,7 @@ export interface Allocation {
   readonly data: BlockGroups
   /** The global reserve counts as used. */
   readonly metadata: BlockGroups
+  readonly globalReserveBytes: number
 }
 
 /** Returns the directory with the counters of a device's file system; null if it is not mounted. */
@@ -44,17 +45,22 @@ export async function readAllocation(device: string, sizeBytes: number): Promise
   if (!directory) return null
   const read = async (path: string): Promise<number> => Number(await readFile(join(directory, path), 'utf8'))
   const data = { totalBytes: await read('data/total_bytes'), usedBytes: await read('data/bytes_used') }
+  const globalReserveBytes = await read('global_rsv_size')
   const metadata = {
     totalBytes: await read('metadata/total_bytes'),
-    usedBytes: (await read('metadata/bytes_used')) + (await read('global_rsv_size')),
+    usedBytes: (await read('metadata/bytes_used')) + globalReserveBytes,
   }
   const unallocatedBytes = sizeBytes - data.totalBytes - metadata.totalBytes - (await read('system/total_bytes'))
-  return { sizeBytes, unallocatedBytes, data, metadata }
+  return { sizeBytes, unallocatedBytes, data, metadata, globalReserveBytes }
 }
 
 /** The largest block group that the kernel creates. */
 export const blockGroupBytes = (sizeBytes: number): number =>
   Math.min(BLOCK_GROUP_BYTES_MAX, Math.ceil(sizeBytes / 10 / BLOCK_GROUP_STEP_BYTES) * BLOCK_GROUP_STEP_BYTES)
+
+/** The size of a new block group for metadata (`calc_chunk_size` in the kernel). */
+export const metadataGroupBytes = (sizeBytes: number): number =>
+  Math.min(blockGroupBytes(sizeBytes), sizeBytes > 50 * 1024 * MIB ? 1024 * MIB : 256 * MIB)
 
 /**
  * mkfs gives metadata 8 MiB, which a few thousand files fill before the next check. Relocating it in a file system of
@@ -76,11 +82,13 @@ export const isMetadataFull = ({ unallocatedBytes, metadata }: Allocation): bool
 export function balanceFilters({ sizeBytes, unallocatedBytes, data, metadata }: Allocation): string[] {
   const groupBytes = blockGroupBytes(sizeBytes)
   if (unallocatedBytes >= groupBytes) return []
+  const isDataFull = data.totalBytes - data.usedBytes < groupBytes
   return Object.entries({ d: data, m: metadata }).flatMap(([type, { totalBytes, usedBytes }]) => {
     // At least one block group is below this.
     const percent = Math.floor((100 * usedBytes) / totalBytes) + 1
-    // The relocation needs the space of one block group, and containers go on writing.
-    if (totalBytes - usedBytes < 2 * groupBytes) return []
+    // The relocation needs the space of one block group, and containers go on writing. Spare metadata stays until data needs it.
+    if (totalBytes - usedBytes < 2 * (type === 'm' && isDataFull ? metadataGroupBytes(sizeBytes) : groupBytes))
+      return []
     const limits = [0, Math.floor(percent / 2), Math.min(percent, RELOCATED_PERCENT_MAX)]
     return [...new Set(limits)].map((limit) => `-${type}usage=${limit},limit=1`)
   })

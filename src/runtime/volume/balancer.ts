@@ -1,6 +1,7 @@
-// Keeps unallocated space in sized volumes (docs/internals/volumes.md, "Block groups").
+// Keeps unallocated space and spare metadata in sized volumes (docs/internals/volumes.md, "Block groups").
 import { isOutOfSpace, KeyedMutex } from '../../common/index.js'
 import { type Allocation, balanceFilters, isMetadataFull } from './allocation.js'
+import { growMetadata, plannedGrowth } from './spare-metadata.js'
 import type { VolumeImage } from './volume-image.js'
 
 export class Balancer {
@@ -17,7 +18,7 @@ export class Balancer {
     return this.#relocating.has(await image.id())
   }
 
-  /** Relocates block groups while that is due and frees space. Returns whether nothing more is due. */
+  /** Relocates block groups while that is due and frees space, and then grows the metadata. Returns whether nothing more is due. */
   async balance(image: VolumeImage, signal: AbortSignal): Promise<boolean> {
     let allocation = await image.allocation()
     while (allocation && balanceFilters(allocation).length > 0) {
@@ -29,7 +30,10 @@ export class Balancer {
       if (!hasFreed('data') && !hasFreed('metadata')) break
     }
     if (await image.hasWorkSpace()) await this.#relocate(image, () => image.removeWorkSpace())
-    return !allocation || balanceFilters(allocation).length === 0
+    const growth = allocation && plannedGrowth(allocation)
+    // This takes no lock, since neither a send nor a resize has to wait for it.
+    if (growth) allocation = await growMetadata(image, growth, signal).then(() => image.allocation())
+    return !allocation || (balanceFilters(allocation).length === 0 && !plannedGrowth(allocation))
   }
 
   async #relocate(image: VolumeImage, relocate: () => Promise<void>): Promise<void> {

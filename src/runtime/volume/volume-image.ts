@@ -303,11 +303,7 @@ export class VolumeImage {
     const [device = ''] = volumeLoopDevices([await realpath(this.top)])
     const args = ['--source', live, '--root', dirname(path), '--name', basename(path), '--timeout', `${FROZEN_MS_MAX}`]
     if (o.isReadOnly) args.push('--read-only')
-    await this.awaitDeletions().catch(throwSnapshotError)
-    // Most data is written while the writers still run.
-    const flushesMs: number[] = []
-    do flushesMs.push(await this.flush().catch(throwSnapshotError))
-    while (needsAnotherFlush(flushesMs))
+    await this.#prepareFreeze().catch(throwSnapshotError)
     const pausedMs = await o
       .withWriters(device, async (cgroups) =>
         Number((await this.tool.run('snapshot', [...args, '--', ...cgroups])).pausedMs),
@@ -322,9 +318,20 @@ export class VolumeImage {
     return pausedMs
   }
 
-  /** Waits a limited time until deleted snapshots are freed. A freeze would otherwise include the commit of that work. */
-  async awaitDeletions(): Promise<void> {
-    await this.tool.run('wait-deleted', ['--root', this.top, '--timeout', `${DELETION_WAIT_MS_MAX}`])
+  /** Does the work that a snapshot's commit would include, while the writers still run. */
+  async #prepareFreeze(): Promise<void> {
+    const flushesMs: number[] = []
+    let waitMs = DELETION_WAIT_MS_MAX
+    do {
+      // A restore point may have been deleted during the last flush.
+      if (waitMs > 0) waitMs -= await this.awaitDeletions(waitMs)
+      flushesMs.push(await this.flush())
+    } while (needsAnotherFlush(flushesMs))
+  }
+
+  /** Waits until the deleted snapshots are freed, or for `timeoutMs`. Returns how many ms it has taken. */
+  async awaitDeletions(timeoutMs: number): Promise<number> {
+    return Number((await this.tool.run('wait-deleted', ['--root', this.top, '--timeout', `${timeoutMs}`])).elapsedMs)
   }
 
   async removeSnapshot(): Promise<void> {

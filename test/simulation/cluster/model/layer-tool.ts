@@ -46,7 +46,7 @@ const COMMANDS: Readonly<Record<string, (command: Command) => unknown>> = {
     stdout.write(writeTar(entries))
   },
   sync: ({ files, options }) => files.get(options.root) && { elapsedMs: 0 },
-  'wait-deleted': nothing,
+  'wait-deleted': () => ({ elapsedMs: 0 }),
   nocow: () => ({ isCopyOnWrite: false }),
   usage: ({ files, paths }) => ({ bytes: paths.map((path) => sum(files.find(path), (file) => file.sizeBytes)) }),
   allocated: ({ files, paths }) => ({
