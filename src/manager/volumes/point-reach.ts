@@ -48,11 +48,10 @@ export function listShortRetentions(
   const isUsed = (name: string): boolean => index.services(name).some(({ service }) => isListed(serviceName(service)))
   return limited
     .filter((volume) => memberNames(view, volume).some(isUsed))
-    .flatMap((volume) => shortRetention(index, volume, nowMs) ?? [])
+    .flatMap((volume) => shortRetention(view, index, volume, nowMs) ?? [])
 }
 
-function shortRetention(index: VolumeIndex, volume: Volume, nowMs: number): ShortRetentionJson | null {
-  const { view } = index
+function shortRetention(view: ReadView, index: VolumeIndex, volume: Volume, nowMs: number): ShortRetentionJson | null {
   const size = currentCopy(index, volume)?.size
   const retentionMs = pointRetentionMs(volume.spec?.annotations?.labels)
   const agesMs = pointsOf(view, volume)

@@ -156,7 +156,10 @@ export class LocalVolumeCopies implements VolumeCopies {
     }
     this.operations = new FileOperations(table.users)
     this.monitor = new ImageMonitor(table)
-    const writersOf = (name: string): WithWriters => this.monitor.pauses.recording(name, table.writersOf(name))
+    const writersOf = (name: string): WithWriters =>
+      Object.assign(this.monitor.pauses.recording(name, table.writersOf(name)), {
+        isUnused: table.users(name).length === 0,
+      })
     this.sizes = new LocalVolumeSizes({ ...table, writersOf, monitor: this.monitor, onGrown })
     this.snapshots = new LocalVolumeSnapshots({ ...table, writersOf, monitor: this.monitor, copies: this })
     this.groups = new LocalVolumeGroups({ ...table, save: (record) => this.#save(record) })

@@ -60,7 +60,8 @@ export class LocalVolumePoints implements VolumePoints {
         createdMs = Math.floor(clock.now())
         return writersOf(name)(device, snapshot)
       }
-      await points.take(point.id, withWriters, () => ({ ...point, members, createdMs }))
+      const { isUnused } = writersOf(name)
+      await points.take(point.id, Object.assign(withWriters, { isUnused }), () => ({ ...point, members, createdMs }))
     })
   }
 

@@ -38,7 +38,11 @@ const FLUSHING_MS_MAX = 5000
 const DELETION_WAIT_MS_MAX = 6000
 
 /** Calls `snapshot` with the cgroup directories of the processes that write to the device. Both return the ms of the freeze. */
-export type WithWriters = (device: string, snapshot: (cgroups: readonly string[]) => Promise<number>) => Promise<number>
+export interface WithWriters {
+  (device: string, snapshot: (cgroups: readonly string[]) => Promise<number>): Promise<number>
+  /** Set if no container uses the volume. Its tasks may be waiting for the snapshot, so nothing is done to shorten the freeze. */
+  readonly isUnused?: boolean
+}
 
 /**
  * Whether another flush would shorten the freeze, which has to write what has become dirty during the last one.
@@ -303,7 +307,7 @@ export class VolumeImage {
     const [device = ''] = volumeLoopDevices([await realpath(this.top)])
     const args = ['--source', live, '--root', dirname(path), '--name', basename(path), '--timeout', `${FROZEN_MS_MAX}`]
     if (o.isReadOnly) args.push('--read-only')
-    await this.#prepareFreeze().catch(throwSnapshotError)
+    await (o.withWriters.isUnused ? this.flush() : this.#prepareFreeze()).catch(throwSnapshotError)
     const pausedMs = await o
       .withWriters(device, async (cgroups) =>
         Number((await this.tool.run('snapshot', [...args, '--', ...cgroups])).pausedMs),

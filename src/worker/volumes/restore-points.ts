@@ -256,7 +256,10 @@ export class RestorePoints {
     const shortage = { timeMs: clock.monotonic(), sizeBytes: size.sizeBytes, dataBytes: last?.dataBytes ?? 0 }
     this.#shortages.set(name, shortage)
     // The copy may be removed meanwhile.
-    shortage.dataBytes = await copies.allocatedBytes(record).then((bytes) => Math.max(1, bytes), () => 0)
+    shortage.dataBytes = await copies.allocatedBytes(record).then(
+      (bytes) => Math.max(1, bytes),
+      () => 0,
+    )
     onStatus()
   }
 

@@ -1,12 +1,7 @@
 import test from 'ava'
-import { checkRestorePointsLabel, pointRetentionMs } from '../../../src/common/rules/restore-points.js'
+import { checkRestorePointsLabel, pointIntervalMs, pointRetentionMs } from '../../../src/common/rules/restore-points.js'
 import type { PointRecord } from '../../../src/runtime/index.js'
-import {
-  expiredPoints,
-  isFillingUp,
-  nextPointToDelete,
-  pointIntervalMs,
-} from '../../../src/worker/volumes/point-retention.js'
+import { expiredPoints, isFillingUp, nextPointToDelete } from '../../../src/worker/volumes/point-retention.js'
 
 const DAY_MS = 86_400_000
 
