@@ -2,7 +2,7 @@
 import type { Volume } from '#proto'
 import type { ShortRetentionJson } from '../../common/api/status.js'
 import { humanDuration } from '../../common/duration.js'
-import { SIZE_LABEL } from '../../common/index.js'
+import { SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import {
   POINT_USAGE_PERCENT_MAX,
@@ -26,6 +26,8 @@ import {
 const GIB = 2 ** 30
 /** The free space in the block groups for metadata is not available for data. */
 const SIZE_MARGIN = 1.1
+/** Below this usage, in percent, space no longer limits the points, as after a single burst of writes. */
+const LIMITING_PERCENT = 60
 
 /** What a volume holds now. */
 export interface PointUsage {
@@ -60,7 +62,7 @@ function shortRetention(view: ReadView, index: VolumeIndex, volume: Volume, nowM
   // In whole minutes, so that a watch of the status does not get a new one every second.
   const reachMs = Math.floor((agesMs.at(-1) ?? Infinity) / 60_000) * 60_000
   // Thinning alone can leave the oldest point at half of the retention.
-  if (!size || !retentionMs || reachMs >= retentionMs / 2) return null
+  if (!size || !retentionMs || reachMs >= retentionMs / 2 || volumeUsedPercent(size) < LIMITING_PERCENT) return null
   const { dataBytes } = pointReport(view, volume)!
   const neededBytes = sizeForRetention({ dataBytes, usedBytes: size.usedBytes, agesMs }, retentionMs)
   if (neededBytes <= size.sizeBytes) return null
@@ -75,7 +77,7 @@ function shortRetention(view: ReadView, index: VolumeIndex, volume: Volume, nowM
     ReachSeconds: reachMs / 1000,
     RetentionSeconds: retentionMs / 1000,
     SizeNeeded: gib * GIB,
-    Cause: `the restore points of ${volumeText(view, name)} reach back ${reach} instead of ${retention}, which would need a size of about ${gib}G`,
+    Cause: `${volumeText(view, name)} has restore points that reach back ${reach} instead of ${retention}, which would need a size of about ${gib}G`,
     Remedy: advice.remedy,
   }
 }

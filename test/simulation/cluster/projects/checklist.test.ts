@@ -89,13 +89,15 @@ test.serial(
       await sim.until('it has a point again', () => points() > 0, 400_000)
       await sim.clock.sleep(130_000)
       const note =
-        /Note: the restore points of .* reach back 2 minutes instead of 24 hours, .* about \d+G\n {2}remedy: (.*)/
+        /Note: data of shop .* has restore points that reach back 2 minutes instead of 24 hours, .* about \d+G\n {2}remedy: (.*)/
       const [status, check] = [await project.succeed('status'), await project.run('check')]
       t.regex(status, note)
       t.regex(check.stdout, note)
       t.is(check.stdout.split('\n').at(-2), before.stdout.split('\n').at(-2))
 
       await project.succeed(commandOf(note.exec(status)![1]!))
+      // The model's usage is a share of the size.
+      usage.set('shop_data.group', 4)
       await project.succeed('deploy')
       await sim.clock.sleep(30_000)
       t.notRegex(await project.succeed('status'), /Note/)
