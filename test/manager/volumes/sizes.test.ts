@@ -126,6 +126,8 @@ test('usage, a failed mount and a failed growth are problems', async (t) => {
     [used(1), 'volume_nearly_full!'],
     [{ ...used(0.5), isMetadataFull: true }, 'volume_nearly_full'],
     [{ ...used(0.5), reserveError: 'holes' }, 'volume_not_reserved'],
+    [{ ...used(0.5), pauses: { longestFreezeMs: 0, longestWriteMs: 9000, isSlow: false } }, ''],
+    [{ ...used(0.5), pauses: { longestFreezeMs: 0, longestWriteMs: 9000, isSlow: true } }, 'volume_slow'],
     [{ ...used(1), reserveError: 'holes' }, 'volume_nearly_full!,volume_not_reserved'],
     [{ ...used(0), mountError: 'damaged' }, 'volume_mount_failed'],
     [{ ...used(0), sizeBytes: GIB, growError: 'no space' }, 'volume_size_mismatch'],
