@@ -48,9 +48,9 @@ export class LocalVolumePoints implements VolumePoints {
     return this.#changeVolume(name, async () => {})
   }
 
-  take(name: string, point: NewPoint): Promise<void> {
-    const { clock, records, writersOf } = this.modules
-    return this.#changeVolume(name, async (points) => {
+  async take(name: string, point: NewPoint): Promise<void> {
+    const { clock, locks, records, writersOf } = this.modules
+    await this.#changeVolume(name, async (points) => {
       if (this.#has(name, point.id)) return
       const members = Object.keys(records.get(name)?.members ?? {})
         .filter((member) => point.members?.includes(member) ?? true)
@@ -63,6 +63,8 @@ export class LocalVolumePoints implements VolumePoints {
       const { isUnused } = writersOf(name)
       await points.take(point.id, Object.assign(withWriters, { isUnused }), () => ({ ...point, members, createdMs }))
     })
+    // Expired points are deleted next. A standby's snapshot that has waited for this one goes first, or its freeze would include that work.
+    if (point.reason === 'periodic') await locks.run(name, async () => {})
   }
 
   markHandled(name: string, requestId: string): Promise<void> {
