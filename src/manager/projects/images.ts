@@ -17,24 +17,25 @@ import {
   imageSource,
   taggedName,
 } from '../../common/rules/project-images.js'
-import { copiesData, copyOf } from '../copies/record.js'
-import { equal, managersSupport, runsOnce, serviceCondition } from '../objects/index.js'
-import { isApplied, nameOf, runningDeployment, serviceNamed, servicesOf, stepsOf } from '../stacks/steps.js'
+import { equal, hasRollback, managersSupport, runsOnce, serviceCondition } from '../objects/index.js'
+import { deployStepsOf, isApplied, nameOf, runningDeployment, serviceNamed, servicesOf } from '../stacks/steps.js'
 import { storedSpec } from '../stacks/stored-spec.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { settingsOf } from '../updates/tags.js'
+import { copiesData, copyOf } from './copy-record.js'
 import { updateRecord } from './record.js'
+import { settingsOf } from './tags.js'
 
 export const imageOf = (spec: ServiceSpec | null): string => spec?.task?.container?.image ?? ''
 
 const declaredName = (spec: ServiceSpec | null): string => spec?.annotations?.labels[DECLARED_IMAGE_LABEL] ?? ''
 
-/** The steps of a deployment, and not of its rollback, that give a service an image which it did not have. */
+/** Whether the step gives a service an image which it did not have. */
+export const changesImage = ({ action, spec, previousSpec }: DeploymentStep): boolean =>
+  action !== StepAction.STEP_KEEP && spec !== null && imageOf(spec) !== imageOf(previousSpec)
+
+/** The steps of a deployment, and not of its rollback, that change an image. */
 export const imageChanges = (view: ReadView, deployment: Deployment): DeploymentStep[] =>
-  stepsOf(view, { ...deployment, firstStep: 0, stepCount: deployment.firstStep || deployment.stepCount }).filter(
-    ({ action, spec, previousSpec }) =>
-      action !== StepAction.STEP_KEEP && spec !== null && imageOf(spec) !== imageOf(previousSpec),
-  )
+  deployStepsOf(view, deployment).filter(changesImage)
 
 /** The services of a stack whose image has this name in the Compose file, and still has it after `service update`. */
 const servicesWithName = (view: ReadView, stack: string, name: string): Service[] =>
@@ -44,10 +45,10 @@ const servicesWithName = (view: ReadView, stack: string, name: string): Service[
 
 /** Returns the record's images after the steps that a deployment has applied. After a rollback, its services decide. */
 function imagesAfter(view: ReadView, deployment: Deployment): CurrentImage[] {
-  const { stack, options, firstStep, state, project } = deployment
+  const { stack, options, state, project } = deployment
   const record = view.get('projectRecord', stack)
   const stored = record?.currentImages ?? []
-  const isRolledBack = firstStep > 0 || state === DeploymentState.DEPLOYMENT_ROLLING_BACK
+  const isRolledBack = hasRollback(deployment) || state === DeploymentState.DEPLOYMENT_ROLLING_BACK
   if (!record || isRolledBack) return stored
   // Without the setting, each service has its own `pull_policy`.
   const manifest = project?.manifest ?? record.manifest

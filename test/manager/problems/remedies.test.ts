@@ -7,6 +7,8 @@ import { STACK_LABEL, UNFINISHED_SWITCH_LABEL } from '../../../src/common/index.
 import { PROBLEM_KINDS, type ProblemKind } from '../../../src/common/rules/problem-kinds.js'
 import { discarding, type Remedy, remedy, step } from '../../../src/common/rules/remedy.js'
 import { managerStoppedRemedy } from '../../../src/manager/alerts/quorum-alert.js'
+import { rollbackProblem } from '../../../src/manager/deployments/failure-alert.js'
+import { removalProblem } from '../../../src/manager/deployments/project-end.js'
 import { GATEWAY_FEATURE, ROUTE_OPTIONS_FEATURE } from '../../../src/manager/gateway/gateway-nodes.js'
 import { PROBLEM_RULES } from '../../../src/manager/monitoring.js'
 import { blockedStop, stopRefusal } from '../../../src/manager/objects/index.js'
@@ -14,9 +16,7 @@ import { nodeProblems } from '../../../src/manager/problems/node-rules.js'
 import { powerFailureProblem } from '../../../src/manager/problems/power-failure.js'
 import { ServiceCache } from '../../../src/manager/problems/service-cache.js'
 import { commitProblems, quorumProblems, swarmProblems } from '../../../src/manager/problems/swarm-rules.js'
-import { removalProblem } from '../../../src/manager/projects/phases.js'
 import { stoppedProblem } from '../../../src/manager/projects/stopped-deploy.js'
-import { rollbackProblem } from '../../../src/manager/stacks/failure-alert.js'
 import { createStore, type Kind, type Transaction } from '../../../src/manager/store/index.js'
 import {
   availableProblem,
@@ -326,6 +326,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   ),
   gateway_cannot_hold: all(
     domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', holdLimitMs: 30_000 })] }),
+    labelled({ 'shoal.domain.hold': '30s' }),
     reports('m1', { gateway: proto.GatewayStatus.create({ lacksLua: true }) }),
   ),
   gateway_isolation_missing: all(
@@ -400,11 +401,13 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     s.labelled('db', { 'shoal.size': '1G', 'shoal.restore-points': '1d' }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
   ),
-  image_available: { problems: () => [availableProblem(IMAGE_UPDATE, true), availableProblem(IMAGE_UPDATE, false)] },
+  image_available: {
+    problems: () => [['--rehearse'], ['--no-rehearse'], []].map((flags) => availableProblem(IMAGE_UPDATE, flags)),
+  },
   image_updated: { problems: () => [updatedProblem(IMAGE_UPDATE)] },
   image_update_failed: {
     problems: () => [
-      notUpdatedProblem(IMAGE_UPDATE, 'it has failed', true),
+      notUpdatedProblem(IMAGE_UPDATE, 'it has failed', { isSkipped: true }),
       notUpdatedProblem(IMAGE_UPDATE, 'a service is stopped'),
       uncheckedProblem(IMAGE_UPDATE, 'db:1', 'denied'),
     ],

@@ -21,6 +21,10 @@ export const STORE = 'store'
 const DOMAIN = 'store.internal'
 const IMAGE = 'registry.example.com/store:latest'
 const SCHEMA = '/db/schema'
+/** A page that visitors use. */
+const CART = '/cart'
+/** The kinds of releases that fail on the copy: in their migration, on one page, on all but the check, or before the API's port opens. */
+const FAILS_ON_COPY = /(rows|page|hang|port)$/
 /** It outlasts the hold. */
 const SLOW_MIGRATION_MS = 100_000
 /** The bound that `shoal protect --standby` states, in ms. */
@@ -31,7 +35,14 @@ const PROJECT: Project = {
   services: {
     db: { mounts: ['db:/db'] },
     migrate: { kind: 'job', env: true, dependsOn: 'db', more: { image: IMAGE } },
-    web: { env: true, dependsOn: 'migrate', more: { image: IMAGE, labels: { 'shoal.domain.check': '/health' } } },
+    api: { env: true, dependsOn: 'migrate', more: { image: IMAGE } },
+    web: {
+      env: true,
+      dependsOn: 'migrate',
+      port: 9099,
+      more: { image: IMAGE, labels: { 'shoal.domain.check': '/health' } },
+    },
+    tunnel: { dependsOn: 'web' },
   },
 }
 
@@ -50,6 +61,10 @@ export class RehearsedStore {
   /** The versions that have run in production, and those that have answered a client. */
   readonly #started = new Set<string>()
   readonly #served = new Set<string>()
+  /** The version that has acknowledged each write through the tunnel in this step, by its file. */
+  readonly #tunnelled = new Map<string, string>()
+  /** Whether a deployment of this step has said that clients may write through the tunnel. */
+  #isTunnelAnnounced = false
   #mismatch = ''
   /** When the store's data has last lost its home, if it has failed over in this step. */
   #failedOverMs: number | null = null
@@ -60,6 +75,7 @@ export class RehearsedStore {
     private readonly transcript: Transcript,
   ) {
     sim.programs.push((container) => this.#behaviourOf(container))
+    sim.state(Gateways).visitedPaths.push({ Route: DOMAIN, Paths: [{ Path: CART, Requests: 10 }] })
   }
 
   #database(stack = STORE): Container | undefined {
@@ -71,10 +87,15 @@ export class RehearsedStore {
   }
 
   #behaviourOf(container: Container): Behaviour | undefined {
-    const [, stack = '', service] = /^(store.*)_(migrate|web)$/.exec(container.service) ?? []
+    if (container.service === `${STORE}_tunnel`) return { connectsToOutside: true }
+    const [, stack = '', service] = /^(store.*)_(migrate|api|web)$/.exec(container.service) ?? []
     if (!service) return undefined
     const version = versionOf(container)
     if (stack === STORE) this.#started.add(version)
+    if (service === 'api')
+      return version.endsWith('port') ? { listenMs: 3_600_000, runMs: 30_000, exitCode: 1 } : { listenMs: 0 }
+    if (service === 'web' && version.endsWith('page')) return { pages: { [CART]: 500 } }
+    if (service === 'web' && version.endsWith('hang')) return { pages: { '/': null, [CART]: null } }
     if (service === 'web') return stack === STORE && version.endsWith('production') ? { checkStatus: 500 } : undefined
     const database = this.#database(stack)
     if (!database) return { runMs: 100, exitCode: 1 }
@@ -90,7 +111,7 @@ export class RehearsedStore {
     return { runMs }
   }
 
-  /** A client writes through any gateway that has the route open. It reaches each task at once, also while it is cut off. */
+  /** A client writes through any gateway that has the route open, the published port, or the tunnel. It reaches each task at once, also while it is cut off. */
   #write(): void {
     const isOpen = [...this.sim.state(Gateways).openDomains.values()].some((names) => names.has(DOMAIN))
     // A gateway has no route to a task that the managers have replaced, as on a node that is cut off.
@@ -99,7 +120,9 @@ export class RehearsedStore {
       return stored !== null && isWanted(stored)
     }
     const [web, database] = [this.sim.containers(`${STORE}_web`).findLast(isRouted), this.#database()]
-    if (!isOpen || !web || !database) return
+    if (!web || !database) return
+    const needsTunnel = !isOpen && web.arePortsClosed
+    if (needsTunnel && !this.sim.containers(`${STORE}_tunnel`).some(isRouted)) return
     const [row, version, schema] = [`row-${this.sim.next('row')}`, versionOf(web), database.files.read(SCHEMA)]
     if (schema !== version) this.#mismatch ||= `version ${version} has answered a client with the schema ${schema}`
     try {
@@ -109,7 +132,17 @@ export class RehearsedStore {
       throw error
     }
     this.#rows.set(row, this.sim.clock.now())
-    this.#served.add(version)
+    if (needsTunnel) this.#tunnelled.set(row, version)
+    else this.#served.add(version)
+  }
+
+  /** Counts the writes through the tunnel like all others, unless a deployment has announced that it may discard them. */
+  #countTunnelledWrites(): void {
+    for (const [row, version] of this.#tunnelled)
+      if (this.#isTunnelAnnounced) this.#rows.delete(row)
+      else this.#served.add(version)
+    this.#tunnelled.clear()
+    this.#isTunnelAnnounced = false
   }
 
   async #run(line: string, options: Pick<RehearsalStep, 'meanwhile'> = {}): Promise<Command> {
@@ -127,7 +160,7 @@ export class RehearsedStore {
     const standby = this.sim.hosts.length > 2 ? ' --standby' : ''
     for (const line of [
       'gateway enable',
-      `protect --size 512M --domain web=${DOMAIN}:80${standby} --updates ${EVERY_MINUTE} --min-age 0`,
+      `protect --rehearse --size 512M --domain web=${DOMAIN}:80${standby} --updates ${EVERY_MINUTE} --min-age 0`,
       'deploy',
     ]) {
       const { status, output } = await this.#run(line)
@@ -164,7 +197,9 @@ export class RehearsedStore {
     const load = sim.clock.every(1000, () => this.#write())
     const stopWatching = sim.onCommit(({ events }) => {
       for (const e of events)
-        if (
+        if (e.kind === 'deployment' && e.object.project?.rehearsal?.outboundServices.includes(`${STORE}_tunnel`))
+          this.#isTunnelAnnounced = true
+        else if (
           e.kind === 'volume' &&
           volumeName(e.object) === `${STORE}_data.group` &&
           e.old &&
@@ -182,6 +217,7 @@ export class RehearsedStore {
       await settle(sim, STORE, command.isDisturbed ? 10_000 : 0)
       await eventually(sim, RECOVERY_MS, () => this.#leftover() ?? this.#outage())
       this.#version = versionOf(sim.containers(`${STORE}_web`)[0]!)
+      this.#countTunnelledWrites()
       const error = this.#dataError() || this.#resultError(command, { before, version })
       if (error) throw new Violation('rehearsal', `${error}: ${lastLines(command.output)}`, STORE)
       return command
@@ -210,7 +246,9 @@ export class RehearsedStore {
       ([host, names]) => host.name.startsWith('m') && !names.has(DOMAIN),
     )
     if (closed) return new Violation('rehearsal', `the gateway on ${closed[0].name} still holds the requests`, STORE)
-    const stopped = ['db', 'web'].find((service) => this.sim.containers(`${STORE}_${service}`).length !== 1)
+    if (this.sim.containers(`${STORE}_web`).some(({ arePortsClosed }) => arePortsClosed))
+      return new Violation('rehearsal', `the port of ${STORE}_web is still closed`, STORE)
+    const stopped = ['db', 'web', 'tunnel'].find((service) => this.sim.containers(`${STORE}_${service}`).length !== 1)
     return stopped === undefined
       ? undefined
       : new Violation('running', `${STORE}_${stopped} has no running task`, STORE)
@@ -238,7 +276,7 @@ export class RehearsedStore {
     const isLive = this.#version === version
     if (!isLive && this.#version !== before) return `version ${this.#version} runs after ${before} and ${version}`
     if (!isLive && this.#served.has(version)) return `version ${version} has answered a client, and was undone`
-    if (version.endsWith('rows') && this.#started.has(version)) return `version ${version} has run in production`
+    if (FAILS_ON_COPY.test(version) && this.#started.has(version)) return `version ${version} has run in production`
     // `stack wait` may report another deploy, which has superseded the update.
     const isSuccess = status === 0 && (args[0] === 'deploy' || !isDisturbed)
     if (!isGood && (isLive || isSuccess)) return `version ${version} has passed`
@@ -247,7 +285,7 @@ export class RehearsedStore {
     if (isDisturbed) return ''
     const verdict = isGood
       ? /it started in \d|Converged/
-      : version.endsWith('rows')
+      : FAILS_ON_COPY.test(version)
         ? /has failed on a copy/
         : /The data is as before/
     return verdict.test(output) && isGood === (status === 0) ? '' : `version ${version} has the wrong verdict`
