@@ -54,7 +54,11 @@ test("a route's requests are its root, and then the paths that all gateways have
     Route,
     Paths: Object.entries(counts).map(([Path, Requests]) => ({ Path, Requests })),
   })
-  const reports = [report('a.test', { '/a': 5, '/b': 4, '/': 3 }), report('a.test', { '/b': 4 }), report('b.test', { '/c': 9 })]
+  const reports = [
+    report('a.test', { '/a': 5, '/b': 4, '/': 3 }),
+    report('a.test', { '/b': 4 }),
+    report('b.test', { '/c': 9 }),
+  ]
   t.deepEqual(pathsToRequest({ name: 'a.test', path: '' }, reports), ['/', '/b', '/a'])
   t.deepEqual(pathsToRequest({ name: 'a.test', path: '/api' }, reports), ['/api/'])
 })

@@ -32,7 +32,10 @@ test('a path belongs to its longest route, which keeps only the most frequent on
   const keys = ['a.test/apis', 'a.test/api', 'a.test/api/v1', 'a.test/\\x01', 'removed.test/', ...many]
   const table = keys.map((key, i) => `0x55: key=${key} use=0 exp=1000 gpc0=${100 - i}`).join('\n')
   const routes = ['', '/api'].map((path) => ({ domain: 'a.test', path }))
-  const [root, api, ...others] = parsePaths(table, routes).map(({ Route, Paths }) => [Route, ...Paths.map((p) => p.Path)])
+  const [root, api, ...others] = parsePaths(table, routes).map(({ Route, Paths }) => [
+    Route,
+    ...Paths.map((p) => p.Path),
+  ])
   t.deepEqual([api, others], [['a.test/api', '/api', '/api/v1'], []])
   t.deepEqual([root!.slice(0, 3), root!.length], [['a.test', '/apis', '/0'], 1 + PATHS_PER_ROUTE_MAX])
 })

@@ -83,5 +83,8 @@ test('a rehearsal expects the ports on any address except loopback', (t) => {
   const mapped = `${'0'.repeat(16)}FFFF0000`
   const loopback = ['0100007F:0001', '0B00007F:0035', `${'0'.repeat(24)}01000000:0002`, `${mapped}0100007F:0003`]
   const reachable = ['00000000:0050', `${'0'.repeat(32)}:0050`, '7F01010A:1538', `${mapped}0A01010A:0016`]
-  t.deepEqual(reachablePorts(STARTING + [...loopback, ...reachable].map((local) => socket(local)).join('')), [22, 80, 5432])
+  t.deepEqual(
+    reachablePorts(STARTING + [...loopback, ...reachable].map((local) => socket(local)).join('')),
+    [22, 80, 5432],
+  )
 })
