@@ -297,7 +297,10 @@ export class Operator {
       hasEnded = true
     })
     // The command waits for the conditions of its dependencies.
-    if (/^compose run (?!.*--no-deps)/.test(step.shoal) && this.sim.state(JobRuns).hangsIn(stack.name) === 'production') {
+    if (
+      /^compose run (?!.*--no-deps)/.test(step.shoal) &&
+      this.sim.state(JobRuns).hangsIn(stack.name) === 'production'
+    ) {
       await this.sim.clock.sleep(PATIENCE_MS)
       if (!hasEnded && count() === before) running.kill()
     }

@@ -81,12 +81,15 @@ export function checkRemedyRuns(remedy: Remedy, { line, status, output, checkout
   if (USAGE_ERROR.test(output)) throw fail('does not parse')
   const reportsFailure = /^(status|stack wait|service explain|node what-if)/.test(line)
   // A refusal with a remedy of its own is a further step.
-  const hasNext = output.includes('use --data copy') || findRemedies(output, remedy.after).some((next) => next.line !== remedy.line && changesState(next))
+  const hasNext =
+    output.includes('use --data copy') ||
+    findRemedies(output, remedy.after).some((next) => next.line !== remedy.line && changesState(next))
   // Compose's commands need all files of the checkout.
   const lacksFile = line.startsWith('compose ') && output.includes('bind source path does not exist')
   // A deploy can find that before its plan, and so before the model has its release.
   const lacksImage =
-    Object.values(checkout.project.services).some(({ tag }) => tag === 'missing') && output.includes(':missing not found')
+    Object.values(checkout.project.services).some(({ tag }) => tag === 'missing') &&
+    output.includes(':missing not found')
   // A warning's remedy does not apply to the error that has ended the same command.
   const errorOf = (text: string): string | undefined => /^Error response from daemon: .*/m.exec(text)?.[0]
   const hasSameError =
