@@ -99,7 +99,7 @@ function requireDispensable(view: ReadView, removal: Removal, listings: readonly
     if (last)
       throw conflict(
         'lastBackup',
-        `backup ${shortId(last)} is the last good one of ${volume ? `volume ${volume}, which still exists` : "the swarm's state"}: run "shoal backup run${volume && ` ${volume}`}" first, or add --force`,
+        `backup ${shortId(last)} is the last good one of ${volume ? `volume ${volume}, which still exists` : "the swarm's state"}: make a newer one with "shoal backup run${volume && ` ${volume}`}" and keep that, or add --force`,
       )
   }
 }

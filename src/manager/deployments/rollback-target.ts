@@ -78,11 +78,17 @@ export function revisionBefore(
   return dataRestore ? earlier.at(-1) : (working ?? earlier.at(-1))
 }
 
-/** Returns the revision to which a rollback with data would undo a deployment that has ended, if it has a restore point. */
+/**
+ * Returns the revision to which a rollback with data would undo a deployment that has ended, if it has a restore point. For a
+ * rollback that has failed on the present data, it is that rollback's own target.
+ */
 export function dataRevisionOf(view: ReadView, deployment: Deployment): StackRevision | undefined {
-  const { dataRestore } = deployment
+  const { stack, state, options, dataRestore } = deployment
   if (isDeploying(deployment) || !(dataRestore || mayHaveChangedData(view, deployment))) return undefined
-  const base = revisionBefore(view, deployment)
+  const lacksData = options?.rollbackTo && !dataRestore && state !== DeploymentState.DEPLOYMENT_SUCCEEDED
+  const base = lacksData
+    ? revisionsOf(view, stack).find(({ number }) => number === options.rollbackTo)
+    : revisionBefore(view, deployment)
   const point = base && latestPointOf(view, base)
   return point && (!dataRestore || dataRestore.id === point.id) ? base : undefined
 }

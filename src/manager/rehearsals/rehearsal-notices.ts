@@ -1,10 +1,11 @@
 // The lines that follow the result of a rehearsal on its copy, before production changes. Pure.
-import type { Deployment, ServiceSpec } from '#proto'
+import { type Deployment, type ServiceSpec, StepAction } from '#proto'
 import { gapText } from '../../common/api/update-safety.js'
 import { omittedOf } from '../copies/copied-service.js'
 import { phaseNamed } from '../projects/phases.js'
 import { specsWith } from '../projects/removals.js'
-import { stepsOf } from '../stacks/steps.js'
+import { isStoppedByUser } from '../projects/stopped-deploy.js'
+import { serviceNamed, stepsOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { holdGap } from './hold-gap.js'
 
@@ -17,8 +18,19 @@ export const omittedLines = (view: ReadView, deployment: Deployment): string[] =
     ([name, reason]) => `Not verified: ${name}: the copy leaves it out, since it ${reason}`,
   )
 
+/** Returns a line for each changed service that a user has stopped. Neither the copy nor production starts it. */
+const stoppedLines = (view: ReadView, deployment: Deployment): string[] =>
+  stepsOf(view, deployment)
+    .filter(({ action, spec }) => action !== StepAction.STEP_KEEP && spec)
+    .filter(({ name }) => isStoppedByUser(serviceNamed(view, deployment.stack, name)))
+    .map(({ name }) => `Not verified: ${name}: it is stopped, so its new version has not run on the copy`)
+
 /** Returns the lines for a revision that has passed, and has taken `startMs` to start. Only a cutover holds requests that long. */
 export function rehearsalNotices(view: ReadView, deployment: Deployment, startMs: number): string[] {
   const gap = phaseNamed(deployment, 'stop') ? holdGap(newSpecs(view, deployment), startMs) : null
-  return [...omittedLines(view, deployment), ...(gap ? [`Warning: ${gapText(gap)}`] : [])]
+  return [
+    ...omittedLines(view, deployment),
+    ...stoppedLines(view, deployment),
+    ...(gap ? [`Warning: ${gapText(gap)}`] : []),
+  ]
 }

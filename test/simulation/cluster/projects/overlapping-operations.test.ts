@@ -153,3 +153,23 @@ testOn('m1 w1 w2', "a copy leaves the standby's node to production, or says that
   t.not(volume('first').home, volume('shop').standby!.nodeId)
   t.regex(await shop.succeed('deploy -p second --copy-of shop'), /WARNING.*production needs to fail over/)
 })
+
+testOn(
+  'm1',
+  'a rehearsal names a stopped service, and a failed rollback the data of its own target',
+  async (t, sim) => {
+    const project = (tag: string): Project => ({
+      name: 'shop',
+      services: { db: DB, web: { tag, mounts: ['web:/web'] } },
+    })
+    const shop = await deployed(sim, project('1'))
+    shop.write({ 'compose.yaml': composeFile(project('2')) })
+    await shop.succeed('deploy')
+    sim.programs.push(({ service }) => (service === 'shop_web' ? { runMs: 100, exitCode: 1 } : undefined))
+    t.regex((await shop.run('stack rollback shop')).stderr, /shoal stack rollback --with-data shop 1$/m)
+
+    await shop.succeed('compose stop web')
+    shop.write({ 'compose.yaml': composeFile(project('3')) })
+    t.regex(await shop.succeed('deploy --rehearse'), /Not verified: shop_web: it is stopped/)
+  },
+)
