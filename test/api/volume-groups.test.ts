@@ -128,7 +128,7 @@ test('the status of a stack, its deployers and metrics have the group once', asy
     restarts: 0,
   }))
   const status = { hasLeader: true, isCurrent: true, nodes: [], services, problems: [problem], store } as never
-  const report = clusterReport({ facts: { name: 'm1' } } as never, status, 'shop') as never
+  const report = clusterReport({ facts: { name: 'm1' }, clock: { now: () => 0 } } as never, status, 'shop') as never
   t.regex(
     statusText(filters.status(report, scope('shop')) as never, { stack: 'shop' }),
     /shop_data.group \(shop_db, shop_files\) +unprotected: it has no standby\n.*volume shop_data.group is not protected/s,

@@ -2,7 +2,8 @@
 text each-node 'create_service spread --replicas 2 --replicas-max-per-node 1 --mount src=spread-data,dst=/data >&2 && tasks_of spread'
 text each-node-home 'volume_column spread-data Home'
 shoal volume create together-data
-text one-home 'create_service together --replicas 2 --mount src=together-data,dst=/data,volume-label=shoal.home=one >&2 && tasks_of together'
+# The scheduler may choose either node.
+text one-home 'create_service together --replicas 2 --mount src=together-data,dst=/data,volume-label=shoal.home=one >&2 && tasks_of together | uniq -c | tr -d mw'
 text one-home-shared 'shoal exec together.1 sh -c "echo shared >/data/note" && shoal exec together.2 cat /data/note'
 text slots 'create_service slots --replicas 2 --constraint node.hostname==w1 --mount "src=slots-{{.Task.Slot}},dst=/data" >&2 && volume_column slots- Home'
 text scale-down-keeps-volumes 'shoal service scale slots=1 >&2 && volume_column slots- Name'
