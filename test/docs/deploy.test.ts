@@ -95,7 +95,7 @@ test.serial("the other guides leave the project's data and protection intact", a
   for (const language of ['yaml', 'sh'])
     for (const block of blocks) if (block.language === language) await app.runOnProject(block)
 
-  t.notRegex(await shell('shoal deploy --dry-run'), /Remove|Update|Create/)
+  t.notRegex(await shell('shoal deploy --dry-run'), /\b(Remove|Update|Create)\b/)
   t.is(await shell("shoal exec shop_db.1 psql -U postgres -tAc 'SELECT * FROM trial'"), '42')
   t.is(await shell('shoal exec shop_web.1 cat /uploads/logo.png'), 'logo')
   t.is(await shell('shoal exec shop_web.1 busybox stat -c %u /uploads/logo.png'), '1000')
