@@ -1,3 +1,4 @@
+import type { TimelineEntry } from '#proto'
 import { QUORUM_LOST } from '../../../../src/manager/problems/index.js'
 import { expectEffect } from '../commands.js'
 import type { Workload } from '../contract.js'
@@ -48,6 +49,13 @@ class Episodes {
   }
 }
 
+/** Counts the entries that say that a manager is down, which stand for its being unreachable too. */
+function impliedCount(entries: readonly TimelineEntry[], key: string): number {
+  if (!key.startsWith('manager_unreachable/')) return 0
+  const downKey = key.replace('manager_unreachable', 'node_down')
+  return entries.reduce((sum, e) => sum + (e.problem!.key === downKey && !e.problem!.isResolved ? e.count : 0), 0)
+}
+
 async function violationsOn(sim: Simulation, host: Host): Promise<string[]> {
   const { entries: all } = await sim.call(({ features }) => features.timeline.list({ limit: 10_000 }), host)
   const entries = all.filter((entry) => entry.problem)
@@ -58,8 +66,9 @@ async function violationsOn(sim: Simulation, host: Host): Promise<string[]> {
       .filter((e) => e.problem!.key === key)
       .sort((a, b) => a.problem!.recordedClusterMs - b.problem!.recordedClusterMs)
     const begun = own.reduce((sum, e) => sum + (e.problem!.isResolved ? 0 : e.count), 0)
-    if (begun < count) violations.push(`${host.name} has ${begun} of ${count} beginnings of ${key}`)
-    else if (episodes.hasEnded(key) && !own.at(-1)!.problem!.isResolved)
+    if (begun + impliedCount(entries, key) < count)
+      violations.push(`${host.name} has ${begun} of ${count} beginnings of ${key}`)
+    else if (episodes.hasEnded(key) && own.at(-1)?.problem!.isResolved === false)
       violations.push(`${host.name} lacks the end of ${key}`)
   }
   // A manager that is demoted before it reaches the others again cannot send them its entries.
