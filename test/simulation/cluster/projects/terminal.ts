@@ -51,6 +51,8 @@ export class CommandTimeout extends Violation {
 type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff' | 'whileIsolated'> & {
   /** Carries out `meanwhile.publish`. */
   readonly publish?: (release: string) => Promise<unknown>
+  /** Whether it runs during another command. */
+  readonly isConcurrent?: boolean
 }
 
 /** Runs command lines on laptops. */
@@ -110,7 +112,8 @@ export class Terminal {
       if (meanwhile.registryOffSeconds) this.#concurrent.push(this.#limitRegistry(meanwhile.registryOffSeconds))
       if (meanwhile.signal) running[meanwhile.signal === 'INT' ? 'interrupt' : 'kill']()
       if (meanwhile.fault) this.beginFault(meanwhile.fault)
-      if (meanwhile.shoal) this.#concurrent.push(this.run(meanwhile.shoal, checkout).catch((error) => error))
+      if (meanwhile.shoal)
+        this.#concurrent.push(this.run(meanwhile.shoal, checkout, { isConcurrent: true }).catch((error) => error))
     }
     const isInPhase = (): boolean =>
       this.sim
@@ -140,7 +143,9 @@ export class Terminal {
     let hangsIn: Command['hangsIn'] = null
     const watch = clock.every(PATIENCE_MS, () => {
       const stack = /(?:-p|wait) (\S+)/.exec(line)?.[1] ?? checkout.project.name
-      hangsIn = WAITS_FOR_MIGRATION.test(line) ? this.sim.state(JobRuns).hangsIn(stack) : null
+      // A backup that a deploy has interrupted is repeated after that deploy.
+      const waits = WAITS_FOR_MIGRATION.test(line) || (options.isConcurrent && line.startsWith('backup run'))
+      hangsIn = waits ? this.sim.state(JobRuns).hangsIn(stack) : null
       if (!hangsIn) return
       isDisturbed = true
       running.kill()

@@ -1,3 +1,4 @@
+import type { BackupRun } from '#proto'
 import { STACK_LABEL } from '../../../../../src/common/index.js'
 import { isDeploying, isUpdating } from '../../../../../src/manager/objects/index.js'
 import type { Simulation } from '../../simulation.js'
@@ -21,8 +22,10 @@ function* operations(sim: Simulation): Iterable<string> {
     if (isDeploying(deployment) && !hangs(deployment.stack)) yield `the deploy of ${deployment.stack}`
   for (const { move, queuedMove, spec } of view.list('volume'))
     if (move || queuedMove) yield `the move of ${spec?.annotations?.name}`
+  const isAfterMigration = ({ waitingFor }: BackupRun): boolean =>
+    hangs(/stack (\S+) is being deployed/.exec(waitingFor)?.[1])
   for (const { id, runs } of view.list('backupJob'))
-    if (runs.some((run) => !run.ended)) yield `the backup or restore of ${id}`
+    if (runs.some((run) => !run.ended && !isAfterMigration(run))) yield `the backup or restore of ${id}`
 }
 
 /** Waits until no operation has been in progress for `quietMs`. @throws Violation if one does not end */
