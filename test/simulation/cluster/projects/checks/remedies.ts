@@ -62,6 +62,7 @@ export function requiredCommand({ output }: Command): string | null {
   const [, volume, host] =
     /volume (\S+) is on \w+, which cannot take the task \(.*?node\.hostname==(\w+)/.exec(output) ??
     /bring them together with `shoal volume move (\S+) (\w+)`/.exec(output) ??
+    /also mounts volume (\S+), which would stay behind[\s\S]*? is on (\w+); the old copy/.exec(output) ??
     []
   return volume ? `volume move --force ${volume} ${host}` : null
 }
