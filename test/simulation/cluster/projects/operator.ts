@@ -296,16 +296,14 @@ export class Operator {
     void running.ended.then(() => {
       hasEnded = true
     })
+    const isWaiting = (): boolean => !hasEnded && count() <= before
     // The command waits for the conditions of its dependencies.
-    if (
-      /^compose run (?!.*--no-deps)/.test(step.shoal) &&
-      this.sim.state(JobRuns).hangsIn(stack.name) === 'production'
-    ) {
-      await this.sim.clock.sleep(PATIENCE_MS)
-      if (!hasEnded && count() === before) running.kill()
-    }
+    const isBlocked = (): boolean =>
+      /^compose run (?!.*--no-deps)/.test(step.shoal) && this.sim.state(JobRuns).hangsIn(stack.name) === 'production'
     const late = new Violation('command-end', `shoal ${step.shoal} neither starts its container nor fails`, stack.name)
-    await eventually(this.sim, RECOVERY_MS, () => (hasEnded || count() > before ? undefined : late))
+    await eventually(this.sim, RECOVERY_MS, () => (isWaiting() && !isBlocked() ? late : undefined))
+    if (isWaiting()) await this.sim.clock.sleep(PATIENCE_MS)
+    if (isWaiting()) running.kill()
     this.#application.noteOneOffs(stack)
     // Its dependencies may have migrated the data of a project that is not deployed.
     if (stack.current.length === 0) stack.schemaPromise = 'nothing'
