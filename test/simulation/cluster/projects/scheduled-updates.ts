@@ -79,7 +79,8 @@ export class ScheduledUpdates {
     const migrates = stack.current.some(({ definition }) => isMigration(definition))
     const isGood = !migrates || kindOf(published) === 'good'
     const hasFailed = /has failed on a copy|The data is as before|The data was not restored/.test(output)
-    if (hasFailed && isGood && stack.isCertain && !stack.mayBeBroken && !stack.hasMovedVolume) {
+    const lacksFiles = output.includes('does not have that version')
+    if ((hasFailed || lacksFiles) && isGood && stack.isCertain && !stack.mayBeBroken && !stack.hasMovedVolume) {
       const message = `the update of ${stack.name} to the good release ${published} has failed: ${lastLines(output)}`
       throw new Violation('update', message, stack.name)
     }

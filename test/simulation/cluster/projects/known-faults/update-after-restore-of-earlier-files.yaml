@@ -1,0 +1,15 @@
+# a scheduled update passes after a restore has brought back earlier files of a path
+violation: '^update: the update of \S+ to the good release \S+ has failed'
+commands:
+  - '\$ shoal (volume (restore|adopt|failover)|stack rollback --with-data)'
+  - 'LASThas not got the new files, and keeps the present ones: \w+ does not have that version'
+seed: 1
+hosts: m1
+steps:
+  - { compose: ann/shop, name: shop, services: { web: { image: pulled, mounts: [./conf:/etc/app/conf] } } }
+  - { shoal: "protect --size 512M --updates *\t*\t*\t*\t* --min-age 0", in: ann/shop }
+  - { shoal: deploy, in: ann/shop }
+  - { edit: ./conf/main.conf, in: ann/shop, text: two }
+  - { shoal: deploy, in: ann/shop }
+  - { shoal: volume restore --force --point POINT:1:shop_data.group shop_data.group, in: ann/shop }
+  - { publish: v1, stack: shop }
