@@ -2,6 +2,7 @@
 import { TaskState } from '#proto'
 import { STACK_LABEL } from '../../../../../src/common/index.js'
 import type { Simulation } from '../../simulation.js'
+import { selectedServices } from '../model/parts.js'
 import type { Release } from '../model/release.js'
 import type { StackModel } from '../model/stack.js'
 import { hasStandby, isAbsolute, mountsOf } from '../project.js'
@@ -37,7 +38,7 @@ export function checkPlan(stack: StackModel, before: readonly Release[] | null, 
   if (
     line.startsWith('deploy') &&
     !checkout.has('./.env') &&
-    before.some(readsEnv) &&
+    before.some((release) => readsEnv(release) && selectedServices(command).includes(release.service)) &&
     !line.includes('--allow-missing .env')
   )
     throw fail('absence', 'has succeeded without the .env of the last deploy')
