@@ -39,11 +39,14 @@ export class Model {
     if (args.includes('--help')) return
     const named = args.slice(2).flatMap((arg) => this.ownerOf(arg) ?? [])
     const stack = named[0] ?? this.stack(flagValue(command, '-p') ?? checkout.project.name)
-    const { replaced, data, services } = stack
+    const { adopted, data, services } = stack
+    // Only an adoption of the same volume undoes an adoption.
+    const replaced = adopted === null || args.includes(adopted) ? stack.replaced : null
     const form = mountedForm(stack)
     const releases = stack.releases.length
     stack.schemaPromise = promiseAfter(stack, command)
     stack.replaced = null
+    stack.adopted = null
     stack.isConverted = false
     if (args[0] === 'deploy') afterDeploy(stack, command)
     else if (line.startsWith('stack rollback')) afterRollback(stack, command)
@@ -184,7 +187,7 @@ function afterAdoption(stack: StackModel, command: Command, replaced: Contents |
   if (replaced && !command.args.includes('--copy')) change(stack, command, data.with(replaced, where))
   // The copy of a member may be that of its whole group.
   else stack.data = data.or(stack.dataBetween(0, Infinity), (path) => !isAbsolute(path))
-  if (command.status === 0) stack.replaced = data
+  if (command.status === 0) Object.assign(stack, { replaced: data, adopted: volume })
 }
 
 /** A standby has taken over, which loses the last writes. */

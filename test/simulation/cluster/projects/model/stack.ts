@@ -45,6 +45,8 @@ export class StackModel {
   promisedSpecs: ReadonlyMap<string, string> = new Map()
   /** The data that the last command has replaced, of which it has kept a retired copy. */
   replaced: Contents | null = null
+  /** The volume or group of the last command, if that was an adoption. */
+  adopted: string | null = null
   /** Whether earlier versions of its writable paths may be gone, so that a rollback to them fails. */
   mayLackVersions = false
   /** The releases of the containers that `compose up` has started, if the project has never been a stack. */
