@@ -102,6 +102,7 @@ export function afterDeploy(stack: StackModel, command: Command): void {
   const before = stack.data
   const stable = revisionOf(stack, stack.history.findLast(({ Outcome }) => Outcome === 'succeeded')?.Revision)
   stack.releases.push(...releases)
+  if (isPartial && args.includes('--pull')) stack.pulledByName.add(stack.published)
   // Large versions and large replaced data are not kept for later rollbacks.
   if (args.includes('--replace') || /^Data .* copy [\d.]+ ?MB/m.test(stdout)) stack.mayLackVersions = true
 

@@ -37,7 +37,8 @@ export function deployedImages(stack: StackModel, command: Command, release: Rel
   const { checkout } = command
   // A job may have stayed with the data, so the servers' image is the project's.
   const servers = stack.current.filter((other) => !other.definition.kind)
-  const present = imagesOf([...servers, ...stack.current.filter((other) => other.service === service)])
+  const isPulledByName = ({ images }: Release): boolean => images.some((image) => stack.pulledByName.has(image))
+  const present = imagesOf([...servers, ...stack.current.filter((r) => r.service === service || isPulledByName(r))])
   const isKnown = stack.isCertain && imagesOf(servers).length > 0
   const earlier = isKnown ? present : imagesOf(stack.releases)
   if (definition.image === 'pulled') {

@@ -69,6 +69,8 @@ export class StackModel {
   readonly rejected = new Set<string>()
   /** The release of the last scheduled update that has passed. */
   updatedTo: string | null = null
+  /** The releases that deploys of named services have pulled. The project has them, even if only a job does. */
+  readonly pulledByName = new Set<string>()
   /** Whether the leader deploys newer images. */
   hasSchedule: 'yes' | 'no' | 'maybe' = 'no'
   schemaPromise: SchemaPromise = 'migrated'
