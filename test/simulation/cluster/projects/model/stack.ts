@@ -45,6 +45,8 @@ export class StackModel {
   promisedSpecs: ReadonlyMap<string, string> = new Map()
   /** The data that the last command has replaced, of which it has kept a retired copy. */
   replaced: Contents | null = null
+  /** The volume or group of the last command, if that was an adoption. */
+  adopted: string | null = null
   /** Whether earlier versions of its writable paths may be gone, so that a rollback to them fails. */
   mayLackVersions = false
   /** The releases of the containers that `compose up` has started, if the project has never been a stack. */
@@ -67,6 +69,8 @@ export class StackModel {
   readonly rejected = new Set<string>()
   /** The release of the last scheduled update that has passed. */
   updatedTo: string | null = null
+  /** The releases that deploys of named services have pulled. The project has them, even if only a job does. */
+  readonly pulledByName = new Set<string>()
   /** Whether the leader deploys newer images. */
   hasSchedule: 'yes' | 'no' | 'maybe' = 'no'
   schemaPromise: SchemaPromise = 'migrated'
