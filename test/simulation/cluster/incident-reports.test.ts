@@ -63,7 +63,7 @@ async function reports(sim: Simulation): Promise<Record<'status' | 'dashboard' |
   const Time = new Date(sim.clock.now()).toISOString()
   const report = {
     Time,
-    ...clusterReport({ facts: { name: 'm1' } } as ApiModules, status, ''),
+    ...clusterReport({ facts: { name: 'm1' }, clock: sim.clock } as unknown as ApiModules, status, ''),
   } as unknown as StatusReport
   const dashboard = incidentViews(clusterProblemsJson(status.problems).map(problemView))
     .map(incidentContent)
