@@ -68,7 +68,7 @@ async function violationsOn(sim: Simulation, host: Host): Promise<string[]> {
     const begun = own.reduce((sum, e) => sum + (e.problem!.isResolved ? 0 : e.count), 0)
     if (begun + impliedCount(entries, key) < count)
       violations.push(`${host.name} has ${begun} of ${count} beginnings of ${key}`)
-    else if (episodes.hasEnded(key) && own.at(-1)?.problem!.isResolved === false)
+    else if (episodes.hasEnded(key) && own.at(-1)?.problem?.isResolved === false)
       violations.push(`${host.name} lacks the end of ${key}`)
   }
   // A manager that is demoted before it reaches the others again cannot send them its entries.
