@@ -39,6 +39,9 @@ export const insideAddress = (plan: LabPlan): string => `${privateSubnet(plan.su
 export function routerRules({ mapsTo }: Router): string {
   const fromOutside = `iifname "${OUTSIDE}"`
   const chains = {
+    // A veth pair leaves the inner checksum of a VXLAN packet unfinished, and NAT then miscalculates the outer one. No real router
+    // gets such a packet. The outer checksum is optional.
+    checksum: ['type filter hook prerouting priority raw;', 'udp dport 4789 udp checksum set 0'],
     prerouting: ['type nat hook prerouting priority dstnat;', ...(mapsTo ? [`${fromOutside} dnat to ${mapsTo}`] : [])],
     postrouting: ['type nat hook postrouting priority srcnat;', `oifname "${OUTSIDE}" masquerade`],
     input: ['type filter hook input priority 0;', `${fromOutside} drop`],
