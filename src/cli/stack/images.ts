@@ -42,7 +42,7 @@ export class ImageResolver {
   readonly built = new Map<string, string>()
   /** By name, the services that do not follow their tag, and the deployed service whose digest each gets. */
   readonly keepsImage = new Map<string, Service>()
-  /** Whether the leader is told which services those are. Managers before 0.7.0 refuse that. */
+  /** Whether the request marks those services for the leader. Managers before 0.7.0 refuse that. */
   isResolvedByLeader = false
   /** The stack whose stored registry login the lookups may use. */
   loginStack: string | undefined
