@@ -16,7 +16,6 @@ import {
 import { awaitsAddresses, isAddressJob } from './address-job.js'
 import { effectiveConstraints, matchesConstraints } from './constraints.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
-import { serviceInSetup } from './database-setup.js'
 import { TIMED_OUT_MESSAGE } from './job-timeout.js'
 import { isDirty } from './outdated-task.js'
 import { desiredReplicas } from './replicas.js'
@@ -46,6 +45,7 @@ import {
   isUnschedulable,
   isWaitingForVolume,
 } from './task-health.js'
+import { serviceInSetup } from './tolerated-exits.js'
 
 const STATE_NAMES = new Map(
   Object.entries(TaskState).map(([name, state]) => [state, name.slice('TASK_'.length).toLowerCase()]),

@@ -36,6 +36,7 @@ import {
   isReady,
   isRunning,
   isTerminal,
+  isToleratedExit,
   isWanted,
   managersSupport,
   matchingNodes,
@@ -44,7 +45,6 @@ import {
   replicaCount,
   rulesFor,
   serviceConstraints,
-  serviceInSetup,
   stateOf,
   type UpdateRules,
 } from '../objects/index.js'
@@ -262,9 +262,9 @@ export class ServiceDraft {
     return errorLimitResult(this.view, this.service)
   }
 
-  /** Whether the task has exited while a database of its deploy may have been setting up its data. */
-  hasExitedDuringSetup(task: Task): boolean {
-    return serviceInSetup(this.view, this.service, task) !== undefined
+  /** Whether the deploy in progress tolerates the exit of this task. */
+  toleratesExit(task: Task): boolean {
+    return isToleratedExit(this.view, this.service, task)
   }
 
   /** Whether the service is a project's, and has a `depends_on`. */

@@ -335,8 +335,7 @@ function* recordFailures(
         clean.includes(task) &&
         task.replace === null &&
         restartsExhausted(draft)(task, draft.slot(key))
-      if (!isLast && (!hasEndedByItself(task) || mayHaveBeenStable(task, draft) || draft.hasExitedDuringSetup(task)))
-        continue
+      if (!isLast && (!hasEndedByItself(task) || mayHaveBeenStable(task, draft) || draft.toleratesExit(task))) continue
       latest = {
         taskId: task.id,
         createdMs: createdMs(task),
