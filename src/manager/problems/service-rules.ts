@@ -55,6 +55,8 @@ export interface ServiceState {
   readonly slots: readonly (readonly Task[])[]
   /** Of all slots, also if `slots` is a sample. */
   readonly condition: ServiceCondition
+  /** Whether a rollback of the service would interfere with a deploy, or bring back what a deploy has undone. */
+  readonly isRollbackUnsafe: boolean
 }
 
 type Finding = Omit<Problem, 'subject' | 'taskId'> & { readonly task?: Task | undefined }
@@ -82,7 +84,7 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
   const needsLostNodes = !service.spec?.mode?.global || state.condition.desired === 0
   const lostNodeIds = needsLostNodes ? history.lostNodeIds() : []
   const findings = [
-    ...pausedUpdate(service, history),
+    ...pausedUpdate(state, history),
     ...(service.halt?.all
       ? []
       : [
@@ -122,7 +124,8 @@ function stableRollback(service: Service): string[] | null {
  * The step that undoes an update, or null if there is nothing to return to. After a rollback, the previous specification
  * is the one that was undone.
  */
-function rollbackStep(lead: string, service: Service): RemedyStep | null {
+function rollbackStep(lead: string, { service, isRollbackUnsafe }: ServiceState): RemedyStep | null {
+  if (isRollbackUnsafe) return null
   const { spec, previousSpec, updateStatus } = service
   const state = updateStatus?.state
   const canUndo =
@@ -148,7 +151,8 @@ function droppedVolumes(spec: ServiceSpec | null, other: ServiceSpec | null): st
     .flatMap(({ source }) => (wanted!.some((mount) => mount.source === source) ? [] : `volume ${source}`))
 }
 
-function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
+function pausedUpdate(state: ServiceState, history: TaskHistory): Finding[] {
+  const { service } = state
   if (!isPaused(service)) return []
   const { message } = service.updateStatus!
   const failure = history.lastFailure()
@@ -162,7 +166,7 @@ function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
         projectOf(service)
           ? step`correct the project and repeat shoal deploy`
           : step`correct the service with shoal service update ${serviceName(service)}`,
-        rollbackStep('or', service),
+        rollbackStep('or', state),
       ),
       task: failure?.task,
     },
@@ -239,7 +243,7 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   const crashing = (cause: Cause, prefix = ''): Finding => ({
     kind: CRASH_LOOP,
     cause: prefix + cause.text,
-    ...remedy(step`see shoal service logs ${name}`, rollbackStep('to undo an update:', service)),
+    ...remedy(step`see shoal service logs ${name}`, rollbackStep('to undo an update:', state)),
     isCritical,
     task: cause.task,
   })
