@@ -12,6 +12,7 @@ import {
   incidentsOf,
   listImageUpdates,
   listProtection,
+  listRehearsals,
   listShortRetentions,
   missingAddressProblem,
   type Problem,
@@ -47,6 +48,8 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
   const ShortRetentions = status.store
     ? listShortRetentions(status.store.view, (name) => names.has(name), m.clock.now())
     : []
+  const stacks = new Set(services.map((s) => s.service.spec?.annotations?.labels[STACK_LABEL]))
+  const Rehearsals = (status.store ? listRehearsals(status.store.view) : []).filter(({ Stack }) => stacks.has(Stack))
   const RunningTasks: Record<string, number> = {}
   for (const { tasksByNode } of services)
     for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count
@@ -59,6 +62,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     RunningTasks,
     ...(ImageUpdates.length > 0 && { ImageUpdates }),
     ...(ShortRetentions.length > 0 && { ShortRetentions }),
+    ...(Rehearsals.length > 0 && { Rehearsals }),
     ...(stack &&
       ({
         Volumes: volumes.map(

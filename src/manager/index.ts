@@ -50,7 +50,7 @@ export { listProtection, protectionContext, protectionOf } from './protection/in
 export { checkCopyQuota } from './quotas/copy-check.js'
 export { quotaConstraintsOf } from './quotas/nodes.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
-export { rehearsalJson } from './rehearsals/rehearsal-result.js'
+export { listRehearsals, rehearsalJson } from './rehearsals/rehearsal-result.js'
 export { checkPlannedTasks } from './scheduler/index.js'
 export {
   authorizeAdoption,

@@ -7,6 +7,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } 
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pack } from 'tar-stream'
+import type { ChecklistJson } from '../../src/common/api/checklist.js'
 import type { Project } from '../../src/compose/index.js'
 import { SHOAL } from '../../src/lab/index.js'
 import { run } from '../support/run.js'
@@ -18,6 +19,8 @@ import { call, lab, ok, type Result, SHOALD, swarm, tasks, until } from './suppo
 const REFUSED_MAX = 1
 /** How many projects may lack the undo with their data, each for a reason that `protect` has named. */
 const NOT_UNDONE_MAX = 3
+/** The rows of `shoal check` whose results each project's line has. */
+const REPORTED_CHECKS: readonly string[] = ['failover', 'updates']
 const BAD_TAG = '2'
 const UNDONE = 'undone with its data'
 const COMMAND_TIMEOUT_MS = 900_000
@@ -139,11 +142,13 @@ async function soak(name: string, images: { image: string; databaseImage: string
 
   const assessment = await protect('--rehearse')
   output(await deploy(2))
+  const { Checks } = JSON.parse((await shoal(name, ['check', '--json', name])).stdout) as ChecklistJson
+  const rows = Checks.filter(({ ID }) => REPORTED_CHECKS.includes(ID)).map(({ ID, Result }) => `${ID} ${Result}`)
   writeFileSync(join(client, name, 'bad-release.yaml'), badRelease(project, programs, { ...images, tag: BAD_TAG }))
   const failed = await shoal(name, ['deploy', ...flags, '-f', 'stand-ins.yaml', '-f', 'bad-release.yaml'], 2)
   const { result, keepsData } = resultOfBadRelease(assessment, failed)
   if (keepsData) await check('a release that fails in production')
-  return `works: ${summary}; ${result}`
+  return `works: ${summary}; check: ${rows.join(', ')}; ${result}`
 }
 
 /** Compares the end of a bad release with what `protect` has printed. `keepsData` says whether the data has to be as before. */

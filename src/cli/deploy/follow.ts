@@ -2,10 +2,10 @@
 import { randomUUID } from 'node:crypto'
 import type { DeploymentJson } from '../../common/api/deployment.js'
 import type { PlanJson } from '../../common/api/project-plan.js'
-import { systemClock } from '../../common/clock.js'
+import { type Clock, systemClock } from '../../common/clock.js'
 import { Exit } from '../command.js'
 import { followOperation } from '../operation-wait.js'
-import { Poller } from '../polling.js'
+import { elapsedText, Poller, SILENCE_MAX_MS, Stopwatch } from '../polling.js'
 import { pollCondition } from '../service/wait.js'
 import { cancelOnInterrupt, noteOnInterrupt } from '../stack/cancel.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
@@ -39,10 +39,24 @@ export async function followPhases(
   return followOperation(poller, { read: () => poller.get(`${stackPath(stack)}/deployments/${id}`), statusOf })
 }
 
-/** Returns a function that prints the new messages of a deployment's phases, except those that its error has. */
-export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (deployment: DeploymentJson) => void {
+/**
+ * Returns a function that prints the new lines of a deployment's phases, except those that its error has. It adds a line for each
+ * minute in which a rehearsal or its check says nothing.
+ */
+export function phasePrinter(
+  { progress, warn }: Pick<StackDeploy, 'progress' | 'warn'>,
+  print: Print,
+  clock: Pick<Clock, 'monotonic'> = systemClock,
+): (deployment: Pick<DeploymentJson, 'Phases'>) => void {
   const shown = new Map<string, string>()
+  const silence = new Stopwatch()
+  let reminders = 0
   return ({ Phases = [] }) => {
+    const probing = Phases.find(({ Name, State }) => State === 'running' && (Name === 'rehearse' || Name === 'check'))
+    const silentMs = silence.elapsedMs(probing ? probing.Name + probing.Message : '', clock.monotonic())
+    const due = Math.floor(silentMs / SILENCE_MAX_MS)
+    if (due > reminders) print(`  still in progress after ${elapsedText(silentMs)}`)
+    reminders = due
     for (const { Name, State, Message } of Phases) {
       const isInError =
         Name === 'undo'
@@ -50,10 +64,11 @@ export function phasePrinter({ progress, warn }: StackDeploy, print: Print): (de
           : ['copy', 'takeover', 'convert', 'import', 'rehearse', 'stop', 'check', 'monitor'].includes(Name) &&
             ['failed', 'skipped'].includes(State)
       if (Message === '' || isInError || shown.get(Name) === Message) continue
+      const earlier = shown.get(Name)?.split('\n') ?? []
       shown.set(Name, Message)
       progress.close()
       if (State === 'failed') warn(Message)
-      else for (const line of Message.split('\n')) print(line)
+      else for (const line of Message.split('\n')) if (!earlier.includes(line)) print(line)
     }
   }
 }

@@ -7,7 +7,11 @@ export function safetyLines(safety: UpdateSafetyJson): string[] {
   if (!safety.CanRehearse)
     return [`Updates cannot be rehearsed, so ${unrehearsedEffect(safety)}:`, ...safety.Gaps.flatMap(gapLines)]
   const undo = safety.RestoresData ? 'and one that fails is undone with its data' : 'but their data is not restored'
-  return [`Updates can be rehearsed, ${undo}`, ...verificationLines(safety)]
+  return [
+    `Updates can be rehearsed, ${undo}`,
+    ...verificationLines(safety),
+    ...safety.Suggestions.map((line) => `  ${line}`),
+  ]
 }
 
 /** Formats the services that a rehearsal verifies, and the gaps. */

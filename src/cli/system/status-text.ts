@@ -1,5 +1,5 @@
 import type { NoteJson } from '../../common/api/checklist.js'
-import type { ImageUpdateJson } from '../../common/api/status.js'
+import type { ImageUpdateJson, RehearsalStatusJson } from '../../common/api/status.js'
 import { humanDuration } from '../../common/duration.js'
 import { printable } from '../../common/printable.js'
 import { shortDigest } from '../../common/rules/image-updates.js'
@@ -80,6 +80,7 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
     table(services, { Service: 'SERVICE', Running: 'RUNNING', State: 'STATE' }, showAll),
     table(volumes, { Volume: 'VOLUME', Protection: 'PROTECTION' }, showAll),
     table(images, { Service: 'SERVICE', Image: 'IMAGE', Newer: 'NEWER IMAGE' }, showAll),
+    (report.Rehearsals ?? []).map(rehearsalText).join(''),
     notesText(report.ShortRetentions),
     problems.length > 0
       ? `Problems:\n${cut(problems, showAll).join('\n')}${more(problems, showAll)}\n`
@@ -92,6 +93,16 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
 /** Formats advice that does not change the exit status. */
 export const notesText = (notes: readonly NoteJson[] = []): string =>
   notes.map(({ Cause, Remedy }) => `Note: ${printable(Cause)}\n  remedy: ${printable(Remedy)}\n`).join('')
+
+function rehearsalText({ Stack, Phase, Message, Closed }: RehearsalStatusJson): string {
+  const state = `${Phase && `, in the phase ${Phase}`}${Closed ? ', and the stack is closed to clients' : ''}`
+  const lines = [
+    `A rehearsed deploy of ${Stack} is running${state}`,
+    Message && `  ${Message}`,
+    `  to follow it: shoal stack wait ${Stack}`,
+  ]
+  return lines.map((line) => line && `${printable(line)}\n`).join('')
+}
 
 function newerImageText({ Newer, Error: error }: ImageUpdateJson, nowMs: number): string {
   const age = Newer && humanDuration(nowMs - Date.parse(Newer.FirstSeen)).toLowerCase()

@@ -67,6 +67,7 @@ export function statusJson({
   Volumes,
   ImageUpdates,
   ShortRetentions,
+  Rehearsals,
 }: StatusReport): string {
   const Wrong = Problems.map((p) => ({
     kind: p.Subject.Type,
@@ -76,7 +77,7 @@ export function statusJson({
     taskId: p.TaskID,
     log: p.Log,
   }))
-  return `${stringifyJson({ Nodes, Services, Wrong, Problems, Volumes, ImageUpdates, ShortRetentions })}\n`
+  return `${stringifyJson({ Nodes, Services, Wrong, Problems, Volumes, ImageUpdates, ShortRetentions, Rehearsals })}\n`
 }
 
 /** Prints each new status until the command is interrupted, also across restarts of the daemon. */

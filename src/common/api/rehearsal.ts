@@ -4,7 +4,7 @@
 export const REHEARSALS = 'rehearsals'
 /** The name in `features.ts` of the probes of ports and pages, and of the phase `monitor`. */
 export const REHEARSAL_PROBES = 'rehearsal-probes'
-/** How many of the paths that visitors use a rehearsal requests for each route. */
+/** How many of the paths that visitors use a rehearsal requests for each route. It requests as many of those of API clients. */
 export const PATHS_PER_ROUTE_MAX = 30
 
 /** In the order of `RehearsalResult` in proto/projects.proto. */
@@ -64,7 +64,15 @@ export interface ContainerPorts {
 export interface RoutePaths {
   /** The domain, with the path of the route. */
   readonly Route: string
-  readonly Paths: readonly { readonly Path: string; readonly Requests: number }[]
+  /** The pages that visitors have read. */
+  readonly Paths: readonly PathCount[]
+  /** The paths to which programs other than browsers have written, or have sent a token. */
+  readonly ApiPaths: readonly PathCount[]
+}
+
+export interface PathCount {
+  readonly Path: string
+  readonly Requests: number
 }
 
 /** A node's answer about the connections of a stack's tasks. */

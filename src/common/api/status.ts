@@ -19,10 +19,22 @@ export interface StatusJson {
   readonly ImageUpdates?: readonly ImageUpdateJson[]
   /** Only if a volume has no space for the restore points of its retention. */
   readonly ShortRetentions?: readonly ShortRetentionJson[]
+  /** Only while a rehearsed deploy is in progress. */
+  readonly Rehearsals?: readonly RehearsalStatusJson[]
   /** By node id. */
   readonly RunningTasks: Readonly<Record<string, number>>
   /** Only on a host without a swarm. */
   readonly Containers?: { readonly Running: number; readonly Total: number }
+}
+
+/** A rehearsed deploy in progress. */
+export interface RehearsalStatusJson {
+  readonly Stack: string
+  /** The phase that is running, such as "rehearse", and its last line. */
+  readonly Phase: string
+  readonly Message: string
+  /** Whether the stack is closed to clients. */
+  readonly Closed: boolean
 }
 
 /** A service whose tag has a newer image, or cannot be checked. */

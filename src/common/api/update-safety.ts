@@ -29,6 +29,8 @@ export interface UpdateSafetyJson {
   readonly VerifiedServices: readonly string[]
   /** If no rehearsal can run, it has only the reasons for that. */
   readonly Gaps: readonly UpdateGap[]
+  /** The labels that would catch more failures, which no copy can show. They are no gaps, so `shoal check` does not list them. */
+  readonly Suggestions: readonly string[]
 }
 
 /** Returns a gap as one line. */

@@ -4,6 +4,7 @@ import { isKind, newObjectId, ShoalError } from '../../common/index.js'
 import { activeCutover, equal } from '../objects/index.js'
 import type { ProjectModules } from '../projects/phase-contract.js'
 import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, stopForCutover } from '../rehearsals/cutover.js'
+import { waitReporter } from '../rehearsals/domain-checks.js'
 import { checkProduction } from '../rehearsals/probes.js'
 import { RehearsalAttempt } from '../rehearsals/rehearsal-copies.js'
 import { nameOf, writeEach } from '../stacks/steps.js'
@@ -28,7 +29,10 @@ export function rehearse(modules: ProjectModules, deployment: Deployment, signal
 
 /** Runs the phase "check", which sends requests to the domains of the updated services. */
 export async function check(modules: ProjectModules, deployment: Deployment, signal: AbortSignal): Promise<void> {
-  const failure = await checkProduction(modules, deployment, signal)
+  const onWait = waitReporter((message) =>
+    updatePhase(modules, deployment.id, 'check', () => ({ state: PhaseState.PHASE_RUNNING, message })),
+  )
+  const failure = await checkProduction(modules, deployment, { onWait, signal })
   await updatePhase(modules, deployment.id, 'check', ({ deployment: { project } }) => ({
     state: failure ? PhaseState.PHASE_FAILED : PhaseState.PHASE_SUCCEEDED,
     message: failure?.message ?? '',

@@ -1,12 +1,15 @@
 // Runs `shoal.domain.check` against the tasks of a deployment. Their nodes send the requests, so no gateway is involved.
-import { type ServiceSpec, type Task, TaskState } from '#proto'
+import type { ServiceSpec, Task } from '#proto'
 import type { DomainCheckJson, DomainCheckResult } from '../../common/api/rehearsal.js'
 import { ShoalError } from '../../common/index.js'
+import { awaitsPort } from '../../common/rules/listening.js'
 import { taskName } from '../../common/rules/task-template.js'
 import { storedDomainLabels } from '../gateway/labels.js'
-import { isRunning, isStopped } from '../objects/index.js'
+import { errorOf, isRunning, isStopped, isTerminal, isWanted, serves } from '../objects/index.js'
 import { askNode, type NodeModules } from '../projects/nodes.js'
 import type { Store } from '../store/index.js'
+import { waitText } from './probe-rules.js'
+import { ExitTracker, fatalExit } from './task-exits.js'
 
 /** How long a check may keep failing, in ms. Gateways report a failure after as long. */
 const FAILING_MAX_MS = 20_000
@@ -16,6 +19,17 @@ export const NODE_TIMEOUT_MS = 15_000
 
 export type CheckModules = NodeModules & { readonly store: Store }
 
+/** Adds a line to the message of the running phase, unless it has that line already. */
+export type OnWait = (line: string) => Promise<void>
+
+/** Returns an `OnWait` that passes all its lines so far to `store`. */
+export function waitReporter(store: (message: string) => Promise<void>): OnWait {
+  const lines = new Set<string>()
+  return async (line) => {
+    if (!lines.has(line)) await store([...lines.add(line)].join('\n'))
+  }
+}
+
 /** Why checks have not passed. With the code `nodeFailed`, that says nothing about the revision. */
 export interface CheckFailure {
   readonly code: 'checkFailed' | 'nodeFailed'
@@ -23,6 +37,14 @@ export interface CheckFailure {
 }
 
 const failed = (message: string): CheckFailure => ({ code: 'checkFailed', message })
+
+/** `closedPort` is set while the task may still be starting. */
+type TaskFailure = CheckFailure & { readonly closedPort?: number }
+
+const closed = ({ Port }: DomainCheckJson): TaskFailure => ({
+  ...failed(`a task does not accept connections on port ${Port}`),
+  closedPort: Port,
+})
 
 /** A service to check, and the specification that has its domains. That is another service's if it is a copy. */
 export interface CheckedService {
@@ -32,8 +54,9 @@ export interface CheckedService {
 
 interface CheckOptions {
   readonly signal: AbortSignal
-  /** For a copy: how long its tasks may take to open the ports of the domains. Routes without a check then count too. */
-  readonly portTimeoutMs?: number
+  /** How long the tasks may take to open the ports of the domains, in ms. */
+  readonly portTimeoutMs: number
+  readonly onWait: OnWait
 }
 
 /** Returns the routes of a service, each with its check. The check of a route without the label has the path "". */
@@ -58,43 +81,53 @@ export function sendCheck(
   return askNode(modules, { nodeId: task.nodeId, path, body, timeoutMs: NODE_TIMEOUT_MS, signal })
 }
 
-/** Returns a failure with a line for each service with a task that has not passed; null if there is none. */
+/**
+ * Waits until the tasks accept connections on the ports of their domains, and pass their checks. Returns a failure with a line for
+ * each service with a task that has not passed; null if there is none.
+ */
 export async function checkDomains(
   modules: CheckModules,
   services: readonly CheckedService[],
-  { signal, portTimeoutMs }: CheckOptions,
+  { signal, portTimeoutMs, onWait }: CheckOptions,
 ): Promise<CheckFailure | null> {
   const { clock, store } = modules
-  const ask = async (task: Task, check: DomainCheckJson): Promise<(CheckFailure & { isClosed?: true }) | null> => {
+  const ask = async (task: Task, check: DomainCheckJson): Promise<TaskFailure | null> => {
     const subject = `its check of ${check.Host}${check.Path} has failed`
     try {
       const { Failure, IsClosed } = await sendCheck(modules, task, check, signal)
-      if (IsClosed) return { ...failed(`a task does not accept connections on port ${check.Port}`), isClosed: true }
+      if (IsClosed) return closed(check)
       return Failure ? failed(`${subject}: ${Failure}`) : null
     } catch (caught) {
       signal.throwIfAborted()
       return { code: 'nodeFailed', message: `${subject}: its node could not be asked: ${(caught as Error).message}` }
     }
   }
-  const portDeadlineMs = clock.monotonic() + (portTimeoutMs ?? 0)
+  const portDeadlineMs = clock.monotonic() + portTimeoutMs
   const failureOf = async ({ name, spec }: CheckedService): Promise<CheckFailure | null> => {
-    const checks = routesOf(spec)
-      .map(({ check }) => check)
-      .filter(({ Path }) => Path !== '' || portTimeoutMs !== undefined)
-    let firstIds: readonly string[] | undefined
+    const checks = routesOf(spec).map(({ check }) => check)
+    const tracker = new ExitTracker(store.view(), name)
+    const exits: Task[] = []
     for (let deadlineMs = clock.monotonic() + FAILING_MAX_MS; ; await clock.sleep(RETRY_MS, signal)) {
       const service = store.view().byName('service', name)
       if (!service || checks.length === 0 || isStopped(service)) return null
-      const tasks = store.view().tasksOfService(service.id).filter(isRunning)
-      firstIds ??= tasks.map(({ id }) => id)
-      const [ended] = firstIds.flatMap((id) => store.view().get('task', id) ?? []).filter(hasExited)
-      if (ended) return failed(`a task has ended before its check had passed: ${ended.status!.err || 'it has exited'}`)
+      exits.push(...tracker.takeExits(store.view()))
+      const ended = fatalExit(exits)
+      if (ended) return failed(`a task has ended before its check had passed: ${errorOf(ended) || 'it has exited'}`)
+      const all = store.view().tasksOfService(service.id)
+      const tasks = all.filter(isRunning)
       const results = await Promise.all(tasks.flatMap((task) => checks.map((check) => ask(task, check))))
-      const failure = tasks.length > 0 ? results.find(Boolean) : failed('it has no running task for its check')
+      // The gateways go by the stored status, which follows the port by a moment.
+      if (!tasks.some((task) => serves(task, service)))
+        results.push(
+          all.some(isStarting) || tasks.some(awaitsPort) ? closed(checks[0]!) : failed('it has no ready task'),
+        )
+      const failure = results.find(Boolean)
       if (!failure) return null
-      if (results.some((result) => result?.isClosed) && clock.monotonic() < portDeadlineMs)
+      const port = results.find((result) => result?.closedPort)?.closedPort
+      if (port && clock.monotonic() < portDeadlineMs) {
+        await onWait(waitText(`${name} to open port ${port}`, portTimeoutMs))
         deadlineMs = clock.monotonic() + FAILING_MAX_MS
-      else if (clock.monotonic() > deadlineMs) return failure
+      } else if (clock.monotonic() > deadlineMs) return failure
     }
   }
   const failures = await Promise.all(services.map(failureOf))
@@ -103,5 +136,4 @@ export async function checkDomains(
   return lines.length > 0 ? { code, message: lines.join('\n') } : null
 }
 
-const hasExited = ({ status }: Task): boolean =>
-  status?.state === TaskState.TASK_FAILED || status?.state === TaskState.TASK_COMPLETE
+const isStarting = (task: Task): boolean => isWanted(task) && !isTerminal(task) && !isRunning(task)

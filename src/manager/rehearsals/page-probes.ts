@@ -4,9 +4,9 @@ import type { DomainCheckJson, DomainCheckResult, RoutePaths } from '../../commo
 import { isServing, nodeName } from '../gateway/gateway-nodes.js'
 import { isRunning } from '../objects/index.js'
 import { askNode } from '../projects/nodes.js'
-import { type CheckModules, NODE_TIMEOUT_MS, sendCheck } from './domain-checks.js'
-import { tasksNamed } from './port-probes.js'
-import { isFailedPage, NO_RESPONSE, retryMs } from './probe-rules.js'
+import { type CheckModules, NODE_TIMEOUT_MS, type OnWait, sendCheck } from './domain-checks.js'
+import { countedFailures, ERROR_WAIT_MS, isSuspect, NO_RESPONSE, type Page, retryMs, waitText } from './probe-rules.js'
+import { tasksNamed } from './task-exits.js'
 
 const RETRY_MS = 2000
 /** How many requests a task gets at once. Small servers have few workers. */
@@ -21,9 +21,15 @@ export interface PageRequests {
   readonly nameInCopy: string
   /** The domain with the route's path. */
   readonly route: string
-  readonly root: string
-  readonly paths: readonly string[]
+  readonly pages: readonly Page[]
   readonly check: DomainCheckJson
+}
+
+interface RequestOptions {
+  /** How long a page is requested again while the application may still be starting, in ms. */
+  readonly startingWaitMs: number
+  readonly onWait: OnWait
+  readonly signal: AbortSignal
 }
 
 /** Asks all gateways for the paths that visitors use. `silent` has the names of the nodes that have not answered. */
@@ -47,11 +53,11 @@ export async function visitedPaths(
 /** Returns the pages that keep failing; null if the task's node could not be asked. */
 export async function requestPages(
   modules: CheckModules,
-  { service, nameInCopy, route, root, paths, check }: PageRequests,
-  { startingWaitMs, signal }: { readonly startingWaitMs: number; readonly signal: AbortSignal },
+  { service, nameInCopy, route, pages, check }: PageRequests,
+  { startingWaitMs, onWait, signal }: RequestOptions,
 ): Promise<ProbeFailure[] | null> {
   const { store, clock } = modules
-  const request = async (Path: string): Promise<Pick<DomainCheckResult, 'Status' | 'Failure'> | null> => {
+  const request = async ({ path: Path }: Page): Promise<Pick<DomainCheckResult, 'Status' | 'Failure'> | null> => {
     const task = tasksNamed(store.view(), nameInCopy).find(isRunning)
     if (!task) return { Failure: 'no running task' }
     // A node that fails is asked again with the next attempt.
@@ -59,26 +65,32 @@ export async function requestPages(
   }
   /** When each path has first failed, by its limit and the path. The first 500 after a long start gets its own retries. */
   const firstFailures = new Map<string, number>()
-  for (let [pending, attempt] = [paths, 1]; ; attempt++) {
-    const failures: ProbeFailure[] = []
-    let [isFinal, isNodeFailed] = [attempt >= ATTEMPTS_MIN, false]
+  for (let [pending, attempt] = [pages, 1]; ; attempt++) {
+    const suspects: ProbeFailure[] = []
+    const unasked = new Set<string>()
     for (let i = 0; i < pending.length; i += PARALLELISM) {
       const batch = pending.slice(i, i + PARALLELISM)
       const results = await Promise.all(batch.map(request))
       signal.throwIfAborted()
       for (const [index, result] of results.entries()) {
-        const [path, status] = [batch[index]!, result?.Status ?? NO_RESPONSE]
-        if (!isFailedPage(status, path === root)) continue
-        const limitMs = retryMs(status, result ? startingWaitMs : 0)
-        const sinceMs = firstFailures.get(limitMs + path) ?? clock.monotonic()
-        firstFailures.set(limitMs + path, sinceMs)
-        isFinal &&= clock.monotonic() - sinceMs >= limitMs
-        isNodeFailed ||= !result
-        failures.push(ProbeFailure.create({ service, route, path, status, message: result?.Failure ?? '' }))
+        const [page, status] = [batch[index]!, result?.Status ?? NO_RESPONSE]
+        if (!result) unasked.add(page.path)
+        if (isSuspect(status))
+          suspects.push(ProbeFailure.create({ ...page, service, route, status, message: result?.Failure ?? '' }))
       }
     }
-    if (isFinal || failures.length === 0) return isNodeFailed ? null : failures
-    pending = failures.map(({ path }) => path)
+    const failures = countedFailures(suspects)
+    const limits = failures.map(({ path, status }) => {
+      const limitMs = retryMs(status, unasked.has(path) ? 0 : startingWaitMs)
+      const sinceMs = firstFailures.get(limitMs + path) ?? clock.monotonic()
+      firstFailures.set(limitMs + path, sinceMs)
+      return { limitMs, isOver: clock.monotonic() - sinceMs >= limitMs }
+    })
+    if (failures.length === 0 || (attempt >= ATTEMPTS_MIN && limits.every(({ isOver }) => isOver)))
+      return unasked.size > 0 ? null : failures
+    if (limits.some(({ limitMs }) => limitMs > ERROR_WAIT_MS))
+      await onWait(waitText(`${nameInCopy} to answer for ${route}`, startingWaitMs))
+    pending = pending.filter(({ path }) => suspects.some((suspect) => suspect.path === path))
     await clock.sleep(RETRY_MS, signal)
   }
 }

@@ -4,21 +4,13 @@ import type { ContainerPorts } from '../../common/api/rehearsal.js'
 import { secondsText } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { taskName } from '../../common/rules/task-template.js'
-import {
-  errorOf,
-  hasEndedByItself,
-  hasFinalExit,
-  isLostNode,
-  isRunning,
-  isStopped,
-  isTerminal,
-} from '../objects/index.js'
+import { errorOf, hasFinalExit, isLostNode, isRunning, isStopped, isWanted } from '../objects/index.js'
 import { askNode } from '../projects/nodes.js'
 import { type ObservedService, verificationsOf } from '../releases/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
-import type { ReadView } from '../store/index.js'
-import { type CheckModules, NODE_TIMEOUT_MS } from './domain-checks.js'
-import { portResult } from './probe-rules.js'
+import { type CheckModules, NODE_TIMEOUT_MS, type OnWait } from './domain-checks.js'
+import { portResult, waitText } from './probe-rules.js'
+import { ExitTracker, fatalExit, tasksNamed } from './task-exits.js'
 
 const POLL_MS = 1000
 
@@ -34,16 +26,13 @@ interface PortWait {
   /** The services of the stack that have neither opened their ports nor exited so far. Each wait updates its own entry. */
   readonly starting: Set<string>
   readonly timeoutMs: number
+  readonly onWait: OnWait
   readonly signal: AbortSignal
 }
 
 /** For messages: "port 80", or "ports 80 and 443". */
 export const portsText = (ports: readonly number[]): string =>
   `port${ports.length > 1 ? 's' : ''} ${listOf(ports.map(String))}`
-
-/** Returns the tasks of the service with this name. */
-export const tasksNamed = (view: ReadView, name: string): readonly Task[] =>
-  view.tasksOfService(view.byName('service', name)?.id ?? '')
 
 /** Asks the nodes about a service's running tasks. The result is empty if it has none, or if no node answers. */
 export async function observeService(
@@ -95,39 +84,31 @@ async function pollPorts(modules: CheckModules, wait: PortWait): Promise<PortOut
   const { store, clock } = modules
   const { name, starting, timeoutMs, signal } = wait
   const beganMs = clock.monotonic()
-  const earlier = new Set(
-    tasksNamed(store.view(), name)
-      .filter(isTerminal)
-      .map(({ id }) => id),
-  )
-  // With a short task history, a task is removed when it exits.
-  const seen = new Map<string, Task>()
-  const exits = new Map<string, Task>()
+  const tracker = new ExitTracker(store.view(), name)
+  const exits: Task[] = []
+  const nodeIds = new Set<string>()
   let openSinceMs: number | null = null
   for (; ; await clock.sleep(POLL_MS, signal)) {
     const [expected, { ports }] = await Promise.all([wait.expected(), observeService(modules, name, signal)])
     const [view, nowMs, open] = [store.view(), clock.monotonic(), ports ?? []]
     const service = view.byName('service', name)
     if (!service || isStopped(service)) return { type: 'nodeFailed', message: 'it was stopped or removed' }
-    for (const task of view.tasksOfService(service.id)) seen.set(task.id, task)
-    const tasks = [...seen.values()].filter(({ id }) => !earlier.has(id))
-    const isRemoved = (task: Task): boolean => isRunning(task) && !view.get('task', task.id)
+    for (const { nodeId } of view.tasksOfService(service.id).filter(isWanted)) if (nodeId !== '') nodeIds.add(nodeId)
     openSinceMs = open.length > 0 ? (openSinceMs ?? nowMs) : null
     const isOverdue = nowMs - beganMs >= timeoutMs
     const result = portResult({ expected, open, openMs: nowMs - (openSinceMs ?? nowMs), isOverdue })
     if (result === 'open' || result === 'other')
       return { type: result, open, startMs: (result === 'open' ? nowMs : openSinceMs!) - beganMs }
 
-    const isLost = tasks.some(({ nodeId }) => nodeId !== '' && isLostNode(view.get('node', nodeId)))
+    const isLost = [...nodeIds].some((id) => isLostNode(view.get('node', id)))
     if (isLost || (isOverdue && !ports && view.tasksOfService(service.id).some(isRunning)))
       return { type: 'nodeFailed', message: 'its node could not be asked for its ports' }
-    for (const task of tasks.filter((one) => hasEndedByItself(one) || isRemoved(one))) {
+    for (const task of tracker.takeExits(view)) {
       starting.delete(name)
       // The service may be waiting for one that is still starting, such as its database.
-      if (starting.size > 0 && !hasFinalExit(task)) earlier.add(task.id)
-      else exits.set(task.id, task)
+      if (starting.size === 0 || hasFinalExit(task)) exits.push(task)
     }
-    const fatal = fatalExit([...exits.values()])
+    const fatal = fatalExit(exits)
     if (fatal)
       return {
         type: 'failed',
@@ -135,13 +116,6 @@ async function pollPorts(modules: CheckModules, wait: PortWait): Promise<PortOut
       }
     if (result === 'closed')
       return { type: 'failed', message: `it has not opened ${portsText(expected)} within ${secondsText(timeoutMs)}` }
+    await wait.onWait(waitText(`${name} to open ${portsText(expected)}`, timeoutMs))
   }
 }
-
-/** Returns a task that is not restarted, or the second exit of a slot. The first may be that of a task whose database was not ready. */
-export const fatalExit = (exits: readonly Task[]): Task | undefined =>
-  exits.findLast(
-    (task, i) =>
-      hasFinalExit(task) ||
-      exits.slice(0, i).some(({ slot, nodeId }) => slot === task.slot && (slot > 0 || nodeId === task.nodeId)),
-  )

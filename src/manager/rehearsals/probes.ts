@@ -1,33 +1,29 @@
 // Checks the services of a rehearsed deployment: on a copy, and then in production (docs/internals/rehearsals.md, "Probes").
-import { type Deployment, ProbeFailure, ProbeResults, type ServiceSpec, type Task } from '#proto'
+import { type Deployment, ProbeFailure, ProbeResults, type ServiceSpec } from '#proto'
 import { REHEARSAL_PROBES } from '../../common/api/rehearsal.js'
+import { secondsText } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
-import {
-  errorOf,
-  hasFailedByItself,
-  hasFeature,
-  hostnameOf,
-  isStopped,
-  isTerminal,
-  managersSupport,
-  runsOnce,
-  startLimitMs,
-} from '../objects/index.js'
+import { hasFeature, hostnameOf, isStopped, managersSupport, runsOnce, startLimitMs } from '../objects/index.js'
+import { hasExited } from '../projects/active-services.js'
 import { EPHEMERAL_PORT_MIN, expectedPorts, verificationsOf } from '../releases/index.js'
-import { nameOf, servicesOf } from '../stacks/steps.js'
-import type { ReadView } from '../store/index.js'
-import { type CheckFailure, type CheckModules, checkDomains, routesOf } from './domain-checks.js'
+import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
+import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
 import { type PageRequests, requestPages, visitedPaths } from './page-probes.js'
-import { awaitPorts, fatalExit, observeService, observeServices, portsText, tasksNamed } from './port-probes.js'
-import { pathsToRequest, STARTING_WAIT_MS } from './probe-rules.js'
+import { awaitPorts, observeService, observeServices, portsText } from './port-probes.js'
+import { comparedPage, isShared, monitorPeriodMs, pagesToRequest, STARTING_WAIT_MS } from './probe-rules.js'
+import { tasksNamed } from './task-exits.js'
+import { type MonitoredService, TaskMonitor } from './task-monitor.js'
 
 /** How long a service without a domain may take to open its ports on a copy, in ms. It ends before the step is overdue. */
 const START_TIMEOUT_MS = 10 * 60_000
 /** How many failures are stored. */
-const FAILURES_MAX = 100
+const FAILURES_MAX = 200
+/** What no request to a copy can show, for the verdict. */
+const BEYOND_PROBES =
+  'writes, logins and calls to the outside: the copy is sealed, and gets only GET requests without credentials'
 
 /** A copy whose deployment has succeeded. */
 export interface ProbedCopy {
@@ -40,6 +36,7 @@ export interface ProbedCopy {
   readonly timeoutMs: number
   /** For the comparison with the present revision: the failures of the new one. Only their pages are requested. */
   readonly compared?: readonly ProbeFailure[] | undefined
+  readonly onWait: OnWait
   readonly signal: AbortSignal
 }
 
@@ -52,24 +49,18 @@ export async function probeCopy(
   copy: ProbedCopy,
 ): Promise<{ readonly check: CheckFailure | null; readonly results: ProbeResults }> {
   const { store, clock } = modules
-  const { specs, timeoutMs, signal } = copy
   const older = store
     .view()
     .list('node')
     .find((node) => node.description && !hasFeature(node, REHEARSAL_PROBES))
   const isSupported = !older && managersSupport(store.view(), REHEARSAL_PROBES)
   const results = ProbeResults.create()
-  const services = specs.map((spec) => ({ name: nameInCopy(nameOf(spec), copy), spec }))
 
   // A proxy's check would fail while the service behind it starts.
   const portFailure = isSupported ? await probePorts(modules, copy, results) : null
   if (portFailure) return { check: portFailure, results }
-  const endedEarlier = new Set(
-    services.flatMap(({ name }) => tasksNamed(store.view(), name).filter(isTerminal)).map(({ id }) => id),
-  )
   const checkedMs = clock.monotonic()
-  // The copy has no domains, so its deployment has not waited for their ports.
-  const check = await checkDomains(modules, services, { signal, portTimeoutMs: timeoutMs || PORT_TIMEOUT_MS })
+  const check = await checkCopy(modules, copy)
   results.startMs += Math.round(clock.monotonic() - checkedMs)
   if (check) return { check, results }
   if (!isSupported) {
@@ -77,12 +68,9 @@ export async function probeCopy(
     results.unverified.push(`pages, and ports without a domain: ${cause} ${versionNeededFor(REHEARSAL_PROBES)}`)
     return { check, results }
   }
-  const pageFailure = await probePages(modules, copy, results)
-  results.failures = [...exitFailures(store.view(), copy, { results, endedEarlier }), ...results.failures].slice(
-    0,
-    FAILURES_MAX,
-  )
-  return { check: pageFailure, results }
+  const lateFailure = await monitorCopy(modules, copy, results)
+  results.failures = results.failures.slice(0, FAILURES_MAX)
+  return { check: lateFailure, results }
 }
 
 /** Waits for the ports that the services have in production, and adds the outcomes to `results`. Returns the failure of a node. */
@@ -124,6 +112,7 @@ async function probePorts(
       expected,
       starting,
       timeoutMs: timeoutMs || START_TIMEOUT_MS,
+      onWait: copy.onWait,
       signal,
     })
     if ('message' in outcome) {
@@ -146,13 +135,71 @@ async function probePorts(
   return failures.find(Boolean) ?? null
 }
 
-/** Requests the pages of the routes that production has too, and adds the outcomes to `results`. Returns the failure of a node. */
-async function probePages(
+/** Requests the pages, monitors the tasks meanwhile, and repeats the checks and the requests at the end. Adds the outcomes to `results`. */
+async function monitorCopy(
   modules: CheckModules,
   copy: ProbedCopy,
   results: ProbeResults,
 ): Promise<CheckFailure | null> {
-  const { source, specs, timeoutMs, compared, signal } = copy
+  const { specs, timeoutMs, compared, onWait } = copy
+  const requests = await plannedRequests(modules, copy, results)
+  const hasFailed = (failures: readonly ProbeFailure[], service: string): boolean =>
+    failures.some((failure) => failure.service === service && failure.route === '')
+  const services = specs.flatMap((spec): MonitoredService[] => {
+    const service = nameOf(spec)
+    if (runsOnce(spec) || hasFailed(results.failures, service)) return []
+    // A task that exits at about the end of the period must not pass with only the present revision.
+    const periodMs = monitorPeriodMs(spec) * (hasFailed(compared ?? [], service) ? 2 : 1)
+    return [{ service, name: nameInCopy(service, copy), periodMs }]
+  })
+  const periodMs = Math.max(0, ...services.map((service) => service.periodMs))
+  if (!compared && periodMs > 0) await onWait(`Monitoring the services of ${copy.stack} for ${secondsText(periodMs)}`)
+
+  const ended = new AbortController()
+  const signal = AbortSignal.any([copy.signal, ended.signal])
+  const monitor = new TaskMonitor(modules, services, {
+    restartTimeoutMs: timeoutMs || START_TIMEOUT_MS,
+    onWait,
+    signal,
+  })
+  let isRequesting = true
+  const exits = monitor.run(() => isRequesting)
+  // It rejects only when it is aborted, or with an error that the `await` below passes on.
+  exits.catch(() => {})
+  try {
+    const nodeFailure = await probePages(modules, copy, { requests, results })
+    isRequesting = false
+    if (nodeFailure || compared?.every((failure) => isShared(failure, results.failures))) return nodeFailure
+    results.failures.unshift(...(await exits))
+  } finally {
+    ended.abort()
+  }
+
+  const isRunning = (service: string): boolean => !hasFailed(results.failures, service)
+  const hasPassed = (route: string, path: string): boolean =>
+    !results.failures.some((failure) => failure.route === route && failure.path === path)
+  const repeated = requests
+    .filter(({ service }) => isRunning(service))
+    .map((request) => ({ ...request, pages: request.pages.filter(({ path }) => hasPassed(request.route, path)) }))
+  // While a service is down, the check of its proxy says nothing more.
+  const check = specs.map(nameOf).every(isRunning) ? await checkCopy(modules, copy) : null
+  return check ?? probePages(modules, copy, { requests: repeated, results })
+}
+
+/** Waits for the ports of the domains, which the copy's deployment has not done since it has no domains, and runs their checks. */
+function checkCopy(modules: CheckModules, copy: ProbedCopy): Promise<CheckFailure | null> {
+  const { specs, timeoutMs, onWait, signal } = copy
+  const services = specs.map((spec) => ({ name: nameInCopy(nameOf(spec), copy), spec }))
+  return checkDomains(modules, services, { portTimeoutMs: timeoutMs || PORT_TIMEOUT_MS, onWait, signal })
+}
+
+/** Returns the requests for the routes that production has too, and adds to `results` what they cannot verify. */
+async function plannedRequests(
+  modules: CheckModules,
+  copy: ProbedCopy,
+  results: ProbeResults,
+): Promise<PageRequests[]> {
+  const { source, specs, compared, signal } = copy
   const served = new Set(
     servicesOf(modules.store.view(), source).flatMap(({ spec }) =>
       routesOf(spec!).map(({ name, path }) => name + path),
@@ -161,53 +208,49 @@ async function probePages(
   const { reports = [], silent = [] } = compared || served.size === 0 ? {} : await visitedPaths(modules, signal)
   if (silent.length > 0)
     results.unverified.push(`the pages that visitors use on ${listOf(silent)}: its gateway has not reported them`)
-  // After a service has failed to start, its proxy's errors are not those of a slow start.
-  const startingWaitMs = results.failures.length > 0 ? 0 : timeoutMs || STARTING_WAIT_MS
-  const probe = async (spec: ServiceSpec): Promise<CheckFailure | null> => {
+  const requests = specs.flatMap((spec) => {
     const service = nameOf(spec)
     const name = nameInCopy(service, copy)
-    if (tasksNamed(modules.store.view(), name).length === 0) return null
-    const requests = routesOf(spec).flatMap((one): PageRequests[] => {
+    if (tasksNamed(modules.store.view(), name).length === 0) return []
+    return routesOf(spec).flatMap((one): PageRequests[] => {
       const route = one.name + one.path
       if (!served.has(route)) {
         results.unverified.push(`${service}: production does not have ${route} yet, so its pages were not requested`)
         return []
       }
-      const paths =
-        compared?.flatMap((failure) => (failure.route === route ? failure.path : [])) ?? pathsToRequest(one, reports)
-      return [{ service, nameInCopy: name, route, root: `${one.path}/`, paths, check: one.check }]
+      const pages =
+        compared?.filter((failure) => failure.route === route).map(comparedPage) ?? pagesToRequest(one, reports)
+      return [{ service, nameInCopy: name, route, pages, check: one.check }]
     })
-    const found = await Promise.all(requests.map((pages) => requestPages(modules, pages, { startingWaitMs, signal })))
-    if (found.includes(null))
-      return { code: 'nodeFailed', message: `service ${name}: its node could not be asked for its pages` }
-    results.failures.push(...found.flatMap((failures) => failures!))
-    results.pageCount += requests.reduce((sum, { paths }) => sum + paths.length, 0)
-    return null
-  }
-  return (await Promise.all(specs.map(probe))).find(Boolean) ?? null
-}
-
-/** Returns a failure for each further service whose tasks have not kept running during the probes. */
-function exitFailures(
-  view: ReadView,
-  copy: ProbedCopy,
-  { results, endedEarlier }: { readonly results: ProbeResults; readonly endedEarlier: ReadonlySet<string> },
-): ProbeFailure[] {
-  const isNewExit = (task: Task): boolean => hasFailedByItself(task) && !endedEarlier.has(task.id)
-  return copy.specs.flatMap((spec) => {
-    const service = nameOf(spec)
-    if (runsOnce(spec) || results.failures.some((failure) => failure.service === service && failure.route === ''))
-      return []
-    const exit = fatalExit(tasksNamed(view, nameInCopy(service, copy)).filter(isNewExit))
-    return exit ? ProbeFailure.create({ service, message: `its tasks do not keep running: ${errorOf(exit)}` }) : []
   })
+  results.pageCount = requests.reduce((sum, { pages }) => sum + pages.length, 0)
+  if (requests.length > 0) results.unverified.push(BEYOND_PROBES)
+  return requests
 }
 
-/** The phase "check". It waits for the ports that the copy has opened, and runs `shoal.domain.check`. It requests no other page. */
+/** Sends the requests, and adds the pages that fail to `results`. Returns the failure of a node. */
+async function probePages(
+  modules: CheckModules,
+  { timeoutMs, onWait, signal }: ProbedCopy,
+  { requests, results }: { readonly requests: readonly PageRequests[]; readonly results: ProbeResults },
+): Promise<CheckFailure | null> {
+  // After a service has failed, its proxy's errors are not those of a slow start.
+  const startingWaitMs = results.failures.some(({ route }) => route === '') ? 0 : timeoutMs || STARTING_WAIT_MS
+  const found = await Promise.all(
+    requests.map((request) => requestPages(modules, request, { startingWaitMs, onWait, signal })),
+  )
+  results.failures.push(...found.flatMap((failures) => failures ?? []))
+  const unasked = requests[found.indexOf(null)]
+  return unasked
+    ? { code: 'nodeFailed', message: `service ${unasked.nameInCopy}: its node could not be asked for its pages` }
+    : null
+}
+
+/** The phase "check". It waits for the ports that the copy has opened and those of the domains, and requests only `shoal.domain.check`. */
 export async function checkProduction(
   modules: CheckModules,
   deployment: Deployment,
-  signal: AbortSignal,
+  { onWait, signal }: Pick<ProbedCopy, 'onWait' | 'signal'>,
 ): Promise<CheckFailure | null> {
   const { stack, project } = deployment
   const [timeoutMs, starting] = [startLimitMs(deployment), new Set<string>()]
@@ -215,7 +258,14 @@ export async function checkProduction(
     (project!.rehearsal!.probes?.ports ?? []).map(async ({ service: name, ports }): Promise<CheckFailure | null> => {
       const service = modules.store.view().byName('service', name)
       if (!service || isStopped(service)) return null
-      const outcome = await awaitPorts(modules, { name, expected: async () => ports, starting, timeoutMs, signal })
+      const outcome = await awaitPorts(modules, {
+        name,
+        expected: async () => ports,
+        starting,
+        timeoutMs,
+        onWait,
+        signal,
+      })
       if (!('message' in outcome)) return null
       return {
         code: outcome.type === 'failed' ? 'checkFailed' : 'nodeFailed',
@@ -223,6 +273,11 @@ export async function checkProduction(
       }
     }),
   )
-  const services = servicesOf(modules.store.view(), stack).map(({ spec }) => ({ name: nameOf(spec), spec: spec! }))
-  return failures.find(Boolean) ?? checkDomains(modules, services, { signal })
+  const view = modules.store.view()
+  const deployed = new Set(stepsOf(view, deployment).map(({ name }) => name))
+  // A service that the deploy leaves out, as of an inactive profile, does not run again if it has exited.
+  const services = servicesOf(view, stack)
+    .filter((service) => deployed.has(nameOf(service.spec)) || !hasExited(view, service))
+    .map(({ spec }) => ({ name: nameOf(spec), spec: spec! }))
+  return failures.find(Boolean) ?? checkDomains(modules, services, { portTimeoutMs: timeoutMs, onWait, signal })
 }

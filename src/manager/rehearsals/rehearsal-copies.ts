@@ -24,7 +24,8 @@ import type { PhaseStep, ProjectModules } from '../projects/phase-contract.js'
 import { phaseNamed } from '../projects/phases.js'
 import { stepsOf, writeEach } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
-import { failureTexts, isShared } from './probe-rules.js'
+import { waitReporter } from './domain-checks.js'
+import { comparedFailures, failureTexts, mayBePrivate } from './probe-rules.js'
 import { type ProbedCopy, probeCopy } from './probes.js'
 import { omittedLines, rehearsalNotices } from './rehearsal-notices.js'
 import { copyIdentity, copyRequestOf, type Revision, rehearsedSpecs } from './rehearsal-request.js'
@@ -91,15 +92,21 @@ export class RehearsalAttempt {
         outcome.type === 'started' ? this.#errorOf(outcome.probes.failures) : outcome.error,
         ERROR_LENGTH_MAX,
       )
-      const message = probes
-        ? 'A probe has failed on the copy, so the present revision gets the same probe'
-        : 'The new revision has failed on the copy'
+      const message = !probes
+        ? 'The new revision has failed on the copy'
+        : probes.failures.every(mayBePrivate)
+          ? 'Some paths answer 404 without credentials, so the present revision is asked for them too'
+          : 'A probe has failed on the copy, so the present revision gets the same probe'
       await this.report({ state: PhaseState.PHASE_RUNNING, message }, { copyError, probes })
       await this.modules.clock.sleep(LOG_READ_MS, this.signal)
     }
     await this.#removeFailedCopy()
     const present = await this.#tryRevision('present', probes?.failures ?? [])
     if (probes && present.type === 'started') return this.#compare(probes, present.probes.failures)
+    if (probes?.failures.every(mayBePrivate)) {
+      const entry = 'the paths that answer 404 without credentials: the present revision has not started on a copy'
+      return this.#pass({ ...probes, failures: [], unverified: [...probes.unverified, entry] })
+    }
     if (!probes && present.type !== 'failed') return this.#fail(RehearsalResult.REHEARSAL_FAILED, copyError)
     const cause =
       present.type === 'unknown'
@@ -113,9 +120,10 @@ export class RehearsalAttempt {
 
   /** Ends the phase by the failures that only the new revision has. */
   #compare(probes: ProbeResults, present: readonly ProbeFailure[]): Promise<void> {
-    const failures = probes.failures.filter((failure) => !isShared(failure, present))
-    const shared = failureTexts(probes.failures.filter((failure) => isShared(failure, present)))
-    const unverified = shared.map(({ service, text }) => `${service}: as with the present revision on a copy, ${text}`)
+    const { own: failures, shared } = comparedFailures(probes.failures, present)
+    const unverified = failureTexts(shared).map(
+      ({ service, text }) => `${service}: as with the present revision on a copy, ${text}`,
+    )
     const compared = { ...probes, failures, unverified: [...probes.unverified, ...unverified] }
     if (failures.length === 0) return this.#pass(compared)
     const copyError = truncated(this.#errorOf(failures), ERROR_LENGTH_MAX)
@@ -165,8 +173,6 @@ export class RehearsalAttempt {
     if (!isSuccess && ended.state !== DeploymentState.DEPLOYMENT_FAILED)
       return { type: 'unknown', error: `the deploy of the copy ${stack} was ended by ${ended.error}` }
 
-    if (isSuccess)
-      await this.report({ state: PhaseState.PHASE_RUNNING, message: `Probing the ports and pages of ${stack}` })
     const { check: failure, results } = isSuccess ? await this.#probe(revision, compared) : {}
     const error = isSuccess
       ? failure && [this.#errorOf(results!.failures), failure.message].join('\n').trim()
@@ -218,12 +224,14 @@ export class RehearsalAttempt {
     }
   }
 
-  #probe(revision: Revision, compared: ProbedCopy['compared']): ReturnType<typeof probeCopy> {
+  async #probe(revision: Revision, compared: ProbedCopy['compared']): ReturnType<typeof probeCopy> {
     const { id, stack: source, options } = this.deployment
     const { stack } = copyIdentity(this.deployment, revision)
     const specs = rehearsedSpecs(this.modules.store.view(), { id, stack: source, steps: this.#steps() }, revision)
     const timeoutMs = options?.timeoutMs ?? 0
-    return probeCopy(this.modules, { source, stack, specs, timeoutMs, compared, signal: this.signal })
+    const onWait = waitReporter((message) => this.report({ state: PhaseState.PHASE_RUNNING, message }))
+    await onWait(`Probing the ports and pages of ${stack}`)
+    return probeCopy(this.modules, { source, stack, specs, timeoutMs, compared, onWait, signal: this.signal })
   }
 
   #steps(): ReturnType<typeof stepsOf> {

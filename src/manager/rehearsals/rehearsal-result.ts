@@ -1,9 +1,11 @@
 // The result of a rehearsed deployment. Pure.
 import { CutoverState, type Deployment, DeploymentState, PhaseState, type Rehearsal, RehearsalResult } from '#proto'
 import { REHEARSAL_RESULTS, type RehearsalJson } from '../../common/api/rehearsal.js'
+import type { RehearsalStatusJson } from '../../common/api/status.js'
 import { secondsText } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
-import { activeCutover, hasRollback } from '../objects/index.js'
+import { activeCutover, hasRollback, isDeploying } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
 import { pageOf } from './probe-rules.js'
 
 /** Returns the deployment with a changed rehearsal. */
@@ -70,6 +72,16 @@ function undoneText({ cutover, outboundServices }: Rehearsal): string {
     return `${data}. If clients have reached ${listOf(outboundServices)} through outbound connections meanwhile, their writes are only in the restore point of the failed update.`
   return `${data}${unrestored.length > 0 ? '. No request has reached that' : ', and no request has reached the new'} revision.`
 }
+
+/** Lists the rehearsed deployments in progress, for the status. */
+export const listRehearsals = (view: ReadView): RehearsalStatusJson[] =>
+  view.list('deployment').flatMap((deployment) => {
+    const { stack, project } = deployment
+    if (!isDeploying(deployment) || !project?.rehearsal) return []
+    const { name = '', message = '' } = project.phases.findLast(({ state }) => state === PhaseState.PHASE_RUNNING) ?? {}
+    const Closed = activeCutover(deployment) !== null
+    return { Stack: stack, Phase: name, Message: message.split('\n').at(-1)!, Closed }
+  })
 
 /** Returns the API's form of a deployment's rehearsal, if it has one. */
 export function rehearsalJson(deployment: Deployment): RehearsalJson | undefined {

@@ -7,9 +7,10 @@ import { hasRehearseSetting } from '../../common/rules/rehearse-setting.js'
 import { isTriggered, omittedOf } from '../copies/copied-service.js'
 import { specsWith } from '../projects/removals.js'
 import { settingsOf } from '../projects/tags.js'
-import { type ObservedService, type Verification, verificationsOf } from '../releases/index.js'
+import { errorLimitOf, type ObservedService, type Verification, verificationsOf } from '../releases/index.js'
 import { nameOf } from '../stacks/steps.js'
 import { findVolume } from '../volume-model/index.js'
+import { routesOf } from './domain-checks.js'
 import { holdGap } from './hold-gap.js'
 import { type AssessedRevision, rehearsalObstacles } from './rehearsal-obstacles.js'
 import { restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
@@ -34,7 +35,14 @@ export function updateSafety(input: SafetyInput): UpdateSafetyJson {
   }
   const obstacles = rehearsalObstacles(input)
   if (obstacles.length > 0)
-    return { ...settings, CanRehearse: false, RestoresData: false, VerifiedServices: [], Gaps: obstacles }
+    return {
+      ...settings,
+      CanRehearse: false,
+      RestoresData: false,
+      VerifiedServices: [],
+      Gaps: obstacles,
+      Suggestions: [],
+    }
 
   const specs = specsWith(view, stack, steps, 'spec')
   const omitted = omittedOf(specs)
@@ -57,7 +65,21 @@ export function updateSafety(input: SafetyInput): UpdateSafetyJson {
     RestoresData: obstacle === '',
     VerifiedServices: verifiedBy('domain', 'health_check', 'port', 'exit_status'),
     Gaps: gaps.flatMap((gap) => gap || []),
+    Suggestions: suggestions(specs),
   }
+}
+
+/** Returns a line for each label that a service with a domain lacks, and that judges a release in production. */
+function suggestions(specs: readonly ServiceSpec[]): string[] {
+  const served = specs.filter((spec) => routesOf(spec).length > 0)
+  const unchecked = served.filter((spec) => routesOf(spec).every(({ check }) => check.Path === '')).map(nameOf)
+  const unlimited = served.filter((spec) => errorLimitOf(spec) === null).map(nameOf)
+  return [
+    unchecked.length > 0 &&
+      `to catch errors that only production has, give ${listOf(unchecked)} the label shoal.domain.check=/PATH`,
+    unlimited.length > 0 &&
+      `to roll back after errors in writes or logins, give ${listOf(unlimited)} the label shoal.domain.max-error-rate=5%`,
+  ].flatMap((line) => line || [])
 }
 
 const restoreGap = (obstacle: string): UpdateGap => ({

@@ -8,7 +8,7 @@ import { sendCheck } from './haproxy-check.js'
 import { closeCommand, healthCommand, runtimeCommands } from './haproxy-commands.js'
 import { ADMIN_SOCKET, certificateFile, MASTER_SOCKET, renderFiles } from './haproxy-config.js'
 import { parseHeldRequests, SHOW_HOLDS } from './haproxy-hold.js'
-import { parsePaths, SHOW_PATHS } from './haproxy-paths.js'
+import { parsePaths, SHOW_API_PATHS, SHOW_PATHS } from './haproxy-paths.js'
 import { checkConfig, findProgram, type Program } from './haproxy-program.js'
 import { parseClientResponses, parseResponses, SHOW_RESPONSES } from './haproxy-responses.js'
 import { parseStats, sendCommand } from './haproxy-socket.js'
@@ -144,7 +144,9 @@ export class Haproxy implements GatewayProxy {
   async visitedPaths(): Promise<RoutePaths[]> {
     const state = this.#record?.state
     if (!state || !this.isRunning) return []
-    return parsePaths(await this.#send(ADMIN_SOCKET, { line: SHOW_PATHS }), state.backends)
+    const pages = await this.#send(ADMIN_SOCKET, { line: SHOW_PATHS })
+    const api = await this.#send(ADMIN_SOCKET, { line: SHOW_API_PATHS })
+    return parsePaths({ pages, api }, state.backends)
   }
 
   findStreamServers(addresses: ReadonlySet<string>): Promise<string[]> {

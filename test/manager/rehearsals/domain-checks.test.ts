@@ -25,7 +25,11 @@ function check(failure: string | null) {
     return client
   }
   const modules = { clock, connectToNode, store: { view: () => view } } as never
-  return checkDomains(modules, [{ name: 'web', spec: SPEC }], { signal: new AbortController().signal })
+  return checkDomains(modules, [{ name: 'web', spec: SPEC }], {
+    portTimeoutMs: 0,
+    onWait: async () => {},
+    signal: new AbortController().signal,
+  })
 }
 
 test("the code of a failed check says whether the node has failed, whatever the task's answer says", async (t) => {

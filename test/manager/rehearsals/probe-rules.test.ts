@@ -1,19 +1,24 @@
 // What a rehearsal expects of ports and pages.
 import test from 'ava'
-import { ProbeFailure, Task } from '#proto'
-import { fatalExit } from '../../../src/manager/rehearsals/port-probes.js'
+import { ProbeFailure, ServiceSpec, Task, UpdateConfig } from '#proto'
 import {
+  comparedFailures,
+  comparedPage,
+  countedFailures,
   ERROR_WAIT_MS,
   failureTexts,
-  isFailedPage,
   isShared,
+  isSuspect,
+  monitorPeriodMs,
   NO_RESPONSE,
   OTHER_PORTS_WAIT_MS,
+  type Page,
   type PortFacts,
-  pathsToRequest,
+  pagesToRequest,
   portResult,
   retryMs,
 } from '../../../src/manager/rehearsals/probe-rules.js'
+import { fatalExit } from '../../../src/manager/rehearsals/task-exits.js'
 
 const PORTS: readonly [string, Partial<PortFacts>, ReturnType<typeof portResult>][] = [
   ['all its ports and another one', { open: [80, 443, 9090] }, 'open'],
@@ -33,35 +38,74 @@ test('the second exit of a slot is fatal, and the first is not', (t) => {
   t.deepEqual([isFatal(1), isFatal(1, 2), isFatal(0, 0), isFatal(1, 2, 1)], [false, false, false, true])
 })
 
-const PAGES: readonly [status: number, failsRoot: boolean, failsOther: boolean, mayBeStarting: boolean][] = [
-  [200, false, false, false],
-  [302, false, false, false],
-  [401, false, false, false],
-  [404, true, false, false],
-  [500, true, true, false],
-  [502, true, true, true],
-  [503, true, true, true],
-  [NO_RESPONSE, true, true, true],
-]
-for (const [status, failsRoot, failsOther, mayBeStarting] of PAGES)
-  test(`status ${status} fails ${failsOther ? 'any' : failsRoot ? 'only the root' : 'no'} page`, (t) => {
-    t.deepEqual([isFailedPage(status, true), isFailedPage(status, false)], [failsRoot, failsOther])
-    t.is(retryMs(status, 99_000), mayBeStarting ? 99_000 : ERROR_WAIT_MS)
-  })
+test('the monitor period on a copy is 30 s, unless the service has its own', (t) => {
+  const periodOf = (update: Partial<UpdateConfig> | null): number =>
+    monitorPeriodMs(ServiceSpec.create({ update: update && UpdateConfig.create(update) }))
+  t.deepEqual(
+    [null, { parallelism: 2 }, { monitor: 1e9 }, { monitor: 90e9 }].map(periodOf),
+    [30_000, 30_000, 1000, 90_000],
+  )
+})
+
+test('a page is requested again for longer while its application may be starting', (t) => {
+  const limits = [404, 500, 502, 503, NO_RESPONSE].map((status) => retryMs(status, 99_000))
+  t.deepEqual(limits, [ERROR_WAIT_MS, ERROR_WAIT_MS, 99_000, 99_000, 99_000])
+})
+
+const counts = (byPath: Record<string, number>) =>
+  Object.entries(byPath).map(([Path, Requests]) => ({ Path, Requests }))
 
 test("a route's requests are its root, and then the paths that all gateways have answered most often", (t) => {
-  const report = (Route: string, counts: Record<string, number>) => ({
-    Route,
-    Paths: Object.entries(counts).map(([Path, Requests]) => ({ Path, Requests })),
-  })
   const reports = [
-    report('a.test', { '/a': 5, '/b': 4, '/': 3 }),
-    report('a.test', { '/b': 4 }),
-    report('b.test', { '/c': 9 }),
+    { Route: 'a.test', Paths: counts({ '/a': 5, '/b': 4, '/': 3 }), ApiPaths: [] },
+    { Route: 'a.test', Paths: counts({ '/b': 4 }), ApiPaths: counts({ '/v1/me': 3 }) },
+    { Route: 'b.test', Paths: counts({ '/c': 9 }), ApiPaths: [] },
   ]
-  t.deepEqual(pathsToRequest({ name: 'a.test', path: '' }, reports), ['/', '/b', '/a'])
-  t.deepEqual(pathsToRequest({ name: 'a.test', path: '/api' }, reports), ['/api/'])
+  const pathsOf = (path: string): string[] => pagesToRequest({ name: 'a.test', path }, reports).map((one) => one.path)
+  t.deepEqual([pathsOf(''), pathsOf('/api')], [['/', '/v1/me', '/b', '/a'], ['/api/']])
 })
+
+/** The statuses of a path with the present and the new revision. A path below /v1 or /hooks is one of API clients. */
+type Answers = Record<string, readonly [present: number, next: number]>
+
+/** Runs the rules as a rehearsal does. `compared`: the revision passes, but only after the second copy. */
+function verdictOf(answers: Answers): 'passed' | 'compared' | 'failed' {
+  const visited = counts(Object.fromEntries(Object.keys(answers).map((path) => [path, 3])))
+  const ApiPaths = visited.filter(({ Path }) => /^\/(v1|hooks)\//.test(Path))
+  const report = { Route: 'a.test', Paths: visited.filter((entry) => !ApiPaths.includes(entry)), ApiPaths }
+  const request = (pages: readonly Page[], revision: 0 | 1): ProbeFailure[] =>
+    countedFailures(
+      pages
+        .map((one) => ProbeFailure.create({ ...one, route: 'a.test', status: answers[one.path]?.[revision] ?? 200 }))
+        .filter(({ status }) => isSuspect(status)),
+    )
+  const failures = request(pagesToRequest({ name: 'a.test', path: '' }, [report]), 1)
+  if (failures.length === 0) return 'passed'
+  return comparedFailures(failures, request(failures.map(comparedPage), 0)).own.length > 0 ? 'failed' : 'compared'
+}
+
+const VERDICTS: readonly [string, Answers, ReturnType<typeof verdictOf>][] = [
+  ['asks for a login', { '/': [200, 302], '/a': [200, 401], '/v1/me': [401, 403] }, 'passed'],
+  ['has no root any more', { '/': [200, 404] }, 'failed'],
+  ['has never had a root', { '/': [404, 404] }, 'compared'],
+  ['breaks one page', { '/a': [200, 200], '/b': [200, 500] }, 'failed'],
+  ['hangs on one page', { '/a': [302, NO_RESPONSE] }, 'failed'],
+  ['removes its only other page', { '/a': [200, 404] }, 'passed'],
+  ['removes two of four pages', { '/a': [200, 404], '/b': [200, 404], '/c': [200, 200] }, 'passed'],
+  ['has only its root left', { '/a': [200, 404], '/b.html': [302, 404] }, 'failed'],
+  ['has new hashes', { '/d/1f/a.json': [200, 404], '/d/1f/b.json': [200, 404], '/1f.wasm': [200, 404] }, 'passed'],
+  ['hides private pages as before', { '/a': [404, 404], '/b': [404, 404], '/c': [200, 404] }, 'compared'],
+  ['has lost its API', { '/a': [200, 200], '/v1/me': [401, 404], '/v1/feeds': [405, 404] }, 'failed'],
+  ['has lost one of two APIs', { '/v1/me': [401, 401], '/v1/a': [401, 401], '/hooks/a': [405, 404] }, 'failed'],
+  ['has lost an API with private paths', { '/v1/me': [401, 404], '/v1/a': [404, 404], '/v1/b': [404, 404] }, 'failed'],
+  ['keeps an API with private paths', { '/v1/me': [401, 401], '/v1/a': [404, 404], '/v1/b': [404, 404] }, 'compared'],
+  ['answers a wrong method with 404', { '/v1/me': [401, 401], '/v1/entries': [405, 404] }, 'passed'],
+  ['breaks one path of its API', { '/v1/me': [401, 401], '/v1/a': [401, 500] }, 'failed'],
+  ['has never coped with a GET', { '/hooks/a': [500, 500] }, 'compared'],
+]
+for (const [name, answers, expected] of VERDICTS)
+  test(`a release that ${name} has ${expected === 'compared' ? 'passed after the comparison' : expected}`, (t) =>
+    void t.is(verdictOf(answers), expected))
 
 const page = (path: string, status: number, route = 'a.test'): ProbeFailure =>
   ProbeFailure.create({ service: 'web', route, path, status, message: `status ${status}` })

@@ -1,11 +1,11 @@
 // The paths that visitors use, as the real HAProxy counts them.
 import http from 'node:http'
 import test from 'ava'
-import { PATHS_PER_ROUTE_MAX } from '../../../src/common/api/rehearsal.js'
+import { PATHS_PER_ROUTE_MAX, type PathCount } from '../../../src/common/api/rehearsal.js'
 import { parsePaths } from '../../../src/worker/gateway/haproxy-paths.js'
 import { proxyTest, site } from './proxy-kit.js'
 
-proxyTest('only anonymous requests for pages that have worked several times are remembered', async (t, kit) => {
+proxyTest('the pages and the paths of API clients that have worked several times are remembered', async (t, kit) => {
   const server = http.createServer(({ url }, response) => {
     const headers = url === '/events' ? { 'content-type': 'text/event-stream' } : {}
     response.writeHead(Number(url!.slice(1)) || 200, { ...headers, connection: 'close' }).end()
@@ -16,14 +16,19 @@ proxyTest('only anonymous requests for pages that have worked several times are 
   for (let i = 0; i < 3; i++) {
     for (const path of [...counted, ...ignored]) await kit.get(`a.test${path}`)
     await kit.get('a.test/account', { cookie: 'session=1' })
-    await kit.get('a.test/api', { authorization: 'Bearer 1' })
+    await kit.get('a.test/api?secret=1', { authorization: 'Bearer 1' })
+    await kit.get('a.test/401', { 'x-auth-token': '1' })
+    await kit.get('a.test/xhr', { authorization: 'Bearer 1', 'user-agent': 'Mozilla/5.0 (X11, Linux)' })
+    await kit.get('a.test/hook', {}, { method: 'POST' })
     await kit.proxy.check({ domain: 'a.test', path: '' }, new AbortController().signal)
   }
   for (const path of ['/cart', '/rare', '/rare']) await kit.get(`a.test${path}`)
   const routes = await kit.proxy.visitedPaths()
+  const byPath = (paths: readonly PathCount[]) =>
+    Object.fromEntries(paths.map(({ Path, Requests }) => [Path, Requests]))
   t.deepEqual(
-    routes.map(({ Route, Paths }) => [Route, Object.fromEntries(Paths.map(({ Path, Requests }) => [Path, Requests]))]),
-    [['a.test', { '/cart': 4, '/302': 3, '/a=b': 3 }]],
+    routes.map(({ Route, Paths, ApiPaths }) => [Route, byPath(Paths), byPath(ApiPaths)]),
+    [['a.test', { '/cart': 4, '/302': 3, '/a=b': 3, '/account': 3, '/xhr': 3 }, { '/api': 3, '/hook': 3 }]],
   )
 })
 
@@ -32,7 +37,7 @@ test('a path belongs to its longest route, which keeps only the most frequent on
   const keys = ['a.test/apis', 'a.test/api', 'a.test/api/v1', 'a.test/\\x01', 'removed.test/', ...many]
   const table = keys.map((key, i) => `0x55: key=${key} use=0 exp=1000 gpc0=${100 - i}`).join('\n')
   const routes = ['', '/api'].map((path) => ({ domain: 'a.test', path }))
-  const [root, api, ...others] = parsePaths(table, routes).map(({ Route, Paths }) => [
+  const [root, api, ...others] = parsePaths({ pages: table, api: '' }, routes).map(({ Route, Paths }) => [
     Route,
     ...Paths.map((p) => p.Path),
   ])

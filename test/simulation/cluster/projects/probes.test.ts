@@ -1,15 +1,18 @@
 // `deploy --rehearse` of a project without health checks: the verdict of its probes, and the error limit after the release.
 import test from 'ava'
-import { ResponseCounts } from '#proto'
+import { type Deployment, ResponseCounts } from '#proto'
+import type { PhaseName } from '../../../../src/common/api/project-plan.js'
 import { activeCutover } from '../../../../src/manager/objects/index.js'
+import { currentPhase } from '../../../../src/manager/projects/phases.js'
 import type { Behaviour } from '../model/container.js'
+import { Gateways } from '../model/gateway-holds.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
 import { publishImages, versionOf } from './containers.js'
 import { composeFile } from './project.js'
 
-/** Deploys version 1 of a proxy with a domain, an application, a database and a worker. Returns a function that rehearses another version. */
+/** Deploys version 1 of a proxy with a domain, an application, a database and a worker. Its `rehearse` deploys another version. */
 async function deployShop(sim: Simulation, labels = {}) {
   publishImages(sim)
   const services = {
@@ -24,11 +27,12 @@ async function deployShop(sim: Simulation, labels = {}) {
   })
   for (const line of ['gateway enable', 'protect --size 512M --domain web=shop.internal:80', 'deploy'])
     await project.succeed(line)
-  return async (version: string): Promise<{ status: number | null; output: string }> => {
+  const rehearse = async (version: string): Promise<{ status: number | null; output: string }> => {
     project.write({ '.env': `VERSION=${version}` })
     const { status, stdout, stderr } = await project.start('deploy --rehearse').ended
     return { status, output: stdout + stderr }
   }
+  return { project, rehearse }
 }
 
 test.serial('what fails with both revisions is not verified, and production waits for the port', (t) =>
@@ -43,15 +47,17 @@ test.serial('what fails with both revisions is not verified, and production wait
       if (version === 'exits' && !isCopy) return { listenMs: 3_600_000, runMs: 20_000, exitCode: 1 }
       return { listenMs: version === 'slow' ? 40_000 : 0 }
     })
-    const rehearse = await deployShop(sim)
+    const { rehearse } = await deployShop(sim)
 
     const slow = await rehearse('slow')
     t.is(slow.status, 0, slow.output)
     t.regex(slow.output, /passed on the copy, where it started in 4\d/)
     t.deepEqual(slow.output.match(/Not verified.*/g), [
       'Not verified: shop_worker: it has no health check, and listens on no port',
+      'Not verified: writes, logins and calls to the outside: the copy is sealed, and gets only GET requests without credentials',
       'Not verified: shop_web: as with the present revision on a copy, shop.internal/ has failed: status 404',
     ])
+    t.regex(slow.output, /Waiting up to 10m\S* for shop-rehearsal-\w+_app to open port 80/)
     t.deepEqual(sim.containers('shop_app')[0]!.listeningPorts, [80])
 
     // The application exits three times on the copy while the service that it needs is starting.
@@ -64,9 +70,110 @@ test.serial('what fails with both revisions is not verified, and production wait
   }),
 )
 
+test.serial('a task may exit once, on the copy and in production, and has to keep running after that', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const started = new Set<string>()
+    sim.programs.push((container): Behaviour | undefined => {
+      if (!container.service.endsWith('_web')) return undefined
+      const [version, key] = [versionOf(container), `${container.service} ${versionOf(container)}`]
+      const isFirst = !started.has(key)
+      started.add(key)
+      if (version === 'crashes') return { listenMs: 0, runMs: 15_000, exitCode: 1 }
+      if (version === 'degrades') {
+        const behaviour = { listenMs: 0, checkStatus: 200 }
+        sim.clock.after(25_000, () => Object.assign(container.behaviour, { checkStatus: 500 }))
+        return behaviour
+      }
+      const migrationMs = { quick: 1000, slow: 20_000 }[version]
+      return isFirst && migrationMs ? { listenMs: 3_600_000, runMs: migrationMs, exitCode: 1 } : { listenMs: 0 }
+    })
+    const { project, rehearse } = await deployShop(sim)
+
+    const quick = await rehearse('quick')
+    t.is(quick.status, 0, quick.output)
+    // The monitor period on the copy is no part of the start.
+    t.regex(quick.output, /Monitoring the services of \S+ for 30s\n.*where it started in 1?\ds/s)
+    const slow = await rehearse('slow')
+    t.is(slow.status, 0, slow.output)
+    t.regex((await rehearse('crashes')).output, /_web: its tasks do not keep running.*Production was not changed/s)
+    t.regex((await rehearse('degrades')).output, /shop.internal\/ has failed: status 500.*Production was not changed/s)
+
+    // An ordinary deploy still fails at the first exit.
+    project.write({ '.env': 'VERSION=quick' })
+    started.delete('shop_web quick')
+    t.regex(
+      (await project.start('deploy').ended).stderr,
+      /the deploy failed and was rolled back: service shop_web: update paused/,
+    )
+  }),
+)
+
+test.serial('the paths of API clients may answer 404 only as they do with the present revision', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    sim.programs.push((container): Behaviour | undefined => {
+      const me = versionOf(container) === 'no-api' ? 404 : 401
+      return container.service.endsWith('_web') ? { pages: { '/v1/me': me, '/private/repo': 404 } } : undefined
+    })
+    const ApiPaths = ['/v1/me', '/private/repo'].map((Path) => ({ Path, Requests: 3 }))
+    sim.state(Gateways).visitedPaths.push({ Route: 'shop.internal', Paths: [], ApiPaths })
+    const { rehearse } = await deployShop(sim)
+
+    const good = await rehearse('2')
+    t.is(good.status, 0, good.output)
+    t.notRegex(good.output, /has failed/)
+    const { output } = await rehearse('no-api')
+    t.deepEqual(output.match(/^ {2}shop.internal.*/gm), ['  shop.internal/v1/me: status 404'])
+    t.regex(output, /Production was not changed/)
+  }),
+)
+
+test.serial('the release waits for the port of a task that has restarted, and the status names the deploy', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    let starts = 0
+    sim.programs.push((container): Behaviour | undefined => {
+      const isNew = versionOf(container) === '2'
+      if (isNew && container.service === 'shop_app') return { startMs: 30_000 }
+      if (!isNew || container.service !== 'shop_web') return undefined
+      return starts++ === 0 ? { listenMs: 0, runMs: 20_000, exitCode: 1 } : { listenMs: 100_000 }
+    })
+    const { project, rehearse } = await deployShop(sim)
+    const ended = rehearse('2')
+    const statusIn = async (phase: PhaseName): Promise<string> => {
+      const isRunning = (d: Deployment): boolean => d.stack === 'shop' && currentPhase(d)?.name === phase
+      while (!sim.view().list('deployment').some(isRunning)) await sim.clock.sleep(1000)
+      await sim.clock.sleep(3000)
+      return (await project.start('stack status shop').ended).stdout
+    }
+    t.regex(await statusIn('rehearse'), /^A rehearsed deploy of shop is running, in the phase rehearse$/m)
+    t.regex(await statusIn('check'), /closed to clients\n {2}Waiting up to 10m\S* for shop_web to open port 80/)
+    const { status, output } = await ended
+    t.is(status, 0, output)
+    t.deepEqual(sim.containers('shop_web')[0]!.listeningPorts, [80])
+    t.regex(output, /for shop_web to open port 80\n {2}still in progress after 1m/)
+  }),
+)
+
+test.serial('the status advises no rollback to a release that a deploy has undone', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    let isFailing = false
+    sim.programs.push((container): Behaviour | undefined => {
+      if (container.service !== 'shop_web') return undefined
+      return isFailing || versionOf(container) === 'bad' ? { runMs: 1000, exitCode: 1 } : undefined
+    })
+    const { project, rehearse } = await deployShop(sim)
+    t.regex((await rehearse('bad')).output, /The data is as before/)
+    isFailing = true
+    sim.containers('shop_web')[0]!.end(1)
+    await sim.clock.sleep(60_000)
+    const { stdout } = await project.start('stack status shop').ended
+    t.regex(stdout, /crash loop.*shoal service logs shop_web/s)
+    t.notRegex(stdout, /service rollback/)
+  }),
+)
+
 test.serial('the error limit applies once the routes are open, and rolls back only the services', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
-    const rehearse = await deployShop(sim, { 'shoal.domain.max-error-rate': '5%' })
+    const { rehearse } = await deployShop(sim, { 'shoal.domain.max-error-rate': '5%' })
     const isClosed = (): boolean => sim.view().list('deployment').some(activeCutover)
     let closedSeconds = 0
     const timer = sim.clock.every(1000, () => {

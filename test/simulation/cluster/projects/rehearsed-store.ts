@@ -75,7 +75,7 @@ export class RehearsedStore {
     private readonly transcript: Transcript,
   ) {
     sim.programs.push((container) => this.#behaviourOf(container))
-    sim.state(Gateways).visitedPaths.push({ Route: DOMAIN, Paths: [{ Path: CART, Requests: 10 }] })
+    sim.state(Gateways).visitedPaths.push({ Route: DOMAIN, Paths: [{ Path: CART, Requests: 10 }], ApiPaths: [] })
   }
 
   #database(stack = STORE): Container | undefined {

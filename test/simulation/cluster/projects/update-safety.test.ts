@@ -80,6 +80,10 @@ test.serial('all three say that no update will run, and a start that outlasts th
 
     project.write(filesOf({ db: { mounts: ['db:/db'] } }))
     t.regex(await project.succeed('deploy'), /^Updates can be rehearsed.*\n {2}a rehearsal verifies shop_db$/m)
+    t.deepEqual((await project.succeed('protect')).match(/give shop_db the label [\w.-]+/g), [
+      'give shop_db the label shoal.domain.check',
+      'give shop_db the label shoal.domain.max-error-rate',
+    ])
     t.is((await updatesCheck(project)).Result, 'passed')
 
     sim.programs.push(({ files }) => (files.read('/VERSION') === '2' ? { startMs: 30_000 } : undefined))
