@@ -1,5 +1,5 @@
 import type { Annotations } from '#proto'
-import { badSpec } from '../objects/index.js'
+import { badSpec, NAME_LENGTH_MAX } from '../objects/index.js'
 
 const DNS_NAME = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9]+)*$/
 const SECRET_NAME = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/
@@ -9,7 +9,7 @@ export function checkName(annotations: Annotations | null): string {
   const name = annotations?.name ?? ''
   if (name === '') throw badSpec('meta: name must be provided')
   if (!DNS_NAME.test(name)) throw badSpec('name must be valid as a DNS name component', { name })
-  if (name.length > 63) throw badSpec('name must be 63 characters or fewer', { name })
+  if (name.length > NAME_LENGTH_MAX) throw badSpec(`name must be ${NAME_LENGTH_MAX} characters or fewer`, { name })
   return name
 }
 

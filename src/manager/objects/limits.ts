@@ -25,3 +25,6 @@ export function checkSize(kind: 'secret' | 'config', data: Uint8Array): void {
   if (data.length === 0 || data.length > max)
     throw badSpec(`${kind} data must be larger than 0 and less than ${max} bytes`)
 }
+
+/** The longest name of a service, network or volume: that of a DNS label. */
+export const NAME_LENGTH_MAX = 63

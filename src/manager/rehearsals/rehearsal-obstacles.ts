@@ -14,7 +14,7 @@ import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { shellWord } from '../../common/shell-word.js'
 import { copiedService, isTriggered } from '../copies/copied-service.js'
 import { copyObstacles } from '../copies/plan.js'
-import { hasFeature, hostnameOf } from '../objects/index.js'
+import { hasFeature, hostnameOf, NAME_LENGTH_MAX } from '../objects/index.js'
 import { isProjectData } from '../problems/projects.js'
 import { mountsOf } from '../projects/record.js'
 import { specsWith } from '../projects/removals.js'
@@ -175,6 +175,15 @@ function obstaclesOfCopy({ view, stack, steps = [], id = '', memory, isPending }
   const request = copyRequestOf(view, { id, stack, steps }, 'new')
   if (request.services.length === 0 && !isPending)
     return [obstacle(`all services of ${stack} that a copy could run are stopped`, 'start them')]
+  const longNames = request.services.map(({ spec }) => nameOf(spec)).filter((name) => name.length > NAME_LENGTH_MAX)
+  const prefixLength = `${request.stack}_`.length
+  if (longNames.length > 0)
+    return longNames.map((name) =>
+      obstacle(
+        `the name of service ${stack}_${name.slice(prefixLength)} would have more than ${NAME_LENGTH_MAX} characters on a copy`,
+        `shorten it to ${NAME_LENGTH_MAX - prefixLength} characters in the Compose file, and deploy that with --no-rehearse`,
+      ),
+    )
   const texts = [
     ...nameObstacles(view, { stack }, request.stack),
     ...(isPending ? [] : copyObstacles(view, request, memory)),

@@ -158,6 +158,11 @@ const OBSTACLES: Cases = {
     /data: mount it read-only/,
     member('shop_web', [bind('/srv/a', { ...WRITABLE, bindPropagation: 'rshared' })]),
   ],
+  'the longest name that fits a copy': ['', member(`shop_${'a'.repeat(43)}`, [])],
+  'a longer name': [
+    /^the name of service shop_a{44} would have more than 63 characters on a copy: shorten it to 43 characters/,
+    member(`shop_${'a'.repeat(44)}`, []),
+  ],
   'an external database': [
     /^DB_HOST of shop_web names the database host pg.example/,
     member('shop_web', [], withEnv('DB_HOST=pg.example')),
