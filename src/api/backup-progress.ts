@@ -11,7 +11,10 @@ export interface RunFollower {
   readonly clock: Clock
   readonly onProgress: (message: ProgressMessage) => void
   readonly signal: AbortSignal
-  /** For deployers: the state's backup waits for other stacks' volumes, and its messages name them. */
+  /**
+   * Whether to skip the backup of the swarm's state. Deployers do, since it waits for other stacks' volumes and its
+   * messages name them.
+   */
   readonly ignoresState?: boolean
 }
 
@@ -58,7 +61,7 @@ export async function followRuns(
   requireNoFailure(all)
 }
 
-/** @throws unavailable `runFailed`, with a line for each run that has failed */
+/** Checks that no run has failed. @throws unavailable `runFailed`, with a line for each run that has failed */
 export function requireNoFailure(runs: readonly StartedRun[]): void {
   const failures = runs.flatMap(({ jobId, run }) =>
     run && errorOf(run) ? [`${nameOf(jobId)}${run.hostname && ` on ${run.hostname}`}: ${errorOf(run)}`] : [],
@@ -70,7 +73,7 @@ const GONE = Symbol('gone')
 
 interface Wanted {
   readonly jobId: string
-  /** Undefined while the run has not begun. */
+  /** Returns the run in a job, or undefined while the run has not begun. */
   readonly find: (job: BackupJob | undefined) => BackupRun | typeof GONE | undefined
 }
 
@@ -99,7 +102,10 @@ async function untilEnded(
   return ended
 }
 
-/** The swarm's state is saved once for all backups that are in progress on its target. */
+/**
+ * Returns the progress message of a state backup that waits for other backups, or null if it does not wait. The swarm's
+ * state is saved once for all backups that are in progress on its target.
+ */
 function waitingForOthers(stateId: string, jobs: Iterable<BackupJob>): ProgressMessage | null {
   const others = [...jobs].filter(({ runs }) => {
     const last = runs.at(-1)

@@ -8,7 +8,10 @@ interface RepairFollower extends RunFollower {
   readonly backups: Pick<BackupApi, 'status' | 'startBackup' | 'startRepair'>
 }
 
-/** No failure of a repair: such a volume has no data to store again. */
+/**
+ * The error code for a volume that was removed. It does not fail a repair, since such a volume has no data to store
+ * again.
+ */
 const VOLUME_REMOVED = 'volumeNotFound'
 
 /**

@@ -24,13 +24,13 @@ export interface ClusterState {
   readonly localNodeState: LocalNodeState
   readonly nodeId: string
   readonly nodeAddress: string
-  /** Absent outside a swarm. */
+  /** The address of this node's data path. It is absent outside a swarm. */
   readonly dataPathAddress?: string
   readonly isBehindNat?: boolean
   readonly controlAvailable: boolean
-  /** Set while the agent runs and has no session with a manager. */
+  /** Whether the agent runs and has no session with a manager. */
   readonly isDisconnected?: boolean
-  /** Set while an address of this node is on no interface, with the time since then in ms since the epoch. */
+  /** An address of this node that is on no interface, and since when, in ms since the epoch. */
   readonly missingAddress?: { readonly report: import('#proto').MissingAddress; readonly sinceMs: number }
   readonly error: string
   readonly remoteManagers: readonly { readonly nodeId: string; readonly address: string }[]
@@ -42,7 +42,7 @@ export interface SwarmInitRequest {
   readonly advertiseAddress: string
   readonly dataPathAddress: string
   readonly dataPathPort: number
-  /** Only what the operator has given. */
+  /** The data path settings that the operator has given, without defaults. */
   readonly dataPath?: Partial<import('#proto').DataPath>
   readonly defaultAddressPool: readonly string[]
   readonly subnetSize: number
@@ -69,7 +69,7 @@ export interface SwarmMoveRequest {
   readonly listenAddress: string
   readonly advertiseAddress: string
   readonly dataPathAddress: string
-  /** Where managers are now, for a node that finds none any more. */
+  /** The present addresses of the managers, for a node that no longer finds any. */
   readonly managers: readonly string[]
 }
 
@@ -88,7 +88,7 @@ export interface SwarmRestoreRequest {
 /** What the swarm routes need of the daemon. */
 export interface ClusterBackend {
   state(): ClusterState
-  /** Resolves with the node id. */
+  /** Creates a swarm, and returns this node's id. */
   init(request: SwarmInitRequest): Promise<string>
   join(request: SwarmJoinRequest): Promise<void>
   /** The file of `shoal swarm backup`. It contains all secrets of the cluster. */
@@ -233,7 +233,7 @@ export interface ApiModules {
   readonly plugins: PluginService
   readonly cluster: ClusterBackend
   readonly facts: SystemInfo
-  /** Without it, the backup routes are missing. */
+  /** The backend of the backup routes, which are not registered without it. */
   readonly backups?: BackupBackend
   /** The ids of the images that services need, which a prune keeps. */
   readonly serviceImages?: () => Promise<ReadonlySet<string>>
@@ -246,7 +246,7 @@ export interface ApiModules {
     hasHome(name: string): boolean
     /** Whether the volume has a home here, or may have one in a swarm that this host has left. A prune keeps it. */
     isProtected(name: string): boolean
-    /** Has the managers forget the volume. @throws conflict if a service names it */
+    /** Asks the managers to forget the volume's home. @throws conflict if a service names the volume */
     removeHome(name: string): Promise<void>
     unusedCopies(): readonly InactiveCopy[]
     standbyAges(): readonly { readonly copyId: string; readonly ageMs: number }[]
@@ -256,13 +256,16 @@ export interface ApiModules {
   }
   /** The packages that were uploaded to this node for an upgrade, by digest. */
   readonly packageUploads: {
-    /** @throws notFound `noSuchPackage` */
+    /** Describes a stored package. @throws notFound `noSuchPackage` */
     inspect(digest: string): Promise<PackageJson>
     read(digest: string): NodeJS.ReadableStream
-    /** @throws invalid `badPackage`; unavailable `diskFull` */
+    /** Stores a package. @throws invalid `badPackage`; unavailable `diskFull` */
     store(digest: string, sizeBytes: number, content: AsyncIterable<Uint8Array>): Promise<PackageJson>
   }
-  /** Where this process finds the source of a bind mount. By default that is the path itself; a simulated host has its own root. */
+  /**
+   * Returns the path at which this process finds the source of a bind mount. By default that is the path itself; a
+   * simulated host has its own root.
+   */
   readonly hostPath?: (path: string) => string
   /** Looks for a Compose project in the data root of a dockerd on this host. */
   readonly findDockerdProject?: (project: string) => Promise<DockerdProject | null>

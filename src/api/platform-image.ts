@@ -17,7 +17,7 @@ export async function describePlatformImage(
   const platform = { os: 'linux', architecture: variant ? 'arm' : architecture, ...(variant && { variant }) }
   try {
     const { id, config } = await engine.images.describe(reference, { ...options, platform })
-    // Only an index is chosen by platform.
+    // The platform selects only among the images of an index, so the result has to be checked.
     if (!runsOn(config, platform)) return { architecture, id: '', createdMs: 0 }
     return { architecture, id, createdMs: Math.max(0, Date.parse(config.created ?? '') || 0) }
   } catch (caught) {

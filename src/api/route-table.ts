@@ -63,7 +63,7 @@ export interface RouteRule {
   readonly owner?: 'cluster' | 'handler' | 'manager'
   /** Changes and downloads of data have one. Null for another request than GET or HEAD that changes nothing of interest. */
   readonly audit?: AuditRule | null
-  /** For a path that is registered with a final "*", which includes the verb. */
+  /** The audit rules by verb, for a path that is registered with a final "*" that includes the verb. */
   readonly auditByVerb?: Readonly<Record<string, AuditRule>>
 }
 
@@ -76,14 +76,14 @@ const FOR_VIEWERS: Rules = {
   'GET /_ping': { owner: 'cluster' },
   'HEAD /_ping': { owner: 'cluster' },
   'GET /version': { owner: 'cluster' },
-  // It has the options of the swarm's default log driver and external CAs.
+  // The response of /info has the options of the swarm's default log driver and external CAs.
   'GET /info': { filter: redact },
   'GET /nodes': { owner: 'cluster' },
   'GET /nodes/:id': { owner: 'cluster' },
   'GET /shoal/whoami': { owner: 'cluster' },
   'GET /shoal/gateway': { filter: filters.gateway },
 
-  // Their handlers filter by `request.scope`, before the objects are converted.
+  // The handlers of these routes filter by `request.scope`, before the objects are converted.
   'GET /events': { owner: 'handler' },
   'GET /tasks': { owner: 'handler' },
   'GET /shoal/timeline': { owner: 'handler' },
@@ -518,7 +518,7 @@ const withRole = (role: UserRole, rules: Rules): [string, RouteRule][] =>
 
 export const ADMIN_RULE: RouteRule = { role: UserRole.ADMIN }
 
-/** By "METHOD PATH", with the path as it was registered. */
+/** The rule of each route by "METHOD PATH", with the path as it was registered. */
 export const ROUTE_TABLE: ReadonlyMap<string, RouteRule> = new Map([
   ...withRole(UserRole.VIEWER, FOR_VIEWERS),
   ...withRole(UserRole.DEPLOYER, FOR_DEPLOYERS),

@@ -90,7 +90,10 @@ declare module 'fastify' {
     /** The version in the path, or the newest. */
     apiVersion: string
     hasVersionInPath: boolean
-    /** Null on the local socket and on the listeners of daemon.json, which have all rights. */
+    /**
+     * The user who sends the request. It is null on the local socket and on the listeners of daemon.json, which have
+     * all rights.
+     */
     caller: Caller | null
   }
 }
@@ -103,18 +106,21 @@ interface UpgradedMessage extends IncomingMessage {
 
 const JSON_TYPE = 'application/json'
 const MAX_JSON_BYTES = 16 * 1024 * 1024
-/** As with dockerd. For a build, the docker client sends all its registry logins in one header. */
+/**
+ * The maximum size of a request's headers, as in dockerd. For a build, the docker client sends all its registry logins
+ * in one header.
+ */
 const MAX_HEADER_BYTES = 1024 * 1024
 const VERSION_PREFIX = /^\/v(\d+\.\d+)(?=\/|$)/
 /** A container that is named by a link, "parent/alias", before a verb. */
 const LINK_NAME = /^(\/containers\/[^/?]+)\/([^/?]+)(?=\/(?!ws\b)[a-z]+(?:\?|$))/
 
-/** One table of routes, with any number of listeners (unix sockets, TCP, TLS) in front of it. */
+/** The HTTP API: one table of routes, with any number of listeners (unix sockets, TCP, TLS) in front of it. */
 export interface Api {
   listener(tls?: { readonly key: string; readonly cert: string; readonly ca: string | null }): Server
   /** A server for the discovery socket. */
   discoveryListener(): Server
-  /** From now on, listens for users whenever the cluster's settings say so. */
+  /** Starts the listener for users, and from then on keeps it as the cluster's settings say. */
   serveUsers(): void
   /** A call of the daemon itself, without a connection. @throws with the message of a refusal */
   post(path: string, query: Readonly<Record<string, string>>): Promise<unknown>
@@ -393,7 +399,7 @@ function serveUpgrades(server: Server, handler: (req: IncomingMessage, res: Serv
   })
 }
 
-/** Before API 1.24, errors were plain text. */
+/** Sends an error as JSON, or as plain text to clients before API 1.24. */
 function sendError(request: FastifyRequest, reply: FastifyReply, status: number, message: string): void {
   reply.code(status)
   if (atLeast(request.apiVersion, '1.24')) reply.type(JSON_TYPE).send({ message })

@@ -136,7 +136,10 @@ function hostAddressProblems(m: ApiModules): Problem[] {
   return [{ ...problem, sinceMs: missingAddress.sinceMs }]
 }
 
-/** A host without a working cluster gets no tasks, so only its usage is reported. */
+/**
+ * Returns the disk problems of this host alone. A host without a working cluster gets no tasks, so only its usage is
+ * reported.
+ */
 function hostDiskProblems(m: ApiModules, since: (cause: string) => number): Problem[] {
   const hasQuorum = m.cluster.state().localNodeState === 'inactive' // such a host needs none
   const all = diskProblems({ type: 'node', name: m.facts.name }, m.diskStatus?.() ?? null, { hasQuorum })

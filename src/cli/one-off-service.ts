@@ -94,7 +94,7 @@ export async function prepareOneOffService(
   for (const { Code, Message } of plan.Warnings) if (Code.startsWith('path_')) run.warn(Message)
   checkLocalWriters(translated, scanned.sources, plan)
   const project = (mounts: ScannedMounts): Project => withDeployedMounts(withPlan(mounts, plan), deployed)
-  // This checks the user's rights before anything is sent.
+  // The plan checks the user's rights before any files are sent.
   const planned = await planChanges(run, await checkStack(run, withLiteralText(project(scanned))))
 
   const files = await abortOnInterrupt(interrupt, async () => {

@@ -29,7 +29,7 @@ import { parseTokens, TOO_DEEP, TOO_MANY } from './yaml-tokens.js'
 /** One YAML document of a file. */
 export interface Document {
   readonly value: Tree
-  /** Where the document begins. */
+  /** The place at which the document begins. */
   readonly place: SourceLocation
   /** The paths with !reset or !override, for which the values of earlier files are dropped. */
   readonly forgotten: readonly (readonly string[])[]

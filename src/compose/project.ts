@@ -18,7 +18,7 @@ export interface Project {
   readonly services: Readonly<Record<string, Service>>
   /** Services that are left out because none of their profiles is active. */
   readonly disabled: Readonly<Record<string, Service>>
-  /** Those of `disabled` that are active, and that a deploy of some services leaves out. */
+  /** The services in `disabled` that are active, but that a deploy of some services leaves out. */
   readonly unselected?: Readonly<Record<string, Service>>
   /** Merges in the `env_file` and `label_file` of a disabled service. They need not exist until it is selected. */
   readonly withServiceFiles?: (name: string, service: Service) => Service
@@ -27,7 +27,7 @@ export interface Project {
   readonly secrets: Readonly<Record<string, FileObject>>
   readonly configs: Readonly<Record<string, FileObject>>
   readonly extensions: Mapping
-  /** For a stack's volumes without a `name`, by key: the name that follows from the `name` of the file itself. */
+  /** The names that follow from the file's own `name`, by key, for a stack's volumes without a `name`. */
   readonly formerVolumeNames?: ReadonlyMap<string, string>
   /** The bind sources that depend on where the project is: from the absolute path to the path as it was written. */
   readonly localSources?: ReadonlyMap<string, string>
@@ -54,14 +54,18 @@ export interface ProjectOptions {
   readonly normalizes?: boolean
   readonly resolvesPaths?: boolean
   readonly isChecked?: boolean
-  /** False leaves `checkProfiles` to the caller, which may enable services by name first. */
+  /**
+   * Whether to check the profiles. False leaves `checkProfiles` to the caller, which may enable services by name first.
+   */
   readonly checksProfiles?: boolean
   /**
    * Whether the project is a stack for a swarm. The rules for names of projects and containers do not apply then, and
    * secrets get no default target.
    */
   readonly isStack?: boolean
-  /** False leaves out the names that follow from the project's, so that the result can be deployed under any name. */
+  /**
+   * Whether to add the names that follow from the project's. Without them, the result can be deployed under any name.
+   */
   readonly addsNames?: boolean
   readonly warn: (text: string) => void
 }

@@ -10,9 +10,9 @@ const MIN_IMAGE_AGE_MS = 600_000
 interface UnusedImage {
   readonly id: string
   readonly names: readonly string[]
-  /** When the image was last named on this host, in ms of the wall clock; 0 if it never was. */
+  /** The time at which the image was last tagged on this host, in ms of the wall clock, or 0 if it never was. */
   readonly lastTaggedMs: number
-  /** When it was last pulled, loaded or built; absent if an older version did that. */
+  /** The time at which the image was last pulled, loaded or built. It is absent if an older version did that. */
   readonly arrivedMs?: number
 }
 

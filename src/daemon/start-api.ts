@@ -58,7 +58,7 @@ export function createDaemonApi({ o, top, logger, clock, rng, facts }: Host, par
   })
 }
 
-/** Null without the setting `metrics-addr`. */
+/** Starts the metrics server, or returns null without the setting `metrics-addr`. */
 export async function startMetrics({ o, logger, facts }: Host, parts: Parts): Promise<Metrics | null> {
   const { engine, volumes, cluster, gateway, volumeAgent, disk } = parts
   if (o.metricsAddr === '') return null

@@ -38,7 +38,7 @@ export const hasNetns = (name: string): boolean =>
 export const isWithin = (path: string, dir: string): boolean =>
   dir === '/' || path === dir || path.startsWith(`${dir}/`)
 
-/** All mount points of this process's mount namespace. */
+/** Returns all mount points of this process's mount namespace. */
 export const mountPoints = (): string[] => mountTable().map(({ target }) => target)
 
 /** The mounts whose target is at or below `prefix`, the deepest first. */
@@ -189,7 +189,7 @@ export function signalAll(pids: readonly number[], signal: NodeJS.Signals): void
     try {
       process.kill(pid, signal)
     } catch {
-      // It has exited already.
+      // The process has exited already.
     }
   }
 }

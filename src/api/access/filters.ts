@@ -28,7 +28,10 @@ import { withoutDiskConsumers } from '../../manager/index.js'
 import { redact } from './redact.js'
 import type { Scope } from './scope.js'
 
-/** Never changes its argument. @throws forbidden for a single object outside the user's stacks */
+/**
+ * A function that removes from a response what the user may not see. It never changes its argument. @throws forbidden
+ * for a single object outside the user's stacks
+ */
 export type Filter = (json: never, scope: Scope) => unknown
 
 const stackIn = (labels: OptionalLabels): string | undefined => labels?.[STACK_LABEL]
@@ -51,7 +54,7 @@ export const payloads =
       })
       .map((json) => specObject(json, scope))
 
-/** For responses about one object whose stack was checked: only the role decides. */
+/** Filters a response about one object whose stack was checked already, so that only the role decides. */
 export const byRole = (json: unknown, scope: Scope): unknown =>
   // With "*", a deployer also sees objects of no stack, and is a viewer of those.
   scope.deploys(scope.checkedStack) ? json : redact(json)
@@ -78,7 +81,7 @@ export const containers = (list: readonly ContainerFields[], scope: Scope): obje
 const where = <T>(map: Readonly<Record<string, T>>, keep: (key: string, value: T) => boolean): Record<string, T> =>
   Object.fromEntries(Object.entries(map).filter(([key, value]) => keep(key, value)))
 
-/** A shared network does not show who else uses it. */
+/** Filters a network, so that a shared one does not show who else uses it. */
 export function network(json: NetworkFields & Partial<VerboseNetworkFields>, scope: Scope): object {
   const isOwnContainer = (_: string, { Name = '' }: NetworkFields['Containers'][string]): boolean => {
     const task = scope.view().get('task', Name.slice(Name.lastIndexOf('.') + 1))
@@ -145,7 +148,7 @@ export function domain(json: DomainFields, scope: Scope): object {
 
 const HIDDEN_GATEWAY_SETTINGS: GatewaySpecFields = { Email: '', ACMEEABKeyID: '', DNSCredentials: '', DNSDomains: [] }
 
-/** Without the account at the ACME server, and the DNS provider's secret and domains. */
+/** Hides the gateway's account at the ACME server, and the DNS provider's secret and domains. */
 export const gateway = (json: GatewayFields): object => ({
   ...json,
   Spec: { ...json.Spec, ...HIDDEN_GATEWAY_SETTINGS },

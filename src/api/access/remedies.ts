@@ -35,13 +35,13 @@ export function withAdminNotes<T>(json: T): T {
   const entries = Object.entries(json).map(([key, value]) => {
     if (key === 'Remedy' && typeof value === 'string') return [key, withAdminNote(value)]
     if (key === 'Warnings' && Array.isArray(value)) return [key, value.map(noteInWarning)]
-    // These have only what users have written.
+    // Specs and labels get no notes, since they contain only what users have written.
     return [key, key === 'Spec' || key === 'Labels' ? value : withAdminNotes(value)]
   })
   return Object.fromEntries(entries) as T
 }
 
-/** A warning is a text, or an object with a `Message`. */
+/** Adds the note for deployers to a warning, which is a text or an object with a `Message`. */
 function noteInWarning(warning: string | { readonly Message: string }): typeof warning {
   return typeof warning === 'string' ? withAdminNote(warning) : { ...warning, Message: withAdminNote(warning.Message) }
 }

@@ -34,7 +34,10 @@ export interface TargetContext {
   readonly role: UserRole
 }
 
-/** @throws forbidden if the object is outside the user's stacks, notFound if there is none */
+/**
+ * A check that the user may act on a request's object. @throws forbidden if the object is outside the user's stacks,
+ * notFound if there is none
+ */
 export type Target = (context: TargetContext) => void
 
 const paramsOf = (request: FastifyRequest) => request.params as { id: string; name: string }
@@ -220,7 +223,8 @@ export const containerInPath: Target = ({ modules, request, scope, role }) => {
   const task = local ? scope.taskOfContainer(local.id, local.config.Labels) : scope.view().get('task', remote!.taskId)
   if (!task) throw scope.refusal(`container ${id}`)
   scope.require(role, scope.stackOfTask(task), `container ${id}`)
-  // Not the container id of a remote task: its node reports that, and could name a container of this host.
+  // A remote task is named instead of its container id, since its node reports that id and could name a container of
+  // this host.
   pin(request, local?.id ?? remote!.name)
 }
 

@@ -96,7 +96,7 @@ function suspensionOf(job: BackupJob): string | undefined {
   return job.isSuspended ? 'no service uses the volume' : undefined
 }
 
-/** All that a user should know of a run that succeeded. */
+/** Returns all warnings about a run that succeeded. */
 export function warningsOf({ shrinkage, dataWarnings, warning }: BackupRun, volume: string): string[] {
   const shrunk = shrinkage ? `the backup ${shrinkageText(shrinkage)}; ${shrinkageRemedy(shrinkage, volume).remedy}` : ''
   return [shrunk, ...dataWarnings, warning].filter((text) => text !== '')

@@ -152,7 +152,10 @@ const fromJson = (json: object, shape: Shape, rename: (field: string) => string)
     }),
   )
 
-/** Both parts must have been checked against their shapes. @throws invalid */
+/**
+ * Converts the manifest and the checkout of a deploy request. Both parts must have been checked against their shapes.
+ * @throws invalid
+ */
 export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partial<CheckoutJson>): ProjectRequest {
   const fields = {
     ...fromJson({ ...json, Paths: [] }, MANIFEST, storedName),

@@ -78,7 +78,10 @@ type Named = { Params: { name: string } }
 export function registerBackups(app: FastifyInstance, m: ApiModules, backend: BackupBackend): void {
   const { clock } = m
   const manager = (): BackupApi => m.cluster.features().backups
-  /** 0 stands for the latest backup, so a time that was given is at least 1. */
+  /**
+   * Parses the parameter `at` into ms. The value 0 stands for the latest backup, so a time that was given is at least
+   * 1.
+   */
   const atMs = (at: string): number => {
     if (at === '') return 0
     const ms = parseTimestamp(at, clock.now(), 'at')
@@ -127,7 +130,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
   app.get('/shoal/backups/runs', async (request) => {
     const volume = text(request.query as Query, 'volume')
     const { jobs, groups } = await manager().status()
-    // That of a member may only record the backups of its group.
+    // The job of a group's member is hidden if it only records the backups of its group.
     const shown = jobs.filter(
       (job) => job.groupBackups.length === 0 || job.runs.length > 0 || job.schedule || job.error || job.verification,
     )
@@ -346,7 +349,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
         onProgress({ id, status: `Has no backup: its tasks wait until "shoal volume abandon ${id}"` })
       for (const id of plan.unused)
         onProgress({ id, status: `Not restored, since no service uses it: see "shoal volume restore"` })
-      // Before the wait: a restore command needs its service's image.
+      // The warnings come before the wait, since a restore command needs its service's image.
       for (const text of [...plan.warnings, ...images.warnings, ...images.errors])
         onProgress({ status: `WARNING: ${text}` })
       const errors = [...images.errors]

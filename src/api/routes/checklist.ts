@@ -65,7 +65,10 @@ export function registerChecklist(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
-/** Managers do not know what an image configures, so this inspects one running task of each service that needs it. */
+/**
+ * Finds out which services have a health check in their image. Managers do not know what an image configures, so this
+ * inspects one running task of each service that needs it.
+ */
 async function findImageHealthChecks(
   m: ApiModules,
   view: ReadView,

@@ -219,7 +219,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return reply.code(204).send()
   })
 
-  // For this node's own copy, and without the managers.
+  // This route acts on this node's own copy, and works without the managers.
   app.post<P>('/shoal/volumes/:name/unfence', async (request, reply) => {
     await m.volumeHomes?.unfence(request.params.name)
     return reply.code(204).send()

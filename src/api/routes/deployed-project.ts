@@ -59,7 +59,10 @@ const containerLabels = ({ engine }: ApiModules, project: string): Labels[] =>
     .map(({ config }): Labels => config.Labels ?? {})
     .filter((labels) => labels[COMPOSE_PROJECT_LABEL] === project && KIND_LABELS.container in labels)
 
-/** Without an answer of the leader, a manager goes by its own replica, and a worker knows of no project. */
+/**
+ * Whether the project is deployed as a stack. Without an answer of the leader, a manager goes by its own replica, and a
+ * worker knows of no project.
+ */
 async function isDeployed({ cluster, clock, logger }: ApiModules, project: string): Promise<boolean> {
   const { controlAvailable: isManager, isDisconnected } = cluster.state()
   const isInReplica = (): boolean =>

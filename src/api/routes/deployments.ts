@@ -162,7 +162,7 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
-/** The plan of a project has all warnings, each with a code. */
+/** Builds the answer to a deploy request. The plan of a project has all warnings, each with a code. */
 function answerJson(
   response: DeployResponse | null,
   found: readonly string[],
@@ -210,7 +210,7 @@ const deploymentJson = ({
   }),
 })
 
-/** `found` are warnings. */
+/** Reads a deploy request from its HTTP body. `found` has the warnings about it. */
 async function readRequest(
   m: ApiModules,
   http: FastifyRequest<P>,

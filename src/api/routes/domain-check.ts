@@ -14,7 +14,7 @@ import { connectToContainer } from './service-forward.js'
 const BODY = { Port: 'number', Path: 'string', Host: 'string', HTTPS: 'boolean', H2C: 'boolean' } as const
 /** How long a task has for the headers of its response, in ms, as with a gateway's check. */
 const TIMEOUT_MS = 9000
-/** As much as a gateway accepts. */
+/** The maximum size of a response's headers, which is what a gateway accepts. */
 const HEADER_BYTES_MAX = 64 * 1024
 
 /** Registers the routes. */
@@ -58,7 +58,10 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
   )
 }
 
-/** Null if the port is closed. A check without a path passes once it has connected. */
+/**
+ * Returns the HTTP status of a check, or null if the port is closed. A check without a path passes once it has
+ * connected.
+ */
 async function statusOf(container: ContainerView, check: DomainCheckJson, signal: AbortSignal): Promise<number | null> {
   const socket = await connectToContainer(container, check.Port).catch(() => null)
   if (socket && check.Path !== '') return requestStatus(socket, check, signal)

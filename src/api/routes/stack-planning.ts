@@ -19,7 +19,7 @@ type ImageDefaults = Pick<NonNullable<Image['config']['config']>, 'Volumes' | 'U
 const CACHED_IMAGES_MAX = 1024
 
 export function registerStackPlanning(app: FastifyInstance, m: ApiModules): void {
-  // By stack and pinned reference, since registries count each read of a manifest as a pull.
+  // Image defaults are cached by stack and pinned reference, since registries count each read of a manifest as a pull.
   const cached = new Map<string, ImageDefaults>()
   const defaultsOf = async (request: FastifyRequest<StackRoute>, reference: string): Promise<ImageDefaults> => {
     const key = `${request.params.name} ${reference}`

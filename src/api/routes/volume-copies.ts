@@ -15,10 +15,10 @@ export interface NodeCopiesJson {
     'Size' | 'LastWrite'
   >)[]
   readonly Transfers: readonly TransferJson[]
-  /** Absent before 0.3.0. */
+  /** The node's standby copies. The field is absent before 0.3.0. */
   readonly Standbys?: readonly { readonly ID: string; readonly AgeMs: number }[]
   readonly FreeBytes: number
-  /** By the id of a retired copy: the space that adopting it would reserve. Absent before 0.4.0. */
+  /** The space that adopting a retired copy would reserve, by the copy's id. The field is absent before 0.4.0. */
   readonly ReleasedBytes?: Readonly<Record<string, number>>
 }
 
@@ -80,7 +80,9 @@ export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void 
   })
 }
 
-/** Null if the files cannot be read, as those of an image that is not mounted. */
+/**
+ * Returns the time of a volume's last write, or null if its files cannot be read, as in an image that is not mounted.
+ */
 const lastWriteOf = ({ mountpoint }: VolumeRecord): Promise<{ LastWrite: LastWriteJson } | null> =>
   lastWriteIn(mountpoint).then(
     ({ timeMs, isComplete }) => ({ LastWrite: { Time: rfc3339(timeMs), Complete: isComplete } }),

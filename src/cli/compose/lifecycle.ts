@@ -36,7 +36,7 @@ export function registerLifecycle(parent: Command, context: Context): void {
       progress.close()
     }
   }
-  /** Null unless the verb applies to the project's stack. */
+  /** Returns the lifecycle commands of the project's stack, or null if the command does not apply to a stack. */
   const stackLifecycle = async (progress: Progress, f: { timeout?: number } = {}): Promise<StackLifecycle | null> => {
     const stack = await context.stack()
     if (!stack) return null

@@ -21,7 +21,7 @@ export interface Dependency {
 
 /** A service of the stack. */
 export interface StackService {
-  /** Its name in the Compose file. */
+  /** The service's name in the Compose file. */
   readonly name: string
   readonly json: ServiceJson
   /** Whether both the files and the last deploy lack it. */
@@ -58,7 +58,7 @@ export async function openStack(context: Context): Promise<ProjectStack> {
 
 interface StackFacts {
   readonly name: string
-  /** Null without files. */
+  /** The project of the Compose files, or null if there are no files. */
   readonly project: Project | null
   readonly services: readonly ServiceJson[]
   readonly recorded: readonly ProjectServiceJson[]
@@ -98,12 +98,12 @@ export class ProjectStack {
     return this.#names.get(service) ?? service.slice(this.name.length + 1)
   }
 
-  /** Undefined for a service that is not deployed. */
+  /** Returns the stack's service with this name, or undefined if it is not deployed. */
   find(name: string): StackService | undefined {
     return this.services.find((service) => service.name === name)
   }
 
-  /** @throws Exit for a name that neither the files nor the stack have */
+  /** Checks that the files or the stack have a service with this name. @throws Exit */
   requireKnown(name: string): void {
     if (!this.find(name) && !Object.hasOwn(this.#declared, name)) throw new Exit(1, `no such service: ${name}`)
   }

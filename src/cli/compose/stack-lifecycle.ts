@@ -59,7 +59,10 @@ export class StackLifecycle {
     await this.#untilDependenciesMet(name)
   }
 
-  /** `withDependents` has the named services, and those that restart with them. A scheduled job runs only if it is named. */
+  /**
+   * Restarts services in the order of their dependencies. `withDependents` has the named services, and those that
+   * restart with them. A scheduled job runs only if it is named.
+   */
   async restart(names: readonly string[], withDependents: readonly string[]): Promise<void> {
     const others = withDependents.flatMap((name) => this.stack.find(name) ?? [])
     const services = await this.#withoutInactive([...new Set([...this.stack.select(names), ...others])], names)

@@ -24,7 +24,10 @@ export function replicaNumbers({ json }: StackService, tasks: readonly TaskJson[
   }
 }
 
-/** One container for each replica: that of its running task, or else of its newest. A service without tasks has one without an ID. */
+/**
+ * Returns one container for each replica: that of its running task, or else of its newest. A service without tasks has
+ * one without an ID.
+ */
 export function taskContainers(
   project: string,
   service: StackService,

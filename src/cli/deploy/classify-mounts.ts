@@ -29,7 +29,7 @@ export interface FilesSource {
   readonly path: string
   readonly displayPath: string
   readonly fileName: string | null
-  /** Where the volumes inside it are mounted. Their local contents are not sent with it. */
+  /** The mount points of the volumes inside this path. Their local contents are not sent with it. */
   readonly mountPoints: readonly MountPoint[]
   /** The repository of its images, which its mounts have as their source until a version is chosen. */
   readonly repository: string
@@ -56,7 +56,10 @@ export interface Classification {
 
 type Translated = Omit<ClassifiedMount, 'service'>
 
-/** @throws Exit with the mount's line, if it cannot keep its meaning */
+/**
+ * Decides what each mount of a project becomes in the cluster. @throws Exit with the mount's line, if a mount cannot
+ * keep its meaning
+ */
 export function classifyMounts(declared: Project, facts: MountFacts): Classification {
   return new MountClassifier(withoutLocalDevices(declared), facts).classify()
 }

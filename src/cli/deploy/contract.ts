@@ -9,7 +9,7 @@ export interface CopyFlags {
   readonly copyOf?: string | undefined
   readonly point?: string | undefined
   readonly open?: boolean | undefined
-  /** Each as SERVICE=ROUTES. */
+  /** The domains of the copy, each in the form SERVICE=ROUTES. */
   readonly domain?: readonly string[] | undefined
 }
 
@@ -17,7 +17,7 @@ export interface CopyFlags {
 export interface DataFlags extends CopyFlags {
   /** The services that the command names. Without any, it deploys all. */
   readonly services?: readonly string[]
-  /** False with `--no-start`. */
+  /** Whether to start the services. It is false with `--no-start`. */
   readonly start?: boolean
   /** Whether a new volume starts as a copy of its local path. If absent, a large copy needs a confirmation. */
   readonly data?: 'copy' | 'empty'
@@ -29,7 +29,7 @@ export interface DataFlags extends CopyFlags {
   readonly allowMissing?: readonly string[]
   /** Removals need no confirmation. */
   readonly yes?: boolean
-  /** If it is absent, the project's setting decides. */
+  /** Whether to rehearse the deploy. If the flag is absent, the project's setting decides. */
   readonly rehearse?: boolean
   readonly json?: boolean
   readonly dryRun?: boolean

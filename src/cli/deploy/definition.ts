@@ -19,7 +19,7 @@ import { type CopySettings, sealedProject, sealLines } from './sealed-project.js
 
 /** A project, and what the leader compares with its last deploy. */
 export interface Definition {
-  /** Set for a sealed copy, whose `project` lacks what the lines say. */
+  /** The settings of a sealed copy, and the lines that tell the user what the copy leaves out of `project`. */
   readonly copy?: { readonly settings: CopySettings; readonly lines: readonly string[] }
   readonly project: Project
   readonly record: ProjectRecordJson | null

@@ -50,11 +50,11 @@ import { buildAndTranslate } from './translate.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
 
-/** Where a deploy reports. */
+/** The destinations of a deploy's progress, results and warnings. */
 interface Output {
   readonly progress: Progress
   readonly print: (...lines: readonly string[]) => void
-  /** All warnings so far, for `--json`. */
+  /** The warnings so far, which `--json` prints. */
   readonly warnings: PlanWarning[]
 }
 
@@ -167,7 +167,8 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   checkLocalWriters(mounts.classified.project, mounts.sources, layout)
   await warnOfAccess(deploy, mounts.sources, layout)
   const planned = await planServices(run, withPlan(mounts, layout))
-  // This comes first, since it explains why the managers find the project's ports and domains in use.
+  // The warning about a renamed project comes first, since it explains why the managers find the project's ports and
+  // domains in use.
   if (planned.existing.services.length === 0 && !definition.copy)
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   const plan = await askLeader(planned.request!)

@@ -97,7 +97,7 @@ interface Submission {
   readonly print: Print
 }
 
-/** @throws Exit unless the deployment succeeds */
+/** Submits a deployment to the managers, and follows it. @throws Exit unless the deployment succeeds */
 export async function submitAndFollow(run: StackDeploy, { planned, request, plan, print }: Submission): Promise<void> {
   const { api, context, progress, flags, warn } = run
   const target = { stack: planned.project.name, id: randomUUID() }

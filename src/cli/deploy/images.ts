@@ -50,7 +50,10 @@ export async function prepareImages(
   return { lines, builtImages: isSupported ? built : built.map(({ NodeID: _, ...image }) => image) }
 }
 
-/** As in Compose, a published image is not built from a checkout that may have another version. */
+/**
+ * Whether a service's image has to be built. As in Compose, a published image is not built from a checkout that may
+ * have another version.
+ */
 async function needsBuild({ images, flags }: StackDeploy, p: Project, name: string): Promise<boolean> {
   const { image, pull_policy: policy } = p.services[name]!
   if (!image || flags.build || policy === 'build' || policy === 'never') return true

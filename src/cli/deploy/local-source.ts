@@ -132,7 +132,7 @@ export function resolveSource(source: SourcePath, projectDirectory: string): str
   return real
 }
 
-/** Like realpath(3), for a path whose last components may be missing. */
+/** Resolves the symbolic links in a path as realpath(3) does, but allows its last components to be missing. */
 export function realPath(path: string): string {
   try {
     return realpathSync(path)

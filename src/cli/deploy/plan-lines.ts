@@ -65,7 +65,10 @@ const rehearsalLines = ({
   ),
 ]
 
-/** A rehearsed deploy has warnings for the data that it would not restore, so its lines do not repeat those. */
+/**
+ * Returns the lines that say how updates are protected. A rehearsed deploy has warnings for the data that it would not
+ * restore, so its lines do not repeat those.
+ */
 function updateSafetyLines({ UpdateSafety, Rehearsal }: PlanJson): string[] {
   if (!UpdateSafety) return []
   if (!Rehearsal) return safetyLines(UpdateSafety)
@@ -73,7 +76,10 @@ function updateSafetyLines({ UpdateSafety, Rehearsal }: PlanJson): string[] {
   return verificationLines({ ...UpdateSafety, Gaps })
 }
 
-/** `paths` are the volumes of writable paths, which have lines of their own. */
+/**
+ * Returns the lines that describe a sealed copy's data. `paths` are the volumes of writable paths, which have lines of
+ * their own.
+ */
 function copyLines(
   { Source, Volume, Hostname, PointCreatedAt, EmptyVolumes }: CopyPlan,
   paths: readonly string[],

@@ -81,7 +81,10 @@ export class ProjectBuilds {
     return buildInputsDigest(this.project, service, (name, pulls) => this.#resolveBase(name, pulls))
   }
 
-  /** As the builder does, it prefers an image of this project, and then one that the manager has. */
+  /**
+   * Returns the ID or digest of a build's base image. Like the builder, it prefers an image of this project, and then
+   * one that the manager has.
+   */
   async #resolveBase(given: string, pulls: boolean): Promise<string> {
     const { api } = this.run
     const name = serviceImageName(given)

@@ -25,7 +25,10 @@ const OVERLAY_OPTIONS = ['encrypted', 'com.docker.network.driver.mtu']
 const allLabels = (service: Service): Record<string, string> => ({ ...service.labels, ...service.deploy?.labels })
 const isPredefined = ({ name = '' }: { readonly name?: string } = {}): boolean => name === 'host' || name === 'none'
 
-/** `omitted` has the services that the copy leaves out since they cannot be sealed, with the reasons. */
+/**
+ * Returns the project as its sealed copy deploys it, with its own names and internal networks. `omitted` has the
+ * services that the copy leaves out since they cannot be sealed, with the reasons.
+ */
 export function sealedProject(project: Project, copy: CopySettings, omitted: ReadonlyMap<string, string>): Project {
   const stack = project.name
   // A name may be made from the project's, by interpolation.

@@ -153,7 +153,7 @@ export function replacedManagerText(nodes: readonly NodeJson[], hostname: string
     : ''
 }
 
-/** Resolves with the host's node ID. */
+/** Joins a host unless it is a member already, and returns its node ID. */
 async function joinOnce(api: Api, host: RemoteHost, f: JoinOptions): Promise<string> {
   const member = f.nodeId && (await api.get<NodeJson[]>('/nodes')).find((n) => n.ID === f.nodeId)
   if (member) {

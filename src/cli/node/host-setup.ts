@@ -27,7 +27,10 @@ export interface Host {
 
 export const RESUME = 'Correct this, and run the command again to continue.'
 
-/** @throws Exit if a flag is invalid, or if a global flag selects a daemon */
+/**
+ * Checks the flags of a command that sets up hosts. @throws Exit if a flag is invalid, or if a global flag selects a
+ * daemon
+ */
 export function checkSetupFlags(parent: Command, f: SetupFlags): void {
   for (const flag of ['host', 'context'])
     if (parent.parent?.opts()[flag])
@@ -60,7 +63,7 @@ export async function onEach<H extends Pick<Host, 'remote'>, T>(
   return Promise.all(steps)
 }
 
-/** @throws if Shoal has to be installed, and nothing on the host would start its daemon */
+/** Checks that a host on which Shoal has to be installed has systemd to start its daemon. */
 export function requireSystemd({ swarm, hasSystemd }: HostState): void {
   if (!swarm && !hasSystemd) throw new Error('has no systemd: install Shoal there, and start shoald yourself')
 }

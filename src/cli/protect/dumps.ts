@@ -24,7 +24,7 @@ export interface DumpProjects {
   readonly deployed: readonly string[]
 }
 
-/** @throws Exit for a flag whose dump could never be made */
+/** Returns the changes that the `--dump` flags ask for. @throws Exit for a flag whose dump could never be made */
 export function dumpChanges(projects: DumpProjects, flags: readonly string[] = []): DumpChanges {
   const { declared } = projects
   const all = { ...declared, services: allServices(declared) }

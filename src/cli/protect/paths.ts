@@ -31,7 +31,10 @@ export interface PathChanges {
   readonly importedVolumes: readonly string[]
 }
 
-/** Each flag adds a path, and `none` removes all earlier ones. @throws Exit for a path that the project does not mount */
+/**
+ * Returns the changes that `--follow` and `--import` ask for. Each flag adds a path, and `none` removes all earlier
+ * ones. @throws Exit for a path that the project does not mount
+ */
 export function pathChanges(classified: Classification, flags: Pick<ProtectFlags, 'follow' | 'import'>): PathChanges {
   const { project } = classified
   const edits: LabelEdit[] = []

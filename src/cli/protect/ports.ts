@@ -56,7 +56,7 @@ export function portChanges(
   const services = { ...project.services }
   for (const [name, service] of Object.entries(allServices(project))) {
     const { ports = [] } = service
-    // So `--close-port all --local-port 5432` keeps that one.
+    // A port that both flags name stays, so `--close-port all --local-port 5432` keeps 5432 on loopback.
     const removed = ports.filter((port) => closed.has(port) && !local.has(port))
     const moved = ports.filter((port) => local.has(port) && !isLoopback(port.host_ip))
     if (removed.length + moved.length === 0) continue

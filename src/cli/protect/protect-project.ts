@@ -152,7 +152,7 @@ interface ChoiceContext {
   readonly context: Context
   readonly declared: Project
   readonly classified: Classification
-  /** Null without a terminal. */
+  /** The prompt for questions, or null without a terminal. */
   readonly prompt: Prompt | null
 }
 

@@ -4,7 +4,7 @@ import type { Project, Service } from '../../compose/index.js'
 /** Returns the project's services, with those of inactive profiles. */
 export const allServices = (project: Project): Project['services'] => ({ ...project.disabled, ...project.services })
 
-/** @throws Error that lists the project's services, if none has this name */
+/** Returns the project's service with this name. @throws Error that lists the project's services, if there is none */
 export function requireService(project: Project, name: string): Service {
   const services = allServices(project)
   if (Object.hasOwn(services, name)) return services[name]!

@@ -18,7 +18,10 @@ export interface LabelEdit {
   /** The keys that lead to the labels. */
   readonly path: readonly string[]
   readonly label: string
-  /** Null removes the label. An array is added to the list that the key has, and `override` replaces the lists of all files. */
+  /**
+   * The label's new value, or null to remove it. An array is added to the list that the key has, and `override`
+   * replaces the lists of all files.
+   */
   readonly value: string | readonly string[] | { readonly override: readonly unknown[] } | null
 }
 

@@ -41,7 +41,7 @@ export const STANDBY_COSTS: readonly string[] = [
   '  - the whole size, reserved on both hosts. They need btrfs-progs, and 7946/udp between them.',
 ]
 
-/** One line for each setting. */
+/** Returns the summary of a project's protection, with one line for each setting. */
 export function summaryLines({ project, mounts }: Classification, { labels, routes, holds }: Protection): string[] {
   const domains = [...routes].flatMap(([service, entries]) =>
     entries.map(parseRoute).map(({ name, path, port }) => `${name}${path} -> ${service}, port ${port}`),

@@ -22,7 +22,7 @@ interface LabelledSpec {
 /** A service that a command creates or updates. */
 export interface SpecChange {
   readonly spec: object
-  /** Absent for a new service. */
+  /** The stored spec, which is absent for a new service. */
   readonly stored?: object
 }
 

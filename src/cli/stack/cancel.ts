@@ -72,7 +72,7 @@ export async function cancelStack(cli: Cli, stack: string, isForced = false): Pr
   cli.out(await resultText(api, { stack, id }))
 }
 
-/** @throws Exit if the managers cannot tell this command's deployment from a newer one */
+/** Checks that the managers can tell this command's deployment from a newer one when they cancel it. @throws Exit */
 export async function requireCancelById(api: Api, stack: string): Promise<void> {
   if ((await capabilitiesOf(api, stack)).CancelByID) return
   throw new Exit(
@@ -81,7 +81,7 @@ export async function requireCancelById(api: Api, stack: string): Promise<void> 
   )
 }
 
-/** If Ctrl-C ends the process during `work`, says first that the leader goes on with the deployment. */
+/** Runs `work`. If Ctrl-C ends the process meanwhile, it first prints that the leader goes on with the deployment. */
 export async function noteOnInterrupt(
   { cli, progress }: { readonly cli: Cli; readonly progress: Progress },
   stack: string,
@@ -95,7 +95,7 @@ export async function noteOnInterrupt(
   })
 }
 
-/** If a signal arrives during `work`, cancels the deployment, and then ends the process by that signal. */
+/** Runs `work`. If a signal arrives meanwhile, it cancels the deployment, and then ends the process by that signal. */
 export async function cancelOnInterrupt(
   { cli, api, progress }: { readonly cli: Cli; readonly api: Api; readonly progress: Progress },
   { stack, id }: Target,
@@ -114,7 +114,7 @@ export async function cancelOnInterrupt(
   })
 }
 
-/** If one of the signals arrives during `work`, runs `handle`, and then ends the process by that signal. */
+/** Runs `work`. If one of the signals arrives meanwhile, it runs `handle`, and then ends the process by that signal. */
 async function withSignals(
   names: readonly NodeJS.Signals[],
   work: () => Promise<void>,
@@ -164,7 +164,7 @@ async function resultText(api: Api, { stack, id }: Target): Promise<string> {
           ...line('Not changed', false),
         ]
       : [`The deploy of stack ${stack} had already ended: ${State.replace('_', ' ')}`]
-  // This says whether the standby has the new data.
+  // The message of the release phase says whether the standby has the new data.
   const release = deployment.Phases?.find(({ Name }) => Name === 'release')?.Message
   return textOf([...lines, ...(release ? [release] : []), ...pathLines(deployment)])
 }

@@ -37,7 +37,7 @@ import { followDeployment } from './wait.js'
 export interface DeployFlags {
   readonly build?: boolean
   readonly cancelOnInterrupt?: boolean
-  /** Of `shoal deploy`: the stack whose data the deploy copies. */
+  /** The stack whose data the deploy copies. Only `shoal deploy` has this flag. */
   readonly copyOf?: string | undefined
   readonly detach?: boolean
   readonly dryRun?: boolean
@@ -45,7 +45,7 @@ export interface DeployFlags {
   readonly resolveImage: Resolve
   /** `--resolve-image always` was given, and is not only the default. */
   readonly requiresDigests?: boolean
-  /** Only of `shoal deploy`. */
+  /** Whether to rehearse the deploy. Only `shoal deploy` has this flag. */
   readonly rehearse?: boolean
   readonly pull?: boolean
   readonly rollbackOnFailure?: boolean
@@ -86,7 +86,8 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   const run = await createDeploy(context, f, progress)
   for (const warning of oneHostWarnings(declared)) run.warn(warning)
   const checking = begin(checkStack(run, declared))
-  // It explains a refusal of the checks, such as that of the project's network.
+  // This warning is printed before the checks end, since it explains their refusal of the project's network, for
+  // example.
   const overProject = await projectWarning(run.api, declared.name)
   if (overProject) run.warn(overProject)
   const checked = await checking
@@ -188,7 +189,7 @@ async function deploymentRequest(
   return tooLarge ? null : request
 }
 
-/** Has the managers validate the changes, without making them. */
+/** Asks the managers to validate the changes without making them. */
 async function validateChanges({ api, warn }: StackDeploy, planned: PlannedStack): Promise<void> {
   const { project, plan, request } = planned
   if (request && (await dryRunDeployment(api, project.name, request, warn))) return
@@ -233,8 +234,8 @@ const usedFiles = (p: Project): Set<string> =>
   )
 
 /**
- * For requests that run beside others, since each round trip counts on a distant cluster. Their errors are reported
- * when they are awaited, so always in the same order.
+ * Starts a request that runs beside others and is awaited later, since each round trip counts on a distant cluster.
+ * Errors are reported when the requests are awaited, so they always come in the same order.
  */
 function begin<T>(request: Promise<T>): Promise<T> {
   request.catch(() => {})

@@ -40,7 +40,7 @@ export class ImageResolver {
   readonly #kept = new Set<string>()
   /** Ids of the images that were built here, by name. */
   readonly built = new Map<string, string>()
-  /** By name, the services that do not follow their tag, and the deployed service whose digest each gets. */
+  /** The deployed service whose digest a service keeps instead of following its tag, by service name. */
   readonly keepsImage = new Map<string, Service>()
   /** Whether the request marks those services for the leader. Managers before 0.7.0 refuse that. */
   isResolvedByLeader = false
@@ -164,7 +164,7 @@ export class ImageResolver {
     return found?.isCached ? found.warning : found || isBuilt ? undefined : this.#errors.get(image)
   }
 
-  /** @throws Exit if the lookup of an image has failed */
+  /** Checks that the digests of all images were found. @throws Exit */
   requireResolved(p: Project, flag = '--resolve-image always'): void {
     const services = Object.values(p.services)
     const built = new Set(services.flatMap((s) => (s.build ? s.image! : [])))

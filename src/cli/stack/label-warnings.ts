@@ -29,7 +29,9 @@ export function labelWarnings(p: Project, specs: readonly ServiceSpec[]): string
   return [...ofServices, ...ofOthers.map(labelWarning)]
 }
 
-/** For a dry run with older managers: their warnings about volumes that would lose their standby. */
+/**
+ * Returns the warnings about volumes that would lose their standby, for a dry run with managers that cannot give them.
+ */
 export function standbyWarnings(steps: readonly Pick<ServiceStep, 'old' | 'spec'>[]): string[] {
   const mountsOf = (spec?: ServiceSpec): Mount[] => (spec?.TaskTemplate.ContainerSpec.Mounts ?? []) as Mount[]
   return steps.flatMap(({ old, spec }) =>

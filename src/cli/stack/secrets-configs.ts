@@ -36,7 +36,7 @@ export interface FileStep {
   readonly warning?: string
   /** The object exists with other content, and gets a new version. */
   readonly isUpdate?: boolean
-  /** It is external, a service uses it, and it was not found. Its id is empty. */
+  /** Whether the object is external and used by a service, but was not found. Its id is empty then. */
   readonly isMissing?: boolean
 }
 
@@ -116,7 +116,7 @@ async function choose(
     hasVersions: writesVersions,
   })
   const all = versions.map(({ s }) => s)
-  // Of two objects with the content, the one that is mounted restarts no task.
+  // If two objects have the same content, the one that is mounted already is preferred, since it restarts no task.
   const mounted = new Set(all.length > 1 ? deployed.flatMap((s) => usedIds(s.Spec)) : [])
   for (const s of all.toSorted((a, b) => Number(mounted.has(b.ID)) - Number(mounted.has(a.ID)))) {
     const isAlike = (s.Spec.Templating?.Name ?? '') === (f.template_driver ?? '')
@@ -148,8 +148,9 @@ async function overwriteWarning(api: Api, kind: Kind, key: string, { ID, Spec }:
 }
 
 /**
- * Null unless the secret is a domain's certificate. Managers refuse a version that does not cover the present domains,
- * so a deploy that renames or removes one has `replaced` the certificate, and needs a new name.
+ * Returns how a deploy changes a secret that is a domain's certificate, or null for any other secret. Managers refuse a
+ * version that does not cover the present domains, so a deploy that renames or removes one has `replaced` the
+ * certificate, and needs a new name.
  */
 function certificateChange(p: Project, key: string, deployed: readonly Service[]): 'renewed' | 'replaced' | null {
   const namesSecret = (labels: Labels): boolean => {
@@ -210,5 +211,5 @@ export const finder =
     return { id: step.id ?? '', name: step.name, hasVersions: step.hasVersions ?? false }
   }
 
-/** Its name in the progress output. */
+/** Returns the name of a secret or config in the progress output. */
 export const fileLabel = (s: FileStep): string => `${s.kind === 'secret' ? 'Secret' : 'Config'} ${s.name}`

@@ -9,14 +9,14 @@ import { lastLogLines, quotedLog } from '../task-log.js'
 
 /** How often the log of an awaited service is read, in ms. A deploy that ends sooner reads none. */
 const READ_INTERVAL_MS = 10_000
-/** Of how many awaited services, and of how many failed ones, the logs are read. */
+/** The maximum number of awaited services, and of failed ones, whose logs are read. */
 const SERVICES_MAX = 5
 /** How long the list of a service's tasks may take, in ms. */
 const LIST_TIMEOUT_MS = 3000
 
 /** Reads the logs during the deployment, since its rollback may remove the tasks. */
 export class StepLogs {
-  /** By service. */
+  /** The last log lines, by service. */
   readonly #lines = new Map<string, readonly string[]>()
   readonly #failed = new Set<string>()
   #failedOnCopy: string[] = []
@@ -27,7 +27,7 @@ export class StepLogs {
     private readonly clock: Clock,
   ) {}
 
-  /** To be called with each poll. Never rejects. */
+  /** Reads the logs that are due. Call it with each poll. It never rejects. */
   async update({ State, Error: error, CreatedAt, Services = [], Rehearsal }: DeploymentJson): Promise<void> {
     const nowMs = this.clock.monotonic()
     this.#readMs ??= nowMs
@@ -53,7 +53,9 @@ export class StepLogs {
     await Promise.all(names.map((name) => this.#read(name, Date.parse(CreatedAt ?? ''))))
   }
 
-  /** "" if none is known. A failed service's lines are not those of its rollback. */
+  /**
+   * Returns a service's last log line, or "" if none is known. A failed service's lines are not those of its rollback.
+   */
   lastLine(service: string): string {
     return this.#failed.has(service) ? '' : (this.#lines.get(service)?.at(-1) ?? '')
   }

@@ -18,7 +18,7 @@ import type { StepLogs } from './step-logs.js'
 export { isWritten }
 
 const POLL_MS = 100
-/** Of how many services a long wait is reported again. */
+/** The maximum number of services whose long wait is reported again. */
 const REMINDERS_MAX = 5
 
 export interface FollowOptions {
@@ -38,7 +38,7 @@ export interface FollowOptions {
 /** The failure of a deploy whose rollback has run, with or without success. */
 export class RolledBack extends Exit {}
 
-/** `stack wait`. */
+/** Runs `stack wait`, which follows the stack's last deployment. */
 export async function waitForStack(api: Api, options: Omit<FollowOptions, 'id'>, progress: Progress): Promise<void> {
   const { stack } = options
   // A node that is no manager answers as one without a leader does, and waiting would not help.
@@ -56,7 +56,7 @@ export async function waitForStack(api: Api, options: Omit<FollowOptions, 'id'>,
   }
 }
 
-/** @throws Exit unless the deployment succeeds */
+/** Shows the progress of a deployment until it ends. @throws Exit unless the deployment succeeds */
 export async function followDeployment(
   poller: Poller,
   { stack, id, detach = false, timeoutSeconds = Number.POSITIVE_INFINITY, logs, onRead }: FollowOptions,

@@ -13,7 +13,7 @@ const RESULT_TEXTS: Readonly<Record<CheckResult, string>> = {
 }
 const INDENT = ' '.repeat(10)
 
-/** `shoal check` goes through the checklist for a cluster that runs unattended. */
+/** Registers `shoal check`, which goes through the checklist for a cluster that runs unattended. */
 export function registerChecklist(parent: Command, cli: Cli): void {
   parent
     .command('check')

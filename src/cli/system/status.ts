@@ -8,7 +8,7 @@ import { lastLogLines } from '../task-log.js'
 import type { ReportedProblem, StatusReport } from './status-report.js'
 import { statusText } from './status-text.js'
 
-/** For how many problems the log of a task is fetched. */
+/** The maximum number of problems for which the log of a task is fetched. */
 const LOGS_MAX = 12
 /** How long `--watch` waits before it connects again, in ms. */
 const RECONNECT_MS = 1000
@@ -59,7 +59,7 @@ export async function showStatus(cli: Cli, f: StatusFlags, stack = ''): Promise<
   if (report.Problems.length > 0) throw new Exit(1)
 }
 
-/** `Wrong` is the earlier form of `Problems`, which scripts read. */
+/** Formats the status as JSON. `Wrong` is the earlier form of `Problems`, which scripts read. */
 export function statusJson({
   Nodes,
   Services,

@@ -82,7 +82,7 @@ export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<vo
     Protection: v.Protection ? printable(protectionText(v.Protection)) : '-',
   }))
   const standbyColumn = rows.some((row) => row.Standby !== '-') ? (['Standby'] as const) : []
-  // These come last, so that the other columns keep their places.
+  // The newer columns come last, so that the other columns keep their places.
   const added = [
     ...(rows.some((row) => row.Group !== '-') ? (['Group'] as const) : []),
     ...(rows.some((row) => row.Protection !== '-' && (row.Protection !== 'unprotected' || row.Standby !== '-'))

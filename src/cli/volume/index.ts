@@ -42,7 +42,7 @@ const COLUMNS = {
   Status: 'STATUS',
 }
 
-/** @param volumeOfPath finds the volume of a project's path */
+/** Registers the `volume` commands. `volumeOfPath` finds the volume of a project's path. */
 export function registerVolume(parent: Command, cli: Cli, volumeOfPath: VolumeNamer): void {
   // No volume's name begins like a path.
   const volumeOf: VolumeNamer = async (argument) => (/^[./]/.test(argument) ? volumeOfPath(argument) : argument)

@@ -124,7 +124,10 @@ async function restoreRetiredCopy(cli: Cli, name: string, copy: EarlierData, fla
   if (Home) await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
 }
 
-/** Unlike a prune, a restore that was declined is a failure: a script must not go on without its data. */
+/**
+ * Asks the user to confirm a restore. Unlike a prune, a restore that was declined is a failure: a script must not go on
+ * without its data.
+ */
 async function confirmRestore(cli: Cli, volume: string, plan: PlanJson): Promise<void> {
   const { Node, Snapshot, DownNode, Warnings = [] } = plan
   const time = rfc3339(Date.parse(Snapshot.CreatedAt))

@@ -28,7 +28,7 @@ export type CheckResult = 'passed' | 'failed' | 'unknown' | 'skipped'
 
 export interface CheckFinding {
   readonly Result: Extract<CheckResult, 'failed' | 'unknown'>
-  /** One sentence that names its subject. */
+  /** The cause, as one sentence that names its subject. */
   readonly Cause: string
   /** What to do, or how to check it by hand. */
   readonly Remedy: string
@@ -46,9 +46,9 @@ export interface CheckJson {
 export type NoteJson = Pick<CheckFinding, 'Cause' | 'Remedy'>
 
 export interface ChecklistJson {
-  /** False if a check has failed. */
+  /** Whether no check has failed. */
   readonly Passed: boolean
   readonly Checks: readonly CheckJson[]
-  /** Absent if there are none. */
+  /** The notes beside the checks. The field is absent if there are none. */
   readonly Notes?: readonly NoteJson[]
 }

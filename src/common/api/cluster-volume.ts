@@ -16,10 +16,10 @@ export interface ClusterVolumeJson {
   readonly Copies: readonly VolumeCopyJson[]
   readonly Move: MoveStatusJson | null
   readonly LastMove: { readonly ID: string; readonly Error: string; readonly EndedAt: string } | null
-  /** Both are absent before 0.3.0. */
+  /** The volume's standby. This field and the next are absent before 0.3.0. */
   readonly Standby?: StandbyJson | null
   readonly LastFailover?: FailoverJson | null
-  /** These are absent before 0.4.0. */
+  /** The volume's protection. This field and the following ones are absent before 0.4.0. */
   readonly Protection?: ProtectionJson | null
   readonly FormerCopies?: readonly FormerCopyJson[]
   readonly Group?: string | null
@@ -33,24 +33,24 @@ export interface ClusterVolumeListJson {
 
 /** A node's copy of a volume, or of its group. */
 export interface VolumeCopyJson extends NodeNameJson {
-  /** Of a retired copy, and of an active one that had a home and that tasks do not use. */
+  /** The copy's id. Retired copies have one, and so does an active one that had a home and that tasks do not use. */
   readonly ID?: string
   readonly State: 'active' | 'staged' | 'retired' | 'standby'
   readonly Generation: number
   readonly RetiredAt?: string | null
-  /** Of a group's copy. Absent before 0.5.0. */
+  /** The volumes in a group's copy. The field is absent before 0.5.0. */
   readonly Members?: readonly string[]
   readonly FileSystem?: FileSystemJson
-  /** In bytes; -1 if it was not measured. */
+  /** The copy's size in bytes, or -1 if it was not measured. */
   readonly Size: number
-  /** Of an active copy, with the parameters `size` and `lastWrite`. */
+  /** The last write to an active copy, if the request has the parameters `size` and `lastWrite`. */
   readonly LastWrite?: LastWriteJson
 }
 
 /** The newest modification time of a copy's files. */
 export interface LastWriteJson {
   readonly Time: string
-  /** False if the copy has too many files to look at all, so that a later write is possible. */
+  /** Whether all files were checked. If the copy has too many, a later write is possible. */
   readonly Complete: boolean
 }
 
@@ -95,7 +95,7 @@ export interface RetiredCopyJson extends NodeNameJson {
 export interface VolumeFileJson {
   readonly name: string
   readonly size: number
-  /** With the bits of Go's os.FileMode. */
+  /** The file's mode, with the bits of Go's os.FileMode. */
   readonly mode: number
   readonly mtime: string
   readonly linkTarget: string

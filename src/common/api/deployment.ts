@@ -19,7 +19,7 @@ export const DEPLOYMENT_LIMITS = { services: 10_000, resources: 10_000, bytes: 1
 /** How many objects one deploy of a deployer may create or change. Each is compared with all services. */
 const DEPLOYER_OBJECTS_MAX = 2000
 
-/** @throws invalid `tooManyObjects` if a deployer's deploy creates or changes too many objects */
+/** Checks the number of objects that a deployer's deploy creates or changes. @throws invalid `tooManyObjects` */
 export function checkDeployerObjects(count: number): void {
   if (count > DEPLOYER_OBJECTS_MAX)
     throw invalid('tooManyObjects', `a deployer's stack can have at most ${DEPLOYER_OBJECTS_MAX} objects: split it`)
@@ -36,7 +36,7 @@ export const BLOCKED_TIMEOUT_MS = 30_000
 /** The last line of the error of a deployment that has failed only because a port is still closed. */
 export const STILL_STARTING = 'nothing is stopped or rolled back, since the task may be in a migration'
 
-/** These three lists are in the order of the enums in proto/stacks.proto. */
+/** The states of a deployment. This list and the next two are in the order of the enums in proto/stacks.proto. */
 export const DEPLOYMENT_STATES = [
   'running',
   'rolling_back',
@@ -49,14 +49,16 @@ export const DEPLOYMENT_STATES = [
 ] as const
 export const STEP_ACTIONS = ['keep', 'create', 'update', 'replace', 'remove'] as const
 export const STEP_STATES = ['pending', 'releasing', 'applied', 'converged', 'failed', 'skipped'] as const
-/** In the order of `PathResult`. */
+/** The results of a writable path, in the order of `PathResult`. */
 export const PATH_RESULTS = ['pending', 'installed', 'unchanged', 'not_rolled_back', 'failed', 'unknown'] as const
 
 /** What a deployment has done with a project's writable path. */
 export interface PathJson {
   readonly Volume: string
   readonly Result: (typeof PATH_RESULTS)[number]
-  /** Which files the volume has, and where the others are. "" if there is nothing to report. */
+  /**
+   * A message that says which files the volume has, and where the others are. It is "" if there is nothing to report.
+   */
   readonly Message: string
 }
 
@@ -67,17 +69,19 @@ export interface DeploymentJson {
   readonly State: (typeof DEPLOYMENT_STATES)[number]
   readonly Error: string
   readonly RollbackError: string
-  /** Of a rollback with data. `ID` is also that of the restore point with the replaced data. */
+  /** The restore of a rollback with data. `ID` is also that of the restore point with the replaced data. */
   readonly DataRestore?: { readonly ID: string; readonly Volumes: readonly string[]; readonly Complete: boolean }
-  /** Once it has ended: the revision to which a rollback with data would undo it, if there is one. Not in a list. */
+  /**
+   * The revision to which a rollback with data would undo the ended deployment, if there is one. Lists omit the field.
+   */
   readonly DataRevision?: number
-  /** Absent if it concerns no writable path, and before 0.6.0. */
+  /** The results of the writable paths. The field is absent if the deployment concerns none, and before 0.6.0. */
   readonly Paths?: readonly PathJson[]
-  /** Of a project's deployment that does more than update services. Some go on after it has ended. */
+  /** The phases of a project's deployment that does more than update services. Some go on after it has ended. */
   readonly Phases?: readonly PhaseJson[]
-  /** Of `shoal deploy --rehearse`. */
+  /** The rehearsal, if the deployment is a `shoal deploy --rehearse`. */
   readonly Rehearsal?: RehearsalJson
-  /** Not in a list. */
+  /** The steps of the services. Lists omit the field. */
   readonly Services?: readonly StepJson[]
 }
 
@@ -102,7 +106,7 @@ export interface CapabilitiesJson {
   readonly RehearseSetting?: boolean
   /** Whether this manager accepts `Origin` in a deployment's `Checkout`. Absent before 0.7.0. */
   readonly CheckoutOrigins?: boolean
-  /** Absent before 0.7.0. */
+  /** Whether the managers can force a cancel. The field is absent before 0.7.0. */
   readonly ForcedCancel?: boolean
 }
 
@@ -110,7 +114,7 @@ export interface CapabilitiesJson {
 export const notAwaitedText = (service: string): string =>
   `${service} has its earlier specification, but was not ready yet: see shoal service ps ${service}`
 
-/** Which of the limits the deployment is past; "" if none. */
+/** Describes the limit that a deployment exceeds, or returns "" if it exceeds none. */
 export function exceededStackLimit(
   stack: string,
   { services, resources, bytes = 0 }: DeploymentSize,
@@ -126,7 +130,7 @@ export function exceededStackLimit(
   )
 }
 
-/** @throws invalid `limitExceeded` */
+/** Checks that a deployment is within the limits of a stack. @throws invalid `limitExceeded` */
 export function checkStackSize(stack: string, size: DeploymentSize): void {
   const exceeded = exceededStackLimit(stack, size, DEPLOYMENT_LIMITS)
   if (exceeded) throw invalid('limitExceeded', `${exceeded}: divide it into several stacks`)

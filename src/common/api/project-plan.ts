@@ -10,7 +10,7 @@ export interface CheckoutJson {
   readonly NodeID: string
   /** Whether the command runs on that manager. */
   readonly IsLocal: boolean
-  /** For messages: the command that adds a manager. */
+  /** The command that adds a manager, for use in messages. */
   readonly AddManagerCommand: string
   /** Whether `-f` or COMPOSE_FILE has chosen the Compose files. */
   readonly NamesFiles: boolean
@@ -32,7 +32,7 @@ export interface CheckoutJson {
   readonly FullyTrackedPaths?: readonly string[]
   /** The directories that are known to have a new or changed file other than a placeholder. Only those that have shrunk matter. */
   readonly ChangedPaths?: readonly string[]
-  /** Those of x-shoal.volume_labels. */
+  /** The labels of x-shoal.volume_labels. */
   readonly VolumeLabels: Labels
   readonly Services: readonly CheckoutService[]
   readonly Volumes: readonly CheckoutVolume[]
@@ -45,7 +45,7 @@ export interface CheckoutJson {
 }
 
 export interface CheckoutService {
-  /** Its key in the Compose file. */
+  /** The service's key in the Compose file. */
   readonly Name: string
   readonly Constraints: readonly string[]
   /** `Source` is a volume's name or an absolute path. */
@@ -62,7 +62,7 @@ export interface CheckoutVolume {
 export interface LocalPathJson {
   readonly Path: string
   readonly Exists: boolean
-  /** "" for a directory. */
+  /** The name of the file, or "" if the path is a directory. */
   readonly FileName: string
   readonly SizeBytes: number
   /** How many files it has, without empty ones and placeholders. */
@@ -79,7 +79,10 @@ export interface CheckoutSource extends LocalPathJson {
   /** Why the path cannot be read, or "". */
   readonly Error: string
   readonly DiskBytes: number
-  /** These four are as in `VersionInfo`. A large path has a digest only if nothing else tells whether it has changed. */
+  /**
+   * This field and the next three are as in `VersionInfo`. A large path has a digest only if nothing else tells whether
+   * it has changed.
+   */
   readonly Digest: string
   readonly Permissions: string
   readonly Fingerprint: string
@@ -163,7 +166,7 @@ export const PHASES = [
   'undo',
 ] as const
 export type PhaseName = (typeof PHASES)[number]
-/** In the order of `PhaseState` in proto/projects.proto. */
+/** The states of a phase, in the order of `PhaseState` in proto/projects.proto. */
 export const PHASE_STATES = ['pending', 'running', 'succeeded', 'failed', 'skipped'] as const
 
 export interface PhaseJson {
@@ -196,20 +199,20 @@ export interface PlanWarning {
   readonly Message: string
 }
 
-/** Something that the stack has, and loses by a deploy or rollback. */
+/** A protection, domain or piece of data that the stack has, and loses by a deploy or rollback. */
 export interface Removal {
   /** The same in each plan that has it. */
   readonly ID: string
   readonly Kind: 'backup' | 'standby' | 'failover' | 'restore_points' | 'dump' | 'domain' | 'access_rule' | 'data'
-  /** It follows the word "Remove". */
+  /** The text that follows the word "Remove" in the plan. */
   readonly Message: string
 }
 
-/** Something that the checkout lacks, and that stays as it was deployed. */
+/** A file, path or service that the checkout lacks, and that stays as it was deployed. */
 export interface Kept {
   readonly Kind: 'file' | 'path' | 'service'
   readonly Name: string
-  /** It follows the word "Keep". */
+  /** The text that follows the word "Keep" in the plan. */
   readonly Message: string
 }
 
@@ -219,13 +222,13 @@ export interface PathPlan {
   readonly Kind: 'files' | 'volume'
   /** The volume, or the repository of the project files. */
   readonly Source: string
-  /** All but `keep` and `take_over` need an upload. */
+  /** What the deploy does with the path. All actions but `keep` and `take_over` need an upload. */
   readonly Action: 'keep' | 'copy' | 'update' | 'replace' | 'empty' | 'parts' | 'take_over'
   /** The value of the label shoal.source, or the image. "" for project files that have not been sent. */
   readonly Version: string
   readonly FileName: string
   readonly Message: string
-  /** Of the action `parts`: the relative paths that change. Nothing else in the volume does. */
+  /** The relative paths that the action `parts` changes. Nothing else in the volume changes. */
   readonly Parts?: readonly PartPlan[]
 }
 
@@ -236,7 +239,7 @@ export interface PartPlan {
 
 /** What a deploy does with an imported path. */
 export interface ImportPlan extends CheckoutImport {
-  /** "" for a directory. */
+  /** The name of the file, or "" if the path is a directory. */
   readonly FileName: string
   /** The node from which the phase "import" copies it; "" if it does not. */
   readonly NodeID: string
@@ -263,7 +266,7 @@ export interface TakeoverPlan {
   /** The node that has to be the home of the project's data; "" if the cluster has the data elsewhere. */
   readonly HomeNodeID: string
   readonly Containers: readonly string[]
-  /** By service: the host name that the engine has given its only container. */
+  /** The host name that the engine has given each service's only container, by service. */
   readonly ContainerHostnames: Readonly<Record<string, string>>
   /** The volumes that get a copy of a container's mount, and what that is. */
   readonly Copies: readonly { readonly Volume: string; readonly From: string }[]
@@ -284,9 +287,9 @@ export interface CopyPlan {
 export interface ConversionPlan {
   /** The group or volume that results. */
   readonly Name: string
-  /** It follows the word "Convert". */
+  /** The text that follows the word "Convert" in the plan. */
   readonly Message: string
-  /** Null if its node does not answer. */
+  /** The size of the data, or null if the volume's node does not answer. */
   readonly DataBytes: number | null
 }
 
@@ -306,11 +309,11 @@ export interface PlanJson {
   /** The services whose tasks are replaced since these labels of their volumes change. */
   readonly Restart: { readonly Services: readonly string[]; readonly Labels: readonly string[] } | null
   readonly Conversions: readonly ConversionPlan[]
-  /** Only with `--copy-of`. */
+  /** The plan of the copy's data, with `--copy-of`. */
   readonly Copy?: CopyPlan
   readonly Phases: readonly PhaseName[]
   readonly Kept: readonly Kept[]
-  /** With `--rehearse`: whether a failure in production also restores the data. */
+  /** The plan of a `--rehearse`, which says whether a failure in production also restores the data. */
   readonly Rehearsal?: {
     readonly RestoresData: boolean
     /** Whether published ports are closed until the checks have passed, and the services that start only then. Absent before 0.7.0. */
@@ -319,7 +322,7 @@ export interface PlanJson {
   }
   /** Why the setting `rehearse` does not apply to this deploy of a new image. It follows the word "since". */
   readonly NotRehearsed?: string
-  /** With a rehearsal, or settings that ask for rehearsals: what protects this update, or else later ones. */
+  /** The protection of this update if it is rehearsed, or of later ones if the settings ask for rehearsals. */
   readonly UpdateSafety?: UpdateSafetyJson
   readonly Removals: readonly Removal[]
   readonly Warnings: readonly PlanWarning[]

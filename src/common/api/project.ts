@@ -25,7 +25,7 @@ export interface ProjectServiceJson {
   readonly Name: string
   readonly Service: string
   readonly DependsOn: readonly { readonly Service: string; readonly Condition: string; readonly IsOptional: boolean }[]
-  /** Absent before 0.7.0. */
+  /** The service's Compose profiles. The field is absent before 0.7.0. */
   readonly Profiles?: readonly string[] | undefined
 }
 
@@ -59,15 +59,15 @@ export interface ProjectRecordJson {
   readonly HostPaths: readonly ProjectPathJson[]
   /** The deployment whose takeover is in progress, or "". */
   readonly TakeoverID: string
-  /** Absent from managers before 0.7.0, as is the next field. */
+  /** The images that the project's services have now. Managers before 0.7.0 omit this field and the next. */
   readonly CurrentImages?: readonly CurrentImageJson[]
   /** The stacks that are or have been copies of the project. */
   readonly CopyNames?: readonly string[]
-  /** Null unless the stack is a sealed copy. */
+  /** The record of a sealed copy, or null for any other stack. */
   readonly Copy: ProjectCopyJson | null
 }
 
-/** In the order of `ProjectCopyState` in proto/projects.proto. */
+/** The states of a copy, in the order of `ProjectCopyState` in proto/projects.proto. */
 export const COPY_STATES = ['empty', 'ready', 'clearing', 'removing'] as const
 
 export interface ProjectCopyJson {

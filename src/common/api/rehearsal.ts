@@ -7,7 +7,7 @@ export const REHEARSAL_PROBES = 'rehearsal-probes'
 /** How many of the paths that visitors use a rehearsal requests for each route. */
 export const PATHS_PER_ROUTE_MAX = 30
 
-/** In the order of `RehearsalResult` in proto/projects.proto. */
+/** The results of a rehearsal, in the order of `RehearsalResult` in proto/projects.proto. */
 export const REHEARSAL_RESULTS = [
   'pending',
   'passed',
@@ -20,7 +20,7 @@ export const REHEARSAL_RESULTS = [
 
 export interface RehearsalJson {
   readonly Result: (typeof REHEARSAL_RESULTS)[number]
-  /** One sentence about the result; "" while it is pending. */
+  /** The result in one sentence, or "" while it is pending. */
   readonly Message: string
   /** How long the revision has taken to start on the copy; 0 until it has passed there. */
   readonly StartSeconds: number
@@ -37,7 +37,7 @@ export interface RehearsalJson {
 /** The request of `shoal.domain.check` that a node sends to one of its containers. */
 export interface DomainCheckJson {
   readonly Port: number
-  /** With "", the node only connects. */
+  /** The path to request. If it is "", the node only connects. */
   readonly Path: string
   readonly Host: string
   readonly HTTPS: boolean
@@ -45,7 +45,7 @@ export interface DomainCheckJson {
 }
 
 export interface DomainCheckResult {
-  /** "" for a status below 400. */
+  /** Why the check has failed, or "" for a status below 400. */
   readonly Failure: string
   /** Whether the container has accepted no connection. */
   readonly IsClosed: boolean
@@ -73,7 +73,7 @@ export interface StackConnectionsJson {
     readonly ServiceID: string
     /** The task has connected to the outside. */
     readonly HasOutbound: boolean
-    /** Another task has connected to it. */
+    /** Whether another task has connected to this one. */
     readonly HasInbound: boolean
   }[]
 }

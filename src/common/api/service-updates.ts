@@ -23,20 +23,20 @@ export interface ImageDigest {
   readonly warning: string | undefined
   /** The registry has failed, and this is what a node has pulled earlier. */
   readonly isCached: boolean
-  /** It was built or loaded on a node, and is in no registry. */
+  /** Whether the image was built or loaded on a node, and is in no registry. */
   readonly isBuilt?: true
   /** The stack that it was built for. */
   readonly stack?: string
   /** The project that it was built for, also if that is no stack. */
   readonly project?: string
-  /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
+  /** A node that does not answer and may have a later build, and the time at which this image got the name. */
   readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
 
 /**
- * `headers` have the login for a private image. With `id`, it returns that image of the manager, whatever the name stands for.
- * With `stack`, the manager also tries the login that this stack's services have.
- * @throws ApiError if neither a registry nor a node has the image
+ * Returns the digest of an image. `headers` have the login for a private image. With `id`, it returns that image of the
+ * manager, whatever the name stands for. With `stack`, the manager also tries the login that this stack's services
+ * have. @throws ApiError if neither a registry nor a node has the image
  */
 export async function imageDigest(
   engine: Pick<EngineClient, 'get'>,

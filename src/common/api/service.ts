@@ -7,7 +7,7 @@ export interface ServiceJson extends MetaJson, ServiceHealthJson {
   readonly ID: string
   readonly Spec: ServiceSpecJson
   readonly PreviousSpec?: ServiceSpecJson
-  /** Only of autoscaled services, whose `Spec` shows the autoscaler's count. */
+  /** The autoscaler's state. Only autoscaled services have it, and their `Spec` shows the autoscaler's count. */
   readonly Autoscale?: AutoscaleJson
   readonly Endpoint?: {
     readonly Spec?: EndpointSpecJson
@@ -28,7 +28,7 @@ export interface ServiceJson extends MetaJson, ServiceHealthJson {
     readonly UntilDeploy?: boolean
   }
   readonly JobStatus?: JobStatusJson
-  /** Only with `?status=1`, and in `GET /shoal/status`. */
+  /** The task counts, which only `?status=1` and `GET /shoal/status` return. */
   readonly ServiceStatus?: {
     readonly RunningTasks: number
     readonly DesiredTasks: number

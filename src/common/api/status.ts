@@ -13,15 +13,17 @@ export interface StatusJson {
   readonly Problems: readonly ProblemJson[]
   readonly Nodes: readonly NodeJson[]
   readonly Services: readonly ServiceJson[]
-  /** Only for a stack: its groups, and its other volumes that have a home. */
+  /** The groups of a stack, and its other volumes that have a home. Only the status of a stack has this field. */
   readonly Volumes?: readonly StatusVolumeJson[]
-  /** Only if a project with the setting `updates` has any. */
+  /** The newer images of projects with the setting `updates`. The field is absent if there are none. */
   readonly ImageUpdates?: readonly ImageUpdateJson[]
-  /** Only if a volume has no space for the restore points of its retention. */
+  /**
+   * The volumes that have no space for the restore points of their retention. The field is absent if there are none.
+   */
   readonly ShortRetentions?: readonly ShortRetentionJson[]
-  /** By node id. */
+  /** The number of running tasks, by node id. */
   readonly RunningTasks: Readonly<Record<string, number>>
-  /** Only on a host without a swarm. */
+  /** The container counts of a host without a swarm. */
   readonly Containers?: { readonly Running: number; readonly Total: number }
 }
 
@@ -32,7 +34,7 @@ export interface ImageUpdateJson {
   readonly Digest: string
   /** `Skipped`: no scheduled update deploys it. */
   readonly Newer: { readonly Digest: string; readonly FirstSeen: string; readonly Skipped: boolean } | null
-  /** Of the last check. */
+  /** The error of the last check. */
   readonly Error: string
 }
 
@@ -44,7 +46,7 @@ export interface ShortRetentionJson {
   readonly RetentionSeconds: number
   /** An estimate, in bytes. */
   readonly SizeNeeded: number
-  /** One sentence that names the volume. */
+  /** The cause, as one sentence that names the volume. */
   readonly Cause: string
   readonly Remedy: string
 }
@@ -61,11 +63,11 @@ export interface ProblemJson {
   readonly Since: string
   readonly Cause: string
   readonly Remedy: string
-  /** Absent, as the next two, from an older daemon. */
+  /** The steps of the remedy. An older daemon omits this field and the next two. */
   readonly RemedySteps?: readonly RemedyStepJson[]
   readonly Severity?: Severity
   readonly Incident?: string
-  /** Of a failover: the incident that has led to it, while that lasts. */
+  /** The incident that has led to a failover, while that incident lasts. */
   readonly FollowsIncident?: string
   readonly NeedsOperator?: boolean
   /** The operation that is about to end the problem. */

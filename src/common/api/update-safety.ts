@@ -10,11 +10,11 @@
  */
 export type UpdateGapKind = 'rehearsal' | 'restore' | 'volume' | 'omitted' | 'verification' | 'hold'
 
-/** Something that limits the protection of updates. */
+/** A gap in the protection of updates. */
 export interface UpdateGap {
   readonly Kind: UpdateGapKind
   readonly Cause: string
-  /** It is "" if the cause ends with its own remedy. */
+  /** The remedy, or "" if the cause ends with its own remedy. */
   readonly Remedy: string
 }
 
@@ -27,7 +27,7 @@ export interface UpdateSafetyJson {
   readonly RestoresData: boolean
   /** The services that a rehearsal verifies: by their domain, health check, ports or exit status. */
   readonly VerifiedServices: readonly string[]
-  /** If no rehearsal can run, it has only the reasons for that. */
+  /** The gaps in the protection. If no rehearsal can run, the list has only the reasons for that. */
   readonly Gaps: readonly UpdateGap[]
 }
 

@@ -5,7 +5,7 @@ export interface DataStore {
   readonly name: string
   /** Matches the last part of an image's name. */
   readonly image: RegExp
-  /** Its default ports, except those that web applications use too. */
+  /** The data store's default ports, except those that web applications use too. */
   readonly ports: readonly number[]
   /** Matches the directory of its data in the official image. Only the databases of `shoal.dump=auto` have it. */
   readonly directory?: RegExp

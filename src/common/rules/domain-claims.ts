@@ -7,7 +7,7 @@ import type { Labels } from './labels.js'
 export interface DomainClaim {
   readonly entry: string
   readonly name: string
-  /** Null for a redirect, which takes all paths of its name. */
+  /** The claimed path, or null for a redirect, which takes all paths of its name. */
   readonly path: string | null
 }
 

@@ -36,7 +36,10 @@ export const lastDump = (backups: readonly BackupSnapshot[], service: string): B
 export const lastGoodDump = (backups: readonly BackupSnapshot[], service: string): BackupSnapshot | undefined =>
   backups.findLast((backup) => !backup.isForRepair && dumpIn(backup, service)?.hasShrunk === false)
 
-/** As in a Dockerfile: a JSON array is run as it is, anything else by the shell. Null if the array is invalid. */
+/**
+ * Parses a command as a Dockerfile does: a JSON array is run as it is, and anything else by the shell. Returns null if
+ * the array is invalid.
+ */
 export function parseCommand(text: string): string[] | null {
   if (text === '') return []
   // The shell command `[ "$a" = b ]` also begins with a bracket.

@@ -147,7 +147,10 @@ export type FeatureName = (typeof RELEASES)[number][1][number]
  */
 export const FEATURES: readonly FeatureName[] = RELEASES.flatMap(([, features]) => features)
 
-/** For messages about what has no name in the list, because the other side's answer shows that it lacks it. */
+/**
+ * The version that messages name for a feature which is not in the list, because the other side's answer shows that it
+ * is missing.
+ */
 export const SHOAL_0_2_0 = 'Shoal 0.2.0 or later'
 
 /** Returns the release that added a feature, such as "0.2.0". */
@@ -156,5 +159,5 @@ export function releaseOf(feature: FeatureName): string {
   return version
 }
 
-/** For messages: "Shoal 0.2.0 or later". */
+/** Returns the version that a feature needs, as messages name it: "Shoal 0.2.0 or later". */
 export const versionNeededFor = (feature: FeatureName): string => `Shoal ${releaseOf(feature)} or later`

@@ -60,5 +60,5 @@ export function updateSettings(extension: unknown): UpdateSettings | null {
     : { schedule, minAgeMs: read(MIN_AGE_KEY, () => parseMinAge(minAge ?? DEFAULT_MIN_AGE)) }
 }
 
-/** As `docker images` shows an ID. */
+/** Shortens a digest as `docker images` shortens an ID. */
 export const shortDigest = (digest: string): string => digest.replace(/^\w+:/, '').slice(0, 12)

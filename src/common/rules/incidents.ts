@@ -5,7 +5,7 @@ import { PROBLEMS, type ProblemDefinition, type Severity } from './problem-kinds
 
 /** How many subjects a summary names as down. */
 const NAMES_MAX = 3
-/** From what clients see to what it depends on. Other types follow. */
+/** The order of an incident's subjects, from what clients see to what that depends on. Other types follow. */
 const SUBJECT_ORDER = ['domain', 'service', 'volume']
 
 /** The kinds of problems that the failure of a host causes, and that end when it is back or replaced. */
@@ -39,11 +39,11 @@ export interface IncidentOf<T> {
   readonly key: string
   /** The highest of its problems. */
   readonly severity: Severity
-  /** One line that names first what is down: "service db is down because node w1 is not responding". */
+  /** A line that first names what is down, such as "service db is down because node w1 is not responding". */
   readonly summary: string
   /** The root cause or, after its end, the first problem. The summary has its cause. */
   readonly root: T
-  /** At least one. Critical ones come first. */
+  /** The incident's problems, of which there is at least one. Critical ones come first. */
   readonly problems: readonly T[]
   /** The problems that an operator has to act on, one for each subject. None if it is expected to end by itself. */
   readonly actions: readonly T[]

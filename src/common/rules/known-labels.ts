@@ -21,7 +21,7 @@ const WHERE: Partial<Record<LabelPlace, string>> = {
 export interface IgnoredLabel {
   readonly cause: string
   readonly remedy: string
-  /** False if it resembles none that Shoal reads. It may then be the user's own. */
+  /** Whether the label resembles one that Shoal reads. If not, it may be the user's own. */
   readonly isMistake: boolean
 }
 
@@ -35,7 +35,7 @@ export function ignoredLabels(labels: Labels | null | undefined, place: LabelPla
   })
 }
 
-/** Only those whose value is not the size, duration, number or keyword that they take. */
+/** Returns the labels whose value is not the size, duration, number or keyword that they take. */
 export const malformedLabels = (labels: Labels, place: LabelPlace): IgnoredLabel[] =>
   Object.entries(labels).flatMap(([key, value]) =>
     matchesSyntax([key, value]) === false ? ignoredLabels({ [key]: value }, place) : [],
@@ -58,11 +58,11 @@ export const ignoredServiceLabels = ({ service, container, volumes }: ServiceLab
 /** The text of a warning. */
 export const labelWarning = ({ cause, remedy }: IgnoredLabel): string => `${cause}: ${remedy}`
 
-/** Those labels that begin with `shoal.`. */
+/** Returns the labels that begin with `shoal.`. */
 export const shoalLabels = (labels: Labels | undefined): Labels =>
   Object.fromEntries(Object.entries(labels ?? {}).filter(([key]) => key.startsWith(`${PREFIX}.`)))
 
-/** Undefined for a label without a `syntax`. */
+/** Whether a label's value has its syntax. The result is undefined for a label without a `syntax`. */
 const matchesSyntax = ([key, value]: readonly [string, string]): boolean | undefined =>
   findLabel(key)?.syntax?.matches(String(value).trim().toLowerCase())
 

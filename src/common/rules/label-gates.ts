@@ -44,11 +44,11 @@ export interface ServiceLabels {
 
 /** One use of a gated label by a service. */
 export interface LabelUse {
-  /** For messages, such as "the volume label shoal.size". */
+  /** The use as messages name it, such as "the volume label shoal.size". */
   readonly what: string
   /** The volume that has the label. Absent for a label of the service or its containers. */
   readonly volume?: string
-  /** If set, another value counts as a new use. */
+  /** The label's value, if another value counts as a new use. */
   readonly value?: string
 }
 
@@ -110,7 +110,10 @@ const unitUses = (labels: readonly string[]): LabelUse[] =>
 const BACKUP_LABELS = labelGroup('shoal.backup')
 const PLACEMENT_LABELS = labelGroup('shoal.placement')
 
-/** If a service needs several features that a node lacks, the refusal names the first. */
+/**
+ * The labels that need a feature of the nodes or managers. If a service needs several features that a node lacks, the
+ * refusal names the first.
+ */
 export const LABEL_GATES: readonly LabelGate[] = [
   {
     feature: 'secret-env',

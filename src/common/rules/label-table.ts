@@ -6,27 +6,27 @@ import { parseSize } from '../size.js'
 export type LabelPlace = 'service' | 'container' | 'volume' | 'network' | 'secret' | 'config' | 'node'
 
 export interface LabelDefinition {
-  /** Where it is read. Empty if that is on none of the swarm's objects. */
+  /** The objects on which Shoal reads the label. The list is empty if that is none of the swarm's objects. */
   readonly places: readonly LabelPlace[]
   /** The lowest role that may set it. `manager/stack-policy` also checks a deployer's value. */
   readonly role: 'deployer' | 'admin'
-  /** In Markdown, as is the default. */
+  /** What the label means. This text and the default are in Markdown. */
   readonly meaning: string
-  /** Absent if only Shoal sets the label. */
+  /** The default and an example. They are absent if only Shoal sets the label. */
   readonly usage?: { readonly default: string; readonly example: string }
   /** The values that have a meaning, for a label without a parser. */
   readonly values?: readonly string[]
-  /** For a label that an earlier version has left to users, whose own values must still be accepted. */
+  /** The syntax of a label that an earlier version has left to users, whose own values must still be accepted. */
   readonly syntax?: LabelSyntax
   /** A change of it on a sized volume restarts no task. A change of any other label of a volume or container does. */
   readonly appliesLive?: true
   /** A volume loses it when an update removes it from the mount. So it does with all labels of backups. */
   readonly isRemovable?: true
-  /** All members of a group have it together. */
+  /** Whether all members of a group share the label. */
   readonly isShared?: true
   /** What it configures, if that needs further hosts. A project's deploy leaves it out until the swarm has those. */
   readonly needs?: 'standby' | 'failover'
-  /** Another name that works too. */
+  /** An alternative name of the label. */
   readonly alias?: string
 }
 

@@ -23,7 +23,7 @@ export interface PublishingService {
 /** Ports of one service that are open in the same place, with the same risk. */
 export interface OpenPorts<S> {
   readonly service: S
-  /** Such as "port 5432 of db is open on every node, which exposes PostgreSQL". */
+  /** The description, such as "port 5432 of db is open on every node, which exposes PostgreSQL". */
   readonly text: string
   /** Whether they are a data store's, or bypass a domain. Others may be meant to be public. */
   readonly isRisky: boolean

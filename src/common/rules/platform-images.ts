@@ -5,7 +5,7 @@ export interface PlatformImage {
   readonly architecture: string
   /** The image's ID; "" if there is no image for the architecture. */
   readonly id: string
-  /** When it was built; 0 if that is unknown. */
+  /** The time at which the image was built, or 0 if that is unknown. */
   readonly createdMs: number
 }
 

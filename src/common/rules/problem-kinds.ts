@@ -18,15 +18,21 @@ export type Severity = 'warning' | 'critical'
 export interface ProblemDefinition {
   readonly subjects: readonly SubjectType[]
   readonly severity: Severity
-  /** When a warning is critical instead. Its rule then sets `isCritical`. */
+  /** The condition under which this warning is critical. Its rule then sets `isCritical`. */
   readonly criticalIf?: string
-  /** Set if a critical one means that its subject is down for clients. An incident names these subjects first. */
+  /**
+   * Whether a critical problem of this kind means that its subject is down for clients. An incident names these
+   * subjects first.
+   */
   readonly isOutage?: true
-  /** Set if it reports something that is over. It has no other cause, and waits for no operator. */
+  /** Whether the problem reports something that is over. It has no other cause, and waits for no operator. */
   readonly isPast?: true
-  /** Set if such a report is never followed by a message that calls it resolved. */
+  /** Whether such a report is never followed by a message that calls it resolved. */
   readonly isNotice?: true
-  /** In Markdown, as is the remedy. A reported problem has its own cause and remedy, with names and values. */
+  /**
+   * What the problem means. This text and the remedy are in Markdown. A reported problem has its own cause and remedy,
+   * with names and values.
+   */
   readonly meaning: string
   readonly remedy: string
   /**
@@ -34,7 +40,7 @@ export interface ProblemDefinition {
    * receivers and the like. Those of nodes can name the services, volumes or domains of any stack.
    */
   readonly isPublic?: true
-  /** Set if it is not in the cluster's status, and so has no metric. */
+  /** The only place that shows the problem, if it is not in the cluster's status and so has no metric. */
   readonly onlyIn?: 'hostStatus' | 'alerts'
 }
 
@@ -843,7 +849,7 @@ const DEFINITIONS = {
   },
 } satisfies Record<string, ProblemDefinition>
 
-/** Never renamed, since it is a metric label and a field of alerts. */
+/** The kind of a problem. A kind is never renamed, since it is a metric label and a field of alerts. */
 export type ProblemKind = keyof typeof DEFINITIONS
 
 export const PROBLEMS: Readonly<Record<ProblemKind, ProblemDefinition>> = DEFINITIONS

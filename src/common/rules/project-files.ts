@@ -14,7 +14,10 @@ export interface ProjectFilesJson {
   readonly Reference: string
   /** The client's checksum of the contents. Viewers must not see it, since it would confirm a guessed password. */
   readonly Checksum: string
-  /** Only with `?contents=REFERENCE`: the paths of its files and links in the image, each with its `fileDigest`. */
+  /**
+   * The paths of the version's files and links in the image, each with its `fileDigest`. Only `?contents=REFERENCE`
+   * returns them.
+   */
   readonly Contents?: readonly (readonly [path: string, digest: string])[]
 }
 

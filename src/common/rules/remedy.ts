@@ -5,13 +5,13 @@ const COMMAND = /^(.*?\bshoal )([^`]+)(.*)$/s
 /** The words that stand for a value which only the operator knows. */
 const PLACEHOLDER = /\b(ADDRESS|DEST|FILE|ID|KEY|LOCATION|N|NAME|NODE|PATH|PORT|SERVICE|SIZE|SUBNET|VOLUME)\b/
 
-/** One thing that an operator can do. */
+/** A step that an operator can take. */
 export interface RemedyStep {
   /** The whole clause, with its command. */
   readonly text: string
   /** The arguments of `shoal`. */
   readonly command?: readonly string[]
-  /** Set if the command has a word such as PATH, which the operator has to replace. */
+  /** Whether the command has a word such as PATH, which the operator has to replace. */
   readonly hasPlaceholder?: true
   /** The host to run the command on. Absent if any client of the cluster can. */
   readonly host?: string
@@ -26,7 +26,7 @@ export type SafeStep = RemedyStep & { readonly discards?: undefined }
 export interface Remedy {
   /** The steps as one line. */
   readonly remedy: string
-  /** Absent if it is one step without a command. */
+  /** The remedy's steps. The field is absent if there is one step without a command. */
   readonly remedySteps?: readonly RemedyStep[] | undefined
 }
 

@@ -59,12 +59,12 @@ export const POINT_REASONS = ['periodic', 'deploy', 'restore', 'copy', 'run'] as
 export interface RestorePointJson {
   readonly ID: string
   readonly CreatedAt: string
-  /** By the manager's clock. */
+  /** The point's age by the manager's clock. */
   readonly AgeSeconds: number
   readonly Reason: (typeof POINT_REASONS)[number]
   /** The stack's revision whose last data it has; null for none. */
   readonly Revision: number | null
-  /** Of a group: the volumes that it contains. */
+  /** The volumes that the point of a group contains. */
   readonly Members: readonly string[]
 }
 

@@ -9,8 +9,8 @@ import { STACK_LABEL } from './stack-label.js'
 /** A label of the containers, so that a change of it replaces the tasks. */
 export const SECRET_ENV_LABEL = 'shoal.secret-env'
 /**
- * For all of a container's variables from secrets, as `NAME=VALUE` with a final NUL each. It is the limit of execve(2)
- * for one variable, and fits into a request to the shim even if JSON escapes every byte.
+ * The maximum size of all of a container's variables from secrets, as `NAME=VALUE` with a final NUL each. It is the
+ * limit of execve(2) for one variable, and fits into a request to the shim even if JSON escapes every byte.
  */
 export const SECRET_ENV_BYTES_MAX = 128 * 1024
 const SHOWN_CHARS_MAX = 100
@@ -27,7 +27,10 @@ export interface SecretVariable {
   readonly secretName: string
 }
 
-/** A value without "=" may be the user's own, from before Shoal read the label. */
+/**
+ * Whether the labels ask for variables from secrets. A value without "=" may be the user's own, from before Shoal read
+ * the label.
+ */
 export const usesSecretEnv = (labels: OptionalLabels): boolean => labels?.[SECRET_ENV_LABEL]?.includes('=') ?? false
 
 const badLabel = (why: string): Error => invalid('badSecretEnv', `label ${SECRET_ENV_LABEL}: ${why}`)
@@ -72,7 +75,7 @@ export function secretVariables(container: {
     const variable = parseSecretVariable(entry)
     if (!variable) throw badLabel(`invalid entry "${shown}": write VARIABLE=SECRET, such as API_KEY=api-key`)
     const { name } = variable
-    // Not as VARIABLE=SECRET, which would be redacted like a password.
+    // Messages avoid the form VARIABLE=SECRET, which would be redacted like a password.
     const secretName = printable(variable.secretName, SHOWN_CHARS_MAX)
     if (seen.has(name)) throw badLabel(`variable ${name} is given twice: remove one of the entries`)
     seen.add(name)

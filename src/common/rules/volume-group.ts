@@ -23,13 +23,13 @@ export function labelledGroup(labels: Labels, stack: string = labels[STACK_LABEL
 /** Whether all members of a group share this label. */
 export const isSharedLabel = (key: string): boolean => LABELS[key]?.isShared === true
 
-/** Those of a member's labels that its group has. */
+/** Returns the labels of a member that belong to its group. */
 export const groupLabels = (labels: Labels): Record<string, string> =>
   Object.fromEntries(
     Object.entries(labels).filter(([key]) => isSharedLabel(key) || key === GROUP_LABEL || key === STACK_LABEL),
   )
 
-/** Those that a member keeps for itself. */
+/** Returns the labels that a member keeps for itself. */
 export const memberLabels = (labels: Labels): Record<string, string> =>
   Object.fromEntries(Object.entries(labels).filter(([key]) => !isSharedLabel(key)))
 

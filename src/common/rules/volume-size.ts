@@ -41,7 +41,10 @@ export function labelledSizeBytes(labels: Labels | null | undefined): number | n
   }
 }
 
-/** An earlier version may have stored any value in a service, whose volumes must still be created. */
+/**
+ * Returns the labels without a size label that is invalid. An earlier version may have stored any value in a service,
+ * whose volumes must still be created.
+ */
 export function withoutInvalidSize(labels: Labels): Labels {
   const { [SIZE_LABEL]: _, ...others } = labels
   return labelledSizeBytes(labels) === null ? others : labels
@@ -55,7 +58,10 @@ export function withSizeLabel(labels: Labels, bytes: number): Labels {
   return bytes === 0 ? others : { ...others, [SIZE_LABEL]: mib % 1024 === 0 ? `${mib / 1024}G` : `${mib}M` }
 }
 
-/** @throws conflict `sizeBelowData` unless the data fits, with btrfs's own structures. A size of 0 is no limit. */
+/**
+ * Checks that the data fits into a size, together with btrfs's own structures. A size of 0 is no limit. @throws
+ * conflict `sizeBelowData`
+ */
 export function requireSizeForData(
   name: string,
   { sizeBytes, dataBytes }: { sizeBytes: number; dataBytes: number },
@@ -73,7 +79,7 @@ export function sizedVolumeObstacle(host: {
   hasPrograms: boolean
   hasBtrfs: boolean
   hasLoopDevices: boolean
-  /** Null if the file is missing. */
+  /** Returns a file's text, or null if the file is missing. */
   readText?: (path: string) => string | null
 }): string {
   const read = (path: string): string => host.readText?.(path) ?? ''
@@ -88,7 +94,10 @@ export function sizedVolumeObstacle(host: {
   return host.hasLoopDevices ? pageSizeObstacle(read) : 'there are no loop devices: run "modprobe loop"'
 }
 
-/** Volumes have 4 KiB blocks on all hosts, so that any can receive the snapshots of any other. */
+/**
+ * Returns why the kernel cannot mount a sized volume with its page size, or "" if it can. Volumes have 4 KiB blocks on
+ * all hosts, so that any can receive the snapshots of any other.
+ */
 function pageSizeObstacle(read: (path: string) => string): string {
   const [major, minor = 0] = read('/proc/sys/kernel/osrelease').split(/\D/).map(Number)
   if (major !== 5 || minor >= 19) return ''
@@ -98,10 +107,10 @@ function pageSizeObstacle(read: (path: string) => string): string {
   return `btrfs needs Linux 5.${minorMin} for 4 KiB blocks on ${pageKib} KiB pages, and this is 5.${minor}: upgrade the kernel, or boot one with 4 KiB pages`
 }
 
-/** From this usage on, in percent, a sized volume is reported as nearly full. */
+/** The usage from which a sized volume is reported as nearly full, in percent. */
 export const VOLUME_NEARLY_FULL_PERCENT = 80
 
-/** As `df` counts it, but rounded down. */
+/** Returns a volume's usage in percent as `df` counts it, but rounded down. */
 export const volumeUsedPercent = ({
   usedBytes,
   availableBytes,

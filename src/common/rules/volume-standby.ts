@@ -14,7 +14,7 @@ export const MAX_INTERVAL_LABEL = 'shoal.standby.max-interval'
 export const MAX_LOSS_LABEL = 'shoal.failover.max-loss'
 /** The label that shortens the wait before an automatic failover. */
 export const FAILOVER_AFTER_LABEL = 'shoal.failover.after'
-/** Its name in `features.ts`. */
+/** The name in `features.ts` of the feature that a failover's delay needs. */
 export const FAILOVER_AFTER = 'failover-after'
 
 const DURATIONS = {
@@ -27,27 +27,30 @@ const DURATIONS = {
     hint: 'a duration such as 30s, from 20s to 1m',
   },
 } as const
-/** Each needs the one before it. */
+/** The labels of a standby, of which each needs the one before it. */
 const KEYS = [STANDBY_LABEL, MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL] as const
 /** The bound on a loss includes the home's lease and the transfer of a snapshot. */
 const MAX_LOSS_MARGIN_MS = 30_000
 
-/** 0 if the labels ask for no standby, or are invalid. */
+/** Returns the interval between a standby's snapshots, or 0 if the labels ask for no standby or are invalid. */
 export const standbyIntervalMs = (labels: OptionalLabels): number => durationMs(labels, STANDBY_LABEL) ?? 0
 
-/** 0 if the labels ask for a fixed interval, or are invalid. */
+/**
+ * Returns the longest interval between a standby's snapshots, or 0 if the labels ask for a fixed interval or are
+ * invalid.
+ */
 export const standbyMaxIntervalMs = (labels: OptionalLabels): number =>
   standbyIntervalMs(labels) && (durationMs(labels, MAX_INTERVAL_LABEL) ?? 0)
 
-/** 0 if the labels allow no automatic failover, or are invalid. */
+/** Returns the most that an automatic failover may lose, or 0 if the labels allow none or are invalid. */
 export const failoverMaxLossMs = (labels: OptionalLabels): number =>
   standbyIntervalMs(labels) && (durationMs(labels, MAX_LOSS_LABEL) ?? 0)
 
-/** 0 if the labels ask for no other wait than the default, or are invalid. */
+/** Returns the wait before an automatic failover, or 0 if the labels ask for the default or are invalid. */
 export const failoverAfterMs = (labels: OptionalLabels): number =>
   failoverMaxLossMs(labels) && (durationMs(labels, FAILOVER_AFTER_LABEL) ?? 0)
 
-/** A standby is behind when its newest snapshot is older than this. */
+/** Returns the age of its newest snapshot beyond which a standby is behind. */
 export const standbyAgeMaxMs = (labels: OptionalLabels): number =>
   Math.max(60_000, 3 * standbyIntervalMs(labels), 3 * standbyMaxIntervalMs(labels))
 
@@ -61,7 +64,7 @@ export const secondsText = (ms: number): string => goDuration(Math.ceil(ms / 100
 const badLabel = (labels: OptionalLabels, key: string, why: string): Error =>
   invalid('badStandbyLabel', `label ${key}=${printable(labels?.[key] ?? '', 80)}: ${why}`)
 
-/** @throws invalid `badStandbyLabel` */
+/** Checks the labels of a standby and of its failover. @throws invalid `badStandbyLabel` */
 export function checkStandbyLabels(labels: OptionalLabels): void {
   const refuse = (key: string, why: string): Error => badLabel(labels, key, why)
   for (const key of KEYS)
@@ -77,7 +80,7 @@ export function checkStandbyLabels(labels: OptionalLabels): void {
   if (maxLossMs < minMs) throw refuse(MAX_LOSS_LABEL, `give at least ${secondsText(minMs)}, or lower ${STANDBY_LABEL}`)
 }
 
-/** @throws invalid `badStandbyLabel` */
+/** Checks the label for a standby's longest interval. @throws invalid `badStandbyLabel` */
 export function checkMaxIntervalLabel(labels: OptionalLabels): void {
   const refuse = (why: string): Error => badLabel(labels, MAX_INTERVAL_LABEL, why)
   const maxMs = durationMs(labels, MAX_INTERVAL_LABEL)
@@ -105,7 +108,7 @@ export function droppedStandbyWarnings(volume: string, before: OptionalLabels, a
   ]
 }
 
-/** 0 without the label, or with `none`; null if it is invalid. */
+/** Parses a duration label. Returns 0 without the label or with `none`, and null if it is invalid. */
 function durationMs(labels: OptionalLabels, key: keyof typeof DURATIONS): number | null {
   const text = labels?.[key]?.trim().toLowerCase() ?? 'none'
   if (text === 'none') return 0
@@ -121,7 +124,9 @@ export interface StandbyJson {
   readonly NodeID: string
   readonly Hostname: string
   readonly State: StandbyState
-  /** Since its newest snapshot was requested. Null without one, or if the node does not answer. */
+  /**
+   * The time since the newest snapshot was requested. It is null without a snapshot, or if the node does not answer.
+   */
   readonly AgeSeconds: number | null
   readonly Armed: boolean
   /** Why it receives no snapshots, or could not run the tasks; otherwise "". */
@@ -134,7 +139,7 @@ export interface FailoverJson {
   /** Host names. */
   readonly From: string
   readonly To: string
-  /** Null if no bound is known. */
+  /** The most that the failover has lost, or null if no bound is known. */
   readonly MaxLossSeconds: number | null
   readonly Automatic: boolean
 }

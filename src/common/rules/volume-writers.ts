@@ -23,7 +23,7 @@ export function writersOf(...sources: readonly OptionalLabels[]): Writers | null
 export interface MountingContainer {
   /** The volume labels in its mount. */
   readonly labels: OptionalLabels
-  /** Null for a standalone container. */
+  /** The container's service, or null for a standalone container. */
   readonly serviceId: string | null
   /** Whether it runs, or is starting. */
   readonly isActive: boolean

@@ -219,7 +219,7 @@ function resources(s: Service): Json {
           }),
         }
       : {}),
-    // In the file this is the sum of memory and swap, in a service it is swap alone.
+    // In the file the limit is the sum of memory and swap, and in a service it is swap alone.
     ...(s.memswap_limit
       ? { SwapBytes: s.memswap_limit < 0 ? -1 : clampInteger(addInt64(s.memswap_limit, -memory), 'uint64') }
       : {}),

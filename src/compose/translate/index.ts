@@ -27,7 +27,10 @@ export { volumesFromSources, withVolumesFrom } from './volumes-from.js'
 export interface SwarmFacts {
   /** The advertised addresses of its nodes. */
   readonly nodeAddresses: readonly string[]
-  /** Its networks that are not attachable, such as those of an earlier `stack deploy`. That cannot be changed. */
+  /**
+   * The stack's networks that are not attachable, such as those of an earlier `stack deploy`. A network cannot be made
+   * attachable later.
+   */
   readonly unattachableNetworks: readonly string[]
   /** The paths of the VOLUME instructions in the images of services that `volumes_from` names, by service. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]>

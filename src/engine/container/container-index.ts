@@ -5,8 +5,8 @@ import type { Container } from './container.js'
 import { aliasOf } from './link-spec.js'
 
 /**
- * All containers by id and name. A name is reserved before the record is on disk, so that two new containers cannot get
- * the same.
+ * An index of all containers by id and name. A name is reserved before the record is on disk, so that two new
+ * containers cannot get the same.
  */
 export class ContainerIndex {
   readonly #byId = new Map<string, Container>()
@@ -14,7 +14,7 @@ export class ContainerIndex {
   /** The image and volumes referenced by each container that is being created. */
   readonly #claims = new Map<string, Set<string>>()
 
-  /** @throws conflict `nameInUse`, with Docker's message */
+  /** Reserves a name for a container. @throws conflict `nameInUse`, with Docker's message */
   reserve(name: string, id: string): void {
     const holder = this.#names.get(name)
     if (holder !== undefined && holder !== id)
@@ -94,7 +94,7 @@ export class ContainerIndex {
     )
   }
 
-  /** A name is a container's own, or "parent/alias" by a link of another container. */
+  /** Finds a container by its own name, or by the name "parent/alias" that a link of another container gives it. */
   #named(name: string): Container | undefined {
     const own = this.#byId.get(this.#names.get(name) ?? '')
     const [parent = '', alias] = name.split('/')

@@ -18,7 +18,7 @@ import { EVENT_BYTES_MAX, ROOT_CAUSE_LENGTH_MAX } from './options.js'
 const REMINDER_PREFIX = 'Still down: '
 
 type Announced = Pick<AlertState, 'firing' | 'rootCauses'>
-/** By an alert's key: when it ended or changed. */
+/** A function that returns when the alert with a key ended or changed. */
 type Times = (key: string) => Timestamp
 
 /** What a chat message needs besides the alerts. */
@@ -77,13 +77,17 @@ function problemEvents(before: readonly Alert[], after: readonly Alert[], timeOf
   ]
 }
 
-/** An alert of an older leader does not say whether it has needed one, and is not repeated. */
+/**
+ * Whether an alert has just begun to need an operator. An alert of an older leader does not say whether it has needed
+ * one, and is not repeated.
+ */
 const comesToNeedOperator = ({ key, needsOperator }: Alert, old: ReadonlyMap<string, Alert>): boolean =>
   needsOperator === true && (!old.has(key) || old.get(key)!.needsOperator === false)
 
 /**
- * An incident is announced when it begins, when it or one of its problems becomes critical, when more is down, when it
- * comes to need an operator, when its outage is over, and when it ends.
+ * Returns the events that announce changes of incidents. An incident is announced when it begins, when it or one of its
+ * problems becomes critical, when more is down, when it comes to need an operator, when its outage is over, and when it
+ * ends.
  */
 function incidentEvents(
   before: Announced,
@@ -107,7 +111,10 @@ function incidentEvents(
       isDown && !current.get(incidentKey)?.actions.length ? failoversOf(incidentKey).map(({ key }) => key) : [],
     ),
   )
-  /** They come before the end of the outage, as alerts of their own: the writes that they have lost are not resolved. */
+  /**
+   * Failovers are announced before the end of the outage, as alerts of their own, since the writes that they have lost
+   * are not resolved.
+   */
   const failoverEvents = (key: string): AlertEvent[] =>
     failoversOf(key).map(({ alert }) => AlertEvent.create({ alert }))
   const announced = new Map<string, { readonly old: AnnouncedIncident; readonly root: Alert }>()
@@ -174,7 +181,10 @@ function beginning(incident: AnnouncedIncident, past: readonly string[], isOutag
   return textEvent({ alert }, beginningText(incident, past, isOutageKnown))
 }
 
-/** Null while something is down, and if the whole incident is about to be resolved. */
+/**
+ * Returns the event that announces the end of an incident's outage. It is null while something is down, and if the
+ * whole incident is about to be resolved.
+ */
 function recovery(incident: AnnouncedIncident, stored: Incident | undefined, resolvedAt: Timestamp): AlertEvent | null {
   const { root, problems, severity } = incident
   if (!stored || isDown(stored) || problems.some(isOutage)) return null
@@ -186,7 +196,10 @@ function recovery(incident: AnnouncedIncident, stored: Incident | undefined, res
   return textEvent({ alert: { ...root.alert, severity }, resolvedAt }, recoveryText(summary, open, incident))
 }
 
-/** A failover or an end must not read as the recovery of something else that waits for an operator. */
+/**
+ * Adds a reminder of an outage that still waits for an operator, so that a failover or the end of another problem does
+ * not read as its recovery.
+ */
 function withReminder(events: readonly AlertEvent[], incidents: readonly AnnouncedIncident[]): AlertEvent[] {
   const waiting = incidents.find(({ actions, problems }) => actions.length > 0 && problems.some(isOutage))
   if (!waiting || events.some((e) => !e.resolvedAt && e.alert!.incidentKey === waiting.key)) return [...events]

@@ -31,9 +31,9 @@ const ID = 'alerts'
 export interface Transitions {
   readonly begun: readonly ActiveProblem[]
   readonly ended: readonly { readonly key: string; readonly atMs: number }[]
-  /** Those that are firing, as they are to be announced from `atMs`. */
+  /** The firing problems that have changed, as they are to be announced from `atMs`. */
   readonly changed?: readonly { readonly problem: ActiveProblem; readonly atMs: number }[]
-  /** For their summaries. */
+  /** The stored incidents, whose summaries the events include. */
   readonly incidents?: readonly Incident[]
 }
 
@@ -81,7 +81,7 @@ const awaits = (receiver: AlertReceiver, event: AlertEvent): boolean =>
 export const pendingEvents = (state: AlertState, receiver: AlertReceiver): AlertEvent[] =>
   state.queue.filter((event) => awaits(receiver, event))
 
-/** A new receiver is notified of the alerts that are firing, since it will be notified of their ends. */
+/** Adds a receiver. It is notified of the alerts that are firing, since it will be notified of their ends. */
 export function withReceiver(state: AlertState, receiver: AlertReceiver): AlertState {
   const receivers = [...state.receivers, { ...receiver, delivered: state.lastSequence, dropped: 0 }]
   const { events } = eventsBetween({ firing: [], rootCauses: [] }, state.firing, () => timestamp(0))

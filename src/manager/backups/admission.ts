@@ -69,7 +69,10 @@ export function admit(tx: Transaction, catalog: VolumeCatalog, { volume, run }: 
   })
 }
 
-/** The pause comes after the first pass, in which another replica may have failed. */
+/**
+ * Checks again whether a backup may stop its tasks, and cancels or updates its run. The pause comes after the first
+ * pass, in which another replica may have failed.
+ */
 function recheck(tx: Transaction, catalog: VolumeCatalog, backup: Backup, nowMs: number): void {
   const { volume, run } = backup
   const tasks = disruptedTasks(tx, catalog, backup, nowMs)

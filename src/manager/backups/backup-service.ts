@@ -124,7 +124,7 @@ export class BackupService {
     )
   }
 
-  /** Only the leader carries out runs. */
+  /** Starts the loops that carry out runs and verifications. Only the leader calls it. */
   startCoordinators(store: Store = this.modules.store): Loop {
     this.#coordinator = new BackupCoordinator({ ...this.modules, store })
     this.#verifier = new VerificationCoordinator({ ...this.modules, store })
@@ -146,7 +146,7 @@ export class BackupService {
   /** Creates the target's first repository, or with a key opens it. @throws conflict `targetExists`; restic's errors */
   addTarget = (r: BackupTarget) => this.#calls.call('AddTarget', r)
   removeTarget = (r: BackupNameRequest) => this.#calls.call('RemoveTarget', r)
-  /** Resolves when the runs are in the store. `status` shows how they go on. */
+  /** Starts backups, and returns when their runs are in the store. `status` shows their progress. */
   startBackup = (r: StartBackupRequest) => this.#calls.call('StartBackup', r)
   startRestore = async (r: StartRestoreRequest) => {
     if (r.mayReplace) requireManagers(this.modules.store.view(), RESTORE_INTO, '--into')
@@ -194,7 +194,7 @@ export class BackupService {
     return this.#coordinator
   }
 
-  /** A target is stored only if its repository opens. */
+  /** Adds a backup target, which is stored only if its repository opens. */
   async #addTarget(given: BackupTarget): Promise<AddBackupTargetResponse> {
     const { store } = this.modules
     const hasKey = given.key !== ''
@@ -233,7 +233,7 @@ export class BackupService {
       })
     } catch (e) {
       if (hasKey) throw e
-      // Not to be repeated at the next leader, which would find a repository whose key nobody has.
+      // The call must not be repeated at the next leader, which would find a repository whose key nobody has.
       const { message } = ShoalError.from(e)
       throw unavailable(
         'targetNotStored',
@@ -425,7 +425,10 @@ export class BackupService {
     }
   }
 
-  /** With those of its groups. If this cluster has made none, the saved states of others may name such groups. */
+  /**
+   * Lists a volume's backups, together with those of its groups. If this cluster has made none, the saved states of
+   * others may name such groups.
+   */
   readonly #volumeBackups = async (target: BackupTarget, volume: string): Promise<BackupSnapshot[]> => {
     const view = this.modules.store.view()
     const isKnown = lastBackupOf(view, volume)?.target === target.id
@@ -437,7 +440,7 @@ export class BackupService {
     )
   }
 
-  /** Those of one repository, oldest first. `volume`: "" for the swarm's state. */
+  /** Lists the backups of one repository, oldest first. `volume` is "" for the swarm's state. */
   readonly #backups = async (target: BackupTarget, volume: string): Promise<BackupSnapshot[]> => {
     const { store, clock } = this.modules
     const access = accessOf(store.view(), target)

@@ -32,10 +32,10 @@ export const concernsBackups = (e: StoreEvent): boolean =>
     ? mountsNamedVolume(e.object.spec) || mountsNamedVolume(e.old?.spec ?? null)
     : ['node', 'volume', 'backupTarget', 'backupJob'].includes(e.kind)
 
-/** On the leader: begins the backups that are due, and carries out the runs that the store has in progress. */
+/** The leader's loop that begins the backups that are due, and carries out the runs that the store has in progress. */
 export class BackupCoordinator {
   readonly #loop: WorkLoop
-  /** By `attemptId`. */
+  /** The running executions, by `attemptId`. */
   readonly #executions = new Map<string, Execution>()
   readonly #stopping = new AbortController()
   #timer: Timer | null = null
@@ -64,7 +64,10 @@ export class BackupCoordinator {
     return { nowMs: this.modules.clock.now(), newId: newObjectId, selfId: this.modules.selfId() }
   }
 
-  /** After this, a restore without a node is one for which there is none, not one that the next pass would place. */
+  /**
+   * Gives nodes to the runs that wait for one. Afterwards, a restore without a node is one for which there is none, and
+   * not one that the next pass would place.
+   */
   async reconcileWaiting(): Promise<void> {
     const { store } = this.modules
     const isWaiting = (job: BackupJob): boolean => activeRun(job)?.nodeId === ''
@@ -124,7 +127,10 @@ export class BackupCoordinator {
     this.#executions.set(attemptId(run), { executor, abort, done })
   }
 
-  /** If the outcome cannot be stored, the run stays in progress, and the next pass asks the node again. */
+  /**
+   * Carries out a run, and stores its outcome. If that cannot be stored, the run stays in progress, and the next pass
+   * asks the node again.
+   */
   async #execute(jobId: string, run: BackupRun, executor: RunExecutor, signal: AbortSignal): Promise<void> {
     const { store, clock, logger } = this.modules
     try {

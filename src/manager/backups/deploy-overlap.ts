@@ -59,7 +59,7 @@ export function repeatOverlappedBackups(tx: Transaction, nowMs: number): void {
   }
 }
 
-/** Has a run begin again if a deploy has overlapped with it. Returns whether it did. */
+/** Restarts a run if a deploy has overlapped with it. Returns whether it did. */
 export function repeatIfOutdated(tx: Transaction, jobId: string, { id }: BackupRun): boolean {
   const run = activeRun(jobOf(tx, jobId))
   if (run?.id !== id || !run.isOutdated) return false

@@ -40,7 +40,7 @@ export function dumpCommands(view: ReadView, group: string): Map<string, string[
   return new Map(entries.filter(([, command]) => command.length > 0).sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
-/** @throws invalid `badBackupLabel` if the service has a dump that could never be made */
+/** Checks a service's dump label. @throws invalid `badBackupLabel` if the dump could never be made */
 export function checkDumpLabel(service: Service): void {
   const text = commandText(service)
   if (text === '') return
@@ -71,7 +71,9 @@ export function currentDumpFailures(view: ReadView, group: string): DumpFailure[
 export const dumpFailureText = ({ service, error, pinnedId }: DumpFailure): string =>
   `the dump of ${service} has ${pinnedId === '' ? 'failed' : 'shrunk'}: ${error}`
 
-/** An unpin would let the larger dump expire, so the remedy names its condition. */
+/**
+ * Returns the remedy for failed dumps. An unpin would let the larger dump expire, so the remedy names its condition.
+ */
 export function dumpRemedy(group: string, failures: readonly DumpFailure[]): Remedy {
   const pinnedIds = new Set(failures.flatMap(({ pinnedId }) => pinnedId || []))
   return remedy(

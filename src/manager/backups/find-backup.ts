@@ -19,13 +19,16 @@ interface BackupName {
 export const listedBackups = (listings: readonly BackupListing[]): ListedBackup[] =>
   listings.flatMap((listing) => listing.snapshots.map((backup) => ({ listing, backup })))
 
-/** @throws invalid `badBackupId` */
+/** Checks the syntax of a backup's ID. @throws invalid `badBackupId` */
 export function checkBackupId(id: string): void {
   if (!/^[0-9a-f]+$/i.test(id))
     throw invalid('badBackupId', `"${printable(id, 80)}" is not the ID of a backup: see "shoal backup ls"`)
 }
 
-/** @throws invalid `ambiguousBackup`; notFound `noBackup`; unavailable `listFailed` */
+/**
+ * Finds the one backup whose ID begins with the given one. @throws invalid `ambiguousBackup`; notFound `noBackup`;
+ * unavailable `listFailed`
+ */
 export function findBackup(listings: readonly BackupListing[], name: BackupName): ListedBackup {
   const [found, other] = listedBackups(listings).filter(({ backup }) => hasId(backup, name.id))
   if (other)

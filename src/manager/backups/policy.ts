@@ -16,19 +16,19 @@ export type Mode = (typeof MODES)[number]
 /** How a volume is backed up: its labels `shoal.backup*` (docs/reference/labels.md). */
 export interface Policy {
   readonly schedule: Schedule | null
-  /** "" for the default target. */
+  /** The target's name, or "" for the default target. */
   readonly target: string
   readonly mode: Mode
   /** How many backups to keep for each period, and how many `manual` ones; empty keeps all. */
   readonly keep: Readonly<Record<string, number>>
-  /** Set if the data of expired backups may stay until the next periodic full check. */
+  /** Whether the data of expired backups may stay until the next periodic full check. */
   readonly defersPrune?: true
   readonly command: readonly string[]
   readonly restoreCommand: readonly string[]
   readonly verifySchedule: Schedule | null
   readonly verifyCommand: readonly string[]
   readonly suspendMaxMs: number
-  /** By how much a backup may be smaller than the one before it; 100: no check. */
+  /** The percentage by which a backup may be smaller than the one before it. The value 100 turns the check off. */
   readonly maxShrinkPercent: number
 }
 
@@ -38,7 +38,9 @@ const PERIODS = ['last', 'hourly', 'daily', 'weekly', 'monthly', 'yearly', 'manu
 const KEEP_MAX = 100_000
 const NANOS_PER_MS = 1e6
 
-/** Without labels, the result has the defaults. @throws invalid `badBackupLabel` */
+/**
+ * Parses the backup labels of a volume. Without labels, the result has the defaults. @throws invalid `badBackupLabel`
+ */
 export function parsePolicy(labels: Labels, nowMs: number): Policy {
   const get = (suffix: string): string => labels[`${LABEL}.${suffix}`]?.trim() ?? ''
   const bad = (suffix: string, remedy: string): ShoalError => {
@@ -108,7 +110,7 @@ export function parsePolicy(labels: Labels, nowMs: number): Policy {
   }
 }
 
-/** For the labels of a group or a member. @throws invalid `badBackupLabel` */
+/** Checks the backup labels of a group or of a member. @throws invalid `badBackupLabel` */
 export function checkGroupLabels(labels: Labels): void {
   if (labels[`${LABEL}.command`]?.trim())
     throw invalid(
@@ -174,7 +176,10 @@ export function checkBackupLabels(spec: ServiceSpec, nowMs: number): boolean {
   return mounts.length > 0
 }
 
-/** Without this warning, the first restore would show that a label is missing. */
+/**
+ * Warns of volumes that have a backup command and no restore command. Otherwise only the first restore would show that
+ * the label is missing.
+ */
 export function restoreCommandWarnings(spec: ServiceSpec | null): string[] {
   return (spec?.task?.container?.mounts ?? [])
     .filter(({ volumeLabels }) => volumeLabels[`${LABEL}.command`] && !volumeLabels[`${LABEL}.restore-command`])

@@ -29,9 +29,8 @@ const jobIdOf = (name: string, target: string): string => (name === '' ? stateJo
 const repositoryOf = ({ backup, listing }: ListedBackup): string => repositoryName(backup, listing.volume)
 
 /**
- * The run is on the leader, like that of a repair. With `dryRun` it is not stored.
- *
- * @param listings the backups on all targets
+ * Starts the run that removes backups. It runs on the leader, like a repair, and with `dryRun` it is not stored.
+ * `listings` has the backups on all targets.
  */
 export function startRemoval(
   tx: Transaction,
@@ -87,7 +86,7 @@ function chooseBackups(
   return { name: names[0]!, target: targets[0]!, backups: [...new Set(own.map(({ backup }) => backup))] }
 }
 
-/** @throws conflict `backupPinned`, `lastBackup` */
+/** Checks that a removal takes neither a pinned backup nor a last one. @throws conflict `backupPinned`, `lastBackup` */
 function requireDispensable(view: ReadView, removal: Removal, listings: readonly BackupListing[]): void {
   const { name, backups } = removal
   const pinned = backups.find(({ isPinned }) => isPinned)

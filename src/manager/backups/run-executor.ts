@@ -121,7 +121,10 @@ export class RunExecutor {
     return {}
   }
 
-  /** The files come first, and are a backup whatever happens to the dumps. */
+  /**
+   * Adds the dumps to a group's backup. The files are stored first, and count as a backup whatever happens to the
+   * dumps.
+   */
   #addDumps(group: string): Promise<void> {
     const { store, clock } = this.modules
     return runDumps(
@@ -296,7 +299,10 @@ export class RunExecutor {
     )
   }
 
-  /** The state comes first, and is a backup whatever happens to the images. Returns its result with theirs. */
+  /**
+   * Backs up the images, and returns their result together with the state's. The state is stored first, and counts as a
+   * backup whatever happens to the images.
+   */
   async #backUpImages(state: BackupResult, backupImages: BackupImagesOperation): Promise<BackupResult> {
     try {
       const repository = imageRepository(this.#access())
@@ -414,7 +420,7 @@ export class RunExecutor {
     if (dataWarnings.length > 0) await this.#save({ dataWarnings: [...this.run.dataWarnings, ...dataWarnings] })
   }
 
-  /** For the restores of a rebuild, which begin without a backup. */
+  /** Chooses the backups for a restore of a rebuild, which begins without one. */
   async #chooseBackups(source: string): Promise<void> {
     const { store, clock } = this.modules
     const list = (from: BackupTarget, volume: string): Promise<BackupSnapshot[]> =>
@@ -560,7 +566,7 @@ export class RunExecutor {
     this.run = run
   }
 
-  /** Resolves with the first value of `check` that is not null. */
+  /** Waits for the first value of `check` that is not null, and returns it. */
   async #until<T>(check: (view: ReadView) => T | null, timeout?: { ms: number; error: () => Error }): Promise<T> {
     const { store, clock } = this.modules
     const stops: (() => void)[] = []

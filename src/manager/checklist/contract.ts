@@ -14,15 +14,20 @@ export interface ChecklistFacts {
   /** The services to check: those of one stack, or all that the caller sees. */
   readonly services: readonly Service[]
   readonly problems: readonly Pick<ProblemJson, 'Subject' | 'Cause' | 'Remedy'>[]
-  /** For the failure of each node. */
+  /** The forecast for the failure of each node. */
   readonly forecast: Forecast
-  /** By service id, for those without a health check of their own: whether the image has one. Absent if unknown. */
+  /**
+   * Whether the image has a health check, by the id of each service without its own. A service is absent if that is
+   * unknown.
+   */
   readonly imageHealthChecks: ReadonlyMap<string, boolean>
-  /** By name, for the services of projects with rehearsed updates: their health checks and open ports, where those matter. */
+  /**
+   * The health checks and open ports of the services of projects with rehearsed updates, by name, where they matter.
+   */
   readonly observed?: ReadonlyMap<string, ObservedService>
-  /** By service id, for those with a week of samples: the most memory that one task has used, in bytes. */
+  /** The most memory that one task has used, in bytes, by the id of each service with a week of samples. */
   readonly memoryPeaks: ReadonlyMap<string, number>
-  /** Null unless the caller is an admin. */
+  /** The facts that only admins may see, or null for another caller. */
   readonly admin: { readonly receivers: readonly AlertReceiverStatus[]; readonly directories: DirectoryReports } | null
 }
 

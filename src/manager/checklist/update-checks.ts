@@ -8,7 +8,10 @@ import { updateSafety } from '../rehearsals/update-safety.js'
 import { runningDeployment } from '../stacks/steps.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 
-/** It fails only for a project whose settings ask for rehearsals that cannot run. */
+/**
+ * Checks the protection of each project's updates. It fails only for a project whose settings ask for rehearsals that
+ * cannot run.
+ */
 export const updates: Check = (facts) => {
   const stacks = [...new Set(facts.services.map(projectOf))].filter(Boolean)
   return stacks.length === 0 ? null : stacks.flatMap((stack) => projectFindings(facts, stack))

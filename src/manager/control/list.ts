@@ -29,14 +29,14 @@ interface Annotated {
 
 const lower = (s: string): string => s.toLowerCase()
 
-/** `wanted` is `key` or `key=value`; `key=` means a label with an empty value. */
+/** Whether the labels match a filter. `wanted` is `key` or `key=value`; `key=` means a label with an empty value. */
 function hasLabel(labels: Readonly<Record<string, string>>, wanted: string): boolean {
   const eq = wanted.indexOf('=')
   const key = eq < 0 ? wanted : wanted.slice(0, eq)
   return Object.hasOwn(labels, key) && (eq < 0 || labels[key] === wanted.slice(eq + 1))
 }
 
-/** All named labels must be there. For other filters one of the values is enough (as in Docker). */
+/** Whether the labels match all label filters. For other filters one of the values is enough, as in Docker. */
 const labelled = (labels: Readonly<Record<string, string>> | undefined, values: readonly string[]): boolean =>
   values.every((v) => hasLabel(labels ?? {}, v))
 
@@ -202,7 +202,10 @@ function namedVersions(view: ReadView, kind: PayloadKind, filters: readonly List
   return [...found].flatMap(([name, version]) => (version && !isObject(name) ? renamedPayload(version, name, '') : []))
 }
 
-/** Tasks of one service or node are found without walking through all tasks. */
+/**
+ * Returns the objects that the filters may match. Tasks of one service or node are found without walking through all
+ * tasks.
+ */
 function candidates<K extends Kind>(view: ReadView, kind: K, filters: readonly ListFilter[]): Iterable<Tables[K]> {
   if (kind === 'task') {
     const service = filters.find((f) => f.key === 'service' && f.values.length === 1)?.values[0]

@@ -256,7 +256,7 @@ export class ServiceControl {
       ...service,
       spec,
       endpoint: withoutRemovedPorts(service.endpoint, spec),
-      // This is not the version that the write will get. It only has to differ from the one before.
+      // The index is not the version that the write will get. It only has to differ from the one before.
       specVersion: Version.create({ index: service.meta?.version?.index ?? 0 }),
       halt: service.halt?.untilUpdate && runsAgain(service, spec) ? null : service.halt,
       jobStatus: nextIteration(tx, service, spec, tx.now),
@@ -289,7 +289,10 @@ export class ServiceControl {
   }
 }
 
-/** A deployer could otherwise get back what an administrator has taken away, by an update that fails and is rolled back. */
+/**
+ * Whether the caller may have the service's stable spec. A deployer could otherwise get back what an administrator has
+ * taken away, by an update that fails and is rolled back.
+ */
 function mayReturnToStable(view: ReadView, service: Service, caller: Caller | null): boolean {
   if (service.stableSpec === null || hasStableSpec(service)) return true
   try {
@@ -358,7 +361,10 @@ const dueAfter = (schedule: Schedule, nowMs: number): Timestamp | null => {
   return due === null ? null : timestamp(due)
 }
 
-/** Only tasks created from `now` on count for the rollback, since the spec may have had failures earlier. */
+/**
+ * Returns the service with its previous spec. Only tasks created from `now` on count for the rollback, since the spec
+ * may have had failures earlier.
+ */
 function rolledBack(view: ReadView, service: Service, now: Timestamp, caller: Caller | null): Service {
   if (!service.previousSpec)
     throw refused(

@@ -58,7 +58,10 @@ export function hostSettings({ host, capabilityAdd }: ContainerSpec): HostSettin
 export const driverKindOf = ({ volumeDriver }: Mount): string =>
   volumeDriver ? volumeDriverKind(volumeDriver.name, volumeDriver.options) : ''
 
-/** An anonymous volume is no data of the project, since each task gets a new one. */
+/**
+ * Whether a mount holds data of the project that tasks write. An anonymous volume does not, since each task gets a new
+ * one.
+ */
 function isWrittenData(mount: Mount): boolean {
   const { type, source, readonly, volumeLabels } = mount
   if (readonly || type === MountType.TMPFS || type === MountType.IMAGE) return false

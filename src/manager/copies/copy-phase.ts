@@ -77,7 +77,10 @@ export function advanceCopy({ tx, deployment, caller, newId }: PhaseContext): Ph
   return running(copyingText(tx, planned), { ...planned, moveId })
 }
 
-/** The home keeps the point for as long as the request is stored, which is until this phase ends. Returns the point's id. */
+/**
+ * Requests a restore point for a copy, and returns its id. The home keeps the point for as long as the request is
+ * stored, which is until this phase ends.
+ */
 function requestPoint(
   tx: Transaction,
   source: Volume,
@@ -91,7 +94,10 @@ function requestPoint(
   return id
 }
 
-/** Null while the home is taking it. @throws if it cannot be copied any more */
+/**
+ * Returns the restore point to copy, or null while the home is still taking it. @throws if the point can no longer be
+ * copied
+ */
 function pointOf(tx: Transaction, source: Volume, deployment: Deployment): RestorePoint | null {
   const { pointId, isNewPoint, volume } = deployment.project!.copy!
   if (isLostNode(tx.get('node', source.home))) throw failure(deployment, `node ${source.homeHostname} went down`)

@@ -42,14 +42,17 @@ const FAILOVER_WARNING: PlanWarning = {
 }
 
 export interface DataPlan {
-  /** Its `volume` is empty if the services mount none of the source's data. */
+  /** The copy to make. Its `volume` is empty if the services mount none of the source's data. */
   readonly planned: PlannedCopy
   /** Why the data cannot be copied, each with its remedy. */
   readonly obstacles: readonly string[]
   readonly warnings: readonly PlanWarning[]
 }
 
-/** @throws notFound for a restore point that does not exist; forbidden */
+/**
+ * Plans which data a sealed copy gets, and on which node. @throws notFound for a restore point that does not exist;
+ * forbidden
+ */
 export function planData(view: ReadView, request: DeployRequest, measured: MeasuredMemory): DataPlan {
   const { stack, services, caller } = request
   const { source, point: reference, opens } = request.project!.copy!
@@ -105,7 +108,7 @@ export function planData(view: ReadView, request: DeployRequest, measured: Measu
   return { planned: { ...planned, nodeId: choice.id }, obstacles: [], warnings }
 }
 
-/** @throws forbidden unless the user may read all data that is copied */
+/** Checks that the user may read all data that is copied. @throws forbidden */
 export function authorizeCopy(view: ReadView, caller: Caller | null, { source, volume, members }: PlannedCopy): void {
   requireStack(caller, source)
   if (isRestricted(caller) && volume !== '')

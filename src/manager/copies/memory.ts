@@ -11,7 +11,7 @@ import { listHomed, requiredTasks, sampleTask, VolumeIndex, volumeName } from '.
 
 /** A task counts with its reservation, or with the most that a task of its service has used in the last hour if that is more. */
 export class MemoryEstimate {
-  /** For each task of the copy: its service's name, and what the same service needs in the source. */
+  /** The service name of each task of the copy, with the memory that the same service needs in the source. */
   readonly #needs: readonly { readonly service: string; readonly bytes: number }[]
   readonly #freeBytes = new Map<string, number>()
   /** What is left of that after a failover to each node. */

@@ -57,7 +57,7 @@ export const admitToCopy: NonNullable<Admission['validateService']> = (tx, { old
   if (reasons.length > 0) throw sealError(stack, reasons)
 }
 
-/** @throws conflict unless services can run on the copy's data */
+/** Checks that the copy has its data, so that services can run on it. @throws conflict `copyIncomplete` */
 export function requireData(stack: string, copy: ProjectCopy): void {
   if (copy.state === ProjectCopyState.PROJECT_COPY_READY) return
   const state = isBeingCleared(copy) ? 'whose data is being removed' : 'without its data'

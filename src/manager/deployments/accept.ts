@@ -62,7 +62,7 @@ const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_suc
 /** What a deployment does beside its steps, and the warnings about it. */
 export interface Validation {
   readonly warnings: string[]
-  /** Null for a stack that is no project. */
+  /** The project's plan, or null for a stack that is no project. */
   readonly plan: ProjectPlan | null
 }
 
@@ -266,7 +266,8 @@ function checker(clock: Clock): <T>(object: string, run: () => T) => Promise<T> 
       return run()
     } catch (cause) {
       const { kind, code, message } = ShoalError.from(cause)
-      // From a forwarded call, that kind would mean that the leader is too old.
+      // The kind `unimplemented` is replaced, since the sender of a forwarded call would conclude that the leader is
+      // too old.
       throw new ShoalError(kind === 'unimplemented' ? 'invalid' : kind, code, `${object}: ${message}`, {}, { cause })
     }
   }

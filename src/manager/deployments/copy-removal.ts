@@ -89,7 +89,7 @@ function requireUnused(view: ReadView, names: readonly string[]): void {
         throw conflict('volumeInUse', `service ${nameOf(service.spec)} mounts volume ${name}: remove that mount`)
 }
 
-/** A group goes with its last member. */
+/** Removes one copy of a volume from its node. A group is removed together with its last member. */
 async function deleteCopy(
   modules: Modules,
   stack: string,

@@ -57,7 +57,8 @@ export function endDeployment(tx: Transaction, ended: Deployment): number {
   const isRestored = isServicesRestored(tx, ended)
   const deployment = endProjectDeployment(tx, { ...ended, paths: judgePaths(tx, ended) }, isRestored)
   if (ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED || isRestored) confirmVersions(tx, ended)
-  // Its success says nothing about the updates of others, which `stack wait` then has to follow.
+  // A deployment's success says nothing about the updates that others made meanwhile, so `stack wait` has to follow
+  // those.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
   tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
   recordImages(tx, deployment)
@@ -189,13 +190,14 @@ export function cancelDeployment(tx: Transaction, request: CancelDeploymentReque
       'deployment',
       Deployment.create({ id, stack, state, author: caller?.user ?? '', error: causeText('a request', caller) }),
     )
-  // It stays the stack's last change, so that `stack wait` does not report a release that was never completed.
+  // A cancelled deploy stays the stack's last change, so that `stack wait` does not report a release that was never
+  // completed.
   else if (isDeploying(known)) endDeployment(tx, { ...known, state, error: causeText('a request', caller) })
 }
 
 /**
- * To be called before a client's change of a service is written. Scaling, restarts, a new minimum and updates of
- * services that a deployment does not change do not supersede it.
+ * Ends the running deployment that a client's change of a service supersedes. Call it before the change is written.
+ * Scaling, restarts, a new minimum and updates of services that the deployment does not change do not supersede it.
  */
 export function supersedeDeployment(
   tx: Transaction,
@@ -225,7 +227,10 @@ export function supersedeDeployment(
   if (!to) recordHostPaths(tx, [from])
 }
 
-/** The change may clear the service's update status, which is all that shows that it has undone the deployment's step. */
+/**
+ * Records in a deployment's step that its service has rolled itself back. A client's change may clear the service's
+ * update status, which is the only other record of that.
+ */
 function recordRollback(tx: Transaction, deployment: Deployment, name: string): void {
   const service = serviceNamed(tx, deployment.stack, name)
   const step = stepsOf(tx, deployment).find((s) => s.name === name)

@@ -20,7 +20,7 @@ export function announceRollback(tx: Transaction, deployment: Deployment): void 
   if (problem) announcePastProblem(tx, problem)
 }
 
-/** Null for a deployment without a rollback. */
+/** Returns the problem that reports a deployment's rollback, or null if there was no rollback. */
 export function rollbackProblem(
   tx: Transaction,
   deployment: Deployment,

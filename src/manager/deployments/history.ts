@@ -66,7 +66,7 @@ export interface HistoryModules
     ImageModules,
     PlannerModules,
     Pick<ApiModules, 'status' | 'selfId'> {
-  /** Resolves when this replica has everything that was committed before. */
+  /** Waits until this replica has applied everything that was committed before the call. */
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>
 }
 
@@ -174,7 +174,7 @@ export class StackHistory {
     if (!exceeded && !request.project)
       return isDryRun ? this.#calls.read('DryRunDeploy', request) : this.#calls.call('Deploy', request)
     if (exceeded) requireManagers(view, 'large-stacks', `${exceeded}: a larger deployment`)
-    // Because of its id, the request can be repeated at the next leader as a read can.
+    // The request has an id, so it can be repeated at the next leader like a read.
     return link.read(
       () => this.#accept(request, isDryRun),
       (client, signal) => deployInParts(client, encoded, { isDryRun, clock, signal }),
@@ -220,7 +220,7 @@ export class StackHistory {
     await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '', isForced })
   }
 
-  /** Has the leader remove a sealed copy. Its record is the last object to go. */
+  /** Asks the leader to remove a sealed copy. The copy's record is removed last. */
   async removeCopy(stack: string, caller: Caller | null): Promise<void> {
     requireManagers(await this.#view(), PROJECT_COPIES, 'a sealed copy')
     await this.#calls.call('RemoveCopy', { stack, caller })
@@ -273,7 +273,9 @@ export class StackHistory {
     return runInSlices(deploymentStatus(view, stack, id, clusterMs(this.modules.store.now())), this.modules)
   }
 
-  /** @throws conflict if the managers cannot run deployments */
+  /**
+   * Returns a view of the store for a call about deployments. @throws conflict if the managers cannot run deployments
+   */
   async #viewOfDeployments(): Promise<ReadView> {
     const view = await this.#view()
     requireManagers(view, 'deployments', 'a deployment')

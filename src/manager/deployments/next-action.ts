@@ -28,7 +28,7 @@ import type { ReadView, Transaction } from '../store/index.js'
 /** How long a rollback waits before it removes a project's failed service, in ms. The command reads its log meanwhile. */
 const LOG_READ_MS = 2000
 
-/** One thing that the leader does with a deployment. */
+/** An action that the leader takes on a deployment. */
 export type Action =
   | { readonly type: 'wait' }
   /** Changes the state of a phase, or has its function in `PHASE_RUNNERS` go on with it. */

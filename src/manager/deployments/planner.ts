@@ -28,7 +28,7 @@ export interface PlannerModules extends NodeModules {
 /** Makes the plan of a request from the present state, and the steps that its services would have. */
 export type Planner = (view: ReadView, steps: readonly DeploymentStep[]) => ProjectPlan | null
 
-/** @throws conflict while containers of the stack are being taken over */
+/** Checks that no containers of the stack are being taken over. @throws conflict `takeoverInProgress` */
 export function requireNoTakeover(view: ReadView, stack: string): void {
   if (view.get('projectRecord', stack)?.takeover)
     throw conflict(

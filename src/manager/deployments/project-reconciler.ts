@@ -16,7 +16,7 @@ import { advanceRemoval } from './copy-removal.js'
 
 /** How long after a change of the cluster the projects are checked, in ms. */
 const CHECK_INTERVAL_MS = 1000
-/** After a pending standby was refused, the next attempt follows this much later, in ms. */
+/** The delay before a pending standby that was refused is tried again, in ms. */
 const STANDBY_RETRY_MS = 10_000
 /** How long after one repair of a project's jobs the next may begin, in ms. */
 const REPAIR_RETRY_MS = 10 * 60_000

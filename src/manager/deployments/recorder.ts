@@ -20,7 +20,7 @@ const FAILED = { outcome: RevisionOutcome.OUTCOME_FAILED }
 /** Changes of a stack that are not recorded yet. */
 interface Unrecorded {
   readonly serviceIds: ReadonlySet<string>
-  /** During a deploy: the number of the revision before it. */
+  /** The number of the revision before the running deploy, or undefined outside a deploy. */
   readonly deployAfter: number | undefined
   readonly timer: Timer
 }
@@ -40,7 +40,7 @@ export interface RecorderModules {
  */
 export class RevisionRecorder {
   readonly #unrecorded = new Map<string, Unrecorded>()
-  /** By stack, the users whose changes are not recorded yet. */
+  /** The users whose changes are not recorded yet, by stack. */
   readonly #authors = new Map<string, Set<string>>()
   readonly #stopWatch: () => void
   /** The state before the commit that is being handled. */

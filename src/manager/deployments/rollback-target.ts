@@ -50,7 +50,7 @@ export function storeRollbackTarget(tx: Transaction, deployment: Deployment, bef
 function targetAfter(view: ReadView, deployment: Deployment): number | null {
   const { stack, options, state, baseRevision, dataRestore } = deployment
   const hasLeftRevision = baseRevision !== revisionsOf(view, stack).at(-1)?.number
-  // As without data, a second rollback undoes the first.
+  // A second rollback undoes the first, with data as well as without.
   if (options?.rollbackTo) return dataRestore?.isComplete && hasLeftRevision ? 0 : options.rollbackTo
   if (!isDeploying(deployment) && !mayHaveChangedData(view, deployment)) return null
   if (hasLeftRevision || state === DeploymentState.DEPLOYMENT_SUCCEEDED) return 0

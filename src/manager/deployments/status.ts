@@ -22,7 +22,7 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string, now
     const found = yield* conditionsOf(view, stack, steps.filter(isApplied))
     if (id !== 'current' || deployment.state !== DeploymentState.DEPLOYMENT_SUCCEEDED)
       return { deployment, steps, conditions: found }
-    // Its tasks may have begun to crash after their monitor period.
+    // The deployment has ended, but its tasks may have begun to crash after their monitor period.
     const conditions = yield* withCrashLoops(view, found, nowMs)
     const rejudged = steps.map((step) => {
       const condition = conditions.get(step.name)
@@ -42,7 +42,10 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string, now
   return { deployment: Deployment.create({ stack, ...resultOf(steps) }), steps, conditions }
 }
 
-/** A task does not count as stable until it has ended its slot's crash loop, which may take longer than its monitor period. */
+/**
+ * Returns the conditions with those of crash-looping services corrected. A task does not count as stable until it has
+ * ended its slot's crash loop, which may take longer than its monitor period.
+ */
 function* withCrashLoops(view: ReadView, conditions: Conditions, nowMs: number): Steps<Conditions> {
   const result = new Map(conditions)
   for (const [name, condition] of conditions) {

@@ -16,14 +16,20 @@ import { callerOf, isUnchanged, updateIfUnchanged } from './transactions.js'
 
 /** How long a pass applies the steps of one deployment, in ms. Other stacks wait for that long. */
 const PASS_MAX_MS = 2000
-/** One transaction applies at most this many steps, or bytes of steps. It writes several times these bytes. */
+/**
+ * The maximum number of steps, and of their bytes, that one transaction applies. The transaction writes several times
+ * these bytes.
+ */
 const BATCH_STEPS = 20
 const BATCH_BYTES = 128 * 1024
 const MESSAGE_LENGTH_MAX = 2000
 
 /** Runs the phase "services": it applies the steps that the planner finds ready, and stores their results. */
 export class StepRunner {
-  /** By step. A new leader starts these periods again, since nodes need time to reconnect. */
+  /**
+   * The time since which each step has been blocked. A new leader starts these periods again, since nodes need time to
+   * reconnect.
+   */
   readonly #blocked = new Map<string, { readonly running: number; readonly sinceMs: number }>()
 
   constructor(

@@ -68,10 +68,16 @@ interface Liveness {
   ignoredMs: number
   /** The highest `reconnectGraceMs` since then, and the time in which connections waited. It stays while the other nodes return. */
   graceMs: number
-  /** For how long it had been unresponsive under earlier leaders, in ms. That counts against a planned grace period. */
+  /**
+   * The time for which the node had been unresponsive under earlier leaders, in ms. That counts against a planned grace
+   * period.
+   */
   earlierSilenceMs: number
   health: Health
-  /** As last reported to this leader, since a slow disk can delay the write beyond the heartbeat timeout. */
+  /**
+   * Whether the node has told this leader that it is restarting. The store may not say so yet, since a slow disk can
+   * delay the write beyond the heartbeat timeout.
+   */
   isRestarting: boolean | undefined
 }
 
@@ -101,7 +107,7 @@ type Health = 'responsive' | 'unresponsive' | 'down'
  */
 export class NodeLivenessTracker implements ReportReceiver {
   readonly #nodes = new Map<string, Liveness>()
-  /** When each manager last reported, in ms of the monotonic clock. */
+  /** The time of each manager's last report, in ms of the monotonic clock. */
   readonly #reportedMs = new Map<string, number>()
   /** The nodes whose last status write failed. Each sweep writes them again. */
   readonly #unwritten = new Set<string>()
@@ -113,10 +119,10 @@ export class NodeLivenessTracker implements ReportReceiver {
   readonly #orphans: Timer
   #sweepTimer: Timer
   #unknownTimer: Timer | null = null
-  /** When to check for missed heartbeats next, in ms of the monotonic clock. */
+  /** The time of the next check for missed heartbeats, in ms of the monotonic clock. */
   #nextSweep: number
   #lastSweep: number
-  /** When a manager last reported connections that wait for their handshake. */
+  /** The time at which a manager last reported connections that wait for their handshake. */
   #waitingConnectionsMs = Number.NEGATIVE_INFINITY
   #stopped = false
 
@@ -195,8 +201,8 @@ export class NodeLivenessTracker implements ReportReceiver {
   }
 
   /**
-   * The session with the latest heartbeat is the node's current one. A manager may report an earlier session for a
-   * while, since a partitioned agent cannot close it.
+   * Handles a node's heartbeat. The session with the latest heartbeat is the node's current one. A manager may report
+   * an earlier session for a while, since a partitioned agent cannot close it.
    */
   #heartbeat(manager: string, report: NodeReport, writes: ReportWrite[]): void {
     const { nodeId, sessionId, description, silentMs } = report
@@ -294,7 +300,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     tx.update('task', next)
   }
 
-  /** Null if the status changes nothing. */
+  /** Returns the task with a reported status, or null if the status changes nothing. */
   #withStatus(task: Task, status: TaskStatus): Task | null {
     const stored = task.status ?? TaskStatus.create()
     // The task stays rejected. But its node has stopped it now, so its addresses can be released.
@@ -453,13 +459,16 @@ export class NodeLivenessTracker implements ReportReceiver {
     void this.#write(writes)
   }
 
-  /** The store can refuse a write while this manager stays the leader, as it does with a full disk. */
+  /**
+   * Stores the health of nodes, and notes the writes to repeat. The store can refuse a write while this manager stays
+   * the leader, as it does with a full disk.
+   */
   async #writeStatuses(nodeIds: readonly string[]): Promise<void> {
     const errors = await this.#write(nodeIds.map((id) => (tx) => this.#writeHealth(tx, id)))
     for (const [i, id] of nodeIds.entries()) if (errors[i]) this.#unwritten.add(id)
   }
 
-  /** Resolves with the error of each write. Never rejects. */
+  /** Runs the writes, and returns the error of each. It never rejects. */
   async #write(writes: readonly ((tx: Transaction) => void)[]): Promise<readonly (Error | null)[]> {
     if (writes.length === 0) return []
     const errors = await this.store.batch(writes).catch((e: unknown) => writes.map(() => ShoalError.from(e)))

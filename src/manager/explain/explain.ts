@@ -54,7 +54,7 @@ export interface NodeVerdict {
 
 /** Why a task is where it is, or nowhere. */
 export interface TaskVerdict {
-  /** "" if a global service has no task on the node. */
+  /** The task's id, or "" if a global service has no task on the node. */
   readonly taskId: string
   /** `web.2`, or `web.HOSTNAME` for global services. */
   readonly name: string
@@ -119,7 +119,7 @@ class NodeSet {
     })
   }
 
-  /** Where the scheduler would put the task now. */
+  /** Returns the node on which the scheduler would put the task now. */
   choice(task: Task, nowMs: number): { readonly node: Node | null; readonly reason: string } {
     const { view, nodes, counts } = this
     const successor = successorOf(task, view)
@@ -180,7 +180,7 @@ export function explainService(
 ): ServiceVerdict {
   const name = service.spec?.annotations?.name ?? service.id
   const global = isGlobal(service)
-  // For a global service: nodes without a task that is to run, and what keeps them from having one.
+  // For a global service, the answer also lists the nodes without a wanted task, and what keeps them from having one.
   const without = global ? nodesWithout(view, service, places) : null
   const verdicts: TaskVerdict[] = []
   const placement = new PlacementExplainer(view, service, (id) => nameOf(view.get('node', id)))
@@ -296,7 +296,7 @@ interface NodesWithoutTask {
   readonly nodeSet: NodeSet
   /** A task as the service would make it. */
   readonly task: Task
-  /** From a node to the numbers of the first filter that refuses it; "" if none does. */
+  /** The numbers of the first filter that refuses a node, by node. The value is "" if no filter does. */
   readonly refused: ReadonlyMap<string, string>
 }
 

@@ -141,7 +141,10 @@ export function missingSources(failure: Failure, { planner }: DryRun, task: Task
 
 const mountsOf = (task: Task): readonly Mount[] => task.spec?.container?.mounts ?? []
 
-/** False for caches, remote storage, and volumes with a home, which the scheduler follows. */
+/**
+ * Whether a mount ties a task to its node's data. Caches and remote storage do not, nor do volumes with a home, which
+ * the scheduler follows.
+ */
 function dependsOnNode({ view, index }: Pick<Failure, 'view' | 'index'>, task: Task, mount: Mount): boolean {
   if (mount.type === MountType.BIND) return !isSystemMount(posix.resolve('/', mount.source))
   if (!hasLocalData(mount) || mount.volumeDriver?.options.type === 'tmpfs') return false

@@ -56,7 +56,10 @@ export class ForecastControl {
     )
   }
 
-  /** @throws notFound or invalid for a reference to a node; unavailable without a leader */
+  /**
+   * Computes the forecast for the failure of nodes. @throws notFound or invalid for a reference to a node; unavailable
+   * without a leader
+   */
   async get({ nodes, caller, signal, directories: known }: ForecastRequest): Promise<Forecast> {
     const { store, clock, link, readBarrier } = this.modules
     await link.read(readBarrier, () => readBarrier())

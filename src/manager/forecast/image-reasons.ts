@@ -15,9 +15,12 @@ import { type Baseline, reason } from './baseline.js'
 import type { Failure } from './failure.js'
 import { locateServer, serverState } from './servers.js'
 
-/** By reference: the answers of the nodes that have the image. */
+/** The answers of the nodes that have an image, by reference. */
 export interface ImageLocations extends ReadonlyMap<string, readonly NodeAnswer[]> {
-  /** By reference, if its registry was asked: why that does not serve the image, or "" if it does. */
+  /**
+   * Why the registry does not serve an image, or "" if it does, by the reference of each image whose registry was
+   * asked.
+   */
   readonly registryErrors?: ReadonlyMap<string, string>
 }
 

@@ -13,7 +13,7 @@ import { filtersFor } from '../placement/filters.js'
 import { reason } from './baseline.js'
 import type { DryRun } from './dry-run.js'
 
-/** By the name of the scheduler's filter. */
+/** The remedy for a refusal, by the name of the scheduler's filter. */
 const REMEDIES: Readonly<Record<string, string>> = {
   ready: 'add a node, or bring one back that is down, drained or paused',
   resources: 'add a node, or lower the reservations of this or other services',

@@ -16,13 +16,17 @@ import { mustSurvive } from './problems.js'
 
 /** How long changes are collected before a forecast, in ms. */
 const DELAY_MS = 5_000
-/** In a large cluster the delay is this multiple of the last forecast's duration, which bounds the CPU share. */
+/**
+ * The multiple of the last forecast's duration that a large cluster waits before the next, which bounds the CPU share.
+ */
 const DELAY_FACTOR = 20
 /** How long a risk has to last, or to be gone, until that is stored, in ms. */
 const CONFIRM_MS = 20_000
 /** The same while any service is being updated, since its tasks may take room twice. */
 const CONFIRM_IN_UPDATE_MS = 10 * 60_000
-/** No commit shows that a node or a registry has got or lost an image. In ms. */
+/**
+ * The interval between checks of the images, in ms. No commit shows that a node or a registry has got or lost an image.
+ */
 const IMAGE_POLL_MS = 60_000
 /** Nor does a commit show how much memory tasks use. In ms. */
 const MEMORY_POLL_MS = 5 * 60_000
@@ -37,13 +41,13 @@ export class SurvivalReconciler {
   #unsubscribe = (): void => {}
   /** The ids of the services with the label or a stored risk. */
   readonly #watched = new Set<string>()
-  /** By service name, from the last forecast. */
+  /** The risks in the last forecast, by service name. */
   #risks = new Map<string, Risk | 'unknown'>()
-  /** By service id: since when its risk has differed from the stored one, in ms of the monotonic clock. */
+  /** The time since which each service's risk has differed from the stored one, by id, in ms of the monotonic clock. */
   #differing = new Map<string, number>()
   #isOutdated = false
   #delayMs = DELAY_MS
-  /** Set from when a pass is scheduled until it has ended. */
+  /** The timer of the next pass. It stays set until that pass has ended. */
   #timer: Timer | null = null
   #imageTimer: Timer | null = null
   #memoryTimer: Timer | null = null
@@ -58,7 +62,7 @@ export class SurvivalReconciler {
     this.#onCommit({ reset: true, events: [] })
   }
 
-  /** It does not wait for the nodes' answers about images. No write begins after it. */
+  /** Stops the reconciler without waiting for the nodes' answers about images. No write begins afterwards. */
   stop(): void {
     this.#abort.abort()
     this.#unsubscribe()

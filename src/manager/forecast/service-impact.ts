@@ -148,7 +148,8 @@ function* verdictOf(
 
   const replacements = new Map(run.replacementsOf(service.id).map((task) => [task.slot, task]))
   const [first] = replacements.values()
-  // These are the same for all replicas, and take a pass over the nodes or the tasks.
+  // The reasons about addresses are found once, since they are the same for all replicas and take a pass over the nodes
+  // or the tasks.
   const common = first ? addressReasons(run, first) : []
   const [reasons, replaced]: [Reason[], Task[]] = [[...common], []]
   for (const task of isGlobal(service) ? [] : displaced) {
@@ -254,7 +255,10 @@ function obstaclesTo(
   ]
 }
 
-/** A job has no clients. It needs an operator if its only run cannot finish, or if its next run cannot start. */
+/**
+ * Returns the verdict for a job. A job has no clients. It needs an operator if its only run cannot finish, or if its
+ * next run cannot start.
+ */
 function jobVerdict(
   context: Context,
   { service, volumes }: ServiceState,

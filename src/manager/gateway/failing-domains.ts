@@ -67,7 +67,10 @@ function symptomOf({ hasLongHold, checkError, isUnresponsive, errorPercent }: Fa
   return `answers ${errorPercent ? `about ${errorPercent} % of requests` : 'only'} with errors`
 }
 
-/** Null unless the failure of a host explains the errors. The application's settings are not their cause then. */
+/**
+ * Returns the remedy if the failure of a host explains a domain's errors, or else null. The application's settings are
+ * not their cause then.
+ */
 function lostTasksRemedy(view: ReadView, service: Service, name: string): Remedy | null {
   const tasks = view.tasksOfService(service.id)
   const running = tasks.filter(isRunning)

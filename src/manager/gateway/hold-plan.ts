@@ -71,7 +71,7 @@ export function planHolds(view: ReadView, requests: readonly Task[], nowMs: numb
 
 interface HoldInput {
   readonly service: Service
-  /** One of its stored routes. */
+  /** One of the domain's stored routes. */
   readonly route: DomainRoute
   readonly waiting: readonly Task[]
   readonly nowMs: number
@@ -106,7 +106,7 @@ function isRestarting(view: ReadView, serviceId: string, hasPassed: (timeMs: num
     )
 }
 
-/** The leader does not know the health check of an image. */
+/** Whether a task's spec has a health check. The leader does not know the health check of an image. */
 function hasHealthCheck({ spec }: Task): boolean {
   const [kind = 'NONE'] = spec?.container?.healthcheck?.test ?? []
   return kind !== 'NONE'

@@ -44,7 +44,7 @@ export interface DomainLabels {
   /** "acme", "internal", "none" or "secret:NAME"; "" if it depends on the name. */
   readonly tls: string
   readonly isH2c: boolean
-  /** With `isH2c`: WebSockets use HTTP/2 too. */
+  /** Whether WebSockets use HTTP/2 too, if `isH2c` is set. */
   readonly isH2cOnly: boolean
   /** CIDRs; none if any client may use the routes. */
   readonly allow: readonly string[]
@@ -117,7 +117,10 @@ function parseProtocol(text: string): string {
   throw badLabel(PROTOCOL_LABEL, `${quoted(text)} is not one of http, h2c (for gRPC), h2c-only`)
 }
 
-/** An empty list is refused: it is usually a variable that was not set, and must not open the site. */
+/**
+ * Parses the list of allowed client addresses. An empty list is refused: it is usually a variable that was not set, and
+ * must not open the site.
+ */
 function parseAllow(value: string | undefined, routeCount: number): string[] {
   if (value === undefined) return []
   const entries = labelEntries(value)
@@ -137,7 +140,10 @@ function parseAllow(value: string | undefined, routeCount: number): string[] {
   return [...new Set(cidrs)]
 }
 
-/** The value is not quoted in the message, since it may be a user's hash, as in Traefik's labels. */
+/**
+ * Parses a label that names a secret or config. The value is not quoted in the message, since it may be a user's hash,
+ * as in Traefik's labels.
+ */
 function parseReference(label: string, value: string | undefined, form: string): string {
   if (value === undefined) return ''
   const reference = labelReference(label, value)

@@ -171,7 +171,10 @@ const isWorthKeeping = ({ certificate, failure, order, meta }: Domain, now: Time
   (!!failure?.settings && failure.retryAtMs + HOUR_MS > clusterMs(now)) ||
   (order !== null && clusterMs(meta?.updatedAt) + DAY_MS > clusterMs(now))
 
-/** Only a certificate that the cluster has ordered is shared. The domain keeps its own until there is one. */
+/**
+ * Returns the domain with the certificate of its wildcard. Only a certificate that the cluster has ordered is shared.
+ * The domain keeps its own until there is one.
+ */
 function withWildcard(view: ReadView, domain: Domain, nowMs: number): Domain {
   const certificate = view.get('domain', domain.wildcard)?.certificate
   if (!certificate?.source.startsWith('https://') || certificate.notAfterMs <= nowMs) return domain

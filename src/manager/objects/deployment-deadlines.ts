@@ -10,7 +10,7 @@ type View = Pick<ReadView, 'get' | 'list' | 'byName'>
 
 /** The limit of a step that neither transfers data nor has been rehearsed, in ms. */
 const STEP_LIMIT_MS = 10 * 60_000
-/** In production, the services may take this many times as long as on the copy. */
+/** How many times as long as on the copy the services may take in production. */
 const REHEARSED_TIME_FACTOR = 3
 
 /** Returns how long the services of a rehearsed deployment may take to start in production, with their jobs, in ms. */

@@ -54,7 +54,10 @@ const managersWithout = (view: Pick<ReadView, 'list'>, feature: FeatureName): st
     .filter((n) => n.description !== null && !hasFeature(n, feature))
     .map((n) => n.description?.hostname || n.id)
 
-/** Until when the node is expected to be away for an upgrade or a reboot, in cluster time; undefined if it is not. */
+/**
+ * Returns the cluster time until which the node is expected to be away for an upgrade or a reboot, or undefined if
+ * neither is planned.
+ */
 export function maintenanceDeadlineMs({ maintenanceRequest: request }: Node): number | undefined {
   return request && request.action !== MaintenanceAction.MAINTENANCE_DOWNLOAD ? request.deadlineMs : undefined
 }

@@ -66,7 +66,7 @@ export interface TaskHold extends TaskScope {
 
 /** What an operation is doing at present. */
 export interface OperationStep {
-  /** It follows the words "has been": "restoring the data". */
+  /** The step's name in a message, where it follows the words "has been". An example is "restoring the data". */
   readonly name: string
   readonly since: Timestamp | null
   /** The step is overdue after this long, in ms. Until then, the outage of the tasks that it holds is no problem. */

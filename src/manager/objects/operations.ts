@@ -67,7 +67,9 @@ export function claimText({ kind, subject, message }: Operation): string {
   return `${message}: ${command ? `wait, or run \`${command} ${subject}\`` : 'wait until that ends'}`
 }
 
-/** @throws conflict `volumeMoving`, `operationInProgress` */
+/**
+ * Checks that no other operation holds one of the wanted claims. @throws conflict `volumeMoving`, `operationInProgress`
+ */
 export function requireUnclaimed(view: View, kind: OperationKind, wanted: readonly OperationClaim[]): void {
   const [holder] = claimHolders(view, kind, wanted)
   if (holder) throw conflict(holder.kind === 'move' ? 'volumeMoving' : 'operationInProgress', claimText(holder))

@@ -248,7 +248,7 @@ class SlotSummary {
     const port = isRunning(next) && isOfProject(next.spec) ? closedDomainPort(next, this.service) : undefined
     if (port === undefined) return
     const closed = `a task ${closedPortText(next, port)}`
-    // Only the label has changed, and the task has started long ago.
+    // The task does not wait for the port if it started long ago, and only the domain's label has changed since.
     if (!awaitsPort(next)) this.blocked ??= ['port_closed', closed]
     else if (next.status.listening?.isOverdue)
       this.blocked ??= ['port_closed', `${closed} after ${PORT_TIMEOUT_MS / 60_000} minutes`]
@@ -264,7 +264,10 @@ class SlotSummary {
     return isLostNode(node) || isFromEarlierBoot(task, node)
   }
 
-  /** A job is not run again for a new value of a secret, so its iteration alone says which tasks count. */
+  /**
+   * Whether a task counts for the service's present spec. A job is not run again for a new value of a secret, so its
+   * iteration alone says which tasks count.
+   */
   #isUpToDate(task: Task): boolean {
     const { service } = this
     return this.scope.onlyTasks || isJob(service) || !isDirty(task, service, this.view.get('node', task.nodeId))

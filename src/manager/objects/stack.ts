@@ -14,7 +14,7 @@ interface LabelledSpec {
   readonly annotations: Pick<Annotations, 'labels'> | null
 }
 
-/** "" for an object outside all stacks. */
+/** Returns the name of an object's stack, or "" for an object outside all stacks. */
 export const stackOf = (spec: LabelledSpec | null | undefined): string => spec?.annotations?.labels[STACK_LABEL] ?? ''
 
 export const isDeploying = ({ state }: Deployment): boolean =>
@@ -27,7 +27,10 @@ export const hasRollback = ({ firstStep }: Deployment): boolean => firstStep > 0
 export const isScheduledUpdate = (view: Pick<ReadView, 'get'>, { id, stack }: Deployment): boolean =>
   view.get('projectRecord', stack)?.updates?.deploymentId === id
 
-/** Older commands and managers have only the description to say that a deploy has not succeeded. */
+/**
+ * Whether a revision's description says that its deploy has not succeeded. Older commands and managers record that
+ * nowhere else.
+ */
 export const describesFailure = (description: string): boolean => /\((failed|unfinished)\)$/.test(description)
 
 const resolved = new WeakMap<StackRevision, StackRevision>()

@@ -24,7 +24,7 @@ export interface Dependency {
 /** A dependency that a task waits for. */
 export interface DependencyWait {
   readonly service: Service
-  /** When the task starts without it, in ms of cluster time. */
+  /** The time at which the task starts without the dependency, in ms of cluster time. */
   readonly untilMs: number
 }
 
@@ -100,7 +100,7 @@ function waitEndMs(view: View, task: Task, other: Task): number {
   const latestMs = statusMs(task) + CHAIN_WAIT_MS
   if (isInterrupted(view, other) || other.replace !== null) return statusMs(task) + DEPENDENCY_WAIT_MS
   if (other.awaitsDependencies && other.desiredState === TaskState.TASK_READY) return latestMs
-  // Its last change is its start, or the orchestrator's permission for that.
+  // The last change of the dependency's task is its start, or the orchestrator's permission to start.
   const sinceMs = Math.max(createdMs(other), statusMs(other), clusterMs(other.meta?.updatedAt))
   return Math.min(sinceMs + DEPENDENCY_WAIT_MS, latestMs)
 }

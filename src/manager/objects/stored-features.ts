@@ -18,7 +18,7 @@ import type { ReadView } from './store-contract.js'
 
 interface StoredFeature {
   readonly feature: FeatureName
-  /** For the message. */
+  /** The name of the stored state in an error message. */
   readonly what: string
   readonly isInUse: (view: ReadView) => boolean
 }

@@ -4,7 +4,7 @@ import { equal } from './equal.js'
 
 const cache = new WeakMap<ServiceSpec, ServiceSpec>()
 
-/** Without credentials, and without the counter that a restart raises. */
+/** Returns a spec as revisions store it: without credentials, and without the counter that a restart raises. */
 export function storedSpec(spec: ServiceSpec): ServiceSpec {
   if (cache.has(spec)) return cache.get(spec)!
   const { task } = spec

@@ -26,10 +26,10 @@ export const hasUnfinishedMove = (task: Task): boolean =>
 /** Whether the task runs beside the successor that a move has created. The move decides which of them stays. */
 export const isMoving = (task: Task): boolean => task.move?.state === TaskMoveState.TASK_MOVE_STARTED && isWanted(task)
 
-/** When the last status was applied, in ms of cluster time. */
+/** Returns the time at which the task's last status was applied, in ms of cluster time. */
 export const statusMs = (task: Task): number => clusterMs(task.status?.appliedAt ?? task.status?.timestamp)
 
-/** When the task was created, in ms of cluster time. */
+/** Returns the time at which the task was created, in ms of cluster time. */
 export const createdMs = (task: Task): number => clusterMs(task.meta?.createdAt)
 /**
  * Sorts tasks by creation. On a tie, the one with the higher desired state is older; then the id decides, so that every
@@ -54,7 +54,7 @@ export const networksOf = (spec: ServiceSpec | null): readonly NetworkAttachment
 /** The status of a task that is allocated and waits for a node. */
 export const PENDING_STATUS = { state: TaskState.TASK_PENDING, message: 'pending task scheduling' } as const
 
-/** Those of the ports that the routing mesh publishes. */
+/** Returns the ports that the routing mesh publishes. */
 export const ingressPortsOf = (ports: readonly PortConfig[] | undefined): readonly PortConfig[] =>
   (ports ?? []).filter((p) => p.publishMode === PublishMode.INGRESS)
 

@@ -37,7 +37,7 @@ const RESTART_TIMEOUT_MS = 5 * 60_000
 /** The volume that a move is requested for. */
 const movedName = ({ name, regrouped }: PlannedConversion): string => regrouped[0] ?? name
 
-/** @throws forbidden unless the user may convert the volumes */
+/** Checks that the user may convert the volumes. @throws forbidden */
 export function authorizeConversions(view: ReadView, caller: Caller | null, all: readonly PlannedConversion[]): void {
   if (!isRestricted(caller)) return
   for (const conversion of all) {

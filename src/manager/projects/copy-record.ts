@@ -26,7 +26,7 @@ const { PROJECT_COPY_CLEARING, PROJECT_COPY_REMOVING } = ProjectCopyState
 /** How many names of copies a record keeps. The oldest are dropped. */
 const COPY_NAMES_MAX = 200
 
-/** Null for a stack that is no copy. */
+/** Returns the record of a sealed copy, or null for a stack that is no copy. */
 export const copyOf = (view: Pick<ReadView, 'get'>, stack: string): ProjectCopy | null =>
   view.get('projectRecord', stack)?.copy ?? null
 
@@ -81,14 +81,19 @@ export function acceptedCopy(stored: ProjectCopy | null, request: CopyRequest): 
   return { ...copy, isOpen: copy.isOpen || opens, domains, domainNames: [...new Set([...copy.domainNames, ...names])] }
 }
 
-/** Has the leader remove a copy with all its objects. Idempotent. @throws notFound for any other stack; forbidden */
+/**
+ * Marks a sealed copy, so that the leader removes it with all its objects. The call is idempotent. @throws notFound for
+ * any other stack; forbidden
+ */
 export function beginCopyRemoval(tx: Transaction, stack: string, caller: Caller | null): void {
   requireStack(caller, stack)
   if (!copyOf(tx, stack)) throw notFound('copyNotFound', `stack ${printable(stack, 100)} is no copy of another stack`)
   updateCopy(tx, stack, { state: PROJECT_COPY_REMOVING })
 }
 
-/** Has the leader remove what a deployment has copied so far, if that has ended before its data was complete. */
+/**
+ * Marks a copy whose deployment has ended before its data was complete, so that the leader removes the partial data.
+ */
 export function discardPartialCopy(tx: Transaction, { stack, project }: Deployment): void {
   const isComplete = project?.phases.find(({ name }) => name === 'copy')?.state === PhaseState.PHASE_SUCCEEDED
   const copy = project?.copy?.moveId && !isComplete ? copyOf(tx, stack) : null

@@ -73,7 +73,7 @@ export function importNode(
   throw refusal(`no node meets the constraints of the services that mount ${Path}: change them`)
 }
 
-/** @throws forbidden unless the user may read the host's path, and fill the volume */
+/** Checks that the user may read the host's path and fill the volume. @throws forbidden */
 export function authorizeImport(
   view: ReadView,
   caller: Caller | null,
@@ -89,7 +89,10 @@ export function authorizeImport(
     )
 }
 
-/** @throws conflict if the path's contents are needed, and cannot be copied */
+/**
+ * Plans whether a host's path is copied into its volume. @throws conflict if the path's contents are needed, and cannot
+ * be copied
+ */
 export function planImport(
   context: PlanContext,
   wanted: CheckoutImport,

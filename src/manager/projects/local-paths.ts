@@ -127,7 +127,10 @@ type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message' |
 const localDigest = ({ Digest, Fingerprint, Permissions, SizeBytes }: CheckoutSource): string =>
   `${(SizeBytes <= SMALL_SOURCE_BYTES && Digest) || Fingerprint} ${Permissions}`
 
-/** While its home is away, a path that has not changed since the last deploy does not hold up the other services. */
+/**
+ * Plans a writable path whose home is unavailable. A path that has not changed since the last deploy is kept, so that
+ * it does not hold up the other services. @throws `error` for any other path
+ */
 function withoutHome(context: PlanContext, { local, steps }: SourceRequest, error: ShoalError): SourcePlan {
   const last = lastPath(context, local.Volume)
   const changed = steps.filter(({ action }) => action !== StepAction.STEP_KEEP).map(({ spec }) => spec)

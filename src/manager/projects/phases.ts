@@ -47,7 +47,7 @@ export function needsUndo(view: ReadView, deployment: Deployment): boolean {
   return takeover !== null && takeover.state !== TakeoverState.TAKEOVER_REMOVING
 }
 
-/** Has the takeover of a deployment undone, unless that has begun. Returns the deployment to store. */
+/** Begins to undo the takeover of a deployment, unless that has begun already. Returns the deployment to store. */
 export function beginUndo(tx: Transaction, deployment: Deployment): Deployment {
   const takeover = tx.get('projectRecord', deployment.stack)!.takeover!
   if (takeover.state === TakeoverState.TAKEOVER_UNDOING) return deployment

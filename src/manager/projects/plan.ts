@@ -35,7 +35,7 @@ import { planTakeover } from './takeover-plan.js'
 /** A plan for the user, and the same as the leader stores it. */
 export interface ProjectPlan {
   readonly json: PlanJson
-  /** Null for a deployment without a manifest. */
+  /** The project's part of the deployment, or null for a deployment without a manifest. */
   readonly deployment: ProjectDeployment | null
   readonly takeover: Takeover | null
   /** What the nodes know about the running services, if the plan says how a rehearsal verifies them. */

@@ -57,7 +57,7 @@ interface ImagesRequest {
   readonly onProgress: (message: string) => Promise<void>
 }
 
-/** Has the managers and standbys that keep the stack's images fetch them now. Returns what is still missing. */
+/** Asks the managers and standbys that keep the stack's images to fetch them now. Returns what is still missing. */
 export async function prepareFailoverImages(modules: ImageModules, request: ImagesRequest): Promise<string[]> {
   const { stack, signal, onProgress } = request
   const view = modules.store.view()

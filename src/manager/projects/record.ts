@@ -52,7 +52,10 @@ export const isObsolete = (view: ReadView, { id, takeover, hostPaths, copy }: Pr
   !runningDeployment(view, id) &&
   !view.list('volume').some(({ spec }) => stackOf(spec) === id)
 
-/** A copy stays sealed while it has any object, or the leader is removing some. The leader removes its own copies. */
+/**
+ * Whether the record of a copy has to stay. It keeps the copy sealed while that has any object, or the leader is
+ * removing some. The leader removes the records of its own copies itself.
+ */
 const hasRemains = (view: ReadView, stack: string, { state, ownerDeploymentId }: ProjectCopy): boolean =>
   ownerDeploymentId !== '' ||
   state > ProjectCopyState.PROJECT_COPY_READY ||

@@ -14,7 +14,10 @@ export type Decision =
       readonly conflict?: string
     }
 
-/** `contents` is null for a volume that does not exist. `isOwn` is as in `SentContents`. */
+/**
+ * Decides what a deploy does with a writable path, from its local and its deployed contents. `contents` is null for a
+ * volume that does not exist. `isOwn` is as in `SentContents`.
+ */
 export function decide(
   local: CheckoutSource,
   contents: SourceContents | null,

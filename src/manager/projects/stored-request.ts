@@ -19,7 +19,10 @@ export interface StoredChange {
   readonly rehearse?: boolean
 }
 
-/** The request has the services that change, in the order of `depends_on`. @throws if the project's last deployer was removed */
+/**
+ * Builds the request of a deploy that the leader begins itself, from the stored specs. The request has the services
+ * that change, in the order of `depends_on`. @throws if the project's last deployer was removed
+ */
 export function storedRequest(view: ReadView, stored: StoredChange): DeployRequest {
   const { id, stack, manifest, change, nowMs, rehearse = false } = stored
   const author = view.get('projectRecord', stack)?.author ?? ''

@@ -22,7 +22,7 @@ export interface TagUse {
   readonly digest: string
 }
 
-/** Null for a project whose deploys follow the tags, and for a copy. */
+/** Returns a project's update settings, or null for a copy and for a project whose deploys follow the tags. */
 export function settingsOf({
   manifest,
   copy,
@@ -37,7 +37,9 @@ export function settingsOf({
 
 export const stateOf = ({ updates }: ProjectRecord): ImageUpdates => updates ?? ImageUpdates.create()
 
-/** Null if the file names a digest, or the service has none. */
+/**
+ * Returns the tag and digest of a service's image, or null if the Compose file names a digest or the service has none.
+ */
 export function tagUseOf(spec: ServiceSpec): TagUse | null {
   const [image = '', digest] = (spec.task?.container?.image ?? '').split('@')
   const isPinned = spec.annotations?.labels[DECLARED_IMAGE_LABEL]?.includes('@') ?? true
@@ -61,7 +63,7 @@ export const isTracked = ({ tags }: ImageUpdates, { image, digest }: TagUse): bo
 
 /** The result of a check: the tag's digest, "" for an image that no registry has, or the error. */
 export type CheckResult = ({ readonly digest: string } | { readonly error: string }) & {
-  /** By digest, the images that the check has found. */
+  /** The images that the check has found, by digest. */
   readonly described?: ReadonlyMap<string, PlatformImage[]>
 }
 
@@ -196,7 +198,7 @@ export function withoutSetting(state: ImageUpdates): ImageUpdates | null {
   return tags.length > 0 ? ImageUpdates.create({ tags }) : null
 }
 
-/** For `shoal status`: the services whose tag has a newer image, or cannot be checked. */
+/** Lists the services whose tag has a newer image or cannot be checked, for `shoal status`. */
 export function listImageUpdates(view: ReadView): ImageUpdateJson[] {
   return view.list('projectRecord').flatMap((record) => {
     const state = stateOf(record)

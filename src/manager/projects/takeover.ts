@@ -32,7 +32,7 @@ const { PHASE_RUNNING, PHASE_SUCCEEDED, PHASE_FAILED } = PhaseState
 const POLL_MS = 200
 const PROGRESS_MS = 5000
 
-/** One attempt at the present state of a takeover. */
+/** A single attempt to carry out the present state of a takeover. */
 export class TakeoverAttempt {
   /** The node with the containers. */
   readonly #host: TakeoverHost

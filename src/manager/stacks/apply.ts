@@ -181,7 +181,10 @@ export function applySteps(
   return [...holders.map(asUpdate), ...ready].flatMap(changesOf)
 }
 
-/** The service's own rollback must not claim what another service has now. */
+/**
+ * Removes the ports and domains that another service has taken from a service's previous and stable specs, so that its
+ * own rollback does not claim them again.
+ */
 function dropFromRollback(
   tx: Transaction,
   service: Service | null,

@@ -44,11 +44,11 @@ export interface PlanInput {
   readonly view: ReadView
   readonly deployment: Deployment
   readonly steps: readonly DeploymentStep[]
-  /** Of the steps that are releasing or applied. */
+  /** The conditions of the services whose steps are releasing or applied. */
   readonly conditions: Conditions
-  /** Since the deploy or its rollback has begun. */
+  /** The time since the deploy or its rollback began, in ms. */
   readonly elapsedMs: number
-  /** For how long a service has been blocked without progress. */
+  /** Returns how long a service has been blocked without progress, in ms. */
   readonly blockedMs: (name: string) => number
 }
 
@@ -122,7 +122,7 @@ export function planDeployment(input: PlanInput): Plan {
 
 /** What the other steps of a deployment mean for one that is applied. */
 interface StepContext {
-  /** These three say what the steps that wait for it need. */
+  /** This field and the next two say what the steps that wait for this step need from it. */
   readonly isRequired: boolean
   readonly mustComplete: boolean
   readonly mustBeHealthy: boolean

@@ -73,7 +73,7 @@ export interface NewRevision {
   readonly isRollback?: boolean
   /** The completed jobs of a project, if a rollback has decided them. */
   readonly jobs?: Jobs | undefined
-  /** If another change is about to replace it: the state at that time. */
+  /** The state of the store just before another change replaces this revision, if one is about to. */
   readonly replacedIn?: ReadView | undefined
 }
 

@@ -20,7 +20,10 @@ export const nameOf = (spec: Pick<ServiceSpec, 'annotations'> | null): string =>
 export const servicesOf = (view: ReadView, stack: string): Service[] =>
   view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete && !isOneOffService(s.spec))
 
-/** Null also if a service outside the stack has the name. */
+/**
+ * Returns the stack's service with this name. The result is null if there is none, or if a service outside the stack
+ * has the name.
+ */
 export function serviceNamed(view: ReadView, stack: string, name: string): Service | null {
   const service = view.byName('service', name)
   return stackOf(service?.spec) === stack ? service : null
@@ -102,7 +105,7 @@ export const storeSteps = (
     tx.create('deploymentStep', { ...step, id })
   })
 
-/** One transaction for each item. @throws the first error */
+/** Writes each item in a transaction of its own. @throws the first error */
 export async function writeEach<T>(
   store: Store,
   items: readonly T[],
@@ -112,7 +115,10 @@ export async function writeEach<T>(
   if (error) throw error
 }
 
-/** One line for each service that has failed by itself, and not because of a dependency. */
+/**
+ * Returns a deployment's error text, with one line for each service that has failed by itself and not because of a
+ * dependency.
+ */
 export function errorOfSteps(steps: readonly DeploymentStep[]): string {
   const lines = steps
     .filter((s) => s.state === StepState.STEP_FAILED || (hasFailed(s) && s.message))

@@ -47,7 +47,7 @@ const PASS_INTERVAL_MS = 15_000
 /** How often a project's tags are checked, and after an error. */
 const CHECK_INTERVAL_MS = 6 * HOUR_MS
 const RETRY_INTERVAL_MS = HOUR_MS
-/** After this many failed checks in a row, which take about a day, the receivers are notified. */
+/** The number of failed checks in a row after which the alert receivers are notified. They take about a day. */
 const FAILURES_ANNOUNCED = 24
 
 export interface UpdaterModules
@@ -152,7 +152,10 @@ export class ImageUpdater {
     })
   }
 
-  /** The turn is over only when its result is stored, so a new leader repeats one that has not begun. */
+  /**
+   * Deploys the updates that are due at a scheduled time, or skips them. The run counts as done only when its result is
+   * stored, so a new leader repeats one that has not begun.
+   */
   async #takeTurn(stack: string, settings: UpdateSettings, obstacle: string): Promise<void> {
     this.#refused.delete(stack)
     const { store, clock, deploy } = this.modules

@@ -69,7 +69,10 @@ export function labelsOf(index: VolumeIndex, name: string, home?: Node): Record<
   return mountLabels(index, name) ?? index.copyLabels(name, home)
 }
 
-/** Null if no service gives the volume labels. Where services disagree, the oldest wins. */
+/**
+ * Returns the labels that services give the volume in their mounts, or null if none does. Where services disagree, the
+ * oldest wins.
+ */
 export function mountLabels(index: VolumeIndex, name: string): Record<string, string> | null {
   const stored = volumeObject(index.view, name)
   if (stored && isGroup(stored)) return agreedLabels(index, stored)
@@ -118,9 +121,8 @@ export const ambiguousMessage = (name: string, nodes: readonly Node[]): string =
 export const hostnames = (nodes: readonly Node[]): string => listOf(nodes.map(hostnameOf).sort())
 
 /**
- * With `chosen`, the operator has named the copy on that node, so other nodes' volumes do not matter.
- *
- * @throws conflict `volumeWithoutHome` or `managersTooOld`
+ * Checks that a volume may get a home. With `chosen`, the operator has named the copy on that node, so other nodes'
+ * volumes do not matter.  @throws conflict `volumeWithoutHome` or `managersTooOld`
  */
 export function requireHomeAllowed(view: ReadView, index: VolumeIndex, name: string, chosen?: Node): void {
   requireManagers(view, VOLUME_HOMES, `a home for volume ${name}`)
@@ -132,7 +134,10 @@ export function requireHomeAllowed(view: ReadView, index: VolumeIndex, name: str
     throw conflict('volumeWithoutHome', `volume ${name} has the label ${HOME_LABEL}=none: remove the label first`)
 }
 
-/** @throws conflict `volumeWithoutHome` if the node's volume of this name has a plugin or driver options */
+/**
+ * Checks that the node's volume of this name has neither a plugin nor driver options. @throws conflict
+ * `volumeWithoutHome`
+ */
 export function requireNoExternalVolume(index: VolumeIndex, name: string, node: Node): void {
   if (!index.externalNodes(name).some(({ id }) => id === node.id)) return
   throw conflict(
@@ -141,7 +146,9 @@ export function requireNoExternalVolume(index: VolumeIndex, name: string, node: 
   )
 }
 
-/** @throws conflict `nodeDown` or `nodeTooOld` unless the node can make, send and receive copies now */
+/**
+ * Checks that the node can make, send and receive copies of volumes now. @throws conflict `nodeDown` or `nodeTooOld`
+ */
 export function requireVolumeNode(node: Node): void {
   const name = hostnameOf(node)
   if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${name} is down`, { node: node.id })
@@ -153,7 +160,10 @@ export function requireVolumeNode(node: Node): void {
     )
 }
 
-/** @throws conflict `volumeMoving` */
+/**
+ * Checks that no move or other operation that excludes a restore has claimed the volume. @throws conflict
+ * `volumeMoving`, `operationInProgress`
+ */
 export function requireNoMove(view: ReadView, volume: Volume): void {
   requireUnclaimed(view, 'restore', [`volume/${volumeName(volume)}`])
 }

@@ -20,7 +20,10 @@ import { VolumeIndex } from './volume-index.js'
 
 /** What is left to do until the writers of some operations have stopped. */
 export interface StopPlan {
-  /** One write for each task that has not been told to stop yet. Its replacement waits if the operation holds it. */
+  /**
+   * The writes that stop the tasks which have not been told to stop yet. A task's replacement waits if the operation
+   * holds it.
+   */
   readonly writes: ((tx: Transaction) => void)[]
   /** The tasks that have not ended. Those on a node that is down are left out, since they cannot report their end. */
   readonly running: readonly Task[]
@@ -50,7 +53,7 @@ export function restartUsers(tx: Transaction, volume: Volume): void {
   for (const write of stopWriters(tx, [{ stops: { volumes: [volumeName(volume)] } }]).writes) write(tx)
 }
 
-/** Has the orchestrator stop the task, and then replace it. */
+/** Marks a task, so that the orchestrator stops it and then replaces it. */
 export function replaceTask(tx: Transaction, { id }: Task): void {
   const task = tx.get('task', id)
   if (task !== null && needsReplacement(task)) tx.update('task', { ...task, replace: UpdateOrder.STOP_FIRST })

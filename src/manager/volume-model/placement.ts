@@ -22,17 +22,17 @@ import { homeUses, isSoleUser, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 import { writersAtHome } from './writers.js'
 
-/** Where a task's volumes let it run. */
+/** The constraint that a task's volumes put on its node. */
 export type VolumeConstraint =
   | { readonly kind: 'none' }
   /** `isRoutine`: the wait is a step of a deploy, so the task gets no error and its service is not blocked. */
   | { readonly kind: 'wait'; readonly reason: string; readonly isRoutine?: true }
-  /** Only on this node, because of the volume `name`. */
+  /** The task runs only on this node, which is the home of the volume `name`. */
   | { readonly kind: 'home'; readonly node: Node; readonly name: string }
   | NewHomeConstraint
-  /** On none of these nodes, if another can take it. */
+  /** The task avoids these nodes if another node can take it. */
   | { readonly kind: 'avoid'; readonly nodeIds: readonly string[] }
-  /** On one of these nodes, which have the volume or the bind mount's source `name`, if any of them can take it. */
+  /** The task prefers these nodes, which have the volume or the bind mount's source `name`. */
   | {
       readonly kind: 'prefer'
       readonly nodes: readonly Node[]
@@ -40,15 +40,21 @@ export type VolumeConstraint =
       readonly name: string
     }
 
-/** On any node that can be a home. The `excluded` ones have a volume of that name with a plugin or driver options. */
+/**
+ * The constraint of a task whose volume has no home yet: it runs on any node that can be a home. The `excluded` nodes
+ * have a volume of that name with a plugin or driver options.
+ */
 export interface NewHomeConstraint {
   readonly kind: 'newHome'
   readonly name: string
   readonly excluded: readonly Node[]
   readonly sizeBytes: number
-  /** For a group: the constraints of all its services. */
+  /** The constraints of all services of the group, if the volume is a group. */
   readonly groupConstraints?: readonly string[]
-  /** All with a home, also those of this pass: they may take space that the nodes have not reported. */
+  /**
+   * The volumes that have a home, including those of this pass. They may take space that the nodes have not reported
+   * yet.
+   */
   readonly volumes: readonly Volume[]
   readonly preference: () => HomePreference
 }
@@ -57,11 +63,11 @@ export interface NewHomeConstraint {
 export interface HomePreference {
   /** The nodes with data that is mounted together with the new volume. */
   readonly nodeIds: readonly string[]
-  /** All tasks that have to run there. */
+  /** The tasks that have to run on the new home. */
   readonly tasks: readonly ColocatedTasks[]
   /** The sizes of all volumes that have to be there. */
   readonly sizeBytes: number
-  /** As in `NewHomeConstraint`. */
+  /** The volumes that have a home, as in `NewHomeConstraint`. */
   readonly volumes: readonly Volume[]
 }
 
@@ -91,7 +97,7 @@ export class VolumePlacement {
   }
 
   constraintOf(task: Task): VolumeConstraint {
-    // Only stored tasks wait, and not those of a forecast or another check.
+    // Only stored tasks wait for an operation. The tasks of a forecast or another check do not.
     const reason = this.#operationWait(task)
     if (reason && this.view.get('task', task.id)) return { kind: 'wait', reason, isRoutine: true }
     const imported = importedPathWait(this.view, task)
@@ -316,7 +322,10 @@ export class VolumePlacement {
   }
 }
 
-/** A new group gets the home of the task's other volume, so that node has to suit it. */
+/**
+ * Returns why a task has to wait if the home of its other volume does not suit its new group, which would get the same
+ * home.
+ */
 function newGroupObstacle(
   constraints: readonly VolumeConstraint[],
   home: { readonly node: Node; readonly name: string },

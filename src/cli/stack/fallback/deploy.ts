@@ -109,7 +109,7 @@ export async function rollBackFromClient(
   const poller = new Poller(api, warn)
   const watch = new StackWatcher(poller, stack, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000, { services, tasks })
   await asOneRevision(api, stack, `rollback to ${revision.Revision}`, async () => {
-    // These go first, since they may have ports that the revision gives to other services.
+    // Services that the revision lacks are removed first, since they may have ports that it gives to other services.
     await Promise.all(plan.orphans.map((s) => removeService(api, s, progress, [])))
     // A revision has no `depends_on`, so all services are updated at once.
     const p = { services: {} }
@@ -135,7 +135,10 @@ async function asOneRevision(api: Api, stack: string, description: string, chang
 const hasMounts = ({ Spec }: Service): boolean =>
   ((Spec.TaskTemplate.ContainerSpec?.Mounts ?? []) as readonly object[]).length > 0
 
-/** The update of a secret has also changed the services that mount it. They are still updated and waited for. */
+/**
+ * Returns the existing objects with the services' current versions. The update of a secret has also changed the
+ * services that mount it, which are still updated and waited for.
+ */
 function withVersionsOf(current: readonly Service[], existing: Existing): Existing {
   const versions = new Map(current.map((s) => [s.ID, s.Version]))
   return { ...existing, services: existing.services.map((s) => ({ ...s, Version: versions.get(s.ID) ?? s.Version })) }
