@@ -59,7 +59,7 @@ export interface RouteRule {
   readonly target?: Target
   /** Applied to a JSON response, or by the handler to each line of a stream. */
   readonly filter?: Filter
-  /** For a route with neither: `cluster` if it concerns no stack, or else the component that checks the stack. */
+  /** Who checks the stack of a route without a target and a filter. It is `cluster` if the route concerns no stack. */
   readonly owner?: 'cluster' | 'handler' | 'manager'
   /** Changes and downloads of data have one. Null for another request than GET or HEAD that changes nothing of interest. */
   readonly audit?: AuditRule | null

@@ -206,7 +206,7 @@ function thaw(cgroup: string): void {
           if (existsSync(join(dir, file))) writeFileSync(join(dir, file), value)
         }
       } catch {
-        // As above; a root group has no such file.
+        // The cgroup may be gone already, and a root group has no such file.
       }
     }
     if (existsSync(join(root, cgroup))) walk(join(root, cgroup))

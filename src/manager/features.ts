@@ -34,7 +34,7 @@ const BY_NAME = {
   access,
   labels,
   secretEnv,
-  // Its refusal explains that of the gateway.
+  // Copies come before the gateway, since their refusal explains the gateway's.
   copies,
   nodeReports,
   gateway,

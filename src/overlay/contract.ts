@@ -47,12 +47,12 @@ export interface NetworkRecord extends LocalNetworkSpec {
   readonly scope: 'local' | 'swarm'
   readonly createdMs: number
   readonly ingress: boolean
-  /** It connects gateways to tasks, and has no names. */
+  /** Whether this is the network that connects gateways to tasks. It has no names. */
   readonly isGateway?: boolean
   /** The VXLAN ids and the like of networks of the cluster. */
   readonly driverState: Readonly<Record<string, string>>
   /**
-   * True for a cluster network that may have been removed meanwhile, since this node gets no updates for it: it has no
+   * Whether this cluster network may have been removed meanwhile, since this node gets no updates for it: it has no
    * task or container here yet, or only ones that are leaving.
    */
   readonly isUnsure?: boolean
@@ -103,9 +103,12 @@ export interface JoinRequest {
 export interface PortPublication {
   readonly containerPort: number
   readonly protocol: 'tcp' | 'udp' | 'sctp'
-  /** Empty for all addresses of the host, of both families. That gives two publications with the same port number. */
+  /**
+   * The host's address. Empty means all addresses of both families, which gives two publications with the same port
+   * number.
+   */
   readonly hostIp: string
-  /** 0 for any port of 32768-60999. */
+  /** The host's port, or 0 for any port of 32768-60999. */
   readonly hostPort: number
   /** The last port, if it is a range. */
   readonly hostPortEnd?: number
@@ -148,7 +151,7 @@ export interface SandboxSpec {
 /** The service that a container runs for. It comes from the task, since an image can set a container's labels. */
 export interface SandboxOwner {
   readonly serviceId: string
-  /** "" for a service outside any stack. */
+  /** The service's stack, or "" for a service outside any stack. */
   readonly stack: string
   /** The container accepts no new connections from the host or the routing mesh. Other containers still reach it. */
   readonly arePortsClosed?: boolean
@@ -157,9 +160,9 @@ export interface SandboxOwner {
 /** The connections that a container of a service has, or has had lately. */
 export interface ServiceConnections {
   readonly serviceId: string
-  /** It has connected to the outside, other than for DNS or NTP. */
+  /** Whether the container has connected to the outside, other than for DNS or NTP. */
   readonly hasOutbound: boolean
-  /** Another container has connected to it. */
+  /** Whether another container has connected to this one. */
   readonly hasInbound: boolean
 }
 
@@ -219,7 +222,10 @@ export interface NetworkProblem {
   readonly network: string
   /** The host name of the node at the other end; "" if the problem concerns only this node. */
   readonly peer: string
-  /** That node's id, if it is unreachable: host names are not unique. Nodes of earlier versions do not send it. */
+  /**
+   * The peer's node id, if the peer is unreachable, since host names are not unique. Nodes of earlier versions do not
+   * send it.
+   */
   readonly peerId?: string
   readonly cause: string
   /** What the operator can do about it. */
@@ -227,15 +233,18 @@ export interface NetworkProblem {
 }
 
 /**
- * All networking of one host. A sandbox is the networking of one container. Local networks and sandboxes are durable:
- * after a restart of the daemon the same sandboxes are found again (live ones untouched, dead ones of `keep`
- * forgotten). Plugin allocations are recorded, so that they are always released (plugins/pending-releases.ts).
- * Errors: conflict `networkNameInUse`, forbidden `networkInUse` | `predefinedNetwork`, conflict `portInUse` naming
- * address, port and protocol, invalid `subnetOverlap`, unavailable `noFreeAddress` naming the network, notFound
- * `noSuchPlugin`, and what plugins say (`pluginFailed`, `pluginUnreachable`, `pluginTimeout`).
+ * The service for all networking of one host. A sandbox is the networking of one container. Local networks and
+ * sandboxes are durable: after a restart of the daemon the same sandboxes are found again (live ones untouched, dead
+ * ones of `keep` forgotten). Plugin allocations are recorded, so that they are always released
+ * (plugins/pending-releases.ts). Errors: conflict `networkNameInUse`, forbidden `networkInUse` | `predefinedNetwork`,
+ * conflict `portInUse` naming address, port and protocol, invalid `subnetOverlap`, unavailable `noFreeAddress` naming
+ * the network, notFound `noSuchPlugin`, and what plugins say (`pluginFailed`, `pluginUnreachable`, `pluginTimeout`).
  */
 export interface NetworkService {
-  /** `keep`: the ids of sandboxes whose containers still run. Everything else of ours is removed from the kernel. */
+  /**
+   * Starts the service. `keep` has the ids of the sandboxes whose containers still run. Everything else of ours is
+   * removed from the kernel.
+   */
   start(keep: ReadonlySet<string>): Promise<void>
   /** Leaves the sandboxes of running containers as they are. */
   stop(): Promise<void>
@@ -291,9 +300,14 @@ export interface NetworkService {
   rename(sandboxId: string, name: string): Promise<void>
 
   // -------- the cluster's side; state comes from managers and is kept on disk, so that it is served while none answers
-  /** This node has joined a cluster, or is in one again. `dataPathAddress`: the source of its VXLAN packets. */
+  /**
+   * Tells the service that this node has joined a cluster, or is in one again. `dataPathAddress` is the source of its
+   * VXLAN packets.
+   */
   clusterJoined(self: { readonly nodeId: string; readonly dataPathAddress: string }): Promise<void>
-  /** This node has left its cluster. All networks of the cluster are removed with their state. */
+  /**
+   * Tells the service that this node has left its cluster. All networks of the cluster are removed with their state.
+   */
   clusterLeft(): Promise<void>
   applyMembers(members: ClusterMembers): Promise<void>
   /** Replaces the cluster's network policy. Resolves when the kernel enforces it for running containers. */
@@ -329,7 +343,7 @@ export interface NetworkService {
   unservedPorts(): readonly string[]
   /** The cluster's networks that overlap a route of this host, as of the last `hostRoutes`. */
   subnetConflicts(): readonly NetworkProblem[]
-  /** @throws notFound `noSuchPlugin` if the driver is neither built in nor a plugin of this host */
+  /** Checks that a network driver is built in or a plugin of this host. @throws notFound `noSuchPlugin` */
   requireDriver(driver: string): Promise<void>
   /** Applies a complete or incremental update. Resolves when the kernel has it. */
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>

@@ -4,7 +4,9 @@ import type { InterfaceStats } from './contract.js'
 import { runNft } from './firewall/nft.js'
 import type { SetSpecs } from './firewall/table-model.js'
 
-/** One change by rtnetlink. `tolerate`: names of errors that count as success, such as EEXIST and ENODEV. */
+/**
+ * A single change by rtnetlink. `tolerate` has the names of errors that count as success, such as EEXIST and ENODEV.
+ */
 export type LinkOperation = { readonly tolerate?: readonly string[] } & (
   | {
       readonly op: 'linkAdd'
@@ -18,7 +20,7 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
       readonly netns?: string
       readonly parent?: string
       readonly mode?: string
-      /** For ipvlan: who may talk to whom. */
+      /** The flag of an ipvlan link, which says who may talk to whom. */
       readonly flag?: string
       readonly vlanId?: number
       readonly vni?: number
@@ -38,7 +40,7 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
       readonly up?: boolean
       readonly mtu?: number
       readonly mac?: string
-      /** "" removes the link from its bridge. */
+      /** The link's bridge, or "" to remove the link from its bridge. */
       readonly master?: string
       readonly rename?: string
       readonly netns?: string
@@ -83,7 +85,10 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
     }
   | { readonly op: 'neighReplace'; readonly dev: string; readonly address: string; readonly mac: string }
   | { readonly op: 'neighDel'; readonly dev: string; readonly address: string }
-  /** With `dst`, it is an entry of a VXLAN device's own table, otherwise of the bridge that `dev` is a port of. */
+  /**
+   * A forwarding entry. With `dst` it is in a VXLAN device's own table, and otherwise in that of the bridge that `dev`
+   * is a port of.
+   */
   | { readonly op: 'fdbReplace' | 'fdbDel'; readonly dev: string; readonly mac: string; readonly dst?: string }
 )
 
@@ -143,7 +148,7 @@ export interface NeighbourState {
   readonly mac: string
 }
 
-/** Which tracked flows are meant. All given conditions have to be met. */
+/** A selection of tracked flows. All given conditions have to be met. */
 export interface ConntrackFilter {
   readonly protocol?: 'tcp' | 'udp'
   readonly originalDestination?: string
@@ -155,7 +160,10 @@ export interface ConntrackFilter {
    * connection is sent a probe, so that an idle connection is reset too.
    */
   readonly removedPeers?: readonly string[]
-  /** Only flows whose destination was translated. With `removedPeers`: translated to one of them. */
+  /**
+   * Whether to select only flows whose destination was translated. With `removedPeers`, it must have been translated to
+   * one of them.
+   */
   readonly dnatOnly?: boolean
 }
 
@@ -191,7 +199,9 @@ export interface NetNative {
   /** The same for several sockets: all or none. */
   netSockets(netns: string | null, sockets: readonly SocketRequest[]): Promise<number[]>
   netLink(netns: string | null, operations: readonly LinkOperation[]): Promise<void>
-  /** If the verifier rejects a program, its log follows the first line of the error's message. */
+  /**
+   * Changes the fast path. If the verifier rejects a program, its log follows the first line of the error's message.
+   */
   netFastPath(netns: string, request: FastPathRequest): Promise<void>
   netLinks(netns: string | null): Promise<LinkState[]>
   netAddresses(netns: string | null): Promise<AddressState[]>
@@ -247,7 +257,7 @@ export interface NetNative {
    * with the complete answer.
    */
   localRequest(path: string, text: string, descriptors: readonly number[]): Promise<string>
-  /** Resolves when the process has ended. `startTicks`: 0 if it does not matter when the process was started. */
+  /** Waits until a process has ended. `startTicks` is 0 if it does not matter when the process was started. */
   pidfdWait(pid: number, startTicks: 0): Promise<void>
 }
 
@@ -258,7 +268,7 @@ export interface NativeError extends Error {
   readonly errno: number
   readonly syscall: string
   readonly path: string
-  /** Only on errors of the addon. */
+  /** The stage that has failed. Only errors of the addon have it. */
   readonly stage?: string
 }
 

@@ -36,8 +36,8 @@ import { isTempVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
 const BUILT_IN_DRIVERS = ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay']
 
 /**
- * All networking of one host. Everything happens in the network namespace that this process runs in, and in namespaces
- * that are bound below `runDir`.
+ * Creates the service for all networking of one host. Everything happens in the network namespace that this process
+ * runs in, and in namespaces that are bound below `runDir`.
  */
 export function createNetworkService(input: OverlayOptionsInput, modules: OverlayModules): NetworkService {
   const options = overlayOptions(input)

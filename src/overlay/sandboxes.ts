@@ -106,8 +106,8 @@ export class Sandboxes {
         continue
       }
       this.#endpoints.claim(s)
-      // This is done for all of them before anything is written, so that a port of a running container is never missing
-      // from the table.
+      // The ports of all sandboxes are staged before anything is written, so that a port of a running container is
+      // never missing from the table.
       this.#ports.stageRules(s)
     }
     await this.#discovery.start()
@@ -369,7 +369,7 @@ export class Sandboxes {
     )
   }
 
-  /** To be called when the network's subnets have grown. Its containers get routes to the new addresses. */
+  /** Gives a network's containers routes to its new addresses. Call it when the network's subnets have grown. */
   async subnetExpanded(network: NetworkRecord): Promise<void> {
     for (const s of [...this.#live.values()])
       if (s.netns !== null && s.attachments.some((a) => planExpansion(a, network) !== null))
@@ -388,8 +388,7 @@ export class Sandboxes {
   }
 
   /**
-   * To be called when the network's services or names have changed. Resolves when every container on it knows the new
-   * ones.
+   * Updates every container on a network whose services or names have changed, and waits until all know the new ones.
    */
   async networkChanged(networkId: string, { died, revived, touched: only }: NetworkChange): Promise<void> {
     this.#discovery.invalidate(networkId, only)
@@ -495,7 +494,10 @@ export class Sandboxes {
     if (hasPortRules(s)) await this.#ports.updateEndpoint(s, () => this.#save(s))
   }
 
-  /** Has the plugin whose endpoint has the default route publish the ports. Others that did so stop. */
+  /**
+   * Asks the plugin whose endpoint has the default route to publish the ports, and other plugins to stop publishing
+   * them.
+   */
   async #program(s: SandboxState): Promise<void> {
     const publishing = this.#ports.publishingEndpoint(s)
     for (const a of s.attachments) {

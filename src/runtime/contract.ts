@@ -78,7 +78,7 @@ export interface ImageIdentity {
 export interface Image {
   readonly id: Digest
   readonly config: ImageConfig
-  /** In docker's short form: "busybox:latest" for "docker.io/library/busybox:latest". */
+  /** The image's tags in docker's short form, such as "busybox:latest" for "docker.io/library/busybox:latest". */
   readonly repoTags: readonly string[]
   /** "busybox@sha256:..." */
   readonly repoDigests: readonly string[]
@@ -86,7 +86,10 @@ export interface Image {
   readonly sizeBytes: number
   readonly createdMs: number
   readonly lastTaggedMs: number
-  /** When the image was last pulled, loaded or built on this host; absent if an older version did that. */
+  /**
+   * The time at which the image was last pulled, loaded or built on this host. It is absent if an older version did
+   * that.
+   */
   readonly arrivedMs?: number
   readonly parent: Digest | null
   /** The exact bytes of the config blob. */
@@ -103,7 +106,7 @@ export interface ProgressMessage {
   readonly progressDetail?: { readonly current?: number; readonly total?: number }
   readonly progress?: string
   readonly stream?: string
-  /** If it is a text, it contains bytes in base64. */
+  /** Additional data. If it is a text, it contains bytes in base64. */
   readonly aux?: object | string
 }
 /** Gets the messages about progress. */
@@ -128,7 +131,10 @@ export interface PullOptions {
   readonly allTags?: boolean
   readonly onProgress?: OnProgress
   readonly signal?: AbortSignal
-  /** Called with the estimated disk space of the missing layers, in place of the store's `reclaimSpace`. It may refuse the pull. */
+  /**
+   * A check of the estimated disk space of the missing layers, which replaces the store's `reclaimSpace`. It may refuse
+   * the pull.
+   */
   readonly checkSpace?: (bytes: number) => Promise<void>
 }
 
@@ -162,7 +168,7 @@ export interface SearchResult {
 export interface ImageService {
   start(): Promise<void>
   stop(): Promise<void>
-  /** Resolves when the image is complete on disk and its reference is durable. */
+  /** Pulls an image, and returns when it is complete on disk and its reference is durable. */
   pull(reference: string, options: PullOptions): Promise<Image>
   push(
     reference: string,
@@ -170,7 +176,7 @@ export interface ImageService {
       readonly auth?: RegistryAuth
       readonly onProgress?: OnProgress
       readonly signal?: AbortSignal
-      /** If the image is for several platforms, only this one. */
+      /** The only platform to push, if the image is for several. */
       readonly platform?: ImagePlatform | undefined
     },
   ): Promise<void>
@@ -213,13 +219,13 @@ export interface ImageService {
       readonly onProgress?: OnProgress
       readonly platform?: ImagePlatform
       /**
-       * For an archive that is not trusted. It gets the names of each image before any is loaded, and throws to refuse the
-       * archive. Nothing but these names is then changed of the images that exist.
+       * A check for an archive that is not trusted. It gets the names of each image before any is loaded, and throws to
+       * refuse the archive. Nothing but these names is then changed of the images that exist.
        */
       readonly authorize?: (names: readonly string[]) => void
     },
   ): Promise<readonly string[]>
-  /** With a platform, images for several platforms are reduced to that one. */
+  /** Exports images as an archive. With a platform, images for several platforms are reduced to that one. */
   save(references: readonly string[], platform?: ImagePlatform): Promise<Readable>
   /** The files and links of an image's last layer, each with its `fileDigest`. That of a large file is of its contents, not its time. */
   topLayerFiles(reference: string): Promise<ReadonlyMap<string, string>>
@@ -371,7 +377,7 @@ export interface VolumeRecord {
   readonly name: string
   readonly driver: string
   readonly mountpoint: string
-  /** Null if none were given, as opposed to an empty set. */
+  /** The volume's labels. Null means that none were given, as opposed to an empty set. */
   readonly labels: Readonly<Record<string, string>> | null
   readonly options: Readonly<Record<string, string>> | null
   readonly createdMs: number
@@ -379,17 +385,17 @@ export interface VolumeRecord {
   /** What the plugin says; local if it is absent. */
   readonly scope?: 'local' | 'global'
   readonly status?: Readonly<Record<string, unknown>>
-  /** Set once the volume has had a home in a swarm. */
+  /** The identity of this copy, once the volume has had a home in a swarm. */
   readonly cluster?: CopyIdentity
   /** `shoald --repair` has rebuilt this record, so it has lost its labels and `cluster`. */
   readonly isRebuilt?: boolean
   /** The attempt to move the volume for which it is sealed. Nothing can mount it meanwhile. */
   readonly sealedBy?: string
-  /** Of a retired copy: it was a standby, and the managers did not know its volume any more. */
+  /** Whether this retired copy was a standby whose volume the managers no longer knew. */
   readonly isOrphaned?: boolean
-  /** Of a group: the volumes that are directories of its data. Containers mount only those. */
+  /** The members of a group, which are directories of its data. Containers mount only members. */
   readonly members?: Readonly<Record<string, Pick<VolumeRecord, 'labels' | 'createdMs'>>>
-  /** Of a member: the name of its group, whose `cluster` and `sealedBy` it shows. */
+  /** The name of a member's group, whose `cluster` and `sealedBy` the member shows. */
   readonly group?: string
 }
 
@@ -439,7 +445,10 @@ export interface VolumeService {
   }): Promise<VolumeRecord>
   /** The container that an unclaimed volume was made for has its record now. */
   keep(name: string): Promise<void>
-  /** After a restart, removes volumes that the last daemon created for containers whose creation never finished. */
+  /**
+   * Removes the volumes that the last daemon created for containers whose creation never finished. Call it after a
+   * restart.
+   */
   sweep(isUsed: (name: string) => boolean): Promise<void>
   /** Calls the listener for each new volume before `create` resolves. Returns a function that unsubscribes. */
   onCreate(listener: (volume: VolumeRecord) => void): () => void
@@ -461,9 +470,9 @@ export interface VolumeService {
    * path to bind.
    */
   mount(name: string, containerId: string): Promise<string>
-  /** If a plugin refuses, that is logged. The container ends all the same. */
+  /** Unmounts a volume for a container. If a plugin refuses, that is logged, and the container ends all the same. */
   unmount(name: string, containerId: string): Promise<void>
-  /** After a restart, unmounts volumes for users of the last daemon that are gone. It runs in the background. */
+  /** Unmounts volumes in the background for containers of the last daemon that are gone. Call it after a restart. */
   settle(isLive: (containerId: string) => boolean): void
   /** The size in bytes; −1 for a plugin's volume. */
   usage(name: string): Promise<number>
@@ -479,17 +488,17 @@ export interface VolumeService {
 /** OCI runtime-spec config.json; typed loosely, since the native side validates it. */
 export type OciSpec = Record<string, unknown>
 
-/** Where the shim sends lines, in addition to the file (docs/internals/shim-protocol.md, "Logs"). */
+/** The destination to which the shim sends lines, in addition to the file (docs/internals/shim-protocol.md, "Logs"). */
 export interface ShimForward {
   readonly driver: 'syslog' | 'journald' | 'gelf' | 'fluentd'
   readonly network: 'udp' | 'tcp' | 'unix' | 'unixgram'
   /** An IP address or an absolute path. */
   readonly address: string
   readonly port: number
-  /** For TLS: the program shoal-tls, the name that the server has to prove, and further arguments. */
+  /** The settings for TLS: the program shoal-tls, the name that the server has to prove, and further arguments. */
   readonly tls?: { readonly program: string; readonly name: string; readonly arguments: readonly string[] } | null
   readonly format: 'unix' | 'rfc3164' | 'rfc5424' | 'rfc5424micro'
-  /** 0 to 23. */
+  /** The syslog facility, from 0 to 23. */
   readonly facility: number
   readonly tag: string
   readonly hostname: string
@@ -499,10 +508,13 @@ export interface ShimForward {
   readonly bufferLines?: number
   /** Fields that are sent with each line: those of the journal, of GELF, or of Fluentd's record. */
   readonly fields: Readonly<Record<string, string>>
-  /** For GELF by UDP. The level is -1 to 9. */
+  /** The compression of GELF over UDP. Its level is from -1 to 9. */
   readonly compression?: 'gzip' | 'zlib' | 'none'
   readonly compressionLevel?: number
-  /** For Fluentd: times with nanoseconds, and whether a message is kept until the server has acknowledged it. */
+  /**
+   * Whether Fluentd gets times with nanoseconds. The next field says whether a message is kept until Fluentd has
+   * acknowledged it.
+   */
   readonly subSecond?: boolean
   readonly acknowledged?: boolean
   /** Whether the container starts even if the server does not answer. */
@@ -518,7 +530,7 @@ export interface ShimForward {
 /** How the shim writes a container's log. */
 export interface ShimLog {
   readonly driver: 'json-file'
-  /** Null if there is no file, only `forward` or `plugin`. */
+  /** The log file, or null if the lines go only to `forward` or `plugin`. */
   readonly path: string | null
   readonly maxSizeBytes: number
   readonly maxFiles: number
@@ -578,7 +590,7 @@ export interface AttachedStreams {
   close(): void
 }
 
-/** Which streams a client wants. */
+/** The streams that a client wants. */
 export interface AttachRequest {
   readonly stdin: boolean
   readonly stdout: boolean
@@ -600,7 +612,7 @@ export interface ExecSpec {
 export interface ExecHandle {
   readonly pid: number
   attach(request: AttachRequest): Promise<AttachedStreams>
-  /** Rejects with the stage `exec` if the command was not found. */
+  /** Starts the process. It rejects with the stage `exec` if the command was not found. */
   start(): Promise<void>
   readonly exited: Promise<number>
   resize(width: number, height: number): Promise<void>
@@ -611,7 +623,7 @@ export interface ExecHandle {
 export interface LiveContainer {
   readonly id: string
   readonly pid: number
-  /** 0 until the container was started. */
+  /** The time of the container's start, or 0 until it was started. */
   readonly startedAtMs: number
   readonly cgroup: string
   /** Whether the container is frozen, as far as the shim knows. */
@@ -621,7 +633,7 @@ export interface LiveContainer {
    * ENOENT and EACCES at the stage `exec` mean 127 and 126.
    */
   start(): Promise<void>
-  /** Resolves when the record is durable in exit.json. Never rejects. */
+  /** The container's exit record, once that is durable in exit.json. The promise never rejects. */
   readonly exited: Promise<ExitRecord>
   attach(request: AttachRequest): Promise<AttachedStreams>
   exec(spec: ExecSpec): Promise<ExecHandle>
@@ -644,7 +656,10 @@ export interface ContainerRuntime {
    * yet. If it fails, nothing is left.
    */
   create(spec: LaunchSpec): Promise<LiveContainer>
-  /** After a restart of the daemon: the running container, its exit record, or null if there is no trace of it. */
+  /**
+   * Finds a container after a restart of the daemon. Returns the running container, its exit record, or null if there
+   * is no trace of it.
+   */
   adopt(id: string): Promise<LiveContainer | ExitRecord | null>
   /**
    * Kills what is still running, and removes the cgroup and the run directory. The latter tells how the container has

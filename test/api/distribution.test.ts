@@ -8,7 +8,7 @@ import { forbidden, notFound } from '../../src/common/index.js'
 
 const NAME = 'registry.test/app:1'
 const LOGIN = Buffer.from(JSON.stringify({ username: 'ann', password: 'secret' })).toString('base64url')
-/** By digest, the IDs of its images. */
+/** The IDs of the images in each index, by the index's digest. */
 const INDEXES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   old: { amd64: 'a' },
   wider: { amd64: 'a', arm64: 'r' },

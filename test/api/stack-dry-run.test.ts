@@ -19,7 +19,7 @@ const DRY_RUN = '/shoal/stacks/shop/deployments/dry-run'
 const deploy = (file: string, flags: string[] = [], user: User = 'ci'): Promise<Result> =>
   team.shoal(user, ['stack', 'deploy', '-d', '-q', '--resolve-image', 'never', ...flags, '-c', '-', 'shop'], file)
 
-/** The service db waits for another one. */
+/** Returns a Compose file in which the service db waits for another one. */
 const file = ({ volume = '', labels = '' }): string => `
 volumes: {data: {labels: {${volume}}}}
 configs: {page: {content: hello}}

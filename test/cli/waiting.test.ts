@@ -44,7 +44,7 @@ class Cluster {
   readonly rotated = new Set<string>()
   services: Service[]
   tasks: ImageTask[] = []
-  /** Called before each request is answered. */
+  /** A callback that runs before each request is answered. */
   onRequest: (path: string) => unknown = () => {}
   #created = 0
 

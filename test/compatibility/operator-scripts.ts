@@ -14,13 +14,15 @@ import { type Kind, parseOutput, type Step } from './step-results.js'
 
 const SOURCES = resolve('test/compatibility')
 export const SCRIPTS = readdirSync(join(SOURCES, 'scripts')).map((file) => file.replace(/\.sh$/, ''))
-/** These two need the cluster for themselves. The others run beside each other, and use names of their own. */
+/**
+ * The two scripts that need the cluster for themselves. The others run beside each other, and use names of their own.
+ */
 const [FIRST, LAST] = ['new-cluster', 'node-removal']
-/** Each script keeps a command running most of the time. */
+/** The number of scripts that run at once. Each keeps a command running most of the time. */
 const CONCURRENCY = 4
-/** The scripts for `shoal deploy` get a cluster of their own, with the gateway and a backup target. */
+/** Whether a script is for `shoal deploy`. Those get a cluster of their own, with the gateway and a backup target. */
 const isProjectScript = (script: string): boolean => script.startsWith('project-')
-/** No node counts as down because it waits for the CPU. */
+/** Timeouts with which no node counts as down because it waits for the CPU. */
 const TIMEOUTS = { ...DEFAULT_TIMEOUTS, dispatcherHeartbeatPeriod: 60e9 }
 
 export interface ScriptResult {
@@ -28,7 +30,7 @@ export interface ScriptResult {
   readonly steps: readonly Step[]
   /** Why the script stopped before its end. */
   readonly failure: string | null
-  /** Each command with all of its output. */
+  /** The transcript, which has each command with all of its output. */
   readonly transcript: string
 }
 

@@ -23,7 +23,7 @@ export interface ProjectState {
   /** Restore points and kept logs expire, so the daemon opens the data root with its clock at this time. */
   readonly recordedMs: number
   readonly lists: Readonly<Record<string, string>>
-  /** Absent for 0.5.0. */
+  /** The project's records, which 0.5.0 does not have. */
   readonly records?: Readonly<Record<string, unknown>>
 }
 
@@ -119,7 +119,7 @@ export async function checkProject(
   const shoal = commandOf(program, h)
   const { Members } = await inspectGroup(h)
   const copy = join(dirname(h.dataRoot), 'copy')
-  /** All files of the group's members. */
+  /** Returns all files of the group's members. */
   const files = async (...flags: string[]): Promise<Record<string, string>> => {
     rmSync(copy, { recursive: true, force: true })
     for (const member of Members!) await shoal('volume', 'cp', ...flags, `${member}:/.`, copy)

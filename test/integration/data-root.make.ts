@@ -96,7 +96,7 @@ try {
   writeFileSync(join(dir, 'm1/known.json'), JSON.stringify(await knownOf(h), null, 1))
   process.kill(l.daemonPid(h), 'SIGTERM')
   await until('the daemon ends', 60, async () => !l.isUp(h))
-  // This unmounts the image of the sized volume.
+  // Killing the host unmounts the image of the sized volume.
   await l.kill(h, { flushes: true })
   for (const group of [GROUP, 'staging_data.group'])
     execFileSync('fallocate', ['--dig-holes', join(h.dataRoot, 'volumes', group, 'volume.img')])

@@ -77,7 +77,7 @@ for (const file of kept)
       t.is(await ok(h, 'inspect', '-f', '{{.State.Status}} {{.State.ExitCode}}', 'said'), 'exited 3')
       t.is(await ok(h, 'inspect', '-f', '{{.State.Status}} {{.HostConfig.Memory}}', 'fresh'), 'created 67108864')
       t.regex((await docker(h, ['cp', 'fresh:/data/layer', '-'])).stdout, /kept in a layer/)
-      // Its registry is a new one, and gets the image from here.
+      // The host's registry is a new one, and gets the image from here.
       await ok(h, 'push', `${image}:1`)
       if (process.arch !== 'x64') return // the program in the images is not for this machine
       const state = (name: string): Promise<string> => ok(h, 'inspect', '-f', '{{.State.Status}}', name)

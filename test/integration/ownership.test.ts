@@ -38,7 +38,7 @@ function second(place: Record<string, string> = {}): string[] {
 const pidOf = (host: LabHost, name: string): Promise<string> => ok(host, 'inspect', '-f', '{{.State.Pid}}', name)
 const page = (port: number): Promise<string> =>
   l.inNetns(h.netns, ['curl', '-fsS', '-m', '5', `http://127.0.0.1:${port}/`])
-/** Of a container that was just started: its server may not listen yet. */
+/** Fetches the page of a container that was just started, whose server may not listen yet. */
 const firstPage = (port: number): Promise<string> => until(`port ${port} answers`, 60, () => page(port))
 
 test.serial(

@@ -26,9 +26,9 @@ RemoteCommand tmux attach`
 
 let l: Lab
 let laptop: SshLab
-/** It has another engine beside Shoal. */
+/** A host that has another engine beside Shoal. */
 let m1: SshHost
-/** It has another port, and tcsh with a login script that prints. */
+/** A host that has another SSH port, and tcsh with a login script that prints. */
 let m2: SshHost
 /** Shoal is not installed on it. */
 let m3: SshHost

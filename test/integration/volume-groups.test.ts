@@ -97,7 +97,7 @@ test('volumes with data join a group, move and fail over with it, and leave it a
     return ((await inspect('app_db')).Standby?.AgeSeconds ?? Infinity) < elapsedS - 0.1
   })
   await l.kill(w1)
-  // It would be down only after the tests' long heartbeat timeout.
+  // The node is removed, since it would be down only after the tests' long heartbeat timeout.
   await run('node rm --force w1')
   await run('volume failover --force app_files')
   t.deepEqual([await read('db'), await read('files')], ['row1 row2', 'file1 file2'])

@@ -19,9 +19,9 @@ const { hashOf, hashOfPath } = await import(resolve('scripts/hash.mjs'))
 const { transpile } = await import(resolve('scripts/transpile.mjs'))
 
 export interface Bundle extends TestFile {
-  /** Of the file and the modules in test/ that it loads. */
+  /** The hash of the file and of the modules in test/ that it loads. */
   readonly testHash: string
-  /** Of all modules that it loads. */
+  /** The hash of all modules that the file loads. */
   readonly hash: string
 }
 

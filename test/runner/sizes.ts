@@ -4,7 +4,7 @@ import { recordedTime, testName } from './times.js'
 /** The short run has every file that needs at most this much CPU time. */
 const QUICK_CPU_S = 5
 
-/** Slower files that the short run has too: a few labs for the main job, and each feature's decisions. */
+/** The slower files that the short run has too: a few labs for the main job, and each feature's decisions. */
 export const ALWAYS_RUN: readonly string[] = [
   'docs/deploy',
   'integration/cluster',

@@ -2,7 +2,7 @@ import test from 'ava'
 import { type Allocation, balanceFilters, isMetadataFull } from '../../src/runtime/volume/allocation.js'
 import { plannedGrowth } from '../../src/runtime/volume/spare-metadata.js'
 
-/** Each pair is the used and the total space. All are in GiB. */
+/** Builds an allocation from pairs of used and total space, all in GiB. */
 function allocation(data: [number, number], metadata: [number, number], size = 40): Allocation {
   const bytes = (gib: number): number => gib * 1024 ** 3
   const groups = ([used, total]: [number, number]) => ({ usedBytes: bytes(used), totalBytes: bytes(total) })

@@ -74,7 +74,7 @@ async function fillAndDeleteHalf(image: VolumeImage): Promise<void> {
   await image.flush()
 }
 
-/** They are stored in the metadata, and need more than its first 8 MiB. */
+/** Writes files that are stored in the metadata, and need more than its first 8 MiB. */
 function writeSmallFiles({ data }: VolumeImage): void {
   for (let i = 0; i < 5000; i++) writeFileSync(join(data, `small-${i}`), 'x'.repeat(1800))
 }
@@ -95,7 +95,7 @@ test.serial('new block groups for metadata stay across a mount, although they ar
   await growMetadata(image, { usedBytes: 2 * before.totalBytes, unallocatedBytesMin: 0 })
   await unmountBelow(root)
   await start()
-  // This removes empty block groups, as the kernel's cleaner would.
+  // The balance removes empty block groups, as the kernel's cleaner would.
   await image.balance('-musage=0')
   const after = await metadata()
   t.true(after.totalBytes >= 2 * before.totalBytes, `${after.totalBytes}`)

@@ -14,7 +14,7 @@ import { until } from '../support/until.js'
 import { LAYER_TOOL } from './image-kit.js'
 
 const UPLOAD_BYTES = 20_000
-// Like a server, it has created the files of later uploads already. It flushes only the rows.
+// Like a server, the application has created the files of later uploads already. It flushes only the rows.
 const APPLICATION = `const fs = require('node:fs')
 const [rows, uploads] = [fs.openSync('rows', 'a'), []]
 for (let n = 0; ; n++) {
@@ -30,7 +30,10 @@ test.serial.before(requireBtrfs)
 
 const sizeOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0
 
-/** With `member`, db is a group, and the application writes to that volume of it. */
+/**
+ * Starts an application that writes to the volume db. With `member`, db is a group, and the application writes to that
+ * volume of it.
+ */
 async function setUp(t: ExecutionContext, member?: string) {
   t.timeout(300_000)
   const dir = mkdtempSync('/var/tmp/volume-snapshot-')

@@ -15,7 +15,7 @@ export async function bootHosts(network: CloudNetwork, laptop: Laptop, machines:
   for (const machine of machines.splice(0)) await machine.close()
   await laptop.createUser()
   const booted = await Promise.all(HOSTS.map((host) => bootHost(host, network, laptop, machines)))
-  // They were added in the order in which they came up.
+  // The machines were added in the order in which they came up.
   machines.splice(0, HOSTS.length, ...booted)
 }
 

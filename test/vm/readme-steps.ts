@@ -20,8 +20,9 @@ const ACME_FLAGS = `--acme https://${SERVICES}:14000/dir --acme-ca ~/../acme.crt
 const WIREGUARD_FLAGS = '--data-path wireguard --data-path-mtu auto'
 
 /**
- * All steps in their order. With `previous`, the checkout of an earlier release, they follow its README with its packages, and
- * end with an upgrade and a rollback. Otherwise they end with changes to the hosts, a power failure and a rebuild.
+ * Returns all steps in their order. With `previous`, the checkout of an earlier release, they follow its README with
+ * its packages, and end with an upgrade and a rollback. Otherwise they end with changes to the hosts, a power failure
+ * and a rebuild.
  */
 export function steps(context: ReadmeContext, previous: string | null): Step[] {
   const { laptop, machines, network } = context

@@ -26,7 +26,7 @@ const replicasText = (n: number): string => `${n} replica${n === 1 ? '' : 's'}`
  * @throws invalid `badSpec` | `badAutoscale`; conflict `managersTooOld` | `nodesTooOld`; `autoscaled` for manual scaling
  */
 export function admitAutoscale(view: ReadView, { old, next, isRollback, nowMs }: ServiceChange): AdmittedService {
-  // Only a label that turns no autoscaling on can stay as an earlier version has stored it.
+  // Only a label that does not turn autoscaling on can stay as an earlier version has stored it.
   const stored = specPolicy(next.spec) ? null : (old?.spec ?? null)
   const tolerated = isRollback ? [] : checkUnlessStored(next.spec!, stored, (s) => checkAutoscale(view, s))
   const spec = isRollback ? next.spec! : storedSpec(next.spec!, old)

@@ -270,7 +270,7 @@ export class RunExecutor {
     )
     const removeLocks = this.#removesLocks() || causes.some((backup) => backup.removeLocks)
     const isManual = !this.run.due || (causes.length > 0 && causes.every((backup) => !backup.due))
-    // Its size follows the number of tasks, so it is not checked.
+    // The size of the state follows the number of tasks, so a smaller backup is not checked.
     const retention = BackupRetention.create({
       keep: { ...keep },
       isManual,

@@ -24,14 +24,14 @@ export const serviceName = (service: Pick<Service, 'id' | 'spec'> | null): strin
 export const serviceIdOf = (route: DomainRoute): string => route.access?.serviceId ?? route.serviceId
 
 /**
- * All domains of the cluster, from the labels of its services. The API refuses conflicts, but an automatic rollback can
- * bring one back. Then the older service keeps the route.
+ * The table of all domains of the cluster, from the labels of its services. The API refuses conflicts, but an automatic
+ * rollback can bring one back. Then the older service keeps the route.
  */
 export class RoutingTable {
   readonly domains = new Map<string, DesiredDomain>()
-  /** By service id: why its labels do not apply, or only in part. */
+  /** Why a service's labels do not apply, or apply only in part, by service id. */
   readonly errors = new Map<string, string>()
-  /** By service id: why its routes have the default error page instead of its own. */
+  /** Why a service's routes have the default error page instead of its own, by service id. */
   readonly pageErrors = new Map<string, string>()
 
   /** `exceptId`: a service to leave out, since it is about to be updated. */
@@ -104,7 +104,7 @@ export class RoutingTable {
     return `domain ${route} is already in use by service ${owner}: choose another name or path, or remove it there first, which takes the domain away from that service`
   }
 
-  /** Where the service's labels say that the name's certificate comes from. */
+  /** Returns the source of a name's certificate, according to the service's labels. */
   tlsOf({ spec }: Pick<Service, 'spec'>, { tls }: DomainLabels, name: string): string {
     if (tls === '') return defaultTls(this.settings, name)
     const secret = secretOf(tls)

@@ -11,7 +11,7 @@ const [FINEST, ...COARSER] = SAMPLES
 export interface Sample {
   /** The start of its interval. */
   readonly timeMs: number
-  /** Null where a value is missing. */
+  /** The sample's values, with null where one is missing. */
   readonly values: readonly (number | null)[]
 }
 
@@ -57,7 +57,7 @@ export class SampleStore {
     )
   }
 
-  /** In the finest resolution that reaches back to `sinceMs`. */
+  /** Reads a series in the finest resolution that reaches back to `sinceMs`. */
   async read(key: string, sinceMs: number): Promise<Series> {
     const table = SAMPLES.find(({ retentionMs }) => sinceMs >= this.clock.now() - retentionMs) ?? SAMPLES.at(-1)!
     const samples = await this.#read(table, key, sinceMs)

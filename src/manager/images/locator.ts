@@ -131,7 +131,10 @@ export class ImageLocator {
     } as grpc.UntypedServiceImplementation
   }
 
-  /** On the leader: asks these nodes, or with null all. One that is too slow is in the result without an answer. */
+  /**
+   * Asks the `wanted` nodes about an image, or all nodes if that is null. A node that is too slow is in the result
+   * without an answer. Only the leader calls it.
+   */
   async queryNodes(
     wanted: readonly string[] | null,
     query: ImageQuery,

@@ -21,7 +21,7 @@ export const PLATFORMS_MAX = 32
 export const RECORD_DELAY_MS = 5_000
 /** How often a node asks which spare copies it has to keep, in ms. */
 export const SPARE_POLL_MS = 15_000
-/** In a large cluster that interval is this long for each node, in ms, which bounds the rate of requests. */
+/** The length of that interval for each node of a large cluster, in ms, which bounds the rate of requests. */
 export const SPARE_POLL_MS_PER_NODE = 300
 /** How long the leader answers those requests from one plan, in ms. */
 export const SPARE_PLAN_TTL_MS = 5_000

@@ -85,17 +85,20 @@ interface StoredResolution {
 /** How often other sources are chosen because the chosen ones do not answer. */
 const ROUNDS_MAX = 8
 
-/** On the leader: tracks which nodes have which image, and selects the sources for each node. */
+/** The leader's record of which nodes have which image. It selects the sources for each node. */
 export class ImageSourceSelector {
   /** The records, by the digest of the manifest or index. */
   readonly #entries = new Map<string, Entry>()
   readonly #queries = new Map<string, Promise<readonly NodeAnswer[]>>()
-  /** From node and reference to the end of the permission, in ms of the monotonic clock. */
+  /** The end of each permission, by node and reference, in ms of the monotonic clock. */
   readonly #permits = new Map<string, number>()
 
   constructor(private readonly modules: SourceSelectorModules) {}
 
-  /** @throws forbidden `notManager` if no task of a worker needs the image */
+  /**
+   * Finds the nodes from which an image can be fetched. @throws forbidden `notManager` if no task of a worker needs the
+   * image
+   */
   async find(lookup: ImageLookup): Promise<FindImageResponse> {
     const found = await this.#findSources(lookup)
     return { ...found, downIds: (lookup.sourceIds ?? []).filter((id) => this.#isDown(id)) }

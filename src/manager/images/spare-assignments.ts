@@ -13,7 +13,7 @@ interface CurrentPlan extends SparePlan {
 
 /** Answers on the leader which spare copies a node has to keep. It stores nothing, since the plan follows from the state. */
 export class SpareAssignments {
-  /** By node id: the references that it has declined in its last request. */
+  /** The references that each node has declined in its last request, by node id. */
   readonly #declined = new Map<string, ReadonlySet<string>>()
   #pending: { readonly plan: Promise<CurrentPlan>; readonly beganMs: number } | null = null
   #last: CurrentPlan | null = null

@@ -19,7 +19,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
-/** Where the images of services are, and where they are to be. All maps are by reference. */
+/** The plan of where the images of services are, and where they are to be. All maps are by reference. */
 export interface SparePlan {
   /** The id of the node that keeps the spare copy. */
   readonly spares: ReadonlyMap<string, string>

@@ -48,7 +48,10 @@ export class OneOffControl {
     )
   }
 
-  /** Resolves when this replica has the task. @throws forbidden without the rights of an exec, or above a quota */
+  /**
+   * Creates a one-off task, and waits until this replica has it. @throws forbidden without the rights of an exec, or
+   * above a quota
+   */
   async create(request: CreateOneOffRequest): Promise<void> {
     const bytes = CreateOneOffRequest.encode(request).length
     if (bytes > REQUEST_BYTES_MAX)

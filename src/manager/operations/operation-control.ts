@@ -28,17 +28,19 @@ export class OperationControl {
     )
   }
 
-  /** Those that are running or paused. */
+  /** Lists the operations that are running or paused. */
   async list(): Promise<OperationStatus[]> {
     return [...(await this.#stored()), ...(await this.#rebalances())].filter(isUnfinished)
   }
 
-  /** Also one that has ended, as long as its record is kept. @throws notFound `operationNotFound` */
+  /**
+   * Returns an operation, including one that has ended while its record is kept. @throws notFound `operationNotFound`
+   */
   async get(id: string): Promise<OperationStatus> {
     return (await this.#stored()).find((o) => o.id === id) ?? withId(await this.#rebalances(), id)
   }
 
-  /** @throws notFound `operationNotFound`; conflict `operationEnded`, `tooLate` */
+  /** Cancels an operation. @throws notFound `operationNotFound`; conflict `operationEnded`, `tooLate` */
   async cancel(id: string): Promise<void> {
     await this.#calls.call('Cancel', { id })
   }

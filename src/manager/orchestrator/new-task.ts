@@ -45,7 +45,7 @@ export function newTask(options: {
   readonly nodeId: string
   readonly desiredState: TaskState
   readonly now: Timestamp
-  /** In cluster time. Without it, the task may start at once. */
+  /** The earliest start, in cluster time. Without it, the task may start at once. */
   readonly startAfterMs?: number
   readonly predecessorId?: string
   readonly awaitsDependencies?: boolean
@@ -98,7 +98,10 @@ export function asOfTask(service: Service, task: Task): Service {
   return { ...service, spec, specVersion: task.specVersion }
 }
 
-/** A forced update does not end a crash loop: its task has to last as long as the one before it had to (`recoveryMs`). */
+/**
+ * Returns the task with its predecessor's monitor period, if a forced update replaces one in a crash loop. Such an
+ * update does not end the loop: its task has to last as long as the one before it had to (`recoveryMs`).
+ */
 export function withRecoveryOf(previous: Task | undefined, task: Task): Task {
   if (!previous || !isCrashLoop(previous.earlierFailures) || isStable(previous)) return task
   const { monitor, earlierFailures, spec } = previous

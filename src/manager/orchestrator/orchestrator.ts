@@ -66,9 +66,12 @@ export class Orchestrator {
   /** Changed tasks that belong to no service: the attachments of standalone containers. */
   readonly #dirtyAttachments = new Set<string>()
   readonly #updateProgress = new Map<string, UpdateProgress>()
-  /** By service id, from its last plan. Missing while it is planned or updated: then every task counts. */
+  /**
+   * The tasks that each service's last plan waits for, by service id. A service is missing while it is planned or
+   * updated, and every task counts then.
+   */
   readonly #awaitedTasks = new Map<string, ReadonlySet<string>>()
-  /** By service id: the services with a task that waits for it because of `depends_on`. */
+  /** The services with a task that waits for a service because of `depends_on`, by that service's id. */
   readonly #dependents = new Map<string, Set<string>>()
   /** The services with shoal.min-available. */
   readonly #withMinimum = new Set<string>()
@@ -76,7 +79,7 @@ export class Orchestrator {
   readonly #background: BackgroundPlans
   readonly #abort = new AbortController()
   #throttle: Timer | null = null
-  /** Until when planning pauses, in ms of the monotonic clock. */
+  /** The time until which planning pauses, in ms of the monotonic clock. */
   #throttledUntilMs = 0
   #unsubscribe: (() => void) | null = null
 
@@ -187,7 +190,7 @@ export class Orchestrator {
       case 'node':
         if (event.action === 'update' && !concernsPlacement(event.old, event.object)) break
         this.#dirtyNodes.add(event.object.id)
-        // It may have been the last manager that would drop stable specifications.
+        // The node may have been the last manager that would drop stable specifications.
         if (event.old && isManager(event.old) && !hasFeature(event.old, 'stable-releases'))
           for (const service of this.#modules.store.view().list('service')) this.#dirtyServices.add(service.id)
         break
@@ -253,7 +256,7 @@ export class Orchestrator {
     for (const id of this.#dirtyServices) {
       const limit = Math.max(budget, SMALL_SERVICE_TASKS)
       const size = this.#background.has(id) ? Number.POSITIVE_INFINITY : sizeOf(view, id, limit + 1)
-      // It may fit into a later pass, where it shares a Raft entry with others.
+      // The service may fit into a later pass, where it shares a Raft entry with others.
       if (size > limit && budget < TASKS_PER_PASS && !this.#background.has(id)) continue
       if (++count > SERVICES_PER_PASS) break
       this.#dirtyServices.delete(id)
@@ -368,7 +371,7 @@ function concernsPlans(old: Task, task: Task): boolean {
   // A stop-first update or a drain waits until this task is prepared. Its wait for dependencies is timed from then.
   const isAwaited = task.predecessorId !== '' || task.awaitsDependencies
   if (isAwaited && stateOf(old) < TaskState.TASK_READY && stateOf(task) >= TaskState.TASK_READY) return true
-  // Its container has started, which the condition service_started waits for.
+  // The task's container has started, which the condition service_started waits for.
   if (isOfProject(task.spec) && old.status?.container?.containerId !== task.status?.container?.containerId) return true
   // An update reports why a new task has no address or node.
   if (stateOf(old) < TaskState.TASK_ASSIGNED && old.status?.err !== task.status?.err) return true
@@ -392,8 +395,8 @@ function concernsPlacement(old: Node, node: Node): boolean {
 }
 
 /**
- * The service was deleted while some of its tasks were on lost nodes. They are deleted when these nodes come back and
- * report.
+ * Plans the removal of a task whose service was deleted while the task was on a lost node. It is deleted when that node
+ * comes back and reports.
  */
 function planWithoutService({ id }: Task): Unit {
   return (tx) => {

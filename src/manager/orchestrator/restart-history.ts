@@ -2,8 +2,8 @@ import { type RestartHistory, type RestartRecord, type Task, TaskState, type Tim
 import { clusterMs, hasEndedByItself, NANOS_PER_MS, stateOf, statusMs } from '../objects/index.js'
 
 /**
- * Up to this many failures within the restart window are stored one by one. Beyond that, those in the same fraction of
- * the window share a record, so that a task never has more than about twice as many records.
+ * The number of failures within the restart window that are stored one by one. Beyond that, those in the same fraction
+ * of the window share a record, so that a task never has more than about twice as many records.
  */
 const EXACT_RECORDS = 64
 

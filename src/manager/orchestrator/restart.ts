@@ -39,7 +39,7 @@ const REPORTS_WAIT_MS = 2_000
 export interface RestartRules {
   readonly condition: RestartCondition
   readonly delayMs: number
-  /** 0 means no limit. */
+  /** The maximum number of attempts, or 0 for no limit. */
   readonly maxAttempts: number
 }
 
@@ -187,8 +187,8 @@ export function* planPromotions(draft: ServiceDraft): Steps {
 }
 
 /**
- * Only a node knows that two tasks cannot run beside each other, as two database servers cannot. A start-first successor
- * would then wait for ever.
+ * Stops an old task whose volume keeps its successor from starting. Only a node knows that two tasks cannot run beside
+ * each other, as two database servers cannot. A start-first successor would then wait for ever.
  */
 function stopBlockingPredecessor(draft: ServiceDraft, slot: readonly Task[]): void {
   const successor = slot.findLast(isWanted)

@@ -104,9 +104,9 @@ export class ServiceDraft {
   #serviceChange: ((service: Service) => Service) | null = null
   #removeService = false
   #hasExclusiveWriter = false
-  /** While an update is paused: a running task of the old version. */
+  /** A running task of the old version, while an update is paused. */
   #oldTask: Task | undefined
-  /** Of a replicated job: a task of an earlier run that may still be running. */
+  /** A task of a replicated job's earlier run that may still be running. */
   #earlierRunTask: Task | undefined
   /** Whether a node takes new tasks and meets the service's constraints. Set when it is first needed. */
   #hasAvailableNode: boolean | undefined
@@ -220,7 +220,10 @@ export class ServiceDraft {
     return this.#needsAllReplicas() ? { ...rules, order: replacementOrder(this.service) } : rules
   }
 
-  /** Such a service has start-first updates. Its rollbacks and drains would never proceed in another order. */
+  /**
+   * Whether the service's minimum requires all of its replicas. Such a service has start-first updates. Its rollbacks
+   * and drains would never proceed in another order.
+   */
   #needsAllReplicas(): boolean {
     if (!hasMinAvailable(this.service)) return false
     const replicas = replicaCount(this.view, this.service)
@@ -464,8 +467,8 @@ export class ServiceDraft {
   }
 
   /**
-   * One transaction for each slot, so that the end of a task and its replacement are written together; then the
-   * service's own.
+   * Returns the plan's transactions. Each slot gets one, so that the end of a task and its replacement are written
+   * together, and the service's own comes last.
    */
   *units(): Steps<Unit[]> {
     const units: Unit[] = []
@@ -579,7 +582,7 @@ export function* planDuplicates(draft: ServiceDraft): Steps {
   }
 }
 
-/** Of several tasks in a slot, the one with the highest number stays. */
+/** Ranks a task by how far it has started. Of several tasks in a slot, the one with the highest rank stays. */
 export const progressOf = (task: Task): number => (isTerminal(task) ? -1 : stateOf(task) + Number(isReady(task)))
 
 /** Whether the task can be deleted without its node's involvement: it is terminal, or was never assigned. */

@@ -53,7 +53,7 @@ export interface ServiceState {
   readonly service: Service
   readonly status: ServiceStatus
   readonly slots: readonly (readonly Task[])[]
-  /** Of all slots, also if `slots` is a sample. */
+  /** The condition of all slots, even if `slots` is only a sample. */
   readonly condition: ServiceCondition
 }
 
@@ -75,7 +75,7 @@ const ROLLBACK_STATES = [UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_PAUS
 /** The problems of one service. */
 export function serviceProblems(state: ServiceState, context: HistoryContext): Problem[] {
   const { service } = state
-  // This is reported as address_job_failed.
+  // The failure of an address job is reported as address_job_failed.
   if (isAddressJob(service) && service.addressJob?.error) return []
   const history = new TaskHistory(state.slots, isJob(service), context)
   // A global service needs no task on a node that is down, unless that was its only one.
@@ -94,7 +94,7 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
   ]
   const subject = { type: 'service', name: serviceName(service) } as const
   const causedBy = [...lostNodeIds.flatMap(nodeFailure), volumeOutage(subject.name), resourceShortage(subject.name)]
-  // Its own update is a more likely cause than another service's outage.
+  // A service's own update is a more likely cause than another service's outage.
   const likelyCausedBy = isUpdating(service) || isPaused(service) ? [] : dependencyOutage(service)
   const aliases = [serviceOutage(subject.name), ...(lostNodeIds.length > 0 ? dependencyOutage(service) : [])]
   // Only a task with a container has a log, and each log is shown once.
@@ -171,7 +171,7 @@ function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
 
 function blockedUpdate(service: Service): Finding[] {
   const cause = service.updateStatus?.message ?? ''
-  // That becomes the problem `stop_blocked`.
+  // An update that the minimum blocks is reported as `stop_blocked`.
   if (service.updateStatus?.blockedReason === 'min_available') return []
   // An older leader stores no reason.
   if (!service.updateStatus?.blockedReason && !cause.includes('; blocked: ')) return []
@@ -203,7 +203,7 @@ function failedRun(service: Service): Finding[] {
   ]
 }
 
-/** A job without a schedule has no runs, so only its tasks show that it has failed. */
+/** Reports a failed job. A job without a schedule has no runs, so only its tasks show that it has failed. */
 function failedJob({ service, slots, condition }: ServiceState, context: HistoryContext): Finding[] {
   if (!isJob(service) || condition.reason !== 'task_failed') return []
   const failed = slots.filter((slot) => !slot.some(isWanted))
@@ -299,8 +299,9 @@ function taskCounts(
 }
 
 /**
- * A rolling update lacks a task all the time. It makes progress for as long as new tasks start to run and none is
- * stuck. Tasks that are only created are no progress. Undefined without an update.
+ * Returns the time of a rolling update's last progress, or undefined without an update. An update lacks a task all the
+ * time. It makes progress for as long as new tasks start to run and none is stuck. Tasks that are only created are no
+ * progress.
  */
 function updateProgressMs({ service, slots }: ServiceState, waiting: readonly Task[]): number | undefined {
   if (!isUpdating(service)) return undefined

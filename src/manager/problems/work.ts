@@ -68,7 +68,9 @@ const PROTECTION_KINDS: readonly ProblemKind[] = [
 ]
 const NODE_KINDS: readonly ProblemKind[] = ['node_down', 'manager_unreachable', 'gateway_not_serving']
 const UNAVAILABLE_KINDS: readonly ProblemKind[] = ['volume_unavailable', 'failover_refused']
-/** These end with their cause, and so share its operation. Others, such as a failed backup, stay. */
+/**
+ * The kinds of problems that end with their cause, and so share its operation. Others, such as a failed backup, stay.
+ */
 const EFFECT_KINDS: readonly ProblemKind[] = [
   ...SERVICE_KINDS,
   ...PROTECTION_KINDS,
@@ -79,11 +81,11 @@ const EFFECT_KINDS: readonly ProblemKind[] = [
 ]
 
 interface Candidate extends Work {
-  /** When it counts as stuck, in ms of cluster time. */
+  /** The time from which the work counts as stuck, in ms of cluster time. */
   readonly deadlineMs: number
-  /** Set if it ends the problem whatever has caused that. Otherwise the cause needs an operation too. */
+  /** Whether the work ends the problem whatever has caused it. Otherwise the cause needs an operation too. */
   readonly overridesCause?: boolean
-  /** Set if an outage may last as long as it does. */
+  /** Whether an outage may last as long as the work does. */
   readonly allowsLongOutage?: boolean
 }
 
@@ -102,9 +104,9 @@ interface Context {
 /** A problem with the objects that it is about. */
 interface Target extends Present {
   readonly is: (...kinds: readonly (ProblemKind | readonly ProblemKind[])[]) => boolean
-  /** Its service, or those of its domain. */
+  /** The problem's service, or the services of its domain. */
   readonly services: readonly Service[]
-  /** Its volume or those of its services, each with the group that has its home. */
+  /** The problem's volume or the volumes of its services, each with the group that has its home. */
   readonly volumes: readonly Volume[]
 }
 
@@ -117,7 +119,7 @@ export function findWork(present: ReadonlyMap<string, Present>, view: ReadView, 
   const workOf = (entry: Present): Candidate | undefined => {
     const { problem, member, cause } = entry
     if (found.has(member.key)) return found.get(member.key)
-    // This also ends a cycle of causes.
+    // The early entry also ends a cycle of causes.
     found.set(member.key, undefined)
     const target = targetOf(entry, view)
     const ofCause = cause && workOf(present.get(problemKey(cause))!)
@@ -270,7 +272,10 @@ function* moves(target: Target, { view }: Context): Iterable<Candidate> {
   }
 }
 
-/** A new standby gets its first snapshot and catches up, and then the volume is armed. */
+/**
+ * Yields the work of setting up a standby. A new standby gets its first snapshot and catches up, and then the volume is
+ * armed.
+ */
 function* arming({ is, volumes }: Target, { view }: Context): Iterable<Candidate> {
   for (const volume of is(PROTECTION_KINDS) ? volumes : []) {
     const { standby, protection } = volume
@@ -316,7 +321,10 @@ function* restores(target: Target, { view, now }: Context): Iterable<Candidate> 
   }
 }
 
-/** When the swarm was last rebuilt from a backup, and when the restores of that have ended. Both are wall times, or 0. */
+/**
+ * Returns when the swarm was last rebuilt from a backup, and when the restores of that rebuild ended. Both are wall
+ * times, or 0.
+ */
 function lastRebuild(jobs: readonly BackupJob[], now: Timestamp): { beganMs: number; endedMs: number } {
   const beganMs = jobs.reduce((ms, job) => Math.max(ms, job.rebuiltMs), 0)
   const runs = beganMs ? jobs.flatMap((job) => job.runs.filter(({ started }) => millis(started) === beganMs)) : []
@@ -325,7 +333,7 @@ function lastRebuild(jobs: readonly BackupJob[], now: Timestamp): { beganMs: num
   return { beganMs, endedMs: runs.reduce((ms, run) => Math.max(ms, endOf(run)), beganMs) }
 }
 
-/** A rebuilt swarm has one host, and knows the former ones as down. */
+/** Yields the work that follows a rebuild. A rebuilt swarm has one host, and knows the former ones as down. */
 function* rebuilds({ is, problem }: Target, { view, now, rebuild }: Context): Iterable<Candidate> {
   const node = view.get('node', problem.subject.id ?? '')
   const isFormerNode = is(NODE_KINDS) && node && millis(node.meta?.createdAt ?? null) < rebuild.beganMs

@@ -30,7 +30,10 @@ export class AffinityEnforcer {
   readonly #stopped = new AbortController()
   #watchers: WatcherIndex | null = null
   #timer: Timer | null = null
-  /** By slot and target, while the slot is not there: when its task was restarted, in ms of the monotonic clock. */
+  /**
+   * The time at which a slot's task was restarted to move it, by slot and target, in ms of the monotonic clock. An
+   * entry stays until the slot is on its target.
+   */
   readonly #restartedMs = new Map<string, number>()
 
   constructor(private readonly modules: LoopModules) {

@@ -39,7 +39,10 @@ const VOLUME_PROTECTION = 'volume-protection'
 const FAILOVER_MAX_MS = 3 * 60_000
 /** How long a new standby may take for the writes that were made during its first copy, in ms. */
 const CATCH_UP_MS = 30 * 60_000
-/** After this long, in ms, a loss of protection lasts until the protection is back, and not only its cause. */
+/**
+ * The duration, in ms, after which a loss of protection lasts until the protection is back, and not only until its
+ * cause ends.
+ */
 const LASTING_LOSS_MS = 30_000
 /** How late a standby of Shoal 0.3.0 reports that it is behind, in ms. */
 const OLD_REPORT_DELAY_MS = 10_000
@@ -56,7 +59,7 @@ const {
 
 interface Verdict {
   readonly state: ProtectionState
-  /** It has no age or other figure that changes by itself, since each change is a write. */
+  /** The reason for the state. It has no age or other figure that changes by itself, since each change is a write. */
   readonly reason: string
   /** Whether something prevents what the labels ask for. Not set while that is only being set up. */
   readonly isPrevented?: boolean
@@ -66,7 +69,10 @@ interface Context {
   readonly view: ReadView
   readonly index: VolumeIndex
   readonly now: Timestamp
-  /** False until an upgrade is finalized, and while a manager would drop the condition. */
+  /**
+   * Whether the leader stores conditions. It does not until an upgrade is finalized, or while a manager would drop
+   * them.
+   */
   readonly isStored: boolean
 }
 
@@ -77,7 +83,7 @@ export const protectionContext = ({ view, now }: Pick<Context, 'view' | 'now'>):
   isStored: managersSupport(view, VOLUME_PROTECTION),
 })
 
-/** For readers: the stored condition. If there is none, it is decided here, without `since`. */
+/** Returns a volume's stored condition. If there is none, it is decided here, without `since`. */
 export const protectionOf = (context: Context, volume: Volume): VolumeProtection =>
   (context.isStored && volume.protection) || { ...decideProtection(context, volume), since: null }
 
@@ -101,7 +107,7 @@ function decideProtection(context: Context, volume: Volume): VolumeProtection {
 /** Whether the volume has less protection than its labels ask for, for a reason that does not end by itself. */
 function hasLostProtection({ view, now }: Context, volume: Volume, { state, isPrevented }: Verdict): boolean {
   if (!wantsStandby(volume) || state === PROTECTED) return false
-  // Its labels ask only for a failover by hand.
+  // The volume's labels ask only for a failover by hand.
   if (state === MANUAL && !wantsFailover(volume)) return false
   // A loss that has lasted ends only when the protection is back, whatever its present reason.
   const lostSince = volume.protection?.lostSince

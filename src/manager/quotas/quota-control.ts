@@ -60,7 +60,7 @@ export class QuotaControl {
     return (await this.#calls.call('UpdateQuota', request)).warnings
   }
 
-  /** @throws notFound `noSuchQuota` */
+  /** Removes a stack's quota. @throws notFound `noSuchQuota` */
   async remove(stack: string, caller: Caller | null): Promise<void> {
     requireAdmin(caller, 'remove a quota')
     await this.#calls.call('RemoveQuota', { stack })

@@ -20,7 +20,7 @@ import { hasNoAllowedNode, isInStacks } from './nodes.js'
 import { storedSpecs, usageOf } from './usage.js'
 
 const STACKS = /^([a-zA-Z0-9][\w-]{0,62}\*?|\*)$/
-/** Each task has a copy of the constraints. */
+/** The maximum length of a quota's constraints, of which each task has a copy. */
 const CONSTRAINTS_LENGTH_MAX = 2000
 const WARNINGS_MAX = 20
 
@@ -48,7 +48,7 @@ export function updateQuota(tx: Transaction, request: UpdateQuotaRequest): strin
   return warningsOf(tx, quota).slice(0, WARNINGS_MAX)
 }
 
-/** @throws notFound `noSuchQuota` */
+/** Removes a stack's quota. @throws notFound `noSuchQuota` */
 export function removeQuota(tx: Transaction, stack: string): void {
   if (!tx.get('stackQuota', stack))
     throw notFound('noSuchQuota', `no quota was set for ${printable(stack, 100)}: see \`shoal stack quota ls\``)

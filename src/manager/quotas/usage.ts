@@ -147,7 +147,7 @@ function existingVolumes(
     return owner === null ? name.includes('_') && matchesStack(stacks, name) : matchesStack(stacks, owner)
   }
   const sizes = new Map<string, number>()
-  // By id, since a host that has joined again is listed twice.
+  // Retired copies are counted by id, since a host that has joined again is listed twice.
   const retired = new Map<string, number>()
   for (const [name, copies] of owners.index.allCopies)
     for (const { copy } of isOwn(name) ? copies : []) {

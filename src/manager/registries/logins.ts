@@ -13,10 +13,10 @@ export interface RegistryModules extends LeaderCallModules {
   readonly store: Store
 }
 
-/** Any manager answers the other call. */
+/** The calls that go to the leader. Any manager answers the other call. */
 type Changes = Pick<typeof Registries, 'Login' | 'Logout'>
 
-/** Each login adds a few hundred bytes to an object that changes often, so their number is limited. */
+/** The maximum number of logins. Each adds a few hundred bytes to an object that changes often. */
 const LOGINS_MAX = 100
 
 /** The registry of an image's name: its first part, if that looks like a host. */
@@ -52,7 +52,7 @@ export class RegistryLogins {
     await this.#calls.call('Login', login)
   }
 
-  /** @throws notFound `noLogin` */
+  /** Removes the cluster's login for a registry. @throws notFound `noLogin` */
   async logout(registry: string): Promise<void> {
     await this.#calls.call('Logout', { registry })
   }

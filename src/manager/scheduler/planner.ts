@@ -37,7 +37,7 @@ export interface PlannerModules {
   readonly view: () => ReadView
   /** Makes the ids of volumes and their copies. */
   readonly newId: () => string
-  /** Called when tasks that have found no node may find one. */
+  /** A callback for when tasks that have found no node may find one. */
   readonly onRetry: () => void
 }
 
@@ -52,7 +52,7 @@ export class Planner {
   #pending = new TaskQueue(groupOf)
   /** Tasks whose assignment is being written. */
   readonly #inFlight = new Set<string>()
-  /** From a task that a stop-first update is about to stop to its successor. */
+  /** The successor of each task that a stop-first update is about to stop, by that task's id. */
   readonly #successors = new Map<string, string>()
   #reservations = this.#newReservations()
   #watchers: WatcherIndex | null = null
@@ -101,7 +101,7 @@ export class Planner {
 
   #reserve(ended: Task): void {
     this.#nodes.get(ended.nodeId)?.reserve(ended)
-    // Its replacement may be waiting already.
+    // The task's replacement may be waiting already.
     this.#retryUnschedulable()
   }
 
@@ -284,7 +284,7 @@ export class Planner {
     }
   }
 
-  /** Where one more task would go. It reserves nothing. */
+  /** Returns the node that one more task would get, without reserving anything. */
   probe(task: Task, now: Timestamp): Choice {
     const state = this.#state(clusterMs(now))
     return chooseNode(task, new VolumePlacement(state.view).constraintOf(task), state)

@@ -16,7 +16,7 @@ export interface SchedulingState {
   readonly nodes: ReadonlyMap<string, NodeInfo>
   readonly counts: ServiceCounts
   readonly nowMs: number
-  /** Absent if no service has the label for it. */
+  /** The stack's affinity sets. The field is absent if no service has the label for them. */
   readonly affinity?: StackAffinity | undefined
 }
 
@@ -87,7 +87,7 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
   }
 }
 
-/** Those of the nodes on which the affinity set of one of the tasks should run; none if they are in no set. */
+/** Returns the nodes on which the affinity set of one of the tasks should run, or none if the tasks are in no set. */
 function nodesOfSet(nodes: readonly NodeInfo[], tasks: readonly Task[], state: SchedulingState): NodeInfo[] {
   const set = state.affinity?.setOf(...tasks.map((task) => task.serviceAnnotations?.name ?? ''))
   if (!set) return []
@@ -97,7 +97,7 @@ function nodesOfSet(nodes: readonly NodeInfo[], tasks: readonly Task[], state: S
   return nodes.filter(({ node }) => best.has(node.id) && !node.status?.unresponsive)
 }
 
-/** Null if the task has to leave its data. */
+/** Chooses among the nodes that have a task's data. Returns null if the task has to leave its data. */
 function preferred(
   task: Task,
   { nodes, mount, name }: VolumeConstraint & { kind: 'prefer' },

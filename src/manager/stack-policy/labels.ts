@@ -26,7 +26,10 @@ import { asConflicts, type Denial, denied, needsGrant, type StackScope, shown } 
 
 type ValueCheck = (value: string, context: ServiceContext, key: string) => Denial[]
 
-/** For the labels of a service or its containers. Those of a volume are checked with its mount (mounts.ts). */
+/**
+ * The checks of the label values of a service or its containers. The labels of a volume are checked with its mount
+ * (mounts.ts).
+ */
 const VALUE_CHECKS: ReadonlyMap<string, ValueCheck> = new Map<string, ValueCheck>([
   [DOMAIN_LABEL, checkDomains],
   [REDIRECT_LABEL, checkDomains],
@@ -66,8 +69,8 @@ function checkDomains(value: string, { scope }: ServiceContext): Denial[] {
 }
 
 /**
- * A wildcard grant does not cover a name that another stack has, since a route with a path would take a part of it. Nor
- * does it cover the names below another stack's narrower wildcard.
+ * Checks that a stack is granted a domain. A wildcard grant does not cover a name that another stack has, since a route
+ * with a path would take a part of it. Nor does it cover the names below another stack's narrower wildcard.
  */
 export function checkDomain(name: string, scope: StackScope, path = ''): Denial[] {
   const covers = (domain: string): boolean => domain === name || (isWildcard(domain) && name.endsWith(domain.slice(1)))
@@ -115,7 +118,10 @@ function checkFileReference(value: string, { scope, spec }: ServiceContext, key:
   )
 }
 
-/** These labels also keep the tasks of the named services on a node, or away from it. */
+/**
+ * Checks that a placement label names only the stack's own services. Such labels also keep the tasks of the named
+ * services on a node, or away from it.
+ */
 function checkServiceNames(value: string, { scope }: ServiceContext, key: string): Denial[] {
   return labelEntries(value).flatMap((name) => {
     if (scope.isPlanned('service', scope.prefix + name)) return []

@@ -45,7 +45,7 @@ export class StackPolicyControl {
     return allowlistsOf(this.modules.store.view(), stack)
   }
 
-  /** @throws invalid `badGrant`; notFound `noSuchGrant`; conflict `managersTooOld` */
+  /** Changes the grants of a stack. @throws invalid `badGrant`; notFound `noSuchGrant`; conflict `managersTooOld` */
   async updateGrants(request: UpdateGrantsRequest, caller: Caller | null): Promise<void> {
     requireAdmin(caller, 'change the grants of a stack')
     await this.#calls.call('UpdateGrants', request)

@@ -20,7 +20,7 @@ type Members = ReadonlyMap<string, IncidentMember>
 
 /** Writes the entries for the beginning, worsening and end of problems. The incidents say when those have happened. */
 export class ProblemEntries {
-  /** By problem key: its last entry, unless that is its end. */
+  /** The last entry of each problem that has not ended, by problem key. */
   readonly #open = new Map<string, Change>()
   /** The members at the last call. An incident drops a member as soon as its end is certain. */
   #lastMembers: Members = new Map()

@@ -217,7 +217,7 @@ function* bindDataLeftBehind(view: ReadView, old: Task, task: Task): Iterable<Ch
   }
 }
 
-/** Null unless the task has just ended in a way that nobody asked for. */
+/** Describes a task's failure, or returns null unless the task has just ended in a way that nobody asked for. */
 function failureOf(view: ReadView, old: Task, task: Task): string | null {
   if (isTerminal(old)) return null
   if (!isTerminal(task))

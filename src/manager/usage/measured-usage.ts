@@ -20,7 +20,10 @@ const CPU_STEPS_PER_CORE = 20
 /** A reservation of up to this multiple of the proposal is left as it is. */
 const EXCESS_FACTOR = 2
 
-/** By service id: the most memory that one task has used in the last hour, in bytes and without the page cache. */
+/**
+ * The most memory that one task of each service has used in the last hour, by service id, in bytes and without the page
+ * cache.
+ */
 export type MeasuredMemory = ReadonlyMap<string, number>
 
 export async function readMeasuredMemory(samples: SampleStore, nowMs: number): Promise<MeasuredMemory> {
@@ -28,7 +31,10 @@ export async function readMeasuredMemory(samples: SampleStore, nowMs: number): P
   return new Map([...maxima].map(([serviceId, [, memoryBytes = 0]]) => [serviceId, memoryBytes]))
 }
 
-/** By service id, for those with a week of samples: the most memory that one task has used in it, without the page cache. */
+/**
+ * Returns the most memory that one task has used in the last week, without the page cache, by the id of each service
+ * with a week of samples.
+ */
 export async function readWeeklyPeaks(samples: SampleStore, nowMs: number): Promise<MeasuredMemory> {
   const sinceMs = nowMs - PROPOSAL_PERIOD_MS
   const summaries = await samples.summaries(seriesKey('largestTask', ''), sinceMs)

@@ -30,10 +30,10 @@ export interface UsageModules extends LeaderCallModules {
   readonly logger: Logger
 }
 
-/** One of service, node and domain is set. */
+/** A query of the usage history, in which one of service, node and domain is set. */
 export interface UsageQuery extends UsageHistoryRequest {
   readonly domain: string
-  /** Null for the last hour. */
+  /** The start of the period, or null for the last hour. */
   readonly sinceMs: number | null
 }
 
@@ -69,7 +69,10 @@ export class UsageService {
     this.#forwarder.add(nodeId, report)
   }
 
-  /** With a time it reads this manager's copy, and needs no quorum. @throws notFound; invalid `badParameter` */
+  /**
+   * Returns the usage history. With a time it reads this manager's copy, and needs no quorum. @throws notFound; invalid
+   * `badParameter`
+   */
   history(query: UsageQuery): Promise<UsageHistory> {
     // An older leader has the last hour, and does not replicate it.
     return query.sinceMs === null && query.domain === '' ? this.#calls.read('History', query) : this.#history(query)

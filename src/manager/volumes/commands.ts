@@ -120,7 +120,7 @@ export const servicesOf = (index: VolumeIndex, name: string): string[] =>
     .services(name)
     .flatMap(({ service, use }) => (isPerNode(service, use) ? [] : [service.spec?.annotations?.name ?? service.id]))
 
-/** @throws conflict `nodeHasVolumes` if the node is a home */
+/** Checks that the node is the home of no volume. @throws conflict `nodeHasVolumes` */
 export function requireNoHomesOn(view: ReadView, node: Node): void {
   const names = view.list('volume').flatMap((v: Volume) => (v.home === node.id ? [volumeName(v)] : []))
   if (names.length === 0) return
@@ -133,7 +133,7 @@ export function requireNoHomesOn(view: ReadView, node: Node): void {
   )
 }
 
-/** @throws invalid `nodeTooOld` if the node would drop the homes as a manager */
+/** Checks that the node would keep the homes of volumes as a manager. @throws invalid `nodeTooOld` */
 export function requireHomesFeature(view: ReadView, node: Node): void {
   const hasHomes = view.cluster()?.spec?.volumeHomes === true || view.list('volume').length > 0
   if (hasHomes && node.description !== null && !hasFeature(node, VOLUME_HOMES))

@@ -13,7 +13,10 @@ export interface SourceLocation {
   readonly node: Node | null
 }
 
-/** @throws conflict if the volume may have data that cannot be reached now */
+/**
+ * Finds the node that has the volume of a project's path. @throws conflict if the volume may have data that cannot be
+ * reached now
+ */
 export function locateSource(view: ReadView, name: string): SourceLocation {
   requireManagers(view, VOLUME_SOURCES, "copying a project's data")
   const node = dataNode(new VolumeIndex(view), name)

@@ -59,7 +59,7 @@ function shortRetention(view: ReadView, index: VolumeIndex, volume: Volume, nowM
   const agesMs = pointsOf(view, volume)
     .map(({ createdMs }) => Math.max(1, nowMs - createdMs))
     .sort((a, b) => a - b)
-  // In whole minutes, so that a watch of the status does not get a new one every second.
+  // The reach is rounded to whole minutes, so that a watch of the status does not get a new one every second.
   const reachMs = Math.floor((agesMs.at(-1) ?? Infinity) / 60_000) * 60_000
   // Thinning alone can leave the oldest point at half of the retention.
   if (!size || !retentionMs || reachMs >= retentionMs / 2 || volumeUsedPercent(size) < LIMITING_PERCENT) return null

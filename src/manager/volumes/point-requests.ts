@@ -28,7 +28,7 @@ import {
 
 /** How long tasks wait for a point, in ms. The deploy then goes on without one. */
 const REQUEST_TIMEOUT_MS = 25_000
-/** If a client's update has started no task after this long, in ms, its point is taken anyway. */
+/** The time after which the point of a client's update is taken even if the update has started no task, in ms. */
 const UPDATE_WAIT_MS = 5 * 60_000
 /** How many requests a volume may have open. Each deploy that is superseded before it starts a task leaves one. */
 const REQUESTS_MAX = 8

@@ -50,7 +50,10 @@ const CRITICAL_PERCENT = 95
 /** How many slots' volumes a deploy checks. Problems cover the others. */
 const SLOTS_MAX = 100
 
-/** @throws invalid `badSpec`; conflict `sizeUnsupported`, `sizeBelowData`, `noSpace` */
+/**
+ * Checks the size labels of a service's mounts. @throws invalid `badSpec`; conflict `sizeUnsupported`, `sizeBelowData`,
+ * `noSpace`
+ */
 export function checkSizeLabels(
   view: ReadView,
   service: Service,
@@ -213,7 +216,7 @@ export const sizeProblems: ProblemRule = (view) => {
   return [...ofCopies.map(withOutages), ...ofLabels]
 }
 
-/** Also for a host without a cluster. */
+/** Returns the problems of a sized volume's file system. It also serves a host without a cluster. */
 export function fileSystemProblems(
   name: string,
   size: Pick<VolumeSize, 'sizeBytes' | 'usedBytes' | 'availableBytes' | 'mountError'> & Partial<VolumeSize>,

@@ -18,7 +18,7 @@ export interface TableModel {
 /** A set or map of a table. */
 export interface SetModel {
   readonly kind: 'set' | 'map'
-  /** Its type and flags, such as "type ipv4_addr; flags interval;". */
+  /** The set's type and flags, such as "type ipv4_addr; flags interval;". */
   readonly spec: string
   /** The values by their keys. In a set every value is "". */
   readonly elements: ReadonlyMap<string, string>

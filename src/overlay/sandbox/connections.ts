@@ -9,9 +9,9 @@ const IGNORED_PORTS = [53, 123]
 
 /** A container's own addresses. */
 interface OwnAddresses {
-  /** Those on the bridge by which it reaches the outside. */
+  /** The container's addresses on the bridge by which it reaches the outside. */
   readonly egress: readonly string[]
-  /** Those on overlay networks, without the ingress and gateway networks. */
+  /** The container's addresses on overlay networks, without the ingress and gateway networks. */
   readonly overlay: readonly string[]
 }
 

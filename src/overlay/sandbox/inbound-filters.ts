@@ -18,7 +18,7 @@ export class InboundFilters {
     private readonly cluster: Pick<ClusterNetworkProvider, 'get' | 'targetPorts'>,
   ) {}
 
-  /** Resolves when the container's table matches its endpoints and its service's ports. */
+  /** Updates the container's table until it matches its endpoints and its service's ports. */
   async reconcile(s: SandboxState): Promise<void> {
     const endpoints = s.attachments.map(({ record }) => record)
     const ingress = endpoints.find((e) => this.cluster.get(e.networkId)?.ingress && e.ipv4Address !== '') ?? null

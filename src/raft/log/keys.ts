@@ -75,8 +75,8 @@ const bodyOf = (text: string): string => text.slice(65, -1)
 export const isKeysFileValid = (text: string): boolean => text === `${checksum(bodyOf(text))} ${bodyOf(text)}\n`
 
 /**
- * Null if there is no file. The checksum tells a damaged file from a wrong key. @throws `damaged`, or unauthorized
- * `wrongUnlockKey`
+ * Loads the data key, or returns null if there is no file. The checksum tells a damaged file from a wrong key. @throws
+ * `damaged`, or unauthorized `wrongUnlockKey`
  */
 export async function loadDataKey(disk: Disk, path: string, kek: Uint8Array | null): Promise<DataKey | null> {
   const bytes = await disk.readFile(path)

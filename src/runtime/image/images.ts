@@ -24,7 +24,7 @@ export interface LocalImageService extends ImageService {
   readonly store: ImageStore
   /** The images that other nodes of the cluster can get from this one. */
   readonly share: ImageShare
-  /** Like `pull`, but from other nodes. */
+  /** Pulls an image from other nodes instead of a registry. */
   pullFrom(source: ImageSource, reference: string, options: Parameters<ImageService['pull']>[1]): Promise<Image>
   /** Changes settings. They apply to transfers that begin after this. */
   reconfigure(
@@ -99,7 +99,7 @@ class LocalImages implements LocalImageService {
     return saveImages(this.store, references, platform)
   }
 
-  /** All images, newest first as docker lists them. */
+  /** Lists all images, newest first as docker does. */
   async list(): Promise<readonly Image[]> {
     const images = await Promise.all(
       [...this.store.db.images.keys()]

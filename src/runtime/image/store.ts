@@ -31,7 +31,7 @@ import { LayerTool } from '../snapshot/layer-tool.js'
 import { UnflushedLayers } from '../snapshot/unflushed-layers.js'
 import { withDefaultPlatform } from './config.js'
 
-/** Something that happened to an image. */
+/** An event of an image. */
 export type ImageEvent = Parameters<Parameters<ImageService['onEvent']>[0]>[0]
 
 /** Protects what an operation needs from the collector until a record names it. */
@@ -311,7 +311,7 @@ export class ImageStore {
     const before = find()
     if (!before) return null
     await lease.pin(chainId, before.digest)
-    // Before the lease protected it, a collection may have removed it.
+    // A garbage collection may have removed the blob before the lease protected it.
     return find() && (await this.blobs.has(before.digest)) ? before : null
   }
 

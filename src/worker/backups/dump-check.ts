@@ -22,13 +22,13 @@ const HEAD_LENGTH = 16
 
 /** Finds the defects of a dump that its command's exit status does not show. */
 export class DumpCheck {
-  /** Set once the output has ended, or has taken too long. */
+  /** What is wrong with the dump. It is set once the output has ended, or has taken too long. */
   defect: ShoalError | null = null
   #head = ''
 
   constructor(private readonly clock: Pick<Clock, 'monotonic'>) {}
 
-  /** The sizes of a plain and a compressed dump cannot be compared. */
+  /** Whether the dump is plain or compressed. The sizes of the two encodings cannot be compared. */
   get encoding(): 'plain' | 'compressed' {
     const head = this.#head
     if (!head.startsWith('PGDMP')) return MAGIC_NUMBERS.some((magic) => head.startsWith(magic)) ? 'compressed' : 'plain'

@@ -38,7 +38,10 @@ const nameOf = ({ reference, digest }: NamedImage): string =>
 
 /** The images of services, as archives of `shoal save`. */
 export class ImageArchives {
-  /** When a registry last timed out, in ms of the monotonic clock. Its other images do not wait for it again. */
+  /**
+   * The time at which each registry last timed out, in ms of the monotonic clock. Its other images do not wait for it
+   * again.
+   */
   readonly #timeoutsMs = new Map<string, number>()
 
   constructor(private readonly modules: ImageArchiveModules) {}
@@ -99,7 +102,7 @@ export class ImageArchives {
     } finally {
       archive?.destroy()
       const options = { force: false, prune: false, inUse: (id: string) => containers.userOfImage(id) }
-      // This is refused if a task has begun to use the image.
+      // The removal is refused if a task has begun to use the image.
       if (isFetched) await images.remove(name, options).catch(() => {})
     }
   }

@@ -42,11 +42,17 @@ export const REPAIR_ROUNDS_MAX = 4
 export const DAMAGED_FILE_RETRIES_MAX = 3
 /** The largest data file that a repair holds in memory, in bytes. restic aims at 16 MiB, and at most at 128 MiB. */
 export const PACK_BYTES_MAX = 256 * 1024 * 1024
-/** Up to this size in bytes, all of a new backup is read before others expire. Of a larger one, only the changes are. */
+/**
+ * The size in bytes up to which all of a new backup is read before others expire. Of a larger one, only the changes are
+ * read.
+ */
 export const READ_WHOLE_BYTES_MAX = 64 * 1024 * 1024
 /** How many files or directories are read for those changes. */
 export const READ_PATHS_MAX = 16
-/** Up to this many snapshots, each backup checks the whole repository. That takes fewer calls of restic than an incremental check. */
+/**
+ * The number of snapshots up to which each backup checks the whole repository. That takes fewer calls of restic than an
+ * incremental check.
+ */
 export const FULL_CHECK_SNAPSHOTS_MAX = 30
 /** A full check and a deferred prune are due after this time, in ms, or when the repository has grown by this fraction. */
 export const FULL_CHECK_INTERVAL_MS = 24 * 3_600_000

@@ -65,7 +65,7 @@ export interface SnapshotFile {
   readonly uid: number
   readonly gid: number
   readonly size?: number
-  /** With the bits of Go's os.FileMode. */
+  /** The file's mode, with the bits of Go's os.FileMode. */
   readonly mode?: number
   readonly mtime: string
 }
@@ -80,7 +80,10 @@ interface BackupMessage {
   readonly data_added?: number
 }
 
-/** Without it, restic saves all directories again when their device number changes, as with each btrfs snapshot. */
+/**
+ * The feature of restic that keeps it from saving all directories again when their device number changes, as with each
+ * btrfs snapshot.
+ */
 const DEVICE_ID_FEATURE = 'device-id-for-hardlinks'
 
 /** A restic repository as Shoal uses it (docs/reference/backups.md). */
@@ -89,9 +92,12 @@ export class Repository {
   #listed: readonly SnapshotJson[] = []
 
   #isListingComplete = true
-  /** False between two periodic full checks if the retention defers the prune. A prune reads the trees of all snapshots too. */
+  /**
+   * Whether to prune after this backup. It is false between two periodic full checks if the retention defers the prune,
+   * since a prune reads the trees of all snapshots too.
+   */
   #isPruneDue = true
-  /** True from a periodic full check until its prune, if earlier backups may have deferred theirs. */
+  /** Whether earlier backups may have deferred their prune. It is true from a periodic full check until its prune. */
   #hasDeferredPrune = false
   readonly #incrementalCheck: IncrementalCheck
   readonly integrity: RepositoryIntegrity
@@ -256,7 +262,7 @@ export class Repository {
     return this.#setTags(backup.id, { ...changed, firstId: backup.firstId || backup.id })
   }
 
-  /** @param id the one that users see, in full */
+  /** Pins or unpins a backup. `id` is the full form of the ID that users see. */
   async setPinned(id: string, isPinned: boolean): Promise<void> {
     const backup = (await this.list())?.find((s) => (s.firstId || s.id) === id)
     if (!backup) throw notFound('noBackup', `backup ${id} has just been removed from ${this.location.url}`)
@@ -405,7 +411,10 @@ export class Repository {
     await this.#run({ args: ['diff', '--json', '--no-lock', fromId, toId], read })
   }
 
-  /** One file of a snapshot, or a directory's contents as a tar archive. With `read`, it is streamed and the result is empty. */
+  /**
+   * Reads one file of a snapshot, or a directory's contents as a tar archive. With `read`, it is streamed and the
+   * result is empty.
+   */
   dump(id: string, name: string, read?: ResticCall['read']): Promise<Buffer> {
     return this.#read(id, { args: ['dump', '--no-lock', id, `/${name}`], ...(read && { read }) })
   }
@@ -425,7 +434,7 @@ export class Repository {
     }
   }
 
-  /** Without this check, a backup to a directory that is not mounted would go to the node's own disk. */
+  /** Checks that a target's directory is mounted. Otherwise a backup would go to the node's own disk. */
   async #checkMounted(): Promise<void> {
     const { requiredFile, targetUrl } = this.location
     if (requiredFile === '') return
@@ -437,7 +446,10 @@ export class Repository {
     })
   }
 
-  /** For commands that lock the repository. `unlock` removes only locks whose process is gone or has not renewed them. */
+  /**
+   * Runs a command that locks the repository, and tries again after `unlock` if that is locked. `unlock` removes only
+   * locks whose process is gone or has not renewed them.
+   */
   async #runLocked(call: RepositoryCall): Promise<void> {
     try {
       await this.#write(call)

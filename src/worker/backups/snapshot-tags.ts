@@ -108,7 +108,7 @@ export function tagsOf(backup: BackupSnapshot): string[] {
   ].filter((tag) => tag !== '')
 }
 
-/** Those that a user or a later version has added. */
+/** Returns the tags that a user or a later version has added. */
 export function unknownTags(snapshot: SnapshotJson): string[] {
   const known = tagsOf(snapshotOf(snapshot))
   return snapshot.tags?.filter((tag) => !known.includes(tag)) ?? []

@@ -47,7 +47,10 @@ import { withChosenDevices } from './task-devices.js'
 /** The kinds of errors that would occur again if this node tried once more. */
 const REJECTED_KINDS = new Set(['invalid', 'notFound', 'forbidden', 'conflict'])
 
-/** After this long, in ms, a refused start is tried again although the other writer runs: a label may have changed. */
+/**
+ * The time after which a refused start is tried again although the other writer runs, in ms, since a label may have
+ * changed.
+ */
 const REFUSAL_VALID_MS = 60_000
 
 /** The end of a task that has to be replaced, so that it joins the other service's next container. */
@@ -82,14 +85,14 @@ export interface ControllerModules {
   readonly preferLocalImages: boolean
   /** The pulls that this node's tasks are waiting for. */
   readonly pulls: SingleFlight<void>
-  /** Missing if images only come from registries. */
+  /** The distribution of images among nodes. It is missing if images only come from registries. */
   readonly images?: Pick<ImageDistribution, 'fetch' | 'isBuilt' | 'credentials'> &
     Partial<Pick<ImageDistribution, 'isOutdated'>>
-  /** Missing if no secret has a driver. */
+  /** Fetches a secret from its driver. It is missing if no secret has a driver. */
   readonly fetchSecret?: FetchSecret
-  /** Missing if no backups run on this node. */
+  /** The containers that backups have stopped. It is missing if no backups run on this node. */
   readonly stoppedForBackup?: StoppedContainers
-  /** This node's object, for templates. */
+  /** Returns this node's object, for templates. */
   readonly node: () => Promise<Pick<Node, 'id' | 'description'>>
 }
 
@@ -98,7 +101,7 @@ export class ContainerController implements TaskController {
   #task: Task
   /** The id of the task's container; "" if it was not created or not looked up yet. */
   #containerId = ''
-  /** False for a container that an earlier daemon has created. */
+  /** Whether this controller has created the container, and not an earlier daemon. */
   #hasCreated = false
   /** The engine's last refusal of the start because of another writer, and when that was by the monotonic clock. */
   #refusal: { readonly error: ShoalError; readonly atMs: number } | null = null
@@ -141,7 +144,8 @@ export class ContainerController implements TaskController {
 
   async prepare(signal: AbortSignal): Promise<void> {
     if (this.#task.oneOff) {
-      // Its client attaches between the creation and the start, so this one was attached to an earlier daemon.
+      // A one-off's client attaches between the creation and the start, so an existing container was attached to an
+      // earlier daemon.
       if (this.#container() || this.#task.desiredState > TaskState.TASK_READY) throw clientLost()
       return this.#prepare(signal, false)
     }
@@ -361,7 +365,9 @@ export class ContainerController implements TaskController {
     if (isRecent && this.engine.containers.list().some((c) => c.id === id && isUp(c))) throw error
   }
 
-  /** The container was removed while the task waited for its start, or `prepare` has not created it. */
+  /**
+   * Creates the container at the task's start, if it was removed while the task waited or `prepare` has not created it.
+   */
   async #createAgain(signal: AbortSignal): Promise<void> {
     if (this.#task.oneOff) throw clientLost()
     this.#containerId = ''
@@ -420,7 +426,7 @@ export class ContainerController implements TaskController {
     return new Promise(() => {})
   }
 
-  /** @throws `unhealthy` if the health check has failed, and is a liveness check */
+  /** Reports the container's readiness. @throws `unhealthy` if the health check has failed, and is a liveness check */
   #checkHealth(onReadiness: ReadinessListener | undefined, hasFailed: boolean): void {
     const c = this.#container()
     if (!c) return

@@ -19,18 +19,21 @@ export interface ServerStats extends Server {
 /** The counters of one route on this gateway. */
 export interface RouteStats extends BackendStats {
   readonly domain: string
-  /** "" for the whole domain. */
+  /** The route's path, or "" for the whole domain. */
   readonly path: string
-  /** Set if the route has a check. */
+  /** The path of the route's check, if it has one. */
   readonly checkPath?: string
-  /** Set while the route is closed to clients. */
+  /** Whether the route is closed to clients. */
   readonly isClosed?: true
   readonly servers?: readonly ServerStats[]
   /** How many requests its tasks have got, with those of the gateway itself. */
   readonly taskRequests?: number
   /** How many responses its tasks have begun to send to clients. */
   readonly taskResponses?: number
-  /** Set while there is a reason to hold the route, also after the hold has expired. */
+  /**
+   * The figures of the route's hold. They are present while there is a reason to hold the route, also after the hold
+   * has expired.
+   */
   readonly hold?: HoldStats
 }
 
@@ -63,7 +66,7 @@ export interface GatewayProxy {
   takeResponses?(): TaskResponses[]
   /** Returns the paths that visitors have requested most often since the proxy was started or reloaded. */
   visitedPaths?(): Promise<RoutePaths[]>
-  /** Never rejects. After a failure, the next call tries again. */
+  /** Sets what the gateway's health path answers. It never rejects, and after a failure the next call tries again. */
   setHealth?(health: GatewayHealth): Promise<void>
   /**
    * Requests a path from one of the route's tasks: by default its check path, or else its root. Resolves with the status;

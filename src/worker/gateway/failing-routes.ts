@@ -29,7 +29,7 @@ export interface FailingRouteModules {
   readonly check: GatewayProxy['check']
   readonly ping?: Ping | undefined
   readonly onPolled?: (counts: RouteCounts) => void
-  /** Called when `routes` has changed. */
+  /** A callback for each change of `routes`. */
   readonly onChange: () => void
 }
 
@@ -53,7 +53,7 @@ export class FailingRouteMonitor {
     for (const { check } of this.#states.values()) check.cancel()
   }
 
-  /** It has no counts, since each change is a Raft write. */
+  /** The routes that are failing. They have no counts, since each change is a Raft write. */
   get routes(): FailingRoute[] {
     return this.#routes
   }

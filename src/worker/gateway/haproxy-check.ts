@@ -31,7 +31,8 @@ export async function sendCheck(
     'x-forwarded-proto': isHttps ? 'https' : 'http',
     [CHECK_BACKEND_HEADER]: backendName(backend.index),
   }
-  // By a descriptor, since a socket's path has at most 107 bytes. The directory is gone if the gateway was removed.
+  // The socket is reached through a descriptor, since its path may have at most 107 bytes. The directory is gone if the
+  // gateway was removed.
   const handle = await open(dir, 'r').catch(() => null)
   if (!handle) return null
   try {

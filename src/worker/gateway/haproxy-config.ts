@@ -14,7 +14,7 @@ import type { Host, ProxyState, Route } from './proxy-state.js'
 /** Paths are relative to the working directory, so that they are the same on the host and in the container. */
 export const CONFIG_FILE = 'haproxy.cfg'
 export const CERTIFICATE_LIST = 'certificates.list'
-/** Its one entry is changed only in the running process. */
+/** The map file with the gateway's health. Its one entry is changed only in the running process. */
 export const HEALTH_MAP = 'health.map'
 export const CERTIFICATES_DIR = 'certs'
 /** The directory in the container for HAProxy's sockets. */
@@ -129,7 +129,7 @@ defaults base
 ${errorPage(DEFAULT_ERROR_PAGE)}
 `
 
-/** For the daemon's checks. Access rules do not apply, since it has no password. */
+/** The frontend for the daemon's checks. Access rules do not apply, since the daemon has no password. */
 const CHECK_FRONTEND = `frontend checks from base
   bind ${SOCKETS_DIR}/${CHECK_SOCKET} mode 600
   http-request set-var(txn.backend) req.hdr(${CHECK_BACKEND_HEADER})
@@ -164,7 +164,8 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     `acl partial str(health),map_str(${HEALTH_MAP}) -m str partial`,
     `http-request return status 503 content-type text/plain string "unreachable ${settings.healthId}\\n" if health unreachable || health partial { query -m str strict strict=1 strict=true }`,
     `http-request return status ${settings.isDraining ? 503 : 200} content-type text/plain string "${settings.isDraining ? 'draining' : 'ok'} ${settings.healthId}\\n" if health`,
-    // Also for unknown names: the CA may ask before this gateway has received a new domain.
+    // Challenges are answered for unknown names too, since the CA may ask before this gateway has received a new
+    // domain.
     `http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].${settings.accountThumbprint}" if { path_beg ${CHALLENGE_PATH} } { path_reg '^${CHALLENGE_PATH}[A-Za-z0-9_-]+$' } !{ var(txn.mode) -m str http https }`,
     `http-request set-var(txn.domain) 'var(txn.host),regsub("^[a-z0-9_-]+[.]",*.)' unless known`,
     'http-request set-var(txn.mode) var(txn.domain),map_str(hosts.map) unless known',

@@ -39,8 +39,8 @@ const KEEPS_HTTP1_ACL = [
 ].map((condition) => `acl keeps_http1 ${condition}`)
 
 /**
- * From HAProxy 3.1 on, one stream can fill the receive buffers of its connection: one for each of 100 possible streams. The
- * allocator adds up to a quarter to each.
+ * The memory of an HTTP/2 connection's receive buffers. From HAProxy 3.1 on, one stream can fill them all, and there is
+ * one for each of 100 possible streams. The allocator adds up to a quarter to each.
  */
 const H2_RECEIVE_BYTES = 100 * 1.25 * BUFFER_BYTES
 

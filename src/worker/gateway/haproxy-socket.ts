@@ -10,7 +10,7 @@ export async function sendCommand(
   { dir, socket }: { readonly dir: string; readonly socket: string },
   { line, payload }: { readonly line: string; readonly payload?: string },
 ): Promise<string> {
-  // By a descriptor, since a socket's path has at most 107 bytes.
+  // The socket is reached through a descriptor, since its path may have at most 107 bytes.
   const handle = await open(dir, 'r')
   try {
     return await new Promise((resolve, reject) => {
@@ -33,7 +33,10 @@ export async function sendCommand(
 
 /** The counters of one backend since its process started. */
 export interface BackendStats {
-  /** By class of status: "2xx". HAProxy's own errors, such as 503 without a ready task, are included. */
+  /**
+   * The number of responses by class of status, such as "2xx". HAProxy's own errors, such as 503 without a ready task,
+   * are included.
+   */
   readonly responses: Readonly<Record<string, number>>
   /** Failed connects and invalid or aborted responses. */
   readonly connectErrors: number

@@ -209,7 +209,7 @@ export class Haproxy implements GatewayProxy {
     }
   }
 
-  /** Without news from the managers, starts HAProxy with its last configuration if it has exited. */
+  /** Starts HAProxy with its last configuration if it has exited while there is no news from the managers. */
   async #keepRunning(record: ProxyRecord, signal: AbortSignal): Promise<ProxyStatus> {
     if (!this.isRunning) {
       await this.modules.files.write(render(record.state))
@@ -245,7 +245,10 @@ export class Haproxy implements GatewayProxy {
     return next
   }
 
-  /** Before a reload, which may fail, and after which the old process still answers on its open connections. */
+  /**
+   * Closes the routes whose access rules are outdated. It runs before a reload, which may fail, and after which the old
+   * process still answers on its open connections.
+   */
   async #closeOldRules(current: ProxyState, desired: DesiredState): Promise<void> {
     for (const backend of backendsWithOldRules(current, desired))
       await this.#send(ADMIN_SOCKET, closeCommand(backend)).catch((caught: unknown) =>
@@ -298,7 +301,7 @@ export class Haproxy implements GatewayProxy {
     logger.info('gateway started', { haproxy: program.version })
   }
 
-  /** The old worker keeps its open connections, and the listening sockets are passed on. */
+  /** Reloads HAProxy. The old worker keeps its open connections, and the listening sockets are passed on. */
   async #reload(signal: AbortSignal): Promise<void> {
     // After it has started a worker, the master executes itself again, and drops the commands that it got meanwhile.
     await this.#waitUntil(() => this.#doesMasterAnswer(), signal)
@@ -330,7 +333,7 @@ export class Haproxy implements GatewayProxy {
     return (await this.#send(MASTER_SOCKET, { line: 'show proc' }).catch(() => '')).includes('master')
   }
 
-  /** Null while no worker answers. */
+  /** Returns the worker's process id, or null while no worker answers. */
   async #workerPid(): Promise<string | null> {
     const info = await this.#send(ADMIN_SOCKET, { line: 'show info' }).catch(() => '')
     return /^Pid: (\d+)$/m.exec(info)?.[1] ?? null

@@ -3,7 +3,7 @@ import { PROBE_TIMEOUT_MS } from './unanswered-requests.js'
 
 /** How long a task has for the headers of its response, in ms. */
 const TIMEOUT_MS = 9000
-/** After this many failures in a row the check fails. */
+/** The number of failures in a row after which the check fails. */
 const FAILURES_MIN = 3
 
 /** Sends a request. Resolves with the status, or with null if there is no response. */

@@ -19,7 +19,10 @@ export class StreamCloser {
     private readonly clock: Clock,
   ) {}
 
-  /** To be called when the proxy has applied the endpoints, so that it sends the stopping tasks no new request. */
+  /**
+   * Notes which tasks are stopping, so that their streams are closed. Call it when the proxy has applied the endpoints,
+   * and so sends those tasks no new request.
+   */
   update(endpoints: readonly NetworkEndpoint[]): void {
     const served = new Set(endpoints.filter((e) => e.ready).map((e) => e.serviceId))
     this.#addresses = new Set(endpoints.filter((e) => e.isStopping && !served.has(e.serviceId)).map((e) => e.address))

@@ -25,7 +25,7 @@ import type { Ping } from './task-probes.js'
 export interface SupervisorModules {
   readonly clock: Clock
   readonly logger: Logger
-  /** From the proxy's network namespace. */
+  /** Pings an address from the proxy's network namespace. */
   readonly ping?: Ping
   /** Whether the agent has a session. */
   readonly hasManager?: () => boolean
@@ -36,7 +36,7 @@ export interface SupervisorModules {
  * neither a drain nor missed heartbeats stop it.
  */
 export class GatewaySupervisor {
-  /** Undefined until a manager has said whether this node is a gateway. */
+  /** The gateway's assignment. It is undefined until a manager has said whether this node is a gateway. */
   #assignment: GatewayAssignment | null | undefined
   #domains = new Map<string, ServedDomain>()
   /** The domains of an update that has several messages, until its last one. */
@@ -108,7 +108,7 @@ export class GatewaySupervisor {
     await this.#mutex.run(() => this.#reconcile())
   }
 
-  /** For the node's description; null unless the node is a gateway. */
+  /** The gateway's status for the node's description, or null unless the node is a gateway. */
   get status(): GatewayStatus | null {
     return (
       this.#status && {
@@ -204,7 +204,7 @@ export class GatewaySupervisor {
     }
   }
 
-  /** Never rejects. */
+  /** Brings the proxy to the desired state. It never rejects. */
   async #reconcile(): Promise<void> {
     const { signal } = this.#stop
     if (signal.aborted) return

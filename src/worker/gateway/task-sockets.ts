@@ -7,7 +7,7 @@ import type { Task } from '#proto'
 const OPEN_STATES = new Set(['01', '03', '04'])
 const LISTEN_STATE = '0A'
 
-/** Undefined if the task has no domain. */
+/** Returns a task's address on the gateway network, or undefined if the task has no domain. */
 export const gatewayAddressOf = (task: Task): string | undefined =>
   task.networks.find((n) => n.network?.spec?.gateway)?.addresses[0]?.split('/')[0]
 

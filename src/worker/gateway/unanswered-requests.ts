@@ -14,10 +14,10 @@ export const PROBE_TIMEOUT_MS = 45_000
 export class UnansweredRequests {
   isUnresponsive = false
   #count = 0
-  /** When the first of them was seen, in ms of the monotonic clock. */
+  /** The time at which the first unanswered request was seen, in ms of the monotonic clock. */
   #sinceMs = 0
 
-  /** To be called with each poll, with the requests and responses of clients since the last one. */
+  /** Adds the requests and responses of clients since the last poll. Call it with each poll. */
   add({ timeMs, requests, responses }: Readonly<Record<'timeMs' | 'requests' | 'responses', number>>): void {
     if (responses > 0) this.clear()
     if (this.#count === 0) this.#sinceMs = timeMs
@@ -28,7 +28,7 @@ export class UnansweredRequests {
     return this.#count >= REQUESTS_MIN && nowMs - this.#sinceMs >= SILENCE_MS
   }
 
-  /** To be called when a probe has timed out. It proves nothing if a client has got a response meanwhile. */
+  /** Records that a probe has timed out. That proves nothing if a client has got a response meanwhile. */
   confirm(nowMs: number): void {
     this.isUnresponsive = this.needsProbe(nowMs)
   }

@@ -21,9 +21,9 @@ export interface ImageDistributionModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly images: Pick<LocalImageService, 'share' | 'pullFrom' | 'tag'>
-  /** This node in its swarm; null outside a swarm. */
+  /** Returns this node's place in its swarm, or null outside a swarm. */
   readonly swarm: () => SwarmContext | null
-  /** By default, images come over the cluster's network. */
+  /** The transport of images, which by default is the cluster's network. */
   readonly transport?: ImageTransport
   readonly server?: (isPulling: (image: string) => boolean) => ImageServer
 }

@@ -21,7 +21,7 @@ export interface SpareImagesModules {
   readonly ask: (request: Omit<SpareImagesRequest, 'nodeId'>) => Promise<SpareImagesResponse | null>
   readonly has: (reference: string) => Promise<boolean>
   readonly fetch: (reference: string, options: FetchOptions) => Promise<void>
-  /** @throws conflict if a container uses the image */
+  /** Removes an image. @throws conflict if a container uses the image */
   readonly remove: (reference: string) => Promise<unknown>
   /** Whether the disk would be too full for spare copies with so many more bytes. */
   readonly isShort: (bytes: number) => Promise<boolean>
@@ -37,7 +37,7 @@ export class SpareImages {
   /** Locks the list of held images and its file. */
   readonly #mutex = new Mutex()
   #held: Set<string> | null = null
-  /** By reference: until when it is declined, in ms of the monotonic clock. */
+  /** The time until which each spare copy is declined, by reference, in ms of the monotonic clock. */
   readonly #declined = new Map<string, number>()
 
   constructor(private readonly modules: SpareImagesModules) {
@@ -80,7 +80,10 @@ export class SpareImages {
     }
   }
 
-  /** Resolves with null if no manager answers, or if the managers are of an older version. */
+  /**
+   * Asks the managers which spare copies to keep. Returns null if no manager answers, or if the managers are of an
+   * older version.
+   */
   async #ask(): Promise<SpareImagesResponse | null> {
     const { clock, logger, ask } = this.modules
     for (const [reference, untilMs] of this.#declined)
@@ -103,7 +106,7 @@ export class SpareImages {
       refused.abort(conflict('noSpace', 'the disk is too full for a spare copy'))
       throw refused.signal.reason
     }
-    // It is recorded first, so that a crash leaves no copy that nothing removes.
+    // The copy is recorded before it is fetched, so that a crash leaves none that nothing removes.
     await this.#update((held) => held.add(reference))
     await fetch(reference, { signal: AbortSignal.any([signal, refused.signal]), checkSpace, prefersNodes: true })
   }
@@ -124,7 +127,7 @@ export class SpareImages {
     this.#declined.set(reference, this.modules.clock.monotonic() + DECLINE_MS)
   }
 
-  /** Resolves with whether the image was there, and is gone now. */
+  /** Removes a spare copy, and returns whether the image was there and is gone now. */
   async #remove(reference: string): Promise<boolean> {
     let isRemoved = true
     try {

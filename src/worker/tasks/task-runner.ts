@@ -34,10 +34,10 @@ export interface RunnerModules {
   readonly controller: (task: Task) => TaskController
   readonly hasDependencies: (task: Task) => boolean
   readonly bootId: () => string
-  /** Resolves when the record is written. */
+  /** Writes the task's record. */
   readonly save: (task: Task) => Promise<void>
   readonly forget: (taskId: string) => Promise<void>
-  /** Called after the status is written. */
+  /** A callback that follows each write of the status. */
   readonly onStatus: (taskId: string, status: TaskStatus) => void
 }
 
@@ -169,7 +169,7 @@ export class TaskRunner {
     await this.#running
   }
 
-  /** Resolves when nothing is being done for the task. */
+  /** Waits until nothing is being done for the task. */
   async idle(): Promise<void> {
     while (this.#running !== null) await this.#running
   }
@@ -281,7 +281,10 @@ export class TaskRunner {
     }
   }
 
-  /** After an error the ports count as open, so that the task is not kept from its requests. */
+  /**
+   * Returns the ports on which the task listens. After an error the result is null and the ports count as open, so that
+   * the task is not kept from its requests.
+   */
   async #readPorts(): Promise<readonly number[] | null> {
     return (await this.controller.listeningPorts?.().catch(() => null)) ?? null
   }
@@ -334,7 +337,10 @@ export class TaskRunner {
     } else if (this.observed === TaskState.TASK_RUNNING) this.#startMonitor()
   }
 
-  /** The report does not wait for the disk: the managers keep `isStable`, and readiness is determined again. */
+  /**
+   * Reports a change of the task's health without waiting for the disk. The managers keep `isStable`, and readiness is
+   * determined again after a restart.
+   */
   #reportHealth(change: Partial<Pick<TaskStatus, 'isStable' | 'readiness' | 'err' | 'listening'>>): void {
     const { logger, save } = this.modules
     this.#task = { ...this.#task, status: { ...this.#task.status!, ...change } }
@@ -407,7 +413,10 @@ export class TaskRunner {
     await this.#transition(TaskState.TASK_SHUTDOWN, seen)
   }
 
-  /** Only the daemon's stop ends the wait early: a task that is removed meanwhile still finishes its requests. */
+  /**
+   * Waits until the task's requests have finished. Only the daemon's stop ends the wait early: a task that is removed
+   * meanwhile still finishes its requests.
+   */
   async #drain(): Promise<void> {
     // Gateways have to learn of the stop first. After a handover the task has waited for that already.
     if (this.#task.replace !== UpdateOrder.START_FIRST) await this.#pause(HANDOVER_MS)

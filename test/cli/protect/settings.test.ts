@@ -1,4 +1,4 @@
-// From the flags and answers of `shoal protect` to the text of compose.shoal.yaml.
+// Tests how the flags and answers of `shoal protect` become the text of compose.shoal.yaml.
 
 import { Readable } from 'node:stream'
 import test from 'ava'

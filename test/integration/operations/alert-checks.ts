@@ -12,7 +12,7 @@ const OPERATION_MS = 600_000
 const RETRY_MS = 70_000
 /** A dead man's switch with a grace time of 30 s fires after this time without a heartbeat. */
 const HEARTBEAT_GAP_MS = 90_000
-/** These would not make an operator look for an outage. */
+/** The kinds of alerts that would not make an operator look for an outage. */
 const UNRELATED_KINDS = /^(backup_|image_backup_|restore_|certificate_|user_|two_managers|alert_delivery_)/
 
 export interface Outage extends Interval {
@@ -38,7 +38,10 @@ export function outages(writes: readonly Write[]): Outage[] {
   return [...all, ...current.values()].filter((outage) => outage.endedMs - outage.beganMs >= OUTAGE_MS)
 }
 
-/** During each outage an alert was firing, or the heartbeat stopped. Call it when nothing is left to be delivered. */
+/**
+ * Checks that during each outage an alert was firing, or the heartbeat stopped. Call it when nothing is left to be
+ * delivered.
+ */
 export function checkOutages(
   {
     writes,
@@ -92,7 +95,9 @@ export function checkResolved(
     }))
 }
 
-/** A message may be repeated, so the first of each status counts. */
+/**
+ * Returns the interval in which each alert was firing. A message may be repeated, so the first of each status counts.
+ */
 function firingTimes(notifications: readonly Notification[]): (Interval & { readonly id: string })[] {
   const firstMs = (id: string, status: Notification['status']): number =>
     notifications.find((n) => n.id === id && n.status === status)?.atMs ?? Infinity

@@ -184,7 +184,7 @@ test('task filters: service, node, desired state, name, up to date, runtime; ser
     specVersion: Version.create({ index: 99 }),
     desiredState: TaskState.TASK_SHUTDOWN,
   })
-  // Made before the service was scaled: an older spec version with the same content.
+  // This task was made before the service was scaled, so it has an older spec version with the same content.
   await task('t4', {
     serviceId: web.id,
     slot: 3,

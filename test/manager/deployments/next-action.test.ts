@@ -55,7 +55,7 @@ const FAILED_OVER = s.volume('db', { copyId: 'other' })
 const inState = (state: DeploymentState): Change => deployment({ state })
 const SUCCEEDED = inState(DeploymentState.DEPLOYMENT_SUCCEEDED)
 const CANCELLED = inState(DeploymentState.DEPLOYMENT_CANCELLED)
-/** The deployment is rolling back, and the step of its rollback has this state. */
+/** Returns the change to a deployment that is rolling back, and whose rollback's step has this state. */
 const rollingBack = (state: StepState): Change =>
   all(
     FAILED,

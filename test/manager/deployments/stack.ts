@@ -41,7 +41,7 @@ const unused = (): Promise<never> => Promise.reject(new Error('a stack that is n
 
 export class TestStack extends TestCluster {
   readonly client = new ServiceControl(this.store, this.clock, ADMISSIONS)
-  /** Of the last request. */
+  /** The warnings of the last request. */
   warnings: string[] = []
   #runner!: DeploymentRunner
 
@@ -78,7 +78,7 @@ export class TestStack extends TestCluster {
     return { ...this.serviceSpec(name, service), annotations: annotations(name, service.labels), update }
   }
 
-  /** As the command makes it. */
+  /** Builds a deploy request as the command does. */
   request(file: StackFile, options: Partial<DeploymentOptions> = {}, caller: Caller | null = null): DeployRequest {
     const services = Object.entries(file).map(([name, service]) => {
       const spec = this.specOf(name, service)
@@ -122,7 +122,7 @@ export class TestStack extends TestCluster {
     return this.state()
   }
 
-  /** As `docker stack deploy` updates a service. */
+  /** Updates a service as `docker stack deploy` does. */
   async change(name: string, service: FileService): Promise<void> {
     const { id, meta } = this.named(name)!
     await this.client.update(

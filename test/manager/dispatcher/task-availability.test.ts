@@ -76,7 +76,7 @@ async function cluster(...taskIds: string[]) {
       }),
     node: (id: string, status: keyof typeof STATUSES) =>
       store.update((tx) => tx.update('node', { ...tx.get('node', id)!, status: NodeStatus.create(STATUSES[status]) })),
-    /** From each endpoint to whether it is ready. */
+    /** Returns whether each endpoint is ready. */
     endpoints: () => Object.fromEntries(told),
     /** The same from a manager that has just loaded a snapshot. */
     reloaded() {

@@ -92,7 +92,10 @@ const maintenance =
     tx.update('cluster', { ...tx.cluster()!, maintenance: proto.MaintenanceState.create({ operation }) })
   }
 
-/** For each kind: a state in which it runs on the stack shop, its volume or its node, and the kinds that wait for it. */
+/**
+ * The cases by kind of operation: the kinds that wait for it, and a state in which it runs on the stack shop, its
+ * volume or its node.
+ */
 const KINDS: Record<OperationKind, [waiting: string, running: Change]> = {
   deploy: ['rebalance reboot', deployment()],
   rehearsal: ['', project({ rehearse: PHASE_RUNNING })],

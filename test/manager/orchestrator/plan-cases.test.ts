@@ -69,7 +69,7 @@ const status = (state: UpdateState, fields: Partial<UpdateStatus> = {}): Change 
   serviceFields('app', { updateStatus: UpdateStatus.create({ state, startedAt: minutesAgo(5), ...fields }) })
 const v2 = (options: ServiceOptions = {}, mounts: Mount[] = []): Change =>
   all(app({ image: 'v2', ...options }, mounts), status(UpdateState.UPDATE_UPDATING))
-/** With a task on w1, and one for each further replica on the next node. */
+/** Returns a running service with a task on w1, and one for each further replica on the next node. */
 const running = (options: ServiceOptions = {}, mounts: Mount[] = []): Change =>
   earlier(
     10,

@@ -13,7 +13,7 @@ import {
 const DAY_MS = 86_400_000
 const USE = { service: 'app', image: 'app:1', digest: 'old' }
 
-/** By digest: the IDs of its images for amd64 and arm64, and the day of its build. */
+/** The registry's indexes by digest: the IDs of their images for amd64 and arm64, and the day of their build. */
 const REGISTRY: Readonly<Record<string, readonly [string, string, number]>> = {
   old: ['a1', '', 10],
   'old+arm': ['a1', 'r1', 10],
@@ -29,7 +29,10 @@ function imagesOf(digest: string): PlatformImage[] {
   return Object.entries({ amd64, arm64 }).map(([architecture, id]) => ({ architecture, id, createdMs: day * DAY_MS }))
 }
 
-/** Each event is "DAY:DIGEST" for a check, or "DAY:!DIGEST" for a rejection. */
+/**
+ * Returns a tag's state after a list of events. Each event is "DAY:DIGEST" for a check, or "DAY:!DIGEST" for a
+ * rejection.
+ */
 function tagAfter(events: string): TrackedTag {
   return events.split(' ').reduce(
     (tag, event) => {

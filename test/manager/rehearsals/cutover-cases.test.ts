@@ -222,7 +222,7 @@ testTable(
   },
 )
 
-/** Both volumes have a standby on w3. That of the first has the new data. */
+/** Gives both volumes a standby on w3. The standby of the first has the new data. */
 const standbys = (second: Partial<proto.StandbyStatus>): Change =>
   all(
     ...VOLUMES.map((name) =>

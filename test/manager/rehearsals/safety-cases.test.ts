@@ -128,7 +128,7 @@ const users =
 const quota = (id: string): Change => put('stackQuota', proto.StackQuota.create({ id }))
 const WRITABLE = { readonly: false }
 
-/** They hold before and after the deploy of the services. */
+/** The obstacles to a rehearsal, which hold before and after the deploy of the services. */
 const OBSTACLES: Cases = {
   none: [''],
   'a sidecar with a socket': ['', agent([SOCKET])],

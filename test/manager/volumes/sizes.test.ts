@@ -33,7 +33,7 @@ const container = (size: string | null, source = 'db'): ContainerSpec => {
 const used = (fraction: number): VolumeSize =>
   VolumeSize.create({ sizeBytes: 2 * GIB, usedBytes: 2 * GIB * fraction, availableBytes: 2 * GIB * (1 - fraction) })
 
-/** Only n3 can have sized volumes. */
+/** Starts a cluster in which only n3 can have sized volumes. */
 async function setUp(t: ExecutionContext) {
   const c = await startCluster(0)
   t.teardown(() => c.stop())

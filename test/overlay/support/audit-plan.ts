@@ -50,7 +50,7 @@ const withAddress = (dev: string, address: string, prefix: number): string[] => 
   `route ${formatCidr(parseCidr(`${address}/${prefix}`)!)} - ${dev}`,
 ]
 
-/** One container's namespace. */
+/** Returns what one container's namespace should contain. */
 export function containerWants(r: Records, s: SandboxRecord): Wants {
   const networks = s.attachments.filter((a) => !a.hidden).map((a) => r.networkOf(a.record.networkId)!)
   const choice = chooseGateway(s.attachments, r.networkOf)
@@ -127,7 +127,9 @@ function clusterText(r: Records, ingress: NetworkState | undefined): string {
   return renderTable(clusterTable(cluster, mesh, addresses, dataPathPort || 4789, ports, undefined, false, subnets))
 }
 
-/** As the product puts it together from the same records, with a kernel that only listens. */
+/**
+ * Returns the host's nftables rules as the product builds them from the same records, with a kernel that only listens.
+ */
 async function hostText(r: Records, ingress: NetworkState | undefined): Promise<string> {
   let text = ''
   const native = {

@@ -95,7 +95,7 @@ export class Member {
   readonly storage: MemoryStorage
   readonly core: RaftCore
   readonly applied: Entry[] = []
-  /** Where the state machine stood when this run of the member began. */
+  /** The index that the state machine had applied when this run of the member began. */
   appliedBefore = 0
   readonly reads: ReadState[] = []
   readonly readys: Ready[] = []
@@ -148,7 +148,10 @@ export class Member {
     for (let i = 0; i < n; i++) this.core.tick()
   }
 
-  /** One Ready, written, applied and (sync) advanced. Messages to others come back. Async: orders are queued. */
+  /**
+   * Writes, applies and advances one Ready, and returns the messages to others. An asynchronous member only queues the
+   * orders.
+   */
   workOnce(): Message[] {
     const rd = this.take()
     if (!this.isAsync) {
@@ -177,7 +180,7 @@ export class Member {
     return out
   }
 
-  /** Until nothing is left to do; what goes to others comes back. */
+  /** Works until nothing is left to do, and returns the messages to others. */
   work(): Message[] {
     const out: Message[] = []
     for (let i = 0; i < 1000; i++) {

@@ -119,7 +119,7 @@ for (const shape of ['write-ahead file', 'table'] as const)
         const e = await t.throwsAsync(openWhole(copy), { instanceOf: ShoalError, code: 'damaged' }, what)
         if (e === undefined) continue
         const named = e.fields as { file: string; record: string }
-        // Of a database's write-ahead file only the whole knows what is missing.
+        // In a database's write-ahead file, only the database as a whole shows what is missing.
         t.true(place === named.file || place.startsWith(`${named.file}/`), `${what}: ${e.message}`)
         t.true(
           named.record.length > 0 && e.message.includes(`${named.file}: ${named.record} `),
@@ -140,7 +140,7 @@ function cp(from: string, to: string): string {
   return to
 }
 
-/** As a start does: the log, then the snapshot's content. */
+/** Opens the log and then reads the snapshot's content, as a start does. */
 async function openWhole(dir: string): Promise<void> {
   const log = await open(dir)
   try {
@@ -394,7 +394,7 @@ test('a received snapshot is installed after the data key changed; one that stil
   await late.write(Buffer.from('sixty'))
   const meta = { index: 50, term: 3, confState: CONF }
   const rotated = log.rotateKek(kek)
-  // As the member's writes queue up behind the change: an append, and the order to install.
+  // An append and the order to install queue up behind the change, as a member's writes do.
   const appended = log.append([entry(11)], hard(1, 5))
   const installed = log.installSnapshot(meta, MEMBERSHIP, digest, hard(3, 50))
   await Promise.all([rotated, appended, installed])

@@ -43,7 +43,7 @@ const describeSoftState = (soft: SoftState): string => `Lead:${soft.lead} State:
 const describeSnapshot = (snap: Snapshot): string =>
   `Index:${snap.index} Term:${snap.term} ConfState:${describeConfState(snap.confState)}`
 
-/** One line for each member, by ascending id; empty if there are none. */
+/** Describes the progress with one line for each member, by ascending id. */
 export function describeProgressMap(progress: ReadonlyMap<RaftId, ProgressView>): string {
   const ids = [...progress.keys()].sort((a, b) => a - b)
   return ids.map((id) => `${id}: ${describeProgressView(progress.get(id)!)}\n`).join('')
@@ -61,7 +61,7 @@ function describeEntry(entry: Entry): string {
   return changes === '' ? `${at} ${name}` : `${at} ${name} ${changes}`
 }
 
-/** One line for each entry. */
+/** Describes the entries with one line for each. */
 export const describeEntries = (entries: readonly Entry[]): string =>
   entries.map((e) => `${describeEntry(e)}\n`).join('')
 

@@ -36,7 +36,7 @@ import { until } from '../../support/until.js'
 import { makeMessage } from '../core/make-message.js'
 import { TestCa } from '../node/certificates.js'
 
-/** One end: a server, its hub, and an inbox that remembers. */
+/** One end of a connection: a server, its hub, and the messages that it has received. */
 class End {
   hub!: RaftHub
   server!: GrpcServer

@@ -20,7 +20,10 @@ const MANAGERS = ['m1', 'm2', 'm3']
 const compose = (fields: object = {}): string =>
   JSON.stringify({ services: { server: { image: APP, restart: 'always', volumes: ['./gitea:/data'], ...fields } } })
 
-/** The project's service needs 90 s for each start, and so is down for longer than an alert waits. */
+/**
+ * Declares a test with a project whose service needs 90 s for each start, and so is down for longer than an alert
+ * waits.
+ */
 function scenario(
   title: string,
   hosts: string[],

@@ -31,7 +31,7 @@ const pages = (sim: Simulation): string[] =>
 const timelineSince = async (sim: Simulation, sinceMs: number, withIncidents = true) =>
   (await sim.call(({ features }) => features.timeline.list({ sinceMs, withIncidents, limit: 1000 }))).entries
 
-/** The log of each test has its chat. */
+/** Declares a test with alert receivers. The test's log has the messages of their chat. */
 function scenario(title: string, script: (t: ExecutionContext, sim: Simulation) => Promise<void>): void {
   test.serial(title, (t) =>
     simulate({ hosts: MANAGERS, workloads: [...RECEIVERS, { ...failover, checks: [] }] }, async (sim) => {

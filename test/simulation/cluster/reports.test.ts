@@ -144,7 +144,7 @@ test.serial('a tunnel outlasts a node that is marked down and returns, and break
   }),
 )
 
-/** By check: its result, and the causes of its findings. */
+/** Returns each check's result, with the causes of its findings. */
 async function check(sim: Simulation): Promise<Record<string, string>> {
   const { Checks } = await sim.call(async ({ features, monitoring }) => {
     const status = await monitoring.status.read()

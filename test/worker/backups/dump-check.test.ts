@@ -4,7 +4,7 @@ import test from 'ava'
 import { DumpCheck } from '../../../src/worker/backups/dump-check.js'
 import { backupsOf, expiredDumps } from '../../../src/worker/backups/snapshot-tags.js'
 
-/** Each chunk takes `chunkMs`. */
+/** Returns the defect that the check finds in an output, each chunk of which takes `chunkMs`. */
 async function defectOf(chunks: string[], chunkMs = 0): Promise<string | undefined> {
   let nowMs = 0
   const check = new DumpCheck({ monotonic: () => nowMs })

@@ -59,7 +59,7 @@ function setUp(t: ExecutionContext) {
     writeFileSync(join(data, 'rows'), 'x'.repeat(bytes))
     return backUpVolume(ctx, BackupVolumeOperation.create({ volume: 'db', mode: 'live', retention }))
   }
-  /** As the versions before retention groups made a backup. */
+  /** Makes a backup as the versions before retention groups did. */
   const backUpAsOlderNode = async (bytes: number) => {
     writeFileSync(join(data, 'rows'), 'x'.repeat(bytes))
     const tags = `complete,size=${bytes},mode=live,node=${execFileSync('uname', ['-n']).toString().trim()},mine`

@@ -56,7 +56,7 @@ proxyTest('an HTTP/2 body of unknown length counts against the limit once it is 
   t.deepEqual(site.urls, ['/1', '/2', '/3'])
 })
 
-/** Each ends with its head, or with END in its body. */
+/** Requests of many forms. Each ends with its head, or with END in its body. */
 const REQUESTS = [
   'GET /plain?a=%20b HTTP/1.1\r\nHost: a.test:80\r\nAccept: a\r\nAccept: b\r\nCookie: a=1;b=2\r\n\r\n',
   'GET /cookies HTTP/1.1\r\nHost: a.test\r\nCookie: a=1\r\nAccept: a\r\nCookie: b=2\r\n\r\n',

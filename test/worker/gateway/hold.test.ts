@@ -175,7 +175,7 @@ proxyTest('requests that wait in a reload reach the task that starts after it', 
   await site.apply({ task: '', isDraining: true })
   t.not(await kit.pid(), pid)
   t.is(kit.record.state.backends[0]!.heldUntilMs, heldUntilMs)
-  // Its connection belongs to the old process.
+  // The connection of this request belongs to the old process.
   const kept = kit.status('a.test/kept', {}, { agent })
   await site.untilWaiting(3)
   leaving.destroy()

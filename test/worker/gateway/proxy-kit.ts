@@ -137,7 +137,7 @@ export class ProxyKit {
     return sendCommand({ dir: join(this.dir, 'sockets'), socket: 'admin.sock' }, { line })
   }
 
-  /** It changes with each reload. */
+  /** Returns the worker's process id, which changes with each reload. */
   async pid(): Promise<string> {
     return /^Pid: (\d+)$/m.exec(await this.command('show info'))![1]!
   }

@@ -26,9 +26,9 @@ export interface RegistryScenario {
   readonly hasClusterLogin: boolean
   /** Whether the services name their images by digest. */
   readonly isPinned: boolean
-  /** From the services' start until the forecast. Spare copies take up to two polls. */
+  /** The time from the services' start until the forecast. Spare copies take up to two polls. */
   readonly waitMs: number
-  /** When the disks of all hosts become too full for spare copies. */
+  /** The point at which the disks of all hosts become too full for spare copies. */
   readonly shortDisks: 'never' | 'from the start' | 'later'
 }
 

@@ -13,7 +13,7 @@ import type { Simulation } from '../simulation.js'
 import { FOR_EVER_MS, generateCluster, TOPOLOGIES } from './generate.js'
 
 const SAMPLE_MS = 500
-/** Longer than the slowest failover and start. */
+/** How long a trial is observed, which is longer than the slowest failover and start. */
 const OBSERVE_MS = 100_000
 const UNAFFECTED: Impact = { Outcome: 'keeps serving', DowntimeSeconds: 0, MaxLossSeconds: 0 }
 
@@ -58,7 +58,7 @@ export function runTrial(seed: number, trace?: (line: string) => void): Promise<
   })
 }
 
-/** Mostly one host. Otherwise two, or a home with its standby. */
+/** Chooses the hosts that fail: mostly one, and otherwise two, or a home with its standby. */
 function chooseVictims(sim: Simulation, rng: Rng): Host[] {
   const running = shuffled(
     rng,
@@ -79,7 +79,7 @@ export class Client {
   readonly name: string
   readonly #failedMs: number
   readonly #before: readonly Container[]
-  /** By volume: the times of its writes. */
+  /** The times of each volume's writes. */
   readonly #written: ReadonlyMap<string, readonly number[]>
   readonly #gateways: readonly Host[]
   readonly #wasServing: boolean
@@ -147,7 +147,7 @@ export class Client {
 export const promisedFor = ({ Stacks }: FailureForecast, name: string): Impact =>
   Stacks.flatMap((stack) => stack.Services).find(({ Name }) => Name === name) ?? UNAFFECTED
 
-/** Where the forecast for the quorum, a service or its stack has promised more than happened. */
+/** Lists where the forecast for the quorum, a service or its stack has promised more than happened. */
 export function brokenPromises({ forecast, hasLeader, services }: Trial): string[] {
   const broken = services.flatMap(({ name, stack, happened }) =>
     [promisedFor(forecast, name), forecast.Stacks.find(({ Name }) => Name === (stack || name)) ?? UNAFFECTED].flatMap(

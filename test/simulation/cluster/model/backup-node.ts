@@ -32,15 +32,15 @@ import { writesIn } from './writes.js'
 
 export interface StoredBackup {
   snapshot: BackupSnapshot
-  /** "" for the swarm's state. */
+  /** The volume's name, or "" for the swarm's state. */
   readonly volume: string
   /** A copy of the volume's directory. */
   readonly files?: Inode | undefined
-  /** Of the swarm's state: its file. */
+  /** The file of the swarm's state, if this is its backup. */
   readonly state?: Uint8Array | undefined
-  /** When they were read, in true time. */
+  /** The time at which the files were read, in true time. */
   readonly createdMs: number
-  /** Any check finds data that is `missing`. Data that is `corrupted` has to be read. */
+  /** The damage of the backup. Any check finds data that is `missing`, but data that is `corrupted` has to be read. */
   damage?: 'missing' | 'corrupted'
 }
 
@@ -57,11 +57,11 @@ const PROGRESS_MS = 2000
 
 /** What all nodes were asked to do, and the faults of those operations. It is in `sim.state`. */
 export class BackupOperations {
-  /** Each once, however many tunnels have followed it. */
+  /** The operations that nodes have received. Each is listed once, however many tunnels have followed it. */
   readonly received: ReceivedOperation[] = []
   /** What nodes answer instead of carrying out an operation. It hangs for as long as that is null. */
   readonly answers: Partial<Record<OperationKind, Partial<BackupOperationStatus> | null>> = {}
-  /** By host name: what it finds in place of a target's directory. The default is a network file system. */
+  /** What each host finds in place of a target's directory, by host name. The default is a network file system. */
   readonly directories: Record<string, Partial<BackupResult>> = {}
   hanging = 0
   /** The name of a host that closes each tunnel. */

@@ -27,7 +27,7 @@ export class SimulatedRepository {
     return this.repositories.get(this.location.url) ?? []
   }
 
-  /** For the real code that decides about backups and repairs. */
+  /** Returns this model as a repository for the real code that decides about backups and repairs. */
   asRepository(commit?: Repository['commit']): Repository {
     const methods: Partial<Repository> = {
       list: async () => this.repositories.get(this.location.url)?.map((b) => b.snapshot) ?? null,

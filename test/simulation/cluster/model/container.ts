@@ -17,18 +17,23 @@ import type { Host } from './host.js'
 /** What the containers of an image do. By default they run until they are stopped. */
 export interface Behaviour {
   readonly failure?: 'pull' | 'start' | 'health check'
-  /** Until it is healthy. */
+  /** The time until the container is healthy. */
   readonly startMs?: number
-  /** From then until it exits. */
+  /** The time from then until it exits. */
   readonly runMs?: number
-  /** From its start until it listens on port 80. Without it, the task reports no ports, as with a health check. */
+  /**
+   * The time from the container's start until it listens on port 80. Without it, the task reports no ports, as with a
+   * health check.
+   */
   readonly listenMs?: number
   readonly exitCode?: number
-  /** Its response to `shoal.domain.check`; by default 200. */
+  /** The status of the response to `shoal.domain.check`, by default 200. */
   readonly checkStatus?: number
-  /** Its responses to other paths, in place of `checkStatus`. With null, it does not answer. */
+  /**
+   * The statuses of the responses to other paths, in place of `checkStatus`. With null, the container does not answer.
+   */
   readonly pages?: Readonly<Record<string, number | null>>
-  /** It keeps a connection to the outside, as a tunnel does. */
+  /** Whether the container keeps a connection to the outside, as a tunnel does. */
   readonly connectsToOutside?: boolean
   readonly stopMs?: number
   readonly cpus?: number
@@ -46,16 +51,16 @@ export class Container {
   isRunning = false
   isHealthy = false
   isStarting = false
-  /** Since when it listens, in the simulation's time. */
+  /** The time from which the container listens, in the simulation's time. */
   listensFromMs = Number.POSITIVE_INFINITY
-  /** By volume id: until when its packets pass, in the simulation's time. */
+  /** The time until which the container's packets pass, by volume id, in the simulation's time. */
   readonly fences = new Map<string, number>()
   exit: TaskExit | null = null
-  /** Only its image until it starts. */
+  /** The container's files, which are only its image until it starts. */
   files: MountedFiles
-  /** Of its last start. */
+  /** The behaviour of the container's last start. */
   behaviour: Behaviour = {}
-  /** By the true clock; 0 for never. */
+  /** The time of the start by the true clock, or 0 if there was none. */
   startedMs = 0
   finishedMs = 0
   /** What the restart policy of a standalone container depends on. */
@@ -69,9 +74,9 @@ export class Container {
   readonly readinessChanged = new Emitter<void>()
   /** Whether its node drops connections to its published ports. */
   arePortsClosed: boolean
-  /** That of its task, if it has one. */
+  /** The container's id, which is its task's if it has one. */
   readonly id: string
-  /** Empty for a standalone container. */
+  /** The service's name, which is empty for a standalone container. */
   readonly service: string
   readonly image: string
   readonly #createdMs: number
@@ -79,11 +84,11 @@ export class Container {
 
   constructor(
     readonly host: Host,
-    /** For a standalone container, it has only the image and the volumes. */
+    /** The container's task. For a standalone container, it has only the image and the volumes. */
     readonly task: Task,
     /** The values of its secrets. */
     readonly secrets: readonly string[],
-    /** Missing if its image has no contents. */
+    /** The engine's record, which is missing if the image has no contents. */
     record?: ContainerRecord,
   ) {
     this.id = task.id
@@ -108,7 +113,7 @@ export class Container {
     return this.record.name
   }
 
-  /** Empty if its image has no contents. */
+  /** The image's ID, which is empty if the image has no contents. */
   get imageId(): string {
     return this.#record?.imageId ?? ''
   }
@@ -121,7 +126,7 @@ export class Container {
     return this.record.config.Env ?? []
   }
 
-  /** Its entrypoint with the arguments. */
+  /** The container's entrypoint with its arguments. */
   get command(): readonly string[] {
     return commandOf(this.record.config)
   }
@@ -131,7 +136,7 @@ export class Container {
     return this.files.volumes
   }
 
-  /** Null if its ports are not judged. */
+  /** The ports on which the container listens, or null if its ports are not judged. */
   get listeningPorts(): number[] | null {
     if (this.behaviour.listenMs === undefined) return null
     return this.host.sim.time.now >= this.listensFromMs ? [80] : []
@@ -226,7 +231,10 @@ function mountOfRecord({ type, source, destination, rw, subpath, createSource, i
   return type === 'bind' ? { ...mount, type, source, createsSource: createSource } : { ...mount, type: 'tmpfs' }
 }
 
-/** With an image without contents, a volume without a name or with a driver is an empty directory. */
+/**
+ * Returns the mounts of a task's container. With an image without contents, a volume without a name or with a driver is
+ * an empty directory.
+ */
 function mountsOfTask(task: Task, volumes: readonly string[]): ContainerMount[] {
   if (!task.spec?.container?.mounts.length) return []
   return expandContainerSpec(task, { id: task.nodeId, description: null }).mounts.map((mount) => {

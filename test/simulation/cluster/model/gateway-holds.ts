@@ -23,7 +23,7 @@ export class Gateways {
 
 export class GatewayHolds {
   readonly #domains = new Map<string, ServedDomain>()
-  /** By hold: when its running requests have finished. */
+  /** The time at which each hold's running requests have finished. */
   readonly #drainedMs = new Map<string, number>()
   readonly #monitor: HoldMonitor
   #state: ProxyState | null = null
@@ -45,7 +45,7 @@ export class GatewayHolds {
     return this.#state ? closureIdsOf(this.#state) : []
   }
 
-  /** Each route has a ready task here, so only the leader's holds apply. */
+  /** Applies an update of the gateway. Each route has a ready task here, so only the leader's holds apply. */
   apply({ assignment, full, domains, removedDomains }: GatewayUpdate, report: () => void): void {
     this.#report = report
     if (full || !assignment) this.#domains.clear()

@@ -32,7 +32,7 @@ function imageOf({ files, options }: Command): Btrfs {
 
 const nothing = (): void => {}
 
-/** Each returns its result, if it has one. */
+/** The simulated commands of shoal-layer. Each returns its result, if it has one. */
 const COMMANDS: Readonly<Record<string, (command: Command) => unknown>> = {
   ...{ 'loop-grow': nothing, 'loop-nodiscard': nothing, 'loop-remove': nothing, 'set-received': nothing, apply },
   pack({ files, options, stdout }) {
@@ -137,7 +137,7 @@ async function apply({ files, options, stdin, step }: Command): Promise<object> 
   return result
 }
 
-/** Its last line is its result or its error, as JSON. */
+/** Simulates shoal-layer. The last line of its output is its result or its error, as JSON. */
 export async function layerTool(invocation: Invocation): Promise<string> {
   const [name = '', ...args] = invocation.args
   if (!COMMANDS[name]) throw new TypeError(`shoal-layer ${name} is not simulated`)

@@ -20,7 +20,10 @@ export interface CommandOptions {
   /** The version of an older client, from "1.41" on. Fields that it does not know are missing from what it reads and sends. */
   readonly apiVersion?: string
   readonly env?: Readonly<Record<string, string>>
-  /** Called before each request is sent, such as "POST /services/create". It may interrupt or kill the command, or delay the request. */
+  /**
+   * A callback that runs before each request is sent, such as "POST /services/create". It may interrupt or kill the
+   * command, or delay the request.
+   */
   readonly onRequest?: (request: string) => unknown
 }
 
@@ -41,7 +44,7 @@ export interface CommandResult {
 
 /** The file system of a container, as its program sees it: its image with its mounts. Paths are absolute. */
 export interface ContainerFiles {
-  /** Null if there is no such file. */
+  /** Returns a file's text, or null if there is no such file. */
   read(path: string): string | null
   /** The same, without decoding the file. */
   readBytes(path: string): Buffer | null

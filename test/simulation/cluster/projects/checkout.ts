@@ -47,7 +47,7 @@ export class Checkout {
   /** The versions of compose.yaml, the oldest first. */
   #projects: Project[] = []
 
-  /** @param name LAPTOP/DIRECTORY */
+  /** `name` has the form LAPTOP/DIRECTORY. */
   constructor(
     readonly name: string,
     readonly laptop: Laptop,

@@ -32,9 +32,9 @@ export function publishImages(sim: Simulation): void {
 
 /** The releases of the shared images: those in the registry, and the built ones that have had a container. */
 export class ImageReleases {
-  /** By the digest of an image or of its index. */
+  /** The release in each image, by the digest of the image or of its index. */
   readonly #releases = new Map<string, string>()
-  /** By project and release: the images of its last index, by architecture. */
+  /** The images of the last index of each project and release, by architecture. */
   readonly #indexes = new Map<string, Record<string, Digest>>()
 
   constructor(private readonly sim: Simulation) {}

@@ -143,7 +143,7 @@ export function withService(
   return { ...project, services: { ...project.services, [name]: change(project.services[name] ?? {}) } }
 }
 
-/** Another image, another mount or mode, or a service more or less. */
+/** Draws a change of a project: another image, another mount or mode, or a service more or less. */
 export function drawChange(rng: Rng, project: Project): Project {
   const names = Object.keys(project.services)
   const name = pick(rng, names)

@@ -5,13 +5,13 @@ import { imageRelease, isNewer, kindOf, UNFINISHED } from './model/images.js'
 import { BUILD_CONTEXT, MIGRATION_COMMAND, RELEASE_FILE, SCHEMA_FILE } from './project.js'
 
 const STACK_LABEL = 'com.docker.stack.namespace'
-/** When a migration has written the schema, and when it exits after it has become healthy. In ms. */
+/** The times at which a migration has written the schema, and at which it exits after it has become healthy, in ms. */
 const [MIGRATION_MS, EXIT_MS] = [400, 100]
 
 /** One start of a job's container. */
 export interface JobRun {
   readonly container: Container
-  /** That of its task, or its project under `compose up`. */
+  /** The stack of the container's task, or its project under `compose up`. */
   readonly stack: string
   /** The release in its image. */
   readonly release: string

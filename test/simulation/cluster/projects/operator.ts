@@ -56,16 +56,16 @@ export class Operator {
   readonly model = new Model()
   readonly checkouts = new Map<string, Checkout>()
   readonly transcript = new Transcript()
-  /** Those of the last command, and of the status after it. */
+  /** The remedies of the last command, and of the status after it. */
   remedies: readonly Remedy[] = []
   readonly #terminal: Terminal
   readonly #application: Application
   readonly #store: RehearsedStore
   readonly #updates: ScheduledUpdates
   #problems: readonly Problem[] = []
-  /** By stack: the last command that may have changed it. */
+  /** The last command that may have changed each stack. */
   readonly #lastChange = new Map<string, Command>()
-  /** By stack: where that command has run. A fault does not clear it. */
+  /** The checkout in which that command has run, by stack. A fault does not clear it. */
   readonly #lastCheckout = new Map<string, Checkout>()
 
   constructor(readonly sim: Simulation) {
@@ -222,7 +222,9 @@ export class Operator {
     return command
   }
 
-  /** A retired copy counts with its whole size until its node has measured it. */
+  /**
+   * Measures the usage once it has settled. A retired copy counts with its whole size until its node has measured it.
+   */
   async #settledUsage(checkout: Checkout): Promise<Usage> {
     const usage = await measureUsage(this.#terminal, this.model, checkout)
     if (usage.retiredCopies === 0 || usage.bytes[0] <= usage.bytes[1]) return usage
@@ -305,7 +307,7 @@ export class Operator {
     if (isWaiting()) await this.sim.clock.sleep(PATIENCE_MS)
     if (isWaiting()) running.kill()
     this.#application.noteOneOffs(stack)
-    // Its dependencies may have migrated the data of a project that is not deployed.
+    // The command's dependencies may have migrated the data of a project that is not deployed.
     if (stack.current.length === 0) stack.schemaPromise = 'nothing'
     checkToolData(this.sim, stack, checkout)
     return count() > before

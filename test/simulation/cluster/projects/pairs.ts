@@ -27,10 +27,10 @@ const NAMES = Object.keys(STATES) as State[]
 export const statesOf = (team: Team): State[] => NAMES.filter((state) => STATES[state](team))
 
 export class Pairs {
-  /** By state: how often each action has run in it. An action that could have been drawn there has at least a 0. */
+  /** How often each action has run in each state. An action that could have been drawn there has at least a 0. */
   readonly #counts = new Map(NAMES.map((state) => [state, new Map<string, number>()]))
 
-  /** @param actions the names of all actions */
+  /** `actions` has the names of all actions. */
   constructor(private readonly actions: readonly string[]) {}
 
   /** Notes that these actions have something to act on in the states. */
@@ -55,7 +55,7 @@ export class Pairs {
     return counts.length === 0 ? 1 : counts.filter((count) => count === 0).length / counts.length
   }
 
-  /** For the report: the totals, and each state's missing pairs. */
+  /** Returns the lines of the report: the totals, and each state's missing pairs. */
   lines(): string[] {
     const rows = [...this.#counts].map(([state, counts]) => ({
       state,

@@ -13,18 +13,21 @@ export interface Project {
 export type Labels = Readonly<Record<string, string>>
 
 export interface ServiceDefinition {
-  /** By default the service is a server, which runs until it is stopped. */
+  /** The kind of job. By default the service is a server, which runs until it is stopped. */
   readonly kind?: 'job' | 'scheduled job' | 'address job'
   /** A tag of `REPOSITORY`. By default 1. */
   readonly tag?: string
   /** The image is built from ./app. `named` also gives it a name, and `published` one that the registry has for another image. */
   readonly build?: 'unnamed' | 'named' | 'published'
-  /** In place of `tag`: the image that several services share. It is pulled by a tag that moves, or a service builds it as `named`. */
+  /**
+   * The image that several services share, in place of `tag`. It is pulled by a tag that moves, or a service builds it
+   * as `named`.
+   */
   readonly image?: 'pulled' | 'built'
   /** Whether it mounts the volume with the schema. Such a job migrates that to the release of its image. */
   readonly schema?: boolean
   readonly profile?: string
-  /** In Compose's short syntax. */
+  /** The mounts, in Compose's short syntax. */
   readonly mounts?: readonly string[]
   readonly replicas?: number
   readonly dependsOn?: string

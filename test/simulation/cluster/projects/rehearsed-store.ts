@@ -25,7 +25,7 @@ const SCHEMA = '/db/schema'
 const CART = '/cart'
 /** The kinds of releases that fail on the copy: in their migration, on one page, on all but the check, or before the API's port opens. */
 const FAILS_ON_COPY = /(rows|page|hang|port)$/
-/** It outlasts the hold. */
+/** The duration of a migration that outlasts the hold. */
 const SLOW_MIGRATION_MS = 100_000
 /** The bound that `shoal protect --standby` states, in ms. */
 const FAILOVER_LOSS_MS = 120_000
@@ -56,7 +56,7 @@ const versionOf = (container: Container): string =>
 export class RehearsedStore {
   #checkout: Checkout | null = null
   #version = '0-good'
-  /** When each write was acknowledged, by its file. */
+  /** The time at which each write was acknowledged, by its file. */
   readonly #rows = new Map<string, number>()
   /** The versions that have run in production, and those that have answered a client. */
   readonly #started = new Set<string>()
@@ -66,7 +66,7 @@ export class RehearsedStore {
   /** Whether a deployment of this step has said that clients may write through the tunnel. */
   #isTunnelAnnounced = false
   #mismatch = ''
-  /** When the store's data has last lost its home, if it has failed over in this step. */
+  /** The time at which the store's data has last lost its home, if it has failed over in this step. */
   #failedOverMs: number | null = null
 
   constructor(

@@ -17,7 +17,7 @@ import { Violation } from './violation.js'
 
 /** The schedule of the generated projects. Command lines are split at spaces. */
 export const EVERY_MINUTE = '*\t*\t*\t*\t*'
-/** By then a turn of that schedule has begun, in ms. */
+/** The time within which a scheduled run of that schedule has begun, in ms. */
 export const TURN_MS = 100_000
 
 const isPulled = ({ definition }: Release): boolean => definition.image === 'pulled'

@@ -4,7 +4,7 @@ import type { Project } from './project.js'
 
 /** Everything that determines a run. */
 export interface Scenario {
-  /** For ids and delays. */
+  /** The seed for ids and delays. */
   readonly seed: number
   /** Separated by spaces. Names that begin with m are managers. */
   readonly hosts: string
@@ -73,7 +73,7 @@ export interface CommandStep {
 export interface Disturbance {
   /** Counts from 1. */
   readonly request?: number
-  /** In place of a request: the beginning of this phase of a deployment. */
+  /** The phase of a deployment at whose beginning the disturbance happens, in place of a request. */
   readonly phase?: string
   /** The delay after that, in ms. */
   readonly afterMs?: number
@@ -85,7 +85,7 @@ export interface Disturbance {
   readonly publish?: string
   readonly signal?: 'INT' | 'KILL'
   readonly fault?: Fault
-  /** Another command, by root. */
+  /** Another command, which root runs. */
   readonly shoal?: string
 }
 
@@ -103,7 +103,7 @@ export interface WriteStep {
   readonly write: string
   readonly stack: string
   readonly service: string
-  /** By default a task. */
+  /** The writer, which by default is a task. */
   readonly by?: 'one-off' | 'compose'
   readonly megabytes?: number | undefined
 }
@@ -117,7 +117,7 @@ export interface FaultStep {
   readonly fault: Fault
 }
 
-/** In seconds. */
+/** A step that waits for a number of seconds. */
 export interface WaitStep {
   readonly wait: number
 }

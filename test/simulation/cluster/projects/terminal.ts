@@ -10,7 +10,7 @@ import { Violation } from './violation.js'
 
 /** A command that has not ended by then waits without a limit. In ms. */
 const COMMAND_LIMIT_MS = 6 * 60_000
-/** After this time without power, a node is down. In ms. */
+/** The time without power after which a node is down, in ms. */
 const NODE_DOWN_MS = 35_000
 /** How long a node stays isolated during a command that waits for it, in ms. */
 const ISOLATION_MS = 60_000
@@ -27,7 +27,7 @@ export interface Command extends CommandResult {
   readonly checkout: Checkout
   readonly host: string
   readonly user: string | undefined
-  /** Both streams. */
+  /** The standard output and the standard error together. */
   readonly output: string
   readonly beganMs: number
   readonly requests: number
@@ -35,7 +35,7 @@ export interface Command extends CommandResult {
   readonly isDisturbed: boolean
   /** How many rows the application has written meanwhile. */
   readonly rows: number
-  /** Where a migration hangs, if the command has been killed for that. */
+  /** The place where a migration hangs, if the command has been killed for that. */
   readonly hangsIn: 'production' | 'rehearsal' | null
 }
 
@@ -77,7 +77,7 @@ export class Terminal {
     })
   }
 
-  /** @throws CommandTimeout if the command does not end */
+  /** Runs a command in a checkout. @throws CommandTimeout if the command does not end */
   async run(line: string, checkout: Checkout, options: Options = {}): Promise<Command> {
     const { whileOff, whileIsolated } = options
     const host = whileOff || whileIsolated ? this.sim.host(whileOff ?? whileIsolated) : undefined

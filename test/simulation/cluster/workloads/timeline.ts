@@ -8,10 +8,10 @@ import type { Simulation } from '../simulation.js'
 const POLL_MS = 3000
 /** A problem that leaders have shown for this long has to be recorded, in ms. */
 const LASTING_MS = 21_000
-/** After this long without it, it has to be recorded again. */
+/** The time after which a problem that was absent has to be recorded again. */
 const ABSENT_MS = 45_000
 
-/** From about this many entries, an hour can be at its size limit, and then loses its oldest ones. */
+/** The approximate number of entries at which an hour can reach its size limit, and then loses its oldest ones. */
 const FULL_ENTRIES = 600
 
 /** How often each problem has occurred, according to `shoal status` on the leader of the moment. */
@@ -29,7 +29,7 @@ class Episodes {
         const episode = this.#current.get(key) ?? { presentMs: 0, absentMs: 0, isCounted: false }
         const isRollingUpdate = problem?.shortage && problem.progressMs !== undefined && problem.severity !== 'critical'
         episode.presentMs = problem && !isRollingUpdate && !problem.work ? episode.presentMs + POLL_MS : 0
-        // It has not ended while the node that reports it is down.
+        // A problem has not ended while the node that reports it is down.
         const isUnknown = status.incidents?.some(({ members }) => members.some((m) => m.key === key && m.isUnknown))
         episode.absentMs = problem || isUnknown ? 0 : episode.absentMs + POLL_MS
         // With a full disk, an entry may be only in the memory of a daemon that then crashes.

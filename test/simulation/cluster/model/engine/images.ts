@@ -30,7 +30,7 @@ import { partialModel, unmodelled } from '../unmodelled.js'
 import { applyLayer, readTar, uncompressed } from './layers.js'
 import { PLATFORM } from './registry.js'
 
-/** By table of the database: the name of its map, and the field that is the key of its records. */
+/** The name of each database table's map, and the field that is the key of its records. */
 const TABLES = {
   image: ['images', 'id'],
   reference: ['references', 'name'],
@@ -45,7 +45,7 @@ const TABLES = {
 export class ImageDisk {
   readonly tables = Object.fromEntries(Object.values(TABLES).map(([name]) => [name, new Map<string, unknown>()]))
   readonly blobs = new Map<Digest, Buffer>()
-  /** By the digest of a build's steps and their input: when the host has first run them. */
+  /** The time at which the host has first run a build's steps, by the digest of the steps and their input. */
   readonly buildCache = new Map<Digest, string>()
 }
 
@@ -77,7 +77,7 @@ export function createImages(host: Host, process: Process): LocalImageService {
 
   const inRegistry = async (name: string, signal?: AbortSignal) => {
     const reference = withDefaultTag(parseReference(name))
-    // It throws the daemon's refusal.
+    // Opening the transport throws the daemon's refusal.
     if (reference.domain === STACK_IMAGE_DOMAIN) openTransport(store, reference.domain, undefined)
     const source = sim.registry.open(host, process, reference)
     const { top, manifest } = await chooseManifest(store, source, reference, PLATFORM, signal)

@@ -22,11 +22,11 @@ import { tarOfFiles } from './layers.js'
 /** The file of an image that has the `Behaviour` of its containers, as JSON. */
 export const BEHAVIOUR_FILE = '/behaviour.json'
 
-/** Of all hosts and images. */
+/** The platform of all hosts and images. */
 export const PLATFORM = { architecture: 'amd64', os: 'linux' }
 
 export interface PublishedImage {
-  /** By absolute path. */
+  /** The image's files, by absolute path. */
   readonly files?: Readonly<Record<string, string>>
   /** The paths of its VOLUME instructions. */
   readonly volumes?: readonly string[]
@@ -34,17 +34,17 @@ export interface PublishedImage {
   readonly config?: ImageConfig['config']
 }
 
-/** All registries. They need no login. */
+/** A model of all registries. They need no login. */
 export class Registry {
   readonly #blobs = new Map<Digest, Buffer>()
-  /** By repository: the digests of its manifests, by their tags and by themselves. */
+  /** The digests of each repository's manifests, by their tags and by themselves. */
   readonly #repositories = new Map<string, Map<string, Digest>>()
   /** The repositories of the images that hosts have built, imported or tagged. */
   readonly #local = new Set<string>()
   /** The layers of the images whose pull is to fail. */
   readonly #missingLayers = new Set<Digest>()
 
-  /** While set, each request fails with it. */
+  /** An error with which each request fails while it is set. */
   failure: Error | null = null
 
   constructor(private readonly sim: Simulation) {}

@@ -7,7 +7,7 @@ import { type Action, drawFault, type Team } from './team.js'
 
 /** The teams whose copy may exist. */
 const withCopy = new WeakSet<Team>()
-/** Those whose copy exists for certain. Without --copy-of, a deploy under a free name makes an ordinary project. */
+/** The teams whose copy exists for certain. Without --copy-of, a deploy under a free name makes an ordinary project. */
 const withCertainCopy = new WeakSet<Team>()
 
 export const hasCopy = (team: Team): boolean => withCopy.has(team)

@@ -11,7 +11,7 @@ import type { Perform } from '../run.js'
 import type { CommandStep, Disturbance, Fault } from '../steps.js'
 import type { Command } from '../terminal.js'
 
-/** Something that people do with a project, in one or more steps. */
+/** An action that people take on a project, in one or more steps. */
 export interface Action {
   readonly name: string
   /** The features of the manager that only this simulation has actions for. */
@@ -22,7 +22,7 @@ export interface Action {
   weight(team: Team): number | false
   /** How often a service is restarted afterwards. It is higher for the actions that exchange a volume's data. */
   readonly restartChance?: number
-  /** Resolves to whether it has taken effect. */
+  /** Runs the action, and returns whether it has taken effect. */
   run(team: Team): Promise<boolean>
 }
 
@@ -67,7 +67,7 @@ export class Team {
   hasBackup = false
   /** The node that loses the managers before the team's next command that goes to the cluster. */
   isolatedHost: string | null = null
-  /** By the first word of a command: how many requests it has last sent. */
+  /** The number of requests that a command has last sent, by its first word. */
   readonly #requests = new Map<string, number>()
 
   constructor(
@@ -101,7 +101,7 @@ export class Team {
     return this.hosts.filter((name) => name.startsWith('m'))
   }
 
-  /** Undefined once a known fault has ended the project. */
+  /** The team's latest checkout, or undefined once a known fault has ended the project. */
   get checkout(): Checkout | undefined {
     return this.cluster.operator.checkouts.get(this.checkouts.at(-1)!)
   }
@@ -224,7 +224,7 @@ export class Team {
     return (await this.shoal(line, options))?.status === 0
   }
 
-  /** Has the tasks write to their data, and seldom to their configuration. The row in `largePath` has 11 MB. */
+  /** Makes the tasks write to their data, and seldom to their configuration. The row in `largePath` has 11 MB. */
   async write(by?: 'one-off' | 'compose', largePath?: string): Promise<boolean> {
     const { rng, name, stack } = this
     let hasWritten = false

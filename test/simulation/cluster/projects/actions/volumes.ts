@@ -90,7 +90,7 @@ async function restoreRetired(team: Team, flag: '--as' | '--into'): Promise<bool
   return (await restore(1))?.status === 0
 }
 
-/** Each way to get a further copy of a stack's data. */
+/** The ways to get a further copy of a stack's data. */
 const COPIES: readonly ((team: Team) => Promise<unknown>)[] = [
   async (team) => deploy(team, await replaceFlag(team)),
   (team) => backUp(team).then(() => team.shoal(`volume restore --force ${team.stack.group}`)),

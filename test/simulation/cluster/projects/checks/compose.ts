@@ -20,7 +20,10 @@ export interface Running {
   readonly standalone: readonly Container[]
 }
 
-/** Null unless the line is a command of Compose, and the stack's services are known and work. */
+/**
+ * Notes what runs before a command of Compose. Returns null for another command, and unless the stack's services are
+ * known and work.
+ */
 export function watchCompose(sim: Simulation, stack: StackModel, line: string): Running | null {
   const servers = stack.current.filter(({ definition }) => !definition.kind).map(({ service }) => service)
   if (!/^compose (?!.*--help)/.test(line) || !stack.isCertain || stack.mayBeBroken || servers.length === 0) return null

@@ -97,7 +97,10 @@ export async function checkCopy(
   })
 }
 
-/** A service with one replica has the host name of its source, under which it may keep its data. */
+/**
+ * Yields the services whose host name differs in the copy. A service with one replica has the host name of its source,
+ * under which it may keep its data.
+ */
 function* otherHostnames(sim: Simulation, stack: StackModel, { checkout }: Command): Iterable<string> {
   for (const [service, releases] of stack.services) {
     const definitions = [checkout.project.services[service], ...releases.map((release) => release?.definition)]
@@ -116,7 +119,10 @@ function* otherHostnames(sim: Simulation, stack: StackModel, { checkout }: Comma
   }
 }
 
-/** The copy has each row from before the command, and of the later ones exactly those up to some instant. Then it writes one. */
+/**
+ * Yields the rows that are wrong in a copy. The copy must have each row from before the command, and of the later ones
+ * exactly those up to some instant. Then it writes one.
+ */
 function* wrongRows(sim: Simulation, stack: StackModel, { command, before, rows }: CopyCommand): Iterable<string> {
   const has = new Map<Row, boolean>()
   const writes: (() => void)[] = []

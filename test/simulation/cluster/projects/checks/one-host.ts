@@ -6,7 +6,7 @@ import type { StackModel } from '../model/stack.js'
 import { isAbsolute, mountsOf, type ServiceDefinition } from '../project.js'
 import { Violation } from '../violation.js'
 
-/** By the ID of a service: the host name of its first task, or null once it has been scaled up. */
+/** The host name of each service's first task by the service's ID, or null once it has been scaled up. */
 class Hostnames extends Map<string, string | null> {
   // biome-ignore lint/complexity/noUselessConstructor: `Simulation.state` passes an argument, which a map would read
   constructor() {

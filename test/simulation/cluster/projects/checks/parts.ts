@@ -17,7 +17,7 @@ export function* startedServices(sim: Simulation, stack: StackModel): Iterable<V
       yield new Violation('stopped', `${stack.name}_${service} was stopped, and runs again unasked`, stack.name)
 }
 
-/** Such a deploy stops no task of a server that it has to leave alone, also if it fails. */
+/** Checks that a deploy of some services, or with --no-start, stops no task of another server, even if it fails. */
 export function checkUntouched(stack: StackModel, command: Command, before: Snapshot, after: Snapshot): void {
   const { args, line, isDisturbed } = command
   const isNoStart = args[0] === 'deploy' && args.includes('--no-start')

@@ -12,7 +12,7 @@ export interface Problem {
 }
 
 export interface Remedy {
-  /** Without "shoal". */
+  /** The command line, without "shoal". */
   readonly line: string
   /** The line of the output that has it. */
   readonly text: string
@@ -28,7 +28,7 @@ const CHANGING =
   /^(deploy(?!.*--copy-of)|compose (-p \S+ )?(up|down|rm|create)|stack (rollback|rm|cancel|allow|quota)|service (rollback|restart|scale)|backup (run|cancel)|volume (restore|adopt|move|prune|failover|rm|abandon)|gateway enable)\b/
 const READING =
   /^(status|stack (history|wait|ps)|service (explain|ps|inspect)|volume (cp|files|points|ls|inspect)|node what-if)\b/
-/** These ask for confirmation on a terminal. */
+/** The commands that ask for confirmation on a terminal. */
 const ASKING = /--with-data|^volume (restore|adopt|prune|failover|abandon)/
 const USAGE_ERROR =
   /unknown (flag|command|shorthand)|requires .* argument|accepts no argument|invalid argument|^Usage: /m
@@ -69,7 +69,9 @@ export function requiredCommand({ output }: Command): string | null {
 
 export const changesState = (remedy: Remedy): boolean => CHANGING.test(remedy.line)
 
-/** @param mayFail whether the user's own release may be the reason for a failure */
+/**
+ * Checks that a printed remedy has run. `mayFail` says whether the user's own release may be the reason for a failure.
+ */
 export function checkRemedyRuns(remedy: Remedy, { line, status, output, checkout }: Command, mayFail: boolean): void {
   // A text that only names a flag leaves its value to the reader. The flag may have taken --help for that.
   if (status === 0 || /"--help"|flag needs an argument/.test(output)) return

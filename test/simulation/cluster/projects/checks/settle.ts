@@ -5,7 +5,9 @@ import type { Simulation } from '../../simulation.js'
 import { JobRuns } from '../migrations.js'
 import { Violation } from '../violation.js'
 
-/** As docs/manual/guarantees.md promises after a fault, with time for one more failed attempt. In ms. */
+/**
+ * The time for a recovery, in ms: what docs/manual/guarantees.md promises after a fault, and one more failed attempt.
+ */
 export const RECOVERY_MS = 180_000
 const OPERATION_MS = 8 * 60_000
 

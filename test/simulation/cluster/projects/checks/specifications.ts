@@ -33,7 +33,7 @@ export async function inspectServices(
   return new Map(services.map(({ Spec }) => [Spec.Name.slice(stack.name.length + 1), Spec]))
 }
 
-/** One line for each value, without those that scaling and restarts change. */
+/** Formats a spec with one line for each value, without those that scaling and restarts change. */
 export function specText(spec: unknown, path = ''): string {
   if (typeof spec !== 'object' || spec === null)
     return /\.(ForceUpdate|Replicas)$/.test(path) ? '' : `${path}=${spec}\n`

@@ -150,12 +150,12 @@ function allowEarlierFiles(stack: StackModel): void {
   stack.data = data.or(stack.dataBetween(0, Infinity), (path) => !isRow(path))
 }
 
-/** Only the containers of a project that has never been a stack have its data. */
+/** Updates the model after `compose up`. Only the containers of a project that has never been a stack have its data. */
 function afterComposeUp(stack: StackModel, { checkout }: Command): void {
   if (stack.releases.length === 0) stack.composeReleases = releasesOf(checkout, [], Contents.EMPTY)
 }
 
-/** Without names, the commands apply to all services. */
+/** Updates the model after `compose stop` or `compose start`. Without names, the commands apply to all services. */
 function afterStopOrStart(stack: StackModel, command: Command): void {
   if (!usesStack(command)) return
   const { args, status } = command
@@ -164,7 +164,10 @@ function afterStopOrStart(stack: StackModel, command: Command): void {
     else if (status === 0) stack.stopped.delete(service)
 }
 
-/** A service stays stopped through deploys and rollbacks, unless they remove it (docs/reference/project-commands.md). */
+/**
+ * Notes which services must still be stopped. A service stays stopped through deploys and rollbacks, unless they remove
+ * it (docs/reference/project-commands.md).
+ */
 function noteStillStopped({ stillStopped, services }: StackModel, command: Command): void {
   const { args, line, status, isDisturbed } = command
   if (isDisturbed || /^(compose (start|restart|up|run)|service (re)?start|stack rm)|--prune/.test(line))
@@ -190,7 +193,7 @@ function afterAdoption(stack: StackModel, command: Command, replaced: Contents |
   if (command.status === 0) Object.assign(stack, { replaced: data, adopted: volume })
 }
 
-/** A standby has taken over, which loses the last writes. */
+/** Updates the model after a standby has taken over, which loses the last writes. */
 export function afterFailover(stack: StackModel, failedMs: number): void {
   stack.schemaPromise = 'nothing'
   stack.mayLackVersions = true

@@ -53,7 +53,9 @@ export function deployParts(whole: Contents, { stack, command, local, volumePath
   return data
 }
 
-/** A rollback may bring back any earlier state of what `--replace` has named, since the model does not know its writes. */
+/**
+ * Allows any earlier state of what `--replace` has named after a rollback, since the model does not know its writes.
+ */
 export function returnReplacedParts(stack: StackModel): void {
   const isPart: Filter = (file) => [...stack.replacedParts].some((part) => isWithin(file, part))
   stack.data = stack.data.or(stack.dataBetween(0, Infinity), isPart)

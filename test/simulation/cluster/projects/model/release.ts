@@ -34,7 +34,7 @@ export interface Release {
   readonly domain: string
   /** The labels of the project's data. */
   readonly protection: Labels
-  /** All that compose.shoal.yaml has said. */
+  /** The settings of compose.shoal.yaml. */
   readonly settings: Settings
   /** The checkout's files at the deploy. */
   readonly files: Contents
@@ -44,9 +44,9 @@ export interface Release {
 
 /** A file that a container has, or should have. */
 export interface ComparedFile {
-  /** In the container. */
+  /** The file's path in the container. */
   readonly target: string
-  /** In the project. */
+  /** The file's path in the project. */
   readonly path: string
   readonly isData: boolean
   readonly found: Text

@@ -21,7 +21,7 @@ export interface HistoryLine {
   readonly Outcome: string
 }
 
-/** Each text that the application writes begins with this. */
+/** The prefix of each text that the application writes. */
 export const ROW = 'row-'
 
 /** Allows whatever one of them does. */
@@ -55,13 +55,16 @@ export class StackModel {
   readonly copiedFrom = new Set<string>()
   /** The services that `compose stop` has stopped, or may have, by their names in the project. */
   readonly stopped = new Set<string>()
-  /** Those of them that are certain to be stopped still. */
+  /** The stopped services that are certain to be stopped still. */
   readonly stillStopped = new Set<string>()
   /** The files, subdirectories and named volumes that `--replace` has named. */
   readonly replacedParts = new Set<string>()
   /** What the writable paths had before `--replace` named them as a whole. A rollback can bring that back. */
   readonly replacedPaths = new Map<string, Contents>()
-  /** Once an absolute path may have been imported: the files of the host's path and of the volume when each was last left. */
+  /**
+   * The files of the host's path and of the volume when each was last left, once an absolute path may have been
+   * imported.
+   */
   imported: Partial<Record<'host' | 'volume', Contents>> | null = null
   /** The release that the tag of its shared image has in the registry. */
   published = FIRST_RELEASE
@@ -74,7 +77,7 @@ export class StackModel {
   /** Whether the leader deploys newer images. */
   hasSchedule: 'yes' | 'no' | 'maybe' = 'no'
   schemaPromise: SchemaPromise = 'migrated'
-  /** By revision: what was promised while it was the last one. */
+  /** What was promised while each revision was the last one, by revision. */
   readonly schemaPromises = new Map<number, SchemaPromise>()
   /** The revision that the stack still has, although a rehearsed deploy has tried to replace it. */
   attemptedOn: number | null = null
