@@ -25,7 +25,7 @@ import { declaredNames } from './manifest.js'
 import { describeMounts, type ScannedMounts } from './mounts.js'
 import type { ScannedFiles } from './project-files.js'
 
-/** What the leader's plan needs to know about this machine's files and the flags. */
+/** Describes this machine's files and the flags for the leader's plan. */
 export async function checkoutOf(
   deploy: DeployContext,
   definition: Definition,
@@ -67,7 +67,10 @@ export const namesPath = (context: Context, values: readonly string[] | undefine
     [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path),
   )
 
-/** What tells the leader whether the files that this checkout lacks were deleted here. An older manager would refuse it. */
+/**
+ * Returns the fields that tell the leader whether the files that this checkout lacks were deleted here. An older
+ * manager would refuse them.
+ */
 async function describeDeletions(
   deploy: DeployContext,
   definition: Definition,
@@ -86,7 +89,7 @@ async function describeDeletions(
   }
 }
 
-/** The writable path and those of its followed paths that have a new or changed file. */
+/** Returns the writable path and those of its followed paths that have a new or changed file. */
 function changedWritablePaths({ json: { Path, Parts, Followed } }: ScannedSource): string[] {
   const changed = Parts.filter(
     ({ Name, Reason, Digest, SentDigest }) => Reason !== 'replace' && isChange(Name, Digest, SentDigest),

@@ -40,7 +40,10 @@ export interface ClassifiedMount {
   readonly service: string
   /** The source for messages. That of the kind `host` is the path on the node. */
   readonly shownSource: string
-  /** `host`: a path of one node. `system`: a path of each node. `other`: it means the same as on one host. */
+  /**
+   * What the mount becomes. `host` is a path of one node, `system` is a path of each node, and `other` means the same
+   * as on one host.
+   */
   readonly kind: 'files' | 'volume' | 'anonymous' | 'host' | 'system' | 'other'
   readonly mount: Mount
 }
@@ -64,7 +67,7 @@ export function classifyMounts(declared: Project, facts: MountFacts): Classifica
   return new MountClassifier(withoutLocalDevices(declared), facts).classify()
 }
 
-/** The key of the volume that keeps a service's anonymous volume. */
+/** Returns the key of the volume that keeps a service's anonymous volume. */
 export const anonymousVolumeKey = (service: string, target: string): string =>
   stableName(`${service}:${cleanTarget(target)}`)
 
@@ -78,7 +81,7 @@ const hasLocalDriver = (volume: Volume): boolean => (volume.driver || 'local') =
 export const isPlainVolume = (volume: Volume): boolean =>
   hasLocalDriver(volume) && Object.keys(volume.driver_opts ?? {}).length === 0
 
-/** The directory or block device of the host that a volume's options name; null for any other volume. */
+/** Returns the directory or block device of the host that a volume's options name, or null for any other volume. */
 function deviceOf(volume: Volume | undefined): string | null {
   const device = String(volume?.driver_opts?.device ?? '')
   // A CIFS share begins with two slashes.
@@ -330,7 +333,10 @@ class MountClassifier {
 /** Whether Compose creates a missing source. The long syntax does only with a `bind` section. */
 const createsSource = ({ bind }: Mount): boolean => bind !== undefined && bind.create_host_path !== false
 
-/** The labels that put a volume into the project's group, or only give it a home if its own labels rule that out. */
+/**
+ * Returns the labels that put a volume into the project's group, or only give it a home if its own labels rule that
+ * out.
+ */
 function placementLabels(given: Readonly<Record<string, string>>): Record<string, string> {
   if (given[HOME_LABEL] === 'none') return {}
   if (GROUP_LABEL in given) return given[GROUP_LABEL] === 'none' ? { [HOME_LABEL]: 'one' } : {}

@@ -21,13 +21,13 @@ export interface DataFlags extends CopyFlags {
   readonly start?: boolean
   /** Whether a new volume starts as a copy of its local path. If absent, a large copy needs a confirmation. */
   readonly data?: 'copy' | 'empty'
-  /** Local paths that replace the cluster's data, which is kept as a retired copy. */
+  /** The local paths that replace the cluster's data, which is kept as a retired copy. */
   readonly replace?: readonly string[]
   /** Paths and volumes whose data in the cluster a takeover may replace with that of the containers. */
   readonly takeOver?: readonly string[]
   /** Files and paths of the last deploy that this one does without. */
   readonly allowMissing?: readonly string[]
-  /** Removals need no confirmation. */
+  /** Whether removals are accepted without a confirmation. */
   readonly yes?: boolean
   /** Whether to rehearse the deploy. If the flag is absent, the project's setting decides. */
   readonly rehearse?: boolean
@@ -36,13 +36,13 @@ export interface DataFlags extends CopyFlags {
   readonly detach?: boolean
 }
 
-/** What every step of one deploy works with. */
+/** The context that all steps of one deploy share. */
 export interface DeployContext {
   readonly context: Context
   readonly api: Api
   readonly progress: Progress
   readonly flags: DataFlags
-  /** Aborted by Ctrl-C. */
+  /** A signal that Ctrl-C aborts. */
   readonly signal: AbortSignal
 }
 

@@ -73,7 +73,7 @@ function sentFiles(local: LocalData | null, action: PathPlan['Action'], present:
   return isWhole && local?.omittedFile ? local.whole! : local
 }
 
-/** What is sent of a path: all of it, the planned parts, or for an empty start the followed paths. */
+/** Returns the part of a path that is sent: all of it, the planned parts, or for an empty start the followed paths. */
 async function sentPart(
   { context, signal }: DeployContext,
   { source, local, json }: ScannedSource,
@@ -95,7 +95,7 @@ async function sentPart(
   return only.length > 0 ? scan({ only }) : null
 }
 
-/** An archive with an empty file or directory that has the source's owner and mode. */
+/** Returns an archive with an empty file or directory that has the source's owner and mode. */
 function emptyArchive({ path, fileName }: DataSource, owners?: readonly PathOwner[]): AsyncIterable<Uint8Array> {
   const stats = statSync(path, { throwIfNoEntry: false }) ?? null
   const { uid, gid } = ownerOf({ name: '', stats }, owners)

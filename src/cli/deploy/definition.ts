@@ -137,7 +137,7 @@ function read(
   }
 }
 
-/** The text of compose.shoal.yaml without its comments; null if it may have secrets. */
+/** Returns the text of compose.shoal.yaml without its comments, or null if it may have secrets. */
 function storableText(bytes: Uint8Array | null | undefined, path: string): string | null {
   if (!bytes) return null
   const { text, keys } = withoutComments(bytes, path)

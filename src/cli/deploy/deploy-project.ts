@@ -227,7 +227,7 @@ async function sendPaths(prepared: PreparedDeploy): Promise<PreparedDeploy> {
   return { ...prepared, planned, body: { ...body, Checkout } }
 }
 
-/** The deployment for the leader, which accepts the removals of the plan. */
+/** Builds the deployment request, in which the removals of the plan count as accepted. */
 const requestOf = ({ planned, body, plan }: PreparedDeploy): DeploymentBody => ({
   ...planned.request!,
   ...body,
@@ -274,7 +274,9 @@ function confirmPlan({ deploy, interrupt, plan }: PreparedDeploy): Promise<void>
   })
 }
 
-/** The output of `--dry-run --json`: the plan, with the changes of each service, and the command's own warnings. */
+/**
+ * Returns the output of `--dry-run --json`: the plan, with the changes of each service, and the command's own warnings.
+ */
 const planJson = (plan: PlanJson, planned: PlannedStack, Warnings: readonly PlanWarning[]): object => ({
   Project: planned.project.name,
   ...plan,
@@ -285,7 +287,7 @@ const planJson = (plan: PlanJson, planned: PlannedStack, Warnings: readonly Plan
   Warnings,
 })
 
-/** The line that names the project and the files that were read. */
+/** Returns the line that names the project and the files that were read. */
 function filesLine(context: Context, { name, files }: Project): string {
   const paths = [...files, ...context.projectFiles().envFiles]
   return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative(context.workingDirectory, path))).join(', ')}`

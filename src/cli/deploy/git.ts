@@ -4,7 +4,10 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { ManifestJson } from '../../common/api/project.js'
 
-/** The commit that is checked out, and whether tracked files differ from it. Empty outside a repository, and without git. */
+/**
+ * Returns the commit that is checked out, and whether tracked files differ from it. The result is empty outside a
+ * repository, and without git.
+ */
 export function gitState(directory: string): Partial<Pick<ManifestJson, 'GitCommit' | 'GitDirty'>> {
   if (!isInRepository(directory)) return {}
   const { status, stdout } = git(directory, 'rev-parse', '--verify', 'HEAD')

@@ -17,7 +17,7 @@ export const projectFlags = (command: Command): Command =>
     .option('--project-directory <path>', "the directory of relative paths (default: the first file's)")
     .option('-p, --project-name <name>', 'the name of the project and of its stack')
 
-/** `deploy` runs a Compose project on the swarm. */
+/** Registers `deploy`, which runs a Compose project on the swarm. */
 export function registerDeploy(parent: Command, cli: Cli): void {
   const deploy = parent.command('deploy').description('Deploy a Compose project to the swarm, with its files and data')
   deployFlags(projectFlags(deploy))

@@ -10,7 +10,7 @@ export { SHOAL_FILE }
 
 const SPELLINGS = [SHOAL_FILE, 'compose.shoal.yml', 'docker-compose.shoal.yaml', 'docker-compose.shoal.yml']
 
-/** The path of the project's compose.shoal.yaml, beside its first Compose file. It need not exist. */
+/** Returns the path of the project's compose.shoal.yaml, beside its first Compose file. It need not exist. */
 export function shoalFilePath(context: Context): string {
   const { files, directory } = context.projectFiles()
   const first = files.find((file) => file !== '-')
@@ -29,7 +29,10 @@ export function loadDeployedProject(context: Context): Project {
   return withoutUnusedResources(context.fullProject({ files: all }))
 }
 
-/** Labels can refer to secrets and configs that no service mounts, such as a domain's certificate, so those stay. */
+/**
+ * Returns the project without its unused networks and volumes. Secrets and configs stay, since labels can refer to ones
+ * that no service mounts, such as a domain's certificate.
+ */
 const withoutUnusedResources = (project: Project): Project => ({
   ...withoutUnused(project),
   secrets: project.secrets,

@@ -41,7 +41,10 @@ function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: 
   }
 }
 
-/** The end of a message about a path of one host that a service writes to. A directory in /tmp has no data to protect. */
+/**
+ * Returns the end of a message about a path of one host that a service writes to. A directory in /tmp has no data to
+ * protect.
+ */
 export const importRemedy = (path: string): string =>
   isSystemMount(path) ? '' : `: to make it a volume, run "shoal protect --import ${shellWord(path)}"`
 

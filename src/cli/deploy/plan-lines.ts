@@ -9,7 +9,7 @@ import { safetyLines, verificationLines } from './safety-lines.js'
 const DOWNTIME_MS = 2000
 const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
-/** The lines about data, and about what is kept. */
+/** Returns the lines about data, and about what is kept. */
 export function planLines(plan: PlanJson): string[] {
   const { Takeover, Paths, Imports, Restart, Conversions, Kept, CreatedStopped, Started, Copy, Rehearsal } = plan
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')

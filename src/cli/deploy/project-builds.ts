@@ -179,7 +179,10 @@ export class ProjectBuilds {
   }
 }
 
-/** The digest by which a service has this image already. A push gives an image a second one, which must restart nothing. */
+/**
+ * Returns the digest by which a service has this image already. A push gives an image a second one, which must restart
+ * nothing.
+ */
 async function deployedDigest(api: Api, services: readonly Service[], id: string): Promise<string | undefined> {
   for (const reference of new Set(services.map(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Image)))
     if (reference.includes('@') && (await findImage(api, reference))?.Id === id) return reference.split('@')[1]

@@ -134,7 +134,7 @@ function sealedService(project: Project, copy: CopySettings, name: string, servi
   }
 }
 
-/** The lines of the plan that say what the copy lacks of the project. */
+/** Returns the lines of the plan that say what the copy lacks of the project. */
 export function sealLines(
   project: Project,
   { Source, IsOpen, Domains }: CopySettings,

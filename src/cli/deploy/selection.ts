@@ -5,7 +5,10 @@ import { stableName } from '../compose/stable-name.js'
 import type { Classification } from './classify-mounts.js'
 import { withUsedFiles } from './secrets-configs.js'
 
-/** A translated project with only the named services of the file, their dependencies, and what those use. Without names it has all. */
+/**
+ * Returns a translated project with only the named services of the file, their dependencies, and what those use.
+ * Without names it has all.
+ */
 export function selected(project: Project, names: readonly string[]): Project {
   if (names.length === 0) return project
   const keys = names.map((name) => serviceKey(project, name))
@@ -15,7 +18,7 @@ export function selected(project: Project, names: readonly string[]): Project {
   return withUsedFiles({ ...part, networks, volumes, unselected: Object.fromEntries(others) })
 }
 
-/** The mounts and paths of the selected services. */
+/** Returns the mounts and paths of the selected services. */
 export function selectedMounts(all: Classification, names: readonly string[]): Classification {
   if (names.length === 0) return all
   const project = selected(all.project, names)

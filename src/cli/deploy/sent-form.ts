@@ -18,13 +18,16 @@ export async function sentForm<T extends Form>(
   return isSame ? whole : local
 }
 
-/** The `Permissions` of a new version: the digest of the local ones, and then the owners that the copy gets instead. */
+/**
+ * Returns the `Permissions` of a new version: the digest of the local ones, and then the owners that the copy gets
+ * instead.
+ */
 export const versionPermissions = ({ permissionsDigest, ownersKey }: Permissions): string =>
   ownersKey ? `${permissionsDigest} ${ownersKey}` : permissionsDigest
 
 /**
- * The `Permissions` to compare with those that were sent. A copy with the local owners stays while services mount it, and
- * one with other owners stays if this machine chooses none.
+ * Returns the `Permissions` to compare with those that were sent. A copy with the local owners stays while services
+ * mount it, and one with other owners stays if this machine chooses none.
  */
 export function comparedPermissions(local: Permissions, sent: string, isMounted: boolean): string {
   const isSame = local.ownersKey

@@ -3,7 +3,7 @@ import type { Project } from '../../compose/index.js'
 import type { ServiceStep } from '../../compose/stack/index.js'
 import { declaredNames } from './manifest.js'
 
-/** What a deploy's command line has chosen. */
+/** The selection of services on a deploy's command line. */
 interface Selection {
   readonly project: Project
   /** Whether it names services. */
@@ -12,7 +12,10 @@ interface Selection {
   readonly isNamedByFlag: boolean
 }
 
-/** The warning about the services that a user has stopped, and that a deploy leaves stopped. Null without any. Pure. */
+/**
+ * Returns the warning about the services that a user has stopped and that a deploy leaves stopped, or null if there are
+ * none.
+ */
 export function stoppedServicesText(
   steps: readonly Pick<ServiceStep, 'service' | 'old'>[],
   { project, isPartial, isNamedByFlag }: Selection,

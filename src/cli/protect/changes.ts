@@ -17,7 +17,7 @@ import { Exit } from '../command.js'
 import { checkFlag } from '../deploy/check-flag.js'
 import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
 
-/** What is absent stays as it is. */
+/** The flags of `shoal protect`. A setting whose flag is absent stays as it is. */
 export interface ProtectFlags {
   readonly domain?: readonly string[]
   readonly hold?: string

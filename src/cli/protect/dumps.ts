@@ -76,7 +76,10 @@ export function dumpChanges(projects: DumpProjects, flags: readonly string[] = [
   }
 }
 
-/** An image that is built on an official one is recognized by the directory of its data. */
+/**
+ * Returns the data store that a service runs, if it is a known one. An image that is built on an official one is
+ * recognized by the directory of its data.
+ */
 function storeOf({ image, volumes = [] }: Service): DataStore | undefined {
   // Bitnami's images have other variables.
   if (/(^|\/)bitnami\w*\//.test(image ?? '')) return undefined

@@ -4,7 +4,7 @@ import { projectFlags } from '../deploy/index.js'
 import type { ProtectFlags } from './changes.js'
 import { protectProject } from './protect-project.js'
 
-/** `protect` writes a project's compose.shoal.yaml. */
+/** Registers `protect`, which writes a project's compose.shoal.yaml. */
 export function registerProtect(parent: Command, cli: Cli): void {
   projectFlags(parent.command('protect').description('Add a domain, backups and a standby to a Compose project'))
     .option('--backup <schedule>', 'back up the data: "hourly", "daily", "weekly", a crontab schedule, or "none"')

@@ -24,8 +24,9 @@ export interface PortChanges {
 }
 
 /**
- * `loadOriginal` reads the project without compose.shoal.yaml, to tell a port that is closed already from a mistake.
- * @throws Exit for a port that the project does not publish
+ * Returns the changes that `--close-port` and `--local-port` ask for. `loadOriginal` reads the project without
+ * compose.shoal.yaml, to tell a port that is closed already from a mistake. @throws Exit for a port that the project
+ * does not publish
  */
 export function portChanges(
   project: Project,

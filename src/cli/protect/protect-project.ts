@@ -147,7 +147,7 @@ const hasSettings = ({
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
 
-/** What the choice of the settings works with. */
+/** The context in which the settings are chosen. */
 interface ChoiceContext {
   readonly context: Context
   readonly declared: Project
@@ -205,7 +205,7 @@ function routeEdits(project: Project, { routes }: Protection): LabelEdit[] {
   })
 }
 
-/** The edits of the labels that differ. The others keep their text, which may have variables. */
+/** Returns the edits of the labels that differ. The others keep their text, which may have variables. */
 function volumeEdits(project: Project, { labels }: Protection): LabelEdit[] {
   const current = protectionLabels(project)
   const changed = Object.keys({ ...current, ...labels }).filter((label) => labels[label] !== current[label])

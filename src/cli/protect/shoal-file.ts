@@ -70,7 +70,10 @@ function applyEdit(document: Document, edit: LabelEdit): void {
   else labels.set(label, document.createNode(text))
 }
 
-/** Numbers are written as strings, which Compose accepts. Quotes keep YAML 1.1 from reading 222:22 as a number. */
+/**
+ * Builds the YAML list that overrides those of earlier files. Numbers are written as strings, which Compose accepts.
+ * Quotes keep YAML 1.1 from reading 222:22 as a number.
+ */
 function overrideNode(document: Document, items: readonly unknown[]): YAMLSeq {
   const strings = JSON.parse(JSON.stringify(items), (_, v) => (typeof v === 'number' ? String(v) : v)) as unknown[]
   const list = document.createNode(strings)

@@ -32,7 +32,7 @@ export interface Protection {
   readonly holds?: ReadonlyMap<string, string>
 }
 
-/** The facts are those of docs/manual/storage.md. */
+/** The lines that explain what a standby costs. Their facts are those of docs/manual/storage.md. */
 export const STANDBY_COSTS: readonly string[] = [
   'A standby is a copy of the data on a second host, which takes over after a minute. It costs:',
   '  - the last seconds of writes, in a failover;',

@@ -54,7 +54,7 @@ export function hostSettings({ host, capabilityAdd }: ContainerSpec): HostSettin
   }
 }
 
-/** The kind of a volume's driver; "" for a plain local volume. */
+/** Returns the kind of a volume's driver, or "" for a plain local volume. */
 export const driverKindOf = ({ volumeDriver }: Mount): string =>
   volumeDriver ? volumeDriverKind(volumeDriver.name, volumeDriver.options) : ''
 

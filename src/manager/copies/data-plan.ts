@@ -115,7 +115,7 @@ export function authorizeCopy(view: ReadView, caller: Caller | null, { source, v
     for (const name of [volume, ...Object.keys(members)]) requireOwnVolume(view, caller, name)
 }
 
-/** Why a volume or group cannot be copied from a restore point now; null if it can. */
+/** Returns why a volume or group cannot be copied from a restore point now, or null if it can. */
 function sourceObstacle(index: VolumeIndex, volume: Volume, source: string): string | null {
   const name = volumeName(volume)
   const home = index.view.get('node', volume.home)
@@ -128,7 +128,7 @@ function sourceObstacle(index: VolumeIndex, volume: Volume, source: string): str
     : `${name} is on ${hostnameOf(home)}: upgrade that node to ${versionNeededFor(PROJECT_COPIES)}`
 }
 
-/** A name that two volumes of the copy would have, or that a volume outside the copy has. */
+/** Returns a name that two volumes of the copy would have, or that a volume outside the copy has. */
 export function takenName(view: ReadView, stack: string, { destination, members }: PlannedCopy): string | undefined {
   const index = new VolumeIndex(view)
   const own = dataOfStack(view, stack)

@@ -9,12 +9,15 @@ import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
 import { listHomed, requiredTasks, sampleTask, VolumeIndex, volumeName } from '../volume-model/index.js'
 
-/** A task counts with its reservation, or with the most that a task of its service has used in the last hour if that is more. */
+/**
+ * An estimate of whether a copy fits into the memory of the nodes. A task counts with its reservation, or with the most
+ * that a task of its service has used in the last hour if that is more.
+ */
 export class MemoryEstimate {
   /** The service name of each task of the copy, with the memory that the same service needs in the source. */
   readonly #needs: readonly { readonly service: string; readonly bytes: number }[]
   readonly #freeBytes = new Map<string, number>()
-  /** What is left of that after a failover to each node. */
+  /** The memory that each node has left after a failover to it. */
   readonly #spareBytes = new Map<string, number>()
 
   constructor(view: ReadView, { stack, services, project }: DeployRequest, measured: MeasuredMemory) {
@@ -49,7 +52,10 @@ export class MemoryEstimate {
     }
   }
 
-  /** Why the copy does not fit if the services of `users` run on `home`, and each other task on the emptiest node. */
+  /**
+   * Returns why the copy does not fit if the services of `users` run on `home`, and each other task on the emptiest
+   * node.
+   */
   obstacle(users: readonly Task[], home: Node | null): string | null {
     return this.#shortage(new Map(this.#freeBytes), users, home)
   }

@@ -150,7 +150,7 @@ function mountViolations({ scope }: Seal, spec: ServiceSpec, mount: Mount): stri
   return label ? [`${volume} has the label ${label}: remove that`] : []
 }
 
-/** The namespaces that a container shares with a service outside the copy. */
+/** Returns the namespaces that a container shares with a service outside the copy. */
 function foreignNamespaces({ scope: { view, stack } }: Seal, { host }: ContainerSpec): string[] {
   const isOutside = (name: string): boolean => {
     const service = view.byName('service', name)

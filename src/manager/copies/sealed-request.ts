@@ -41,8 +41,9 @@ export interface CopyOfServices {
 }
 
 /**
- * The copy mounts the source's own secrets, configs and project files, which no task can change. The request has no user. What
- * cannot be sealed is unchanged in it, so that `copyObstacles` names that.
+ * Builds the deploy request of a sealed copy from the source's services. The copy mounts the source's own secrets,
+ * configs and project files, which no task can change. The request has no user. What cannot be sealed is unchanged in
+ * it, so that `copyObstacles` names that.
  */
 export function sealedRequest(view: ReadView, input: CopyOfServices): DeployRequest {
   const { id, source, stack, ownerDeploymentId } = input

@@ -59,7 +59,7 @@ import { type Planner, requireNoTakeover } from './planner.js'
 
 const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
 
-/** What a deployment does beside its steps, and the warnings about it. */
+/** The result of validating a deployment: what it does beside its steps, and the warnings about it. */
 export interface Validation {
   readonly warnings: string[]
   /** The project's plan, or null for a stack that is no project. */
@@ -69,8 +69,8 @@ export interface Validation {
 const NO_PLAN: Planner = () => null
 
 /**
- * A request with the id of a stored deployment changes nothing. No deployment of the stack may make progress meanwhile.
- * @throws unavailable if the request should be repeated
+ * Validates a deploy request, and stores its deployment. A request with the id of a stored deployment changes nothing.
+ * No deployment of the stack may make progress meanwhile. @throws unavailable if the request should be repeated
  */
 export async function acceptDeployment(
   modules: DeploymentModules,
@@ -273,7 +273,10 @@ function checker(clock: Clock): <T>(object: string, run: () => T) => Promise<T> 
   }
 }
 
-/** An earlier attempt, or another deploy, may have created a network since the client has looked. */
+/**
+ * Returns the networks, secrets and configs that a request has to create. An earlier attempt, or another deploy, may
+ * have created a network since the client has looked.
+ */
 const resourcesOf = (view: ReadView, { stack, networks, secrets, configs }: DeployRequest): Resource[] => [
   ...networks
     .filter((spec) => stackOf(view.byName('network', nameOf(spec))?.spec) !== stack)

@@ -4,7 +4,7 @@ import { pendingProtectionProblems } from '../projects/pending-protection.js'
 import type { StackWriter } from '../stacks/contract.js'
 import { StackHistory } from './history.js'
 
-/** The revisions and deployments of stacks. */
+/** Defines the feature that keeps the revisions and deployments of stacks. */
 export const stacks = (createWriter: (modules: ApiModules) => StackWriter): Feature<StackHistory> => ({
   problems: [pendingProtectionProblems],
   api: { service: Stacks, create: (modules) => new StackHistory({ ...modules, writer: createWriter(modules) }) },

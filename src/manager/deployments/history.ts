@@ -133,7 +133,9 @@ export class StackHistory {
     }
   }
 
-  /** The oldest first. The last one has the stack's services as they are, apart from scaling. */
+  /**
+   * Returns a stack's revisions, oldest first. The last one has the stack's services as they are, apart from scaling.
+   */
   async revisions(stack: string): Promise<readonly StackRevision[]> {
     await this.checkpoint(StackCheckpointRequest.create({ stack, checkpoint: StackCheckpoint.CHECKPOINT_FLUSH }))
     return revisionsOf(await this.#view(), stack)
@@ -236,7 +238,7 @@ export class StackHistory {
     return dataRevisionOf(this.modules.store.view(), deployment)?.number
   }
 
-  /** The record of a project. @throws notFound for any other stack; conflict `managersTooOld` */
+  /** Returns the record of a project. @throws notFound for any other stack; conflict `managersTooOld` */
   async project(stack: string): Promise<ProjectRecord> {
     const view = await this.#view()
     requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
@@ -245,7 +247,7 @@ export class StackHistory {
     return { ...record, copyNames: copyNamesOf(view, stack) }
   }
 
-  /** The architectures by which the images of projects are compared. */
+  /** Returns the architectures by which the images of projects are compared. */
   architectures(): string[] {
     return clusterArchitectures(this.modules.store.view())
   }
@@ -263,7 +265,7 @@ export class StackHistory {
     }
   }
 
-  /** The oldest first. */
+  /** Returns a stack's deployments, oldest first. */
   async deployments(stack: string): Promise<readonly Deployment[]> {
     return (await this.#viewOfDeployments()).list('deployment').filter((d) => d.stack === stack)
   }

@@ -25,7 +25,7 @@ export interface JobOptions {
   readonly mustComplete?: boolean
 }
 
-/** What the driver offers to the phases. */
+/** The services that the driver offers to the phases. */
 export interface RunContext {
   readonly modules: ProjectModules
   readonly steps: StepRunner
@@ -36,7 +36,10 @@ export interface RunContext {
 /** Goes on with a running phase. The driver calls it in each pass, so at least once a second, and waits for it. */
 type PhaseRunner = (context: RunContext, deployment: Deployment, phase: PhaseName) => Promise<void>
 
-/** A plan puts the phases that it needs into their order. A failure adds `restore` or `undo`. */
+/**
+ * The function that runs each phase. A plan puts the phases that it needs into their order. A failure adds `restore` or
+ * `undo`.
+ */
 export const PHASE_RUNNERS: Readonly<Record<PhaseName, PhaseRunner>> = {
   rehearse: inBackground(rehearse),
   copy: inTransaction(advanceCopy),

@@ -70,7 +70,10 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
 const revertedImportLine = ({ path, hostname, volume }: PlannedImport): string =>
   `\n${path} on ${hostname} is as it was before the deploy. What the new tasks have written is in volume ${volume}`
 
-/** A deploy without a manifest, as by an earlier release or by `stack deploy`, leaves none: the last one would be wrong. */
+/**
+ * Stores the project's manifest when a deployment ends. A deploy without a manifest, as by an earlier release or by
+ * `stack deploy`, leaves none: the last one would be wrong.
+ */
 function recordManifest(
   tx: Transaction,
   deployment: Deployment,
@@ -106,7 +109,7 @@ function announceRemovals(tx: Transaction, deployment: Deployment, changes: read
   if (removals.length > 0 && after.length > 0) announcePastProblem(tx, removalProblem(deployment, removals))
 }
 
-/** The alert about a deployment's removals. */
+/** Returns the alert about a deployment's removals. */
 export function removalProblem(
   { stack, author, options, meta }: Deployment,
   removals: readonly Removal[],

@@ -74,8 +74,8 @@ export class RevisionRecorder {
   }
 
   /**
-   * A deploy that has not ended is recorded as it stands, so that one that was interrupted can be rolled back. Its end
-   * replaces that revision. @throws conflict `managersTooOld`
+   * Records a checkpoint in a stack's history. A deploy that has not ended is recorded as it stands, so that one that
+   * was interrupted can be rolled back. Its end replaces that revision. @throws conflict `managersTooOld`
    */
   async checkpoint(request: Omit<StackCheckpointRequest, 'author'>, author = ''): Promise<void> {
     const { stack, checkpoint, description } = request
@@ -195,7 +195,7 @@ export class RevisionRecorder {
   }
 }
 
-/** The stacks that a change of the store gives a new revision. */
+/** Returns the stacks that a change of the store gives a new revision. */
 function revisedStacks(event: StoreEvent): string[] {
   if (event.kind !== 'service' || event.old?.pendingDelete) return []
   const { old, object } = event

@@ -41,14 +41,14 @@ const ENDED_MAX = 200
 /** The driver of all deployments: it carries out what `nextAction` chooses. It also stores the outcomes of revisions. Only on the leader. */
 export class DeploymentRunner {
   readonly #loop: WorkLoop
-  /** Held during a pass. */
+  /** The lock that is held during a pass. */
   readonly #mutex = new Mutex()
   readonly #stackMutex = new KeyedMutex()
   readonly #sharedQuotaMutex = new Mutex()
   /** The stacks whose request is being validated and stored. Passes skip them. */
   readonly #accepting = new Set<string>()
   readonly #timers = new Map<number, Timer>()
-  /** A deployment has at most one background job. Its key is the deployment's id. */
+  /** The background jobs by deployment id. A deployment has at most one. */
   readonly #jobs: BackgroundJobs
   readonly #jobPhases = new Map<string, JobOptions>()
   readonly #context: RunContext
@@ -82,7 +82,7 @@ export class DeploymentRunner {
     this.#loop.kick()
   }
 
-  /** Other stacks are accepted and deployed meanwhile, unless both have a shared quota. */
+  /** Accepts a deploy request. Other stacks are accepted and deployed meanwhile, unless both have a shared quota. */
   accept(request: DeployRequest, planner?: Planner): Promise<Validation> {
     const { stack } = request
     const quotas = this.modules.store.view().list('stackQuota')

@@ -12,8 +12,9 @@ export interface DeploymentStatus {
 }
 
 /**
- * The deployment with this id, or the "current" one. If another client has made the stack's last change, that is one
- * without an id, made from the conditions of the services. `nowMs` is cluster time. @throws notFound
+ * Returns the status of the deployment with this id, or of the "current" one. If another client has made the stack's
+ * last change, that is one without an id, made from the conditions of the services. `nowMs` is cluster time. @throws
+ * notFound
  */
 export function* deploymentStatus(view: ReadView, stack: string, id: string, nowMs: number): Steps<DeploymentStatus> {
   const deployment = id === 'current' ? currentDeployment(view, stack) : view.get('deployment', id)

@@ -18,7 +18,10 @@ export function isUnchanged(view: ReadView, deployment: Deployment): boolean {
   return stored?.state === deployment.state && activeCutover(stored)?.state === activeCutover(deployment)?.state
 }
 
-/** Writes unless the deployment has changed its state. It also stores the specifications that a revision of the stack would need. */
+/**
+ * Runs a write unless the deployment has changed its state. It also stores the specifications that a revision of the
+ * stack would need.
+ */
 export const updateIfUnchanged = (
   store: Store,
   deployment: Deployment,

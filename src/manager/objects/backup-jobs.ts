@@ -9,18 +9,21 @@ export const volumeJobId = (volume: string): string => VOLUME_JOB + volume
 
 export const STATE_JOB = 'swarm/'
 
-/** The id of the job that saves the swarm's state to a target. */
+/** Returns the id of the job that saves the swarm's state to a target. */
 export const stateJobId = (target: string): string => STATE_JOB + target
 
 const endedMs = ({ ended }: BackupRun): number => (ended ? millisOf(ended.seconds, ended.nanos) : 0)
 
-/** The last run that has saved the volume, its own or a group's; null if there is none. Its backup may be lost by now. */
+/**
+ * Returns the last run that has saved the volume, its own or a group's, or null if there is none. Its backup may be
+ * lost by now.
+ */
 export function lastBackupOf(view: Pick<ReadView, 'get'>, volume: string): BackupRun | null {
   const { lastBackup = null, groupBackups = [] } = view.get('backupJob', volumeJobId(volume)) ?? {}
   return groupBackups.reduce((last, run) => (last && endedMs(last) > endedMs(run) ? last : run), lastBackup)
 }
 
-/** The entry of `BackupJob.restorable` for a backup run that has succeeded. */
+/** Returns the entry of `BackupJob.restorable` for a backup run that has succeeded. */
 export const restorableFromRun = (run: BackupRun): RestorableBackup =>
   RestorableBackup.create({
     target: run.target,
@@ -32,13 +35,16 @@ export const restorableFromRun = (run: BackupRun): RestorableBackup =>
 export const isSameRepository = (a: RestorableBackup, b: RestorableBackup): boolean =>
   a.target === b.target && a.group === b.group
 
-/** `BackupJob.restorable`, completed from the last runs for the repositories that have no stored entry. */
+/** Returns `BackupJob.restorable`, completed from the last runs for the repositories that have no stored entry. */
 export function restorableEntries({ restorable, lastBackup, groupBackups }: BackupJob): RestorableBackup[] {
   const fromRuns = [lastBackup, ...groupBackups].flatMap((run) => (run?.snapshot ? restorableFromRun(run) : []))
   return [...restorable, ...fromRuns.filter((entry) => !restorable.some((stored) => isSameRepository(stored, entry)))]
 }
 
-/** The volume's newest backup that is known to restore, on any target. A repair's counts only if there is no other. */
+/**
+ * Returns the volume's newest backup that is known to restore, on any target. A repair's counts only if there is no
+ * other.
+ */
 export function restorableBackupOf(view: Pick<ReadView, 'get'>, volume: string): RestorableBackup | null {
   const job = view.get('backupJob', volumeJobId(volume))
   if (!job) return null
@@ -59,11 +65,16 @@ export function mayHaveBackup(view: Pick<ReadView, 'get'>, volume: string): bool
   return restorableEntries(job).some(({ lostMs }) => lostMs === 0)
 }
 
-/** The time of the data in the newest backup that is known to restore, in ms since 1970; null if there is none. */
+/**
+ * Returns the time of the data in the newest backup that is known to restore, in ms since 1970, or null if there is
+ * none.
+ */
 export const lastBackupMs = (view: Pick<ReadView, 'get'>, volume: string): number | null =>
   restorableBackupOf(view, volume)?.snapshot?.timeMs ?? null
 
-/** The copy that a failed restore has left; "" if there is none. An older leader records it in the run alone. */
+/**
+ * Returns the copy that a failed restore has left, or "" if there is none. An older leader records it in the run alone.
+ */
 export function partlyLoadedCopyId({ partlyLoadedCopyId: recorded, runs }: BackupJob): string {
   const last = runs.at(-1)
   const hasFailed = last?.result === JobResult.RUN_FAILED && last.restore?.isEmptied === true
@@ -77,7 +88,7 @@ export const copyKey = (volumeId: string, generation: number): string => `${volu
 export const isIncompleteCopy = (view: Pick<ReadView, 'get'>, { name, volumeId, generation }: VolumeCopy): boolean =>
   view.get('backupJob', volumeJobId(name))?.incompleteCopies.includes(copyKey(volumeId, generation)) ?? false
 
-/** The backup or restore that has not ended yet. */
+/** Returns the backup or restore that has not ended yet. */
 export function activeBackupRun(job: BackupJob | null): BackupRun | null {
   const last = job?.runs.at(-1)
   return last?.result === JobResult.RUN_UNDER_WAY ? last : null

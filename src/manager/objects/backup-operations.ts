@@ -8,13 +8,19 @@ import { clusterMs, millis } from './time.js'
 
 type View = Pick<ReadView, 'get' | 'list'>
 
-/** A scheduled backup is overdue after this long, in ms, or after this many times as long as the last one if that is more. */
+/**
+ * The minimum time after which a scheduled backup is overdue, in ms, and the multiple of the last one's duration that
+ * applies if it is longer.
+ */
 const BACKUP_LIMIT_MIN_MS = 3 * 3_600_000
 const BACKUP_TIME_FACTOR = 3
 /** How long after its time a backup also claims the volumes that were due with it, in ms. */
 const SHARED_STATE_MS = 3_600_000
 
-/** A volume's backup runs from its admission until the swarm's state has been saved after it. One that waits claims nothing. */
+/**
+ * Yields the operations of volume backups. A volume's backup runs from its admission until the swarm's state has been
+ * saved after it. One that waits claims nothing.
+ */
 export function* backupOperations(view: View, nowMs: number): Iterable<Operation> {
   const jobs = view.list('backupJob').filter(({ id }) => id.startsWith(VOLUME_JOB))
   const nameOf = ({ id }: BackupJob): string => id.slice(VOLUME_JOB.length)

@@ -36,7 +36,7 @@ export function constantHostname(view: View, service: Service): string {
   return presentHostname(view.tasksOfService(service.id)) ?? derivedHostname(service.spec?.annotations?.name ?? '')
 }
 
-/** The generated host name of the running task, or else of the last one that had a container. */
+/** Returns the generated host name of the running task, or else of the last one that had a container. */
 function presentHostname(tasks: readonly Task[]): string | undefined {
   return tasks
     .toSorted((a, b) => Number(isRunning(b)) - Number(isRunning(a)) || byCreation(b, a))

@@ -20,7 +20,10 @@ import { hasRollback, isDeploying, isScheduledUpdate, stackOf } from './stack.js
 import type { ReadView } from './store-contract.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName'>
-/** What a part declares beside its identity. Null while it does not run. */
+/**
+ * A function that returns what a part of a deployment declares beside its identity, or null while the part does not
+ * run.
+ */
 type Declaration = (view: View, deployment: Deployment) => Partial<Operation> | null
 
 const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED } = PhaseState
@@ -159,7 +162,10 @@ function mayRunServices(view: View, deployment: Deployment, active: Cutover): bo
   return hasSameCopies(view, active)
 }
 
-/** The moves of its volumes stop the tasks before the data is replaced (./operations.ts). */
+/**
+ * Declares the operation of a rollback with data. The moves of its volumes stop the tasks before the data is replaced
+ * (./operations.ts).
+ */
 function dataRollback(view: View, deployment: Deployment): Partial<Operation> | null {
   const { stack, dataRestore, meta } = deployment
   if (!dataRestore || dataRestore.isComplete) return null
@@ -190,7 +196,10 @@ function importPaths(view: View, deployment: Deployment): Partial<Operation> | n
   }
 }
 
-/** The moves that convert the volumes stop the tasks. This keeps the changed services from starting twice. */
+/**
+ * Declares the operation of a conversion, which keeps the changed services from starting twice. The moves that convert
+ * the volumes stop the tasks.
+ */
 function conversion(view: View, deployment: Deployment): Partial<Operation> | null {
   const moveIds = deployment.project?.conversions.map(({ moveId }) => moveId) ?? []
   if (deployment.state !== DeploymentState.DEPLOYMENT_RUNNING || moveIds.length === 0) return null

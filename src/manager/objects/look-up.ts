@@ -59,11 +59,11 @@ function taskByName(view: ReadView, reference: string): Tables['task'] | null {
   )
 }
 
-/** The name in the specification of a service, node or other object; "" if there is none. */
+/** Returns the name in the specification of a service, node or other object, or "" if there is none. */
 export const specName = (spec: { readonly annotations: { readonly name: string } | null } | null): string =>
   spec?.annotations?.name ?? ''
 
-/** The name of a task: <service>.<slot or node id>.<task id>. */
+/** Returns the name of a task: <service>.<slot or node id>.<task id>. */
 export const taskName = (task: Tables['task']): string =>
   task.annotations?.name ||
   `${task.serviceAnnotations?.name ?? ''}.${task.slot > 0 ? task.slot : task.nodeId}.${task.id}`

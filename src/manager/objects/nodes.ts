@@ -39,7 +39,7 @@ export const managersSupport = (view: Pick<ReadView, 'list' | 'cluster'>, featur
 /** The store returns the same list until a node changes. */
 const managersByList = new WeakMap<readonly Node[], readonly Node[]>()
 
-/** The managers, and the nodes that are being promoted. */
+/** Returns the managers, and the nodes that are being promoted. */
 export function managersOf(view: Pick<ReadView, 'list'>): readonly Node[] {
   const nodes = view.list('node')
   const managers =
@@ -79,7 +79,7 @@ export const isResponsive = (node: Node | null): boolean =>
 
 export const hostnameOf = (node: Node): string => node.description?.hostname || node.id
 
-/** The architectures of the cluster's nodes, by their names in images. */
+/** Returns the architectures of the cluster's nodes, by their names in images. */
 export const clusterArchitectures = (view: Pick<ReadView, 'list'>): string[] => [
   ...new Set(
     view.list('node').flatMap(({ description }) => normalArch(description?.platform?.architecture ?? '') || []),

@@ -35,9 +35,9 @@ export interface Operation {
   /** The name of its stack or volume; "" for the other kinds. */
   readonly subject: string
   readonly state: 'running' | 'paused' | 'completed' | 'failed' | 'cancelled'
-  /** What it does, or why it has not completed. */
+  /** A message that says what the operation does, or why it has not completed. */
   readonly message: string
-  /** What it reads or changes. The claims hold while it is running. */
+  /** The objects that the operation reads or changes. The claims hold while it is running. */
   readonly claims: readonly OperationClaim[]
   /** The tasks that have to stop now. With `isOutdatedOnly`, only those that lack their service's present specification. */
   readonly stops?: TaskScope & { readonly isOutdatedOnly?: boolean }
@@ -56,7 +56,7 @@ export interface TaskScope {
 
 /** The tasks that wait for an operation. */
 export interface TaskHold extends TaskScope {
-  /** The tasks on these networks wait too. */
+  /** The networks whose tasks wait too. */
   readonly networkIds?: readonly string[]
   /** The status message of a task that waits. */
   readonly reason: string
@@ -64,12 +64,14 @@ export interface TaskHold extends TaskScope {
   readonly mayStart?: (task: Task) => boolean
 }
 
-/** What an operation is doing at present. */
+/** The present step of an operation. */
 export interface OperationStep {
   /** The step's name in a message, where it follows the words "has been". An example is "restoring the data". */
   readonly name: string
   readonly since: Timestamp | null
-  /** The step is overdue after this long, in ms. Until then, the outage of the tasks that it holds is no problem. */
+  /**
+   * The time after which the step is overdue, in ms. Until then, the outage of the tasks that it holds is no problem.
+   */
   readonly limitMs: number
   /** How to end the step. With a remedy, an overdue step is the problem `operation_overdue`. */
   readonly remedy?: Remedy
@@ -84,7 +86,10 @@ export const overdueMs = ({ since, limitMs }: OperationStep): number => clusterM
 /** The kinds that change which release a stack's data belongs to. A backup that overlaps with one is repeated. */
 export const RELEASE_CHANGES: readonly OperationKind[] = ['rollout', 'cutover', 'dataRollback', 'import', 'takeover']
 
-/** Whose claims each kind respects. A deploy may be the repair that the others wait for, so only a scheduled one waits. */
+/**
+ * The kinds of operations whose claims each kind respects. A deploy may be the repair that the others wait for, so only
+ * a scheduled one waits.
+ */
 export const WAITS_FOR: Readonly<Record<OperationKind, readonly OperationKind[]>> = {
   deploy: [],
   rehearsal: [],

@@ -61,7 +61,7 @@ const CANCEL_COMMANDS: Readonly<Partial<Record<OperationKind, string>>> = {
   restore: 'shoal backup cancel',
 }
 
-/** Why another operation has to wait for this one, with the remedy. */
+/** Returns why another operation has to wait for this one, with the remedy. */
 export function claimText({ kind, subject, message }: Operation): string {
   const command = CANCEL_COMMANDS[kind]
   return `${message}: ${command ? `wait, or run \`${command} ${subject}\`` : 'wait until that ends'}`
@@ -77,7 +77,7 @@ export function requireUnclaimed(view: View, kind: OperationKind, wanted: readon
 
 const volumeClaim = ({ spec }: Volume): OperationClaim => `volume/${spec?.annotations?.name}`
 
-/** The restore or cutover that a move of the volumes has to wait for. */
+/** Returns the restore or cutover that a move of the volumes has to wait for. */
 export const restoreOf = (view: View, volumes: readonly Volume[]): Operation | undefined =>
   claimHolders(view, 'move', volumes.map(volumeClaim)).find(({ kind }) => kind === 'restore' || kind === 'cutover')
 
@@ -87,7 +87,7 @@ export function isMovedByReboot(view: View, { id, home }: Volume): boolean {
   return step?.nodeId === home && step.volumeIds.includes(id)
 }
 
-/** What the volume's move waits for before it copies anything. */
+/** Returns the operation for which the volume's move waits before it copies anything. */
 export function moveBlocker(view: View, volume: Volume): Operation | undefined {
   const { home, move, queuedMove, copyId } = volume
   if (queuedMove) return queuedMoveBlocker(view, queuedMove)
@@ -97,7 +97,10 @@ export function moveBlocker(view: View, volume: Volume): Operation | undefined {
   return restore?.id === copyId ? restore : claimHolders(view, 'move', [`node/${home}`, `node/${move.target}`])[0]
 }
 
-/** Why the volume's move makes no progress, with the remedy if the operator has to act; "" if it does not wait. */
+/**
+ * Returns why the volume's move makes no progress, with the remedy if the operator has to act, or "" if it does not
+ * wait.
+ */
 export function moveWaitReason(view: View, volume: Volume): string {
   const stop = volume.move?.blockedStop
   return stop ? `${stop.cause}: ${stop.remedy}` : (moveBlocker(view, volume)?.message ?? '')
@@ -109,7 +112,10 @@ export function queuedMoveBlocker(view: View, { id, target }: QueuedMove): Opera
   return claimHolders(view, 'move', [...volumes.map(volumeClaim), ...nodes])[0]
 }
 
-/** What a restore waits for: a reboot or upgrade of one of its nodes, or a move that older managers could not queue. */
+/**
+ * Returns the operation for which a restore waits: a reboot or upgrade of one of its nodes, or a move that older
+ * managers could not queue.
+ */
 export function restoreBlocker(
   view: View,
   { name, volume }: { readonly name: string; readonly volume: Volume | null },
@@ -120,7 +126,10 @@ export function restoreBlocker(
   return claimHolders(view, 'restore', [`volume/${name}`, `node/${nodeId}`, ...home])[0]
 }
 
-/** The node as it is expected to be after its reboot or upgrade, for the checks of an operation that waits for that. */
+/**
+ * Returns the node as it is expected to be after its reboot or upgrade, for the checks of an operation that waits for
+ * that.
+ */
 export function afterMaintenance(view: View, node: Node): Node {
   if (claimHolders(view, 'restore', [`node/${node.id}`]).length === 0) return node
   const step = view.cluster()?.maintenance?.operation?.steps.find(({ nodeId }) => nodeId === node.id)
@@ -229,7 +238,10 @@ export const holdingOperations = (view: View & Pick<ReadView, 'volumesWithPointR
   ...restorePoints(view),
 ]
 
-/** The restore points that are due before a stack's next task starts, since that may change the data over the network. */
+/**
+ * Yields the restore points that are due before a stack's next task starts, since that task may change the data over
+ * the network.
+ */
 function* restorePoints(view: Pick<ReadView, 'volumesWithPointRequests'>): Iterable<Operation> {
   for (const { spec, pointRequests } of view.volumesWithPointRequests())
     for (const { id, stack, dueAt } of pointRequests) {

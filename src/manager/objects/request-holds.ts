@@ -7,7 +7,7 @@ import { isDeploying, stackOf } from './stack.js'
 import type { ReadView } from './store-contract.js'
 import { isJob } from './task.js'
 
-/** The value of the service's label `shoal.domain.hold`. */
+/** Returns the value of the service's label `shoal.domain.hold`. */
 export const holdLabelOf = ({ spec }: Pick<Service, 'spec'>): string | undefined =>
   spec?.annotations?.labels[HOLD_LABEL] ?? spec?.task?.container?.labels[HOLD_LABEL]
 
@@ -20,7 +20,7 @@ export const isStopped = (service: Service): boolean =>
 export const holdsRequests = (deployment: Deployment | null): boolean =>
   deployment?.project?.holdsRequests === true && isDeploying(deployment)
 
-/** How long gateways may hold the service's requests, in ms; 0 if they must not. */
+/** Returns how long gateways may hold the service's requests, in ms, or 0 if they must not. */
 export function holdLimitMs(view: Pick<ReadView, 'list'>, service: Service): number {
   if (!usesGateway(service) || service.pendingDelete || isStopped(service)) return 0
   const label = holdLabelOf(service)

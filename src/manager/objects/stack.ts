@@ -35,7 +35,7 @@ export const describesFailure = (description: string): boolean => /\((failed|unf
 
 const resolved = new WeakMap<StackRevision, StackRevision>()
 
-/** The revisions of all stacks, the oldest first. Unlike in the store, large ones have their `services` too. */
+/** Returns the revisions of all stacks, the oldest first. Unlike in the store, large ones have their `services` too. */
 export const stackRevisions = (view: Pick<ReadView, 'list'>): StackRevision[] =>
   view.list('stackRevision').map((revision) => {
     if (revision.specIds.length === 0) return revision
@@ -57,8 +57,8 @@ export const ranUntilReplaced = (revision: StackRevision): boolean =>
   revision.ranUntilReplaced && revision.outcome === RevisionOutcome.OUTCOME_PENDING
 
 /**
- * What `stack rollback` returns to: the last revision before the present one that has worked, or else the previous one.
- * A second rollback undoes the first, unless that has replaced a revision that failed.
+ * Returns the revision that `stack rollback` restores: the last one before the present one that has worked, or else the
+ * previous one. A second rollback undoes the first, unless that has replaced a revision that failed.
  */
 export function rollbackRevision(revisions: readonly StackRevision[]): StackRevision | undefined {
   const stored = revisions.find(({ number }) => number === revisions.at(-1)!.rollbackTarget?.revision)
@@ -69,7 +69,7 @@ export function rollbackRevision(revisions: readonly StackRevision[]): StackRevi
   return revisions.slice(0, -1).findLast((r) => hasSucceeded(r) || ranUntilReplaced(r)) ?? previous
 }
 
-/** The state as a backup restores it. Its deployments may have failed or been superseded long ago. */
+/** Returns the state as a backup restores it. Its deployments may have failed or been superseded long ago. */
 export function withDeploymentsCancelled(state: StoreSnapshot): StoreSnapshot {
   const cancelled = { state: DeploymentState.DEPLOYMENT_CANCELLED, error: 'the restore of the swarm from a backup' }
   return { ...state, deployments: state.deployments.map((d) => (isDeploying(d) ? { ...d, ...cancelled } : d)) }

@@ -24,8 +24,9 @@ interface StoredFeature {
 }
 
 /**
- * State other than the labels of services. Only features that no version has whose join request lacks `features`: such a version may have any of the earlier ones.
- * The audit log is left out, since every cluster has entries.
+ * The features that stored state other than the labels of services needs. The list has only features that came after
+ * the field `features` of a join request, since a version without that field may have any of the earlier ones. The
+ * audit log is left out, since every cluster has entries.
  */
 const STORED_FEATURES: readonly StoredFeature[] = [
   { feature: 'users', what: "the cluster's users", isInUse: (view) => Boolean(view.cluster()?.access) },

@@ -12,7 +12,7 @@ export const isWanted = (task: Task): boolean => task.desiredState < TaskState.T
 export const isOfEarlierRun = (task: Task, service: Service): boolean =>
   (task.jobIteration?.index ?? 0) !== (service.jobStatus?.jobIteration ?? 0)
 
-/** The observed state. A task without a status is new. */
+/** Returns the observed state. A task without a status is new. */
 export const stateOf = (task: Task): TaskState => task.status?.state ?? TaskState.TASK_NEW
 
 /** Whether the task occupies its node: it was assigned, and is not known to have ended. */
@@ -47,7 +47,10 @@ export const hasFullDisk = (node: Node): boolean => node.description?.disk?.isFu
 /** Whether tasks have to leave the node. */
 export const isInvalidNode = (node: Node | null): boolean => isLostNode(node) || isDrained(node)
 
-/** The networks that the specification attaches tasks to. The list of the service itself is their old place. */
+/**
+ * Returns the networks that the specification attaches tasks to. Older clients list them in the service instead of its
+ * task.
+ */
 export const networksOf = (spec: ServiceSpec | null): readonly NetworkAttachmentConfig[] =>
   spec?.task?.networks.length ? spec.task.networks : (spec?.networks ?? [])
 
@@ -73,7 +76,9 @@ export const isGlobal = (service: Service): boolean =>
 export const isHalted = ({ halt }: Service, place: string): boolean =>
   halt !== null && (halt.all || halt.places.includes(place))
 
-/** Predefined networks of every engine. They are attached by name, and the cluster allocates no addresses for them. */
+/**
+ * The predefined networks of every engine. They are attached by name, and the cluster allocates no addresses for them.
+ */
 const NODE_LOCAL = new Set(['host', 'bridge', 'none'])
 /** Whether the name or driver means such a network. */
 export const isNodeLocalNetwork = (nameOrDriver: string): boolean => NODE_LOCAL.has(nameOrDriver)

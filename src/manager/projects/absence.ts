@@ -8,14 +8,14 @@ import { shellWord } from '../../common/shell-word.js'
 import { serviceNamed } from '../stacks/steps.js'
 import { type PlanContext, refusal } from './contract.js'
 
-/** A single file counts as most of a directory only above this size. Configuration files are smaller. */
+/** The size above which a single file can count as most of a directory. Configuration files are smaller. */
 const LARGE_FILE_BYTES = 100_000
 const OVERRIDE_FILE = /^(docker-)?compose\.override\.ya?ml$/
 /** How many checkouts a record keeps for each path. */
 const ORIGINS_MAX = 5
 const SHRUNK = 'has lost most of its bytes here'
 
-/** What a path had when it was sent. */
+/** The contents that a path had when it was sent. */
 export interface SentContents {
   readonly sizeBytes: number
   readonly fileCount: number
@@ -23,7 +23,7 @@ export interface SentContents {
   readonly isOwn: boolean
 }
 
-/** What a record knows about the checkouts that have had a path's version. */
+/** The part of a path's record that describes the checkouts that have had its version. */
 export type Senders = Pick<ProjectPath, 'origins' | 'isFullyTracked'>
 
 /** Whether this checkout has had all that was sent of a path, and has not been cleaned of its untracked files since. */
@@ -33,13 +33,16 @@ export const isSender = (
   { origins, isFullyTracked }: Senders,
 ): boolean => origins.includes(Origin) && (isFullyTracked || !FullyTrackedPaths.includes(path))
 
-/** The senders of a path of which this checkout has all. `earlier` are those of the same version. */
+/**
+ * Returns the senders of a path whose files this checkout has completely. `earlier` are the senders of the same
+ * version.
+ */
 export const withSender = (checkout: CheckoutJson, path: string, earlier: Senders | undefined): Senders => ({
   origins: withOrigin(checkout, earlier?.origins ?? []),
   isFullyTracked: checkout.FullyTrackedPaths?.includes(path) ?? false,
 })
 
-/** The checkouts that have deployed the Compose files of a new manifest. */
+/** Returns the checkouts that have deployed the Compose files of a new manifest. */
 export const originsOfFiles = ({ checkout, record }: PlanContext, { files }: ProjectManifest): string[] =>
   withOrigin(checkout, record?.manifest?.files.join('\0') === files.join('\0') ? record.manifest.origins : [])
 

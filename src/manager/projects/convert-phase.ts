@@ -34,7 +34,7 @@ import { phaseNamed } from './phases.js'
 /** How long the home may take to use its new copy, and the tasks of a takeover to run on it, in ms. */
 const RESTART_TIMEOUT_MS = 5 * 60_000
 
-/** The volume that a move is requested for. */
+/** Returns the volume that a move is requested for. */
 const movedName = ({ name, regrouped }: PlannedConversion): string => regrouped[0] ?? name
 
 /** Checks that the user may convert the volumes. @throws forbidden */
@@ -136,7 +136,10 @@ function statusOf(tx: Transaction, deployment: Deployment, conversion: PlannedCo
   )
 }
 
-/** What a converted volume still waits for. Before the services' phase, that phase waits for their tasks. */
+/**
+ * Returns what a converted volume still waits for, or "". A conversion before the phase "services" does not wait for
+ * tasks, since that phase does.
+ */
 function restartObstacle(view: ReadView, deployment: Deployment, volume: Volume | null): string {
   if (!volume) return ''
   if (volume.state !== VolumeState.VOLUME_CREATED) return `${volume.homeHostname} uses the new copy`

@@ -41,7 +41,7 @@ export function updateCopy(tx: Transaction, stack: string, change: Partial<Proje
   updateRecord(tx, stack, { copy: ProjectCopy.create({ ...copyOf(tx, stack), ...change }) })
 }
 
-/** The stacks that are or have been a user's copies of a project. */
+/** Returns the stacks that are or have been a user's copies of a project. */
 export function copyNamesOf(view: ReadView, stack: string): string[] {
   const present = view.list('projectRecord').filter(({ copy }) => copy?.source === stack && !copy.ownerDeploymentId)
   return [...new Set([...(view.get('projectRecord', stack)?.copyNames ?? []), ...present.map(({ id }) => id)])]
@@ -56,7 +56,10 @@ export function recordCopyName(tx: Transaction, stack: string, { source, ownerDe
   }
 }
 
-/** The constant host names of a source's services, by their names in a copy. A service may keep its data under that name. */
+/**
+ * Returns the constant host names of a source's services, by their names in a copy. A service may keep its data under
+ * that name.
+ */
 export function hostnamesForCopy(view: ReadView, names: Record<'source' | 'stack', string>): Record<string, string> {
   if (!managersSupport(view, 'project-releases')) return {}
   const { manifest, copy } = view.get('projectRecord', names.source) ?? {}
@@ -73,7 +76,10 @@ export function hostnamesForCopy(view: ReadView, names: Record<'source' | 'stack
   return Object.fromEntries(all.map(([service, hostname]) => [nameInCopy(service!, names), hostname]))
 }
 
-/** A copy after a deployment with this request has been accepted. Its source and its state change only with its data. */
+/**
+ * Returns a copy's record after a deployment with this request has been accepted. Its source and its state change only
+ * with its data.
+ */
 export function acceptedCopy(stored: ProjectCopy | null, request: CopyRequest): ProjectCopy {
   const { source, opens, domains, ownerDeploymentId } = request
   const copy = stored ?? ProjectCopy.create({ source, ownerDeploymentId })
@@ -114,7 +120,7 @@ export function dataOfStack(view: ReadView, stack: string): StackData {
   return { volumes, copies }
 }
 
-/** A node that is down, and has data of the copy or may have. */
+/** Returns a node that is down, and has data of the copy or may have. */
 export function lostNodeOf(view: ReadView, stack: string): Node | undefined {
   const { volumes, copies } = dataOfStack(view, stack)
   const ids = [copyOf(view, stack)?.nodeId ?? '', ...volumes.map(({ home }) => home), ...copies.map((c) => c.node.id)]

@@ -14,7 +14,10 @@ import { findVolume, VolumeIndex } from '../volume-model/index.js'
 import { type PlanContext, refusal } from './contract.js'
 import { hostPathsOf, nodeNamed, pinnedName } from './record.js'
 
-/** The nodes that meet the constraints, and that the stack's quota allows. @throws invalid for a wrong constraint */
+/**
+ * Returns the nodes that meet the constraints, and that the stack's quota allows. @throws invalid for a wrong
+ * constraint
+ */
 export function eligibleNodes(view: ReadView, stack: string, constraints: readonly string[]): Node[] {
   for (const constraint of constraints) checkConstraint(constraint)
   const spec = ServiceSpec.create({ annotations: { name: '', labels: { [STACK_LABEL]: stack } } })
@@ -79,7 +82,7 @@ export function planHostPaths(
   return { Paths, NodeID: node.id, Hostname, Constraint }
 }
 
-/** The volume's home. Without one, as after `compose down`, the only node with its data will become that. */
+/** Returns the volume's home. Without one, as after `compose down`, the only node with its data will become that. */
 function dataNodeId(index: VolumeIndex, name: string): string | undefined {
   const [copy, ...others] = index.dataCopies(name)
   return findVolume(index.view, name)?.home || (others.length === 0 ? copy?.node.id : undefined)
@@ -88,7 +91,10 @@ function dataNodeId(index: VolumeIndex, name: string): string | undefined {
 export const storedHostPaths = ({ Paths, NodeID, Hostname }: HostPathsPlan): ProjectPath[] =>
   Paths.map((path) => ProjectPath.create({ path, kind: 'host', nodeId: NodeID, hostname: Hostname }))
 
-/** The node on which the project has one of the paths: by its services, or else by its record. `node` is null if it has left. */
+/**
+ * Returns the node on which the project has one of the paths: by its services, or else by its record. `node` is null if
+ * it has left.
+ */
 export function previousNode(
   { view, stack, record }: Pick<PlanContext, 'view' | 'stack' | 'record'>,
   paths: readonly string[],

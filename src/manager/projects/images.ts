@@ -33,11 +33,14 @@ const declaredName = (spec: ServiceSpec | null): string => spec?.annotations?.la
 export const changesImage = ({ action, spec, previousSpec }: DeploymentStep): boolean =>
   action !== StepAction.STEP_KEEP && spec !== null && imageOf(spec) !== imageOf(previousSpec)
 
-/** The steps of a deployment, and not of its rollback, that change an image. */
+/** Returns the steps of a deployment, and not of its rollback, that change an image. */
 export const imageChanges = (view: ReadView, deployment: Deployment): DeploymentStep[] =>
   deployStepsOf(view, deployment).filter(changesImage)
 
-/** The services of a stack whose image has this name in the Compose file, and still has it after `service update`. */
+/**
+ * Returns the services of a stack whose image has this name in the Compose file, and still has it after `service
+ * update`.
+ */
 const servicesWithName = (view: ReadView, stack: string, name: string): Service[] =>
   servicesOf(view, stack).filter(
     ({ spec }) => declaredName(spec) === name && taggedName(imageOf(spec)) === taggedName(name),

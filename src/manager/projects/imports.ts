@@ -34,7 +34,10 @@ export interface PlannedHostPath {
 
 const binds = (spec: ServiceSpec, path: string): boolean => hostPathsOf(spec).some((other) => isWithin(other, path))
 
-/** What the stack's services mount now. A rollback leaves jobs that run once as they are, so other services decide. */
+/**
+ * Returns whether the stack's services now mount an imported path as a volume or from the host. A rollback leaves jobs
+ * that run once as they are, so other services decide.
+ */
 export function mountedForm(view: ReadView, stack: string, { Path, Volume }: CheckoutImport): 'volume' | 'host' | null {
   const mounts = (spec: ServiceSpec): boolean => mountsOf(spec).some(({ source }) => source === Volume)
   const users = servicesOf(view, stack).flatMap(({ spec }) => (mounts(spec!) || binds(spec!, Path) ? spec! : []))
@@ -55,7 +58,7 @@ export function checkEndedImports(view: ReadView, stack: string, steps: readonly
   }
 }
 
-/** The node whose path is imported. @throws conflict if it has left */
+/** Returns the node whose path is imported. @throws conflict if it has left */
 export function importNode(
   context: Pick<PlanContext, 'view' | 'stack' | 'record' | 'checkout'>,
   { Path, Volume }: CheckoutImport,

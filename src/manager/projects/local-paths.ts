@@ -109,7 +109,10 @@ export function planSource(context: PlanContext, request: SourceRequest): Planne
   }
 }
 
-/** The senders of a writable path after the deploy. A checkout that lacks some of the volume's files does not become one. */
+/**
+ * Returns the senders of a writable path after the deploy. A checkout that lacks some of the volume's files does not
+ * become one.
+ */
 function sendersAfter(
   context: PlanContext,
   { Path, Volume, Exists, MissingFile, Parts }: CheckoutSource,

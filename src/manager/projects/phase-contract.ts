@@ -4,7 +4,7 @@ import type { ApiModules } from '../feature/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
-/** What a phase may read and change. */
+/** The state that a phase may read and change. */
 export interface PhaseContext {
   readonly tx: Transaction
   readonly deployment: Deployment

@@ -21,7 +21,7 @@ export const isOpen = ({ state }: DeploymentPhase): boolean => state === PHASE_P
 export const phaseNamed = ({ project }: Deployment, name: PhaseName): DeploymentPhase | undefined =>
   project?.phases.find((phase) => phase.name === name)
 
-/** The phase that is due, or the one whose failure ends the deployment. */
+/** Returns the phase that is due, or the one whose failure ends the deployment. */
 export const currentPhase = ({ project }: Deployment): DeploymentPhase | undefined =>
   project?.phases.find((phase) => isOpen(phase) || (phase.state === PHASE_FAILED && !OPTIONAL.includes(phase.name)))
 

@@ -32,7 +32,7 @@ import { mountsOf } from './record.js'
 import { removalsOf, specsWith } from './removals.js'
 import { planTakeover } from './takeover-plan.js'
 
-/** A plan for the user, and the same as the leader stores it. */
+/** The plan of a project's deploy, both as the user sees it and as the leader stores it. */
 export interface ProjectPlan {
   readonly json: PlanJson
   /** The project's part of the deployment, or null for a deployment without a manifest. */
@@ -194,14 +194,18 @@ function pendingLabelsOf({ view, stack, checkout, warnings }: PlanContext): read
 interface PhaseNeeds {
   readonly takeover: Takeover | null
   readonly converts: boolean
-  /** A volume that joins a group gets new files. It takes only the installed version along. */
+  /**
+   * Whether the conversion comes last, since a volume that joins a group also gets new files. A conversion takes only
+   * the installed version along.
+   */
   readonly convertsLast?: boolean
   readonly imports?: boolean
 }
 
 /**
- * Data is converted before the services are updated, so that they stop once. A takeover converts afterwards: until it has
- * succeeded, its containers must be able to start again on their volumes.
+ * Returns the phases of a deployment in their order. Data is converted before the services are updated, so that they
+ * stop once. A takeover converts afterwards: until it has succeeded, its containers must be able to start again on
+ * their volumes.
  */
 function phasesOf({ services }: DeployRequest, { takeover, converts, convertsLast, imports }: PhaseNeeds): PhaseName[] {
   const hasStandby = services.some(({ spec }) =>
@@ -220,6 +224,6 @@ function phasesOf({ services }: DeployRequest, { takeover, converts, convertsLas
   return hasStandby ? [...update, 'standby', 'images'] : update
 }
 
-/** A deployment that only updates services needs no phases. */
+/** Returns the phases to store. A deployment that only updates services needs no phases. */
 const storedPhases = (names: readonly PhaseName[]): DeploymentPhase[] =>
   names.length > 1 ? names.map((name) => DeploymentPhase.create({ name })) : []

@@ -18,7 +18,7 @@ import { mountsOf } from './record.js'
 const ARMING_TIMEOUT_MS = 4 * 60_000
 const OBSTACLE_TIMEOUT_MS = 15_000
 
-/** The volumes and groups for which the stack's mounts ask for a standby, with those labels. */
+/** Returns the volumes and groups for which the stack's mounts ask for a standby, with those labels. */
 function protectedVolumes(view: ReadView, stack: string): Map<Volume, Readonly<Record<string, string>>> {
   const mounts = servicesOf(view, stack).flatMap(({ spec }) => mountsOf(spec))
   return new Map(

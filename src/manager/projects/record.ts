@@ -33,7 +33,7 @@ export const mountsOf = (spec: ServiceSpec | null): readonly Mount[] => spec?.ta
 /** Whether a mount's volume is in the group of the project's data. */
 export const isDataMount = ({ volumeLabels }: Mount): boolean => volumeLabels[GROUP_LABEL] === DATA_GROUP
 
-/** The record of a project, always with a manifest. Null for any other stack. */
+/** Returns the record of a project, always with a manifest, or null for any other stack. */
 export function projectRecord(view: ReadView, stack: string): ProjectRecord | null {
   const found = view.get('projectRecord', stack)
   const stored = found && !isObsolete(view, found) ? found : null
@@ -61,7 +61,9 @@ const hasRemains = (view: ReadView, stack: string, { state, ownerDeploymentId }:
   state > ProjectCopyState.PROJECT_COPY_READY ||
   (['network', 'secret', 'config'] as const).some((kind) => view.list(kind).some(({ spec }) => stackOf(spec) === stack))
 
-/** What the services tell about a project that an earlier release has deployed. It has no files. */
+/**
+ * Derives a manifest from the services of a project that an earlier release has deployed. That manifest lists no files.
+ */
 function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectManifest {
   const mounts = specs.flatMap(mountsOf)
   const paths = mounts.flatMap(({ source, volumeLabels, volumeSubpath }) => {
@@ -83,7 +85,10 @@ function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectM
   })
 }
 
-/** The manifest after a rollback to a revision with this one. The settings of image updates and rehearsals belong to the project, and stay. */
+/**
+ * Returns the manifest after a rollback to a revision with this one. The settings of image updates and rehearsals
+ * belong to the project, and stay.
+ */
 export function restoredManifest(
   view: ReadView,
   stack: string,
@@ -116,7 +121,7 @@ export function updateRecord(tx: Transaction, stack: string, change: Partial<Pro
   else if (!equal({ ...stored, ...change }, stored)) tx.update('projectRecord', { ...stored, ...change })
 }
 
-/** The paths of its node that a service mounts. A global service has those of all nodes, and does not count. */
+/** Returns the paths of its node that a service mounts. A global service has those of all nodes, and does not count. */
 export function hostPathsOf(spec: ServiceSpec | null): string[] {
   if (spec?.mode?.global || spec?.mode?.globalJob) return []
   return mountsOf(spec)
@@ -125,11 +130,14 @@ export function hostPathsOf(spec: ServiceSpec | null): string[] {
     .map((source) => resolve(source))
 }
 
-/** The host name or ID of the one node that the constraints allow. */
+/** Returns the host name or ID of the one node that the constraints allow. */
 export const pinnedName = (constraints: readonly string[]): string | undefined =>
   constraints.flatMap((text) => PIN.exec(text)?.[1] ?? []).at(-1)
 
-/** The node with this ID or host name. Of several with that name, it prefers one that is up, and then `likelyId`. */
+/**
+ * Returns the node with this ID or host name. Of several with that name, it prefers one that is up, and then
+ * `likelyId`.
+ */
 export function nodeNamed(view: ReadView, name: string, likelyId?: string): Node | null {
   const named = view
     .list('node')

@@ -6,7 +6,9 @@ import { absenceOf } from './absence.js'
 export type Decision =
   /** The first copy, a later version, --replace, and --data empty. */
   | { readonly action: 'copy' | 'update' | 'replace' | 'empty' }
-  /** `absence` says what the local path lacks, and `conflict` why a local change is not sent. */
+  /**
+   * The cluster's data stays. `absence` says what the local path lacks, and `conflict` why a local change is not sent.
+   */
   | {
       readonly action: 'keep'
       readonly reason: 'missing' | 'unchanged' | 'data'

@@ -28,8 +28,8 @@ function namesText(local: CheckoutSource, parts: readonly CheckoutPart[]): strin
 }
 
 /**
- * The parts that `--replace` names, and the changed files of the followed paths that the checkout has. None if the path is
- * sent whole, as one without data is when other files have changed too.
+ * Returns the parts that `--replace` names, and the changed files of the followed paths that the checkout has. There
+ * are none if the path is sent whole, as one without data is when other files have changed too.
  */
 export function selectParts(
   context: PlanContext,
@@ -114,7 +114,7 @@ export const partPlans = (context: PlanContext, local: CheckoutSource, parts: re
     return { Name, Action: isFile ? 'empty_file' : 'empty_directory' }
   })
 
-/** The warning about a path that has changed on both sides; null if the cluster has all local changes. */
+/** Returns the warning about a path that has changed on both sides, or null if the cluster has all local changes. */
 export function conflictWarning(context: PlanContext, local: CheckoutSource): string | null {
   const changed = local.Parts.filter(
     ({ Name, Reason, Digest }) =>

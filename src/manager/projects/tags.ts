@@ -46,7 +46,7 @@ export function tagUseOf(spec: ServiceSpec): TagUse | null {
   return digest && !isPinned && stackOfImage(image) === null ? { service: nameOf(spec), image, digest } : null
 }
 
-/** The uses of tags in a project, without the images that its deploy has built. */
+/** Returns the uses of tags in a project, without the images that its deploy has built. */
 export function tagUses(view: ReadView, { id, manifest }: ProjectRecord): TagUse[] {
   const isBuilt = ({ image }: TagUse): boolean =>
     (manifest?.images ?? []).some(({ name }) => taggedName(name) === image)
@@ -117,9 +117,9 @@ export const isSameImage = (a: SeenDigest, b: SeenDigest, architectures: readonl
   a.digest === b.digest || haveSameImages(a.images, b.images, architectures)
 
 /**
- * The images that the tag has had since the service's, up to its present one. The oldest is first. One that is the same
- * for the cluster, was built earlier or lacks one of its architectures is left out. One that shares a changed image with a
- * skipped digest is skipped too, and each has the time at which its image was first seen.
+ * Returns the images that the tag has had since the service's, oldest first, up to its present one. An image is left
+ * out if it is the same for the cluster, was built earlier, or lacks one of the cluster's architectures. An image that
+ * shares a changed part with a skipped digest is skipped too. Each has the time at which it was first seen.
  */
 export function newerDigests(
   { tags }: ImageUpdates,

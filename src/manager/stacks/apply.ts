@@ -83,7 +83,9 @@ export class ServiceBatch {
     this.#tx.update('service', { ...service, jobStatus: { ...service.jobStatus!, imported: true } })
   }
 
-  /** A service that somebody has stopped meanwhile stays stopped. */
+  /**
+   * Stops a service for a deployment, or starts it again. A service that somebody has stopped meanwhile stays stopped.
+   */
   #stopOrStart({ name, stops }: DeploymentStep): void {
     const service = serviceNamed(this.#tx, this.context.stack, name)
     if (!service || (service.halt?.all && !service.halt.untilDeploy)) return

@@ -47,7 +47,10 @@ export function findJob(jobs: Jobs, spec: ServiceSpec): CompletedJob | undefined
   return jobs.find((job) => job.service === nameOf(spec) && job.digest === digest)
 }
 
-/** The state of a job's latest run, also if the service was stopped since. A run that is being retried counts as failed. */
+/**
+ * Returns the state of a job's latest run, also if the service was stopped since. A run that is being retried counts as
+ * failed.
+ */
 export function jobState(view: ReadView, service: Service): 'pending' | 'running' | 'completed' | 'failed' {
   const { state, reason } = runAtOnce(serviceCondition(view, { ...service, halt: null }))
   if (reason === 'completed') return 'completed'
@@ -88,18 +91,21 @@ function withVersions(jobs: Jobs, completed: readonly ServiceSpec[]): Jobs {
   }, jobs)
 }
 
-/** The jobs after a rollback to `target` that leaves the data. A deploy of either release then runs none of them again. */
+/**
+ * Returns the jobs after a rollback to `target` that leaves the data. A deploy of either release then runs none of them
+ * again.
+ */
 export const withRollback = (jobs: Jobs, completed: readonly ServiceSpec[], target: StackRevision): Jobs =>
   withVersions(jobs, [...target.services.filter((spec) => runsOnce(spec) && findJob(jobs, spec)), ...completed])
 
-/** The jobs of a revision's restore point. One that the revision lacks may have run after that point. */
+/** Returns the jobs of a revision's restore point. One that the revision lacks may have run after that point. */
 export function restoredJobs(view: ReadView, revisions: readonly StackRevision[], target: StackRevision): Jobs {
   const names = new Set(target.services.map(nameOf))
   const earlier = revisions.filter(({ number }) => number <= target.number)
   return recordedJobs(view, earlier).filter(({ service }) => names.has(service))
 }
 
-/** The jobs that have completed on the data of a stack that has these services after its `revisions`. */
+/** Returns the jobs that have completed on the data of a stack that has these services after its `revisions`. */
 export function completedJobs(
   view: ReadView,
   { stack, services }: { readonly stack: string; readonly services: readonly ServiceSpec[] },
@@ -121,7 +127,10 @@ export function completedJobs(
 export const dataIdsOf = (view: ReadView, stack: string): string[] =>
   stackVolumes(new VolumeIndex(view), stack).map(({ copyId, pointRestore }) => `${copyId}/${pointRestore?.id ?? ''}`)
 
-/** The jobs of the last of these revisions. For one from before 0.7.0 they follow from the outcomes of the history. */
+/**
+ * Returns the jobs of the last of these revisions. For one from before 0.7.0 they follow from the outcomes of the
+ * history.
+ */
 export function recordedJobs(view: ReadView, revisions: readonly StackRevision[]): Jobs {
   const [last, earlier] = [revisions.at(-1), revisions.slice(0, -1)]
   if (!last || last.completedJobs) return last?.completedJobs?.jobs ?? []

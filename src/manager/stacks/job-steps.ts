@@ -40,8 +40,9 @@ const presentJobs = (view: ReadView, stack: string): Jobs =>
   completedJobs(view, { stack, services: specsOf(view, stack) }, revisionsOf(view, stack))
 
 /**
- * The steps of a rollback for the jobs of its revision. None of them runs a job. If the data stays, so does a job that has
- * completed on it or is still running. Any other returns as complete or, if it has not completed on that data, stopped.
+ * Returns the steps of a rollback for the jobs of its revision. None of them runs a job. If the data stays, so does a
+ * job that has completed on it or is still running. Any other returns as complete or, if it has not completed on that
+ * data, stopped.
  */
 export function jobRollbackSteps(view: ReadView, { target, hasData, isStopped }: Rollback): DeploymentStep[] {
   const { stack } = target
@@ -73,7 +74,7 @@ export function withCompletedJobs(view: ReadView, stack: string, steps: readonly
   )
 }
 
-/** The completed jobs after a deployment that is a rollback, or has been rolled back. */
+/** Returns the completed jobs after a deployment that is a rollback, or has been rolled back. */
 export function jobsAfterRollback(view: ReadView, deployment: Deployment, { target, hasData }: Rollback): Jobs {
   const { stack, baseRevision, firstStep } = deployment
   const revisions = revisionsOf(view, stack).filter(({ number }) => number <= baseRevision)
@@ -93,13 +94,13 @@ export function jobsAfterRollback(view: ReadView, deployment: Deployment, { targ
   return keepsResults ? jobs : jobs.filter(({ service }) => !removed.some((spec) => nameOf(spec) === service))
 }
 
-/** The sources of a service's writable mounts. */
+/** Returns the sources of a service's writable mounts. */
 const sourcesOf = ({ task }: ServiceSpec): string[] =>
   (task?.container?.mounts ?? []).flatMap(({ source, readonly }) => (readonly ? [] : source))
 
 /**
- * The steps that complete a project's last rollback. Before 0.7.0, a rollback left a job that had failed, and one with data
- * removed the jobs that differed. A job that was still running at the rollback can also fail later.
+ * Returns the steps that complete a project's last rollback. Before 0.7.0, a rollback left a job that had failed, and
+ * one with data removed the jobs that differed. A job that was still running at the rollback can also fail later.
  */
 export function jobRepairSteps(view: ReadView, stack: string): DeploymentStep[] {
   const revisions = revisionsOf(view, stack)

@@ -126,7 +126,7 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
   return [PATH_UNCHANGED, `was changed by a container during the deploy, so the cluster keeps its own. ${remedy}`]
 }
 
-/** The path in the project, such as "./db". Without a service that mounts it, the volume. */
+/** Returns the path in the project, such as "./db". Without a service that mounts it, the volume. */
 function titleOf(view: ReadView, name: string): string {
   const mounts = view.servicesUsingVolumes([name]).flatMap(({ spec }) => spec?.task?.container?.mounts ?? [])
   const path = mounts.find(({ source }) => source === name)?.volumeLabels[PATH_LABEL]?.replace(/(?<=.)\/$/, '')

@@ -120,7 +120,7 @@ export function planDeployment(input: PlanInput): Plan {
   return { ended, ready }
 }
 
-/** What the other steps of a deployment mean for one that is applied. */
+/** The facts about a deployment's other steps that matter to one that is applied. */
 interface StepContext {
   /** This field and the next two say what the steps that wait for this step need from it. */
   readonly isRequired: boolean
@@ -172,7 +172,7 @@ function isServer(service: Service, mustBeHealthy: boolean): boolean {
 
 const isDeploy = ({ state }: Deployment): boolean => state === DeploymentState.DEPLOYMENT_RUNNING
 
-/** The timeout that the client has set. It does not apply to the rollback. */
+/** Returns the timeout that the client has set. It does not apply to the rollback. */
 const timeoutMsOf = (deployment: Deployment): number =>
   (isDeploy(deployment) ? deployment.options?.timeoutMs : null) ?? Number.POSITIVE_INFINITY
 

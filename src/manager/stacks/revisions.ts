@@ -30,24 +30,24 @@ import { haveSameDefinitions, isRevised, storedSpec } from './stored-spec.js'
 
 const { OUTCOME_UNKNOWN, OUTCOME_PENDING, OUTCOME_SUCCEEDED } = RevisionOutcome
 
-/** The oldest first. */
+/** Returns a stack's revisions, oldest first. */
 export const revisionsOf = (view: ReadView, stack: string): StackRevision[] =>
   stackRevisions(view).filter((r) => r.stack === stack)
 
-/** The specifications of a stack's services as a revision has them. */
+/** Returns the specifications of a stack's services as a revision has them. */
 export function specsOf(view: ReadView, stack: string): ServiceSpec[] {
   return servicesOf(view, stack)
     .map((s) => storedSpec(s.spec!))
     .sort((a, b) => (a.annotations!.name < b.annotations!.name ? -1 : 1))
 }
 
-/** The updated service, with the caller as its author if the update makes a revision. */
+/** Returns the updated service, with the caller as its author if the update makes a revision. */
 export function withAuthor(next: Service, old: Service, caller: Caller | null): Service {
   const author = caller?.user ?? ''
   return author !== next.author && isRevised(old.spec!, next.spec!) ? { ...next, author } : next
 }
 
-/** The authors of the services that differ from the stack's last revision. */
+/** Returns the authors of the services that differ from the stack's last revision. */
 export function unrecordedAuthors(view: ReadView, stack: string): string[] {
   const recorded = revisionsOf(view, stack).at(-1)
   return view.list('service').flatMap((service) => {
@@ -58,7 +58,7 @@ export function unrecordedAuthors(view: ReadView, stack: string): string[] {
   })
 }
 
-/** What `record` stores. */
+/** The revision that `record` stores. */
 export interface NewRevision {
   readonly stack: string
   readonly services: readonly ServiceSpec[]
@@ -66,7 +66,7 @@ export interface NewRevision {
   readonly authors?: readonly string[]
   /** Whether other replica counts alone make a revision. */
   readonly countsReplicas: boolean
-  /** Revisions after this number are replaced. */
+  /** The number after which revisions are replaced. */
   readonly after?: number | undefined
   readonly outcome: RevisionOutcome
   readonly isPartial?: boolean
@@ -77,7 +77,7 @@ export interface NewRevision {
   readonly replacedIn?: ReadView | undefined
 }
 
-/** A stack's services, and whether they work. */
+/** Returns a stack's services, and whether they work. */
 export function snapshotOf(view: ReadView, stack: string): Pick<NewRevision, 'stack' | 'services' | 'outcome'> {
   const services = specsOf(view, stack)
   const revisions = revisionsOf(view, stack)
@@ -89,7 +89,10 @@ export function snapshotOf(view: ReadView, stack: string): Pick<NewRevision, 'st
   return { stack, services, outcome: runAtOnce(outcomeOf(view, stack, isSame ? revisions.slice(0, -1) : revisions)) }
 }
 
-/** The last revisions of stacks whose services have converged or failed since they were recorded, with that outcome. */
+/**
+ * Returns the last revisions of stacks whose services have converged or failed since they were recorded, with that
+ * outcome.
+ */
 export function* decidedRevisions(view: ReadView): Steps<StackRevision[]> {
   const latest = new Map(stackRevisions(view).map((r) => [r.stack, r]))
   for (const { stack } of view.list('deployment').filter(isDeploying)) latest.delete(stack)
@@ -103,7 +106,7 @@ export function* decidedRevisions(view: ReadView): Steps<StackRevision[]> {
   return decided
 }
 
-/** The replaced revisions of which a task has failed before it was replaced too, without `ranUntilReplaced`. */
+/** Returns the replaced revisions of which a task has failed before it was replaced too, without `ranUntilReplaced`. */
 export function revisionsWithLateFailures(view: ReadView): StackRevision[] {
   const all = stackRevisions(view)
   const lastSucceeded = new Map(all.filter(hasSucceeded).map((r) => [r.stack, r]))
@@ -150,7 +153,7 @@ function jobFields(
   return { completedJobs: { jobs, dataIds: jobs.length > 0 ? dataIdsOf(view, revision.stack) : [] } }
 }
 
-/** The target of a new revision that only records the scaling of the last one: it stays where it was. */
+/** Returns the target of a new revision that only records the scaling of the last one: it stays where it was. */
 function keptTarget(view: ReadView, kept: readonly StackRevision[], revision: NewRevision): RollbackTarget | null {
   const last = kept.at(-1)
   const isScaled = last && revision.description === '' && haveSameDefinitions(last.services, revision.services)

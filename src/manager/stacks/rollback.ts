@@ -9,13 +9,16 @@ import { revisionsOf } from './revisions.js'
 import { isApplied, nameOf, restorable, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'
 import { isRevised, storedSpec } from './stored-spec.js'
 
-/** The revision to which a failed deployment returns: the last that has succeeded or, in a cutover, that of the data. */
+/**
+ * Returns the revision to which a failed deployment returns: the last that has succeeded or, in a cutover, that of the
+ * data.
+ */
 export const fallbackRevision = (view: ReadView, deployment: Deployment): StackRevision | undefined =>
   revisionsOf(view, deployment.stack).findLast(
     (r) => r.number <= deployment.baseRevision && (hasUnreleasedCutover(deployment) || hasSucceeded(r)),
   )
 
-/** The rollback of a project that a deployment is, or that follows its failure. Null for any other stack. */
+/** Returns the rollback of a project that a deployment is, or that follows its failure, or null for any other stack. */
 export function projectRollback(view: ReadView, deployment: Deployment, hasFailed: boolean): Rollback | null {
   const { stack, options, dataRestore, project } = deployment
   const target = hasFailed
@@ -28,8 +31,8 @@ export function projectRollback(view: ReadView, deployment: Deployment, hasFaile
 }
 
 /**
- * The services outside a deployment that differ from its fallback revision. A deploy of only some services neither rolls them
- * back nor shows that they work.
+ * Returns the services outside a deployment that differ from its fallback revision. A deploy of only some services
+ * neither rolls them back nor shows that they work.
  */
 export function changedOutside(view: ReadView, deployment: Deployment): string[] {
   const fallback = fallbackRevision(view, deployment)
@@ -41,7 +44,9 @@ export function changedOutside(view: ReadView, deployment: Deployment): string[]
   })
 }
 
-/** The steps from a failed deployment to the last revision that worked, or else to what the stack was before. Pure. */
+/**
+ * Returns the steps from a failed deployment to the last revision that worked, or else to what the stack was before.
+ */
 export function rollbackSteps(view: ReadView, deployment: Deployment): DeploymentStep[] {
   const { stack } = deployment
   const services = servicesOf(view, stack)

@@ -37,18 +37,18 @@ export function specNamed(revision: StackRevision | undefined, name: string): Se
   return specsByName.get(revision)!.get(name)
 }
 
-/** The deployment that is in progress, or has made the stack's last change. */
+/** Returns the deployment that is in progress, or has made the stack's last change. */
 export const currentDeployment = (view: ReadView, stack: string): Deployment | undefined =>
   view.list('deployment').find((d) => d.stack === stack && d.isCurrent)
 
 export const runningDeployment = (view: ReadView, stack: string): Deployment | undefined =>
   view.list('deployment').find((d) => d.stack === stack && isDeploying(d))
 
-/** The steps of the deploy or, once that has begun, of its rollback. */
+/** Returns the steps of the deploy or, once that has begun, of its rollback. */
 export const stepsOf = (view: ReadView, { id, firstStep, stepCount }: Deployment): DeploymentStep[] =>
   Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`)!)
 
-/** The steps of the deploy itself, also after its rollback has begun. */
+/** Returns the steps of the deploy itself, also after its rollback has begun. */
 export const deployStepsOf = (view: ReadView, deployment: Deployment): DeploymentStep[] =>
   stepsOf(view, hasRollback(deployment) ? { ...deployment, firstStep: 0, stepCount: deployment.firstStep } : deployment)
 
@@ -62,7 +62,7 @@ export const isApplied = (step: DeploymentStep): boolean => !isWaiting(step) && 
 export const hasFailed = ({ state }: DeploymentStep): boolean =>
   state === StepState.STEP_FAILED || state === StepState.STEP_SKIPPED
 
-/** The step that gives a service this specification, or removes it. */
+/** Returns the step that gives a service this specification, or removes it. */
 export function stepTo(service: Service | null, spec: ServiceSpec | null): DeploymentStep {
   const previousSpec = service?.spec ?? null
   return DeploymentStep.create({
@@ -93,7 +93,10 @@ function actionOf(from: ServiceSpec | null, to: ServiceSpec | null): StepAction 
   return isSameMode ? StepAction.STEP_UPDATE : StepAction.STEP_REPLACE
 }
 
-/** Steps have no effect until their deployment counts them. Those of an interrupted attempt are overwritten. */
+/**
+ * Stores the steps of a deployment. They have no effect until the deployment counts them, and those of an interrupted
+ * attempt are overwritten.
+ */
 export const storeSteps = (
   store: Store,
   { id: owner, firstStep }: Deployment,

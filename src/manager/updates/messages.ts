@@ -45,7 +45,10 @@ export const updatedProblem = (subject: Subject, unverified: readonly string[] =
   ...remedy(step`see what has changed with \`shoal stack history ${subject.stack}\``),
 })
 
-/** `isSkipped`: the images are not tried again. `dataAdvice`: how to restore the data, if only the services were rolled back. */
+/**
+ * Returns the problem that reports a failed update. `isSkipped` means that the images are not tried again. `dataAdvice`
+ * says how to restore the data, if only the services were rolled back.
+ */
 export const notUpdatedProblem = (
   subject: Subject,
   cause: string,

@@ -30,13 +30,13 @@ import { laterCopies } from './reported-copies.js'
 import { withoutStandby } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
 
-/** A volume without a home or generation. */
+/** Returns a volume without a home or generation. */
 export const newVolume = (id: string, name: string, labels: Readonly<Record<string, string>>): Volume =>
   Volume.create({ id, spec: VolumeSpec.create({ annotations: { name, labels: { ...labels } } }) })
 
 /**
- * The volume's next generation, which is above any that a node reports. `node` is null if the scheduler chooses it.
- * `replacement` is for a volume that may have a home already.
+ * Returns the volume's next generation, which is above any that a node reports. `node` is null if the scheduler chooses
+ * it. `replacement` is for a volume that may have a home already.
  */
 export function withNewCopy(
   index: VolumeIndex,
@@ -62,8 +62,8 @@ export function withNewCopy(
 }
 
 /**
- * The labels that services give the volume in their mounts, or else those of a volume that was created by hand, as far
- * as they are trusted. `home`: the node that is becoming its home.
+ * Returns the labels that services give the volume in their mounts, or else those of a volume that was created by hand,
+ * as far as they are trusted. `home` is the node that is becoming its home.
  */
 export function labelsOf(index: VolumeIndex, name: string, home?: Node): Record<string, string> {
   return mountLabels(index, name) ?? index.copyLabels(name, home)
@@ -89,10 +89,9 @@ export function saveVolume(tx: Transaction, volume: Volume): Volume {
 }
 
 /**
- * The volume of this name. If it has no home yet, the node that has its data becomes the home. Nothing is written.
- *
- * @throws notFound `volumeNotFound`; conflict `volumeAmbiguous` if several nodes have one; conflict `volumeWithoutHome`
- * if it cannot have a home
+ * Returns the volume of this name. If it has no home yet, the node that has its data becomes the home. Nothing is
+ * written. @throws notFound `volumeNotFound`; conflict `volumeAmbiguous` if several nodes have one; conflict
+ * `volumeWithoutHome` if it cannot have a home
  */
 export function volumeWithHome(view: ReadView, name: string, newId: () => string): Volume {
   const known = findVolume(view, name)

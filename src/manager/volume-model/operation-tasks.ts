@@ -18,7 +18,7 @@ import { volumeName, volumeObject } from './lookup.js'
 import { homeUses } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
 
-/** What is left to do until the writers of some operations have stopped. */
+/** The work that is left until the writers of some operations have stopped. */
 export interface StopPlan {
   /**
    * The writes that stop the tasks which have not been told to stop yet. A task's replacement waits if the operation

@@ -25,7 +25,10 @@ import { writersAtHome } from './writers.js'
 /** The constraint that a task's volumes put on its node. */
 export type VolumeConstraint =
   | { readonly kind: 'none' }
-  /** `isRoutine`: the wait is a step of a deploy, so the task gets no error and its service is not blocked. */
+  /**
+   * The task waits. With `isRoutine`, the wait is a step of a deploy, so the task gets no error and its service is not
+   * blocked.
+   */
   | { readonly kind: 'wait'; readonly reason: string; readonly isRoutine?: true }
   /** The task runs only on this node, which is the home of the volume `name`. */
   | { readonly kind: 'home'; readonly node: Node; readonly name: string }
@@ -59,7 +62,7 @@ export interface NewHomeConstraint {
   readonly preference: () => HomePreference
 }
 
-/** What a new home should have, so that all services can use it. */
+/** The properties that a new home should have, so that all services can use it. */
 export interface HomePreference {
   /** The nodes with data that is mounted together with the new volume. */
   readonly nodeIds: readonly string[]
@@ -71,7 +74,7 @@ export interface HomePreference {
   readonly volumes: readonly Volume[]
 }
 
-/** What the assignment of a task changes beside its node. */
+/** The changes that the assignment of a task makes beside its node. */
 export interface VolumeAssignment {
   readonly fields: Pick<Task, 'volumes' | 'dataLeftOn'>
   /** Writes new homes. Returns false, and writes nothing, if a volume has changed since the assignment was planned. */
@@ -180,7 +183,7 @@ export class VolumePlacement {
     return this.#chosen.get(name)?.volume ?? findVolume(this.view, name)
   }
 
-  /** The task's mounts of volumes that have a home, or get one with this task. */
+  /** Returns the task's mounts of volumes that have a home, or get one with this task. */
   #homeUses(task: Task, service: Service | null): readonly VolumeUse[] {
     return homeUses(this.view, task).filter((use) => {
       const volume = this.#find(use.name)
@@ -253,7 +256,7 @@ export class VolumePlacement {
     return { kind: 'avoid', nodeIds: this.view.list('volume').flatMap(({ standby }) => standby?.nodeId ?? []) }
   }
 
-  /** The node of the slot's last task, if the task writes to a bind mount. */
+  /** Returns a preference for the node of the slot's last task, if the task writes to a bind mount. */
   #bindPreference(task: Task): VolumeConstraint {
     if (task.nodeId !== '' || task.lastNodeId === '') return NONE
     const last = this.view.get('node', task.lastNodeId)
@@ -282,7 +285,7 @@ export class VolumePlacement {
     return null
   }
 
-  /** The node of the slot's last task, unless only other nodes have the volume. */
+  /** Returns a preference for the node of the slot's last task, unless only other nodes have the volume. */
   #preference(task: Task, service: Service | null): VolumeConstraint {
     const uses = volumeUses(task).filter((use) => !isPerNode(service, use) && this.#policy.prefersData(use))
     if (uses.length === 0 || task.nodeId !== '') return NONE
@@ -297,7 +300,10 @@ export class VolumePlacement {
     return last ? { kind: 'prefer', mount: 'volume', nodes: [last], name: uses[0]!.name } : NONE
   }
 
-  /** The first node that the slot left stays recorded, since the original data is there. */
+  /**
+   * Returns the node on which a task leaves its data behind. The first node that the slot left stays recorded, since
+   * the original data is there.
+   */
   #dataLeftOn(task: Task, service: Service | null, node: Node, unhomed: readonly VolumeUse[]): string {
     const inherited = task.dataLeftOn === node.id ? '' : task.dataLeftOn
     if (inherited !== '' || !unhomed.some((use) => use.isWritable && isSoleUser(service, use))) return inherited
@@ -306,7 +312,7 @@ export class VolumePlacement {
     return preference.nodes[0]!.id
   }
 
-  /** The volume with its home, which is this node if it had none. */
+  /** Returns the volume with its home, which is this node if it had none. */
   #homeOn(name: string, node: Node, newId: () => string): Volume {
     const stored = this.#find(name)
     if (stored !== null && stored.home !== '') return stored

@@ -95,7 +95,10 @@ export function lacksWantedVersion(view: ReadView, volume: Volume): boolean {
   return report?.state === SourceState.SOURCE_MISSING && !report.isData
 }
 
-/** A new version stops all tasks of the volume, so that its home can install it. */
+/**
+ * Stores the version that a volume should have. A new version stops all tasks of the volume, so that its home can
+ * install it.
+ */
 function storeSource(tx: Transaction, volume: Volume, source: VolumeSource | null): void {
   if (equal(source, volume.source)) return
   tx.update('volume', { ...volume, source })
@@ -111,8 +114,9 @@ const labelsOf = (uses: readonly ServiceUse[]): Record<string, string> =>
   Object.fromEntries(uses.map((use) => [use.service.id, versionOf(use)]))
 
 /**
- * The stored version, unless a client has changed a service outside a deployment. A version that no earlier revision has
- * makes a new revision. An earlier one returns only when no service is left that needs the stored one.
+ * Returns the version that a volume should have. That is the stored one, unless a client has changed a service outside
+ * a deployment. A version that no earlier revision has makes a new revision. An earlier one returns only when no
+ * service is left that needs the stored one.
  */
 function wantedSource(view: ReadView, index: VolumeIndex, volume: Volume): VolumeSource | null {
   const stored = volume.source
