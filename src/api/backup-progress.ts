@@ -21,7 +21,7 @@ export interface RunFollower {
 const POLL_INTERVAL_MS = 200
 const STATE_NAME = 'swarm state'
 
-/** What a job is called in messages. */
+/** Returns the name of a job in messages. */
 export const nameOf = (jobId: string): string => volumeOfJob(jobId) ?? STATE_NAME
 const runsOf = (job: BackupJob | undefined): BackupRun[] => [...(job?.runs ?? []), ...(job?.verification?.runs ?? [])]
 const endedMs = ({ ended }: BackupRun): number => (ended ? millisOf(ended.seconds, ended.nanos) : 0)

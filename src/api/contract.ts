@@ -119,7 +119,10 @@ export interface ClusterBackend {
     reference: string,
     options: { readonly digest: string; readonly onProgress: OnProgress; readonly signal: AbortSignal },
   ): Promise<void>
-  /** Attaches standalone containers to swarm networks. Null while this node is not in a swarm. */
+  /**
+   * Returns the client that attaches standalone containers to swarm networks, or null while this node is not in a
+   * swarm.
+   */
   attachments(): { readonly client: AttachmentClient; readonly nodeId: string } | null
   /** The key that `docker swarm unlock-key` shows; empty without autolock. */
   unlockKey(): Promise<string>
@@ -201,7 +204,7 @@ export interface SystemInfo {
   readonly storageDriver: string
   readonly loggingDriver: string
   readonly cgroupDriver: 'cgroupfs' | 'systemd'
-  /** Read on each call, since the host can change while the daemon runs. */
+  /** Returns what the host supports. It reads that on each call, since the host can change while the daemon runs. */
   readonly host: () => Promise<HostSupport>
   readonly runtimes: Readonly<Record<string, { readonly path: string; readonly runtimeArgs?: readonly string[] }>>
   readonly defaultRuntime: string
@@ -211,10 +214,10 @@ export interface SystemInfo {
   readonly defaultAddressPools: readonly { readonly base: string; readonly size: number }[]
   readonly initBinary: string
   readonly startedMs: number
-  /** builtin, unconfined, or the file. */
+  /** The seccomp profile: builtin, unconfined, or a file. */
   readonly seccompProfile: string
   readonly noNewPrivileges: boolean
-  /** Containers run in user namespaces. */
+  /** Whether containers run in user namespaces. */
   readonly usernsRemap: boolean
   readonly web: WebAccess
 }
@@ -298,5 +301,5 @@ export interface ApiModules {
 
 /** The newest version of Docker's API that is served. */
 export const API_VERSION = '1.55'
-/** The oldest one. */
+/** The oldest version of Docker's API that is served. */
 export const MIN_API_VERSION = '1.12'

@@ -6,7 +6,10 @@ import type { ApiModules } from './contract.js'
 
 type Options = Omit<Parameters<ApiModules['engine']['images']['describe']>[1], 'platform'>
 
-/** Returns null if the registry does not have the reference. @throws if it does not answer, or refuses the login */
+/**
+ * Describes a registry's image for one architecture. Returns null if the registry does not have the reference. @throws
+ * if it does not answer, or refuses the login
+ */
 export async function describePlatformImage(
   { engine }: Pick<ApiModules, 'engine'>,
   { reference, architecture }: Record<'reference' | 'architecture', string>,

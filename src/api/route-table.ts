@@ -52,16 +52,19 @@ import {
 } from './audit/rule.js'
 import { list, type Query } from './query.js'
 
-/** Admins pass without any of the checks and filters. */
+/** The rule that says who may call a route. Admins pass without any of the checks and filters. */
 export interface RouteRule {
   readonly role: UserRole
   /** Finds the object that the request names, and checks its stack. */
   readonly target?: Target
-  /** Applied to a JSON response, or by the handler to each line of a stream. */
+  /** The filter for a JSON response, which a handler applies to each line of a stream. */
   readonly filter?: Filter
   /** Who checks the stack of a route without a target and a filter. It is `cluster` if the route concerns no stack. */
   readonly owner?: 'cluster' | 'handler' | 'manager'
-  /** Changes and downloads of data have one. Null for another request than GET or HEAD that changes nothing of interest. */
+  /**
+   * The rule for the audit log, which changes and downloads of data have. It is null for a request other than GET or
+   * HEAD that changes nothing of interest.
+   */
   readonly audit?: AuditRule | null
   /** The audit rules by verb, for a path that is registered with a final "*" that includes the verb. */
   readonly auditByVerb?: Readonly<Record<string, AuditRule>>

@@ -60,7 +60,10 @@ export function checkForContainers(p: Project): void {
   }
 }
 
-/** `docker stack deploy` ignores `depends_on` and `links`, so stack files in use name services that they do not have. */
+/**
+ * Removes the dependencies on unknown services. `docker stack deploy` ignores `depends_on` and `links`, so stack files
+ * in use name services that they do not have.
+ */
 export function dropUnknownDependencies(model: Mapping, warn: (text: string) => void): void {
   const { services } = model
   if (!isMapping(services)) return

@@ -31,7 +31,7 @@ export interface ImageGcModules {
   readonly remove: (name: string) => Promise<unknown>
 }
 
-/** How full the disk is, by space or by inodes, whichever is higher. */
+/** Returns how full the disk is, by space or by inodes, whichever is higher. */
 export async function usedPercentAt(path: string): Promise<number> {
   const usage = await diskUsageAt(path)
   return Math.max(usedPercent(usage), inodesUsedPercent(usage))

@@ -9,7 +9,9 @@ import type { ImageGc } from './image-gc.js'
 
 /** The usage that counts as nearly full if `disk-warning-threshold` is 0, in percent. */
 const FULL_PERCENT = 95
-/** Spare copies give way so many percentage points before the disk is nearly full, so that they cause no alert. */
+/**
+ * The percentage points before the disk is nearly full at which spare copies are removed, so that they cause no alert.
+ */
 const MARGIN_PERCENT = 2
 
 /** What the spare copies of images need of the daemon. */

@@ -243,8 +243,8 @@ export function removeCommonCgroup(): void {
 }
 
 /**
- * Field 22 of /proc/PID/stat, by which a process differs from a later one with the same pid. Null if there is no such
- * process.
+ * Returns field 22 of /proc/PID/stat, by which a process differs from a later one with the same pid, or null if there
+ * is no such process.
  */
 export function startTicks(pid: number): number | null {
   try {

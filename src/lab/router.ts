@@ -27,7 +27,7 @@ export function routerOf(plan: LabPlan, host: LabHost): Router | null {
   return null
 }
 
-/** The lab's routers; pure. */
+/** Returns the lab's routers. */
 export const routersOf = (plan: LabPlan): Router[] => [
   ...new Map(plan.hosts.flatMap((host) => routerOf(plan, host) ?? []).map((r) => [r.name, r])).values(),
 ]

@@ -15,16 +15,19 @@ export interface IpamPool {
 /** A network of this host only (bridge, host, none, macvlan, a plugin's), as the Engine API describes it. */
 export interface LocalNetworkSpec {
   readonly name: string
-  /** bridge, macvlan, or the name of a plugin that is a NetworkDriver. host and none exist from the start. */
+  /**
+   * The driver: bridge, macvlan, or the name of a plugin that is a NetworkDriver. The networks host and none exist from
+   * the start.
+   */
   readonly driver: string
   readonly internal: boolean
   readonly attachable: boolean
   /** Whether endpoints get an IPv6 address too. Without it, IPv6 pools are left out. */
   readonly ipv6: boolean
-  /** The network has no IPv4 subnet, and its endpoints no IPv4 address. */
+  /** Whether the network has no IPv4 subnet, and its endpoints no IPv4 address. */
   readonly isIpv4Disabled?: boolean | undefined
   readonly ipam: {
-    /** "default", "null" (no addresses), or the name of a plugin that is an IpamDriver. */
+    /** The IPAM driver: "default", "null" (no addresses), or the name of a plugin that is an IpamDriver. */
     readonly driver: string
     readonly options: Readonly<Record<string, string>>
     readonly pools: readonly IpamPool[]
@@ -42,7 +45,7 @@ export interface LocalNetworkSpec {
 
 /** A network as it is recorded. */
 export interface NetworkRecord extends LocalNetworkSpec {
-  /** 64 hexadecimal digits (local) or 25 characters of base 36 (swarm). */
+  /** The id, which has 64 hexadecimal digits (local) or 25 characters of base 36 (swarm). */
   readonly id: string
   readonly scope: 'local' | 'swarm'
   readonly createdMs: number
@@ -123,7 +126,7 @@ export interface SandboxLink {
 
 /** A container's networking as the engine asks for it. */
 export interface SandboxSpec {
-  /** Container id. */
+  /** The container's id. */
   readonly id: string
   /** The container's name, by which it is found on every user-defined network that it joins. */
   readonly name: string
@@ -132,8 +135,8 @@ export interface SandboxSpec {
   /** The container's stack. A name that several stacks use resolves to this stack's service. */
   readonly stack?: string | undefined
   /**
-   * "private": a namespace of its own. "host": the host's. "none": its own with only lo. "container:<sandbox id>": that
-   * of another container.
+   * The network namespace: "private" is one of its own, "host" is the host's, and "none" is its own with only lo. With
+   * `shareWith` it is that of another container.
    */
   readonly mode: 'private' | 'host' | 'none' | { readonly shareWith: string }
   readonly dns: {
@@ -192,7 +195,7 @@ export interface InterfaceStats {
 /** Whether another node has answered a probe of the data path. */
 export interface PeerProbe {
   readonly nodeId: string
-  /** Through the WireGuard tunnels; else by plain VXLAN. */
+  /** Whether the probe goes through the WireGuard tunnels instead of plain VXLAN. */
   readonly isTunnel: boolean
   readonly isReachable: boolean
 }
@@ -274,7 +277,10 @@ export interface NetworkService {
   fetchSwarmNetwork?(name: string): Promise<void>
   endpoints(networkId: string): readonly EndpointRecord[]
 
-  /** `users`: the path of the user namespace that a new network namespace belongs to; by default the daemon's. */
+  /**
+   * Creates a sandbox. `users` is the path of the user namespace that a new network namespace belongs to, by default
+   * the daemon's.
+   */
   createSandbox(spec: SandboxSpec, users?: string): Promise<Sandbox>
   sandbox(id: string): Sandbox | null
   /** Applies the cluster's network policy to a container: to its present sandbox, and to those of later starts. */
@@ -312,7 +318,7 @@ export interface NetworkService {
   applyMembers(members: ClusterMembers): Promise<void>
   /** Replaces the cluster's network policy. Resolves when the kernel enforces it for running containers. */
   applyNetworkPolicy(policy: NetworkPolicy): Promise<void>
-  /** How many members the last list had, also if that was before a restart. */
+  /** Returns how many members the last list had, even if that was before a restart. */
   memberCount(): number
   /**
    * The public keys of this node's tunnels, for the other nodes. The tunnels carry encrypted networks. Empty if this
@@ -337,7 +343,9 @@ export interface NetworkService {
   pingFrom(netns: string, addresses: readonly string[]): Promise<ReadonlySet<string>>
   /** The interface, such as a VPN's, to which the host wrongly routes packets for its own containers; "" if none. */
   divertingInterface(): Promise<string>
-  /** Why this node cannot set up the devices, tunnels or firewall rules of overlay networks; "" if it can. */
+  /**
+   * Returns why this node cannot set up the devices, tunnels or firewall rules of overlay networks, or "" if it can.
+   */
   dataPathError(): string
   /** The ports of the routing mesh, such as "tcp/22", that something else on this host has bound. */
   unservedPorts(): readonly string[]

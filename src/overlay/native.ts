@@ -16,7 +16,7 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
       readonly mac?: string
       readonly up?: boolean
       readonly master?: string
-      /** The link is made directly in the namespace that is bound at this path. */
+      /** The path of the namespace in which the link is made. */
       readonly netns?: string
       readonly parent?: string
       readonly mode?: string
@@ -64,7 +64,7 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
     }
   | {
       readonly op: 'routeReplace' | 'routeDel'
-      /** "default" or CIDR. */
+      /** The destination: "default" or a CIDR. */
       readonly to: string
       readonly via?: string
       readonly dev?: string
@@ -134,7 +134,7 @@ export const OWN_ROUTE_METRIC = 24_064
 
 /** A route. */
 export interface RouteState {
-  /** CIDR; "default" of IPv4, "::/0" of IPv6. */
+  /** The destination: a CIDR, "default" for IPv4, or "::/0" for IPv6. */
   readonly to: string
   readonly via: string
   readonly dev: string
@@ -171,13 +171,13 @@ export interface ConntrackFilter {
 export interface TrackedConnection {
   readonly source: string
   readonly destination: string
-  /** The destination's. */
+  /** The destination's port. */
   readonly port: number
 }
 
 /** A socket that is to be opened. */
 export interface SocketRequest {
-  /** icmp is only for echo requests. */
+  /** The protocol. ICMP is only for echo requests. */
   readonly protocol: 'tcp' | 'udp' | 'sctp' | 'icmp'
   readonly address: string
   readonly port: number
@@ -190,7 +190,10 @@ export interface SocketRequest {
  * daemon's own. Each call runs on a thread of the addon. @throws NativeError
  */
 export interface NetNative {
-  /** `users`: the path of the user namespace that it belongs to; by default the daemon's own. */
+  /**
+   * Creates a network namespace. `users` is the path of the user namespace that it belongs to, by default the daemon's
+   * own.
+   */
   netnsCreate(path: string, sysctls: Readonly<Record<string, string>>, users?: string): Promise<void>
   netnsDelete(path: string): Promise<void>
   netSysctl(netns: string | null, values: Readonly<Record<string, string>>): Promise<void>
@@ -239,7 +242,7 @@ export interface NetNative {
   netNftWatch(own: readonly string[], changed: (tables: readonly string[], by: string) => void): () => void
   /** The connections with ports that have had a reply. The kernel keeps a closed TCP connection for two minutes. */
   netConntrackList(netns: string): Promise<TrackedConnection[]>
-  /** `netns`: one namespace, or several, of which some may be gone. */
+  /** Deletes tracked flows. `netns` is one namespace, or several, of which some may be gone. */
   netConntrackDelete(netns: string | null | readonly string[], filter: ConntrackFilter): Promise<number>
   /**
    * Starts a program in this process's namespace, with these descriptors as its 3, 4, ... The caller owns `stdinFd`, the

@@ -5,7 +5,7 @@ import type { CopyIdentity, LocalVolumeCopies, VolumeCopies } from './volume/cop
 import type { ImageMonitor } from './volume/image-monitor.js'
 import type { VolumeSources } from './volume/sources.js'
 
-/** `sha256:` and 64 hexadecimal digits. */
+/** A digest: `sha256:` and 64 hexadecimal digits. */
 export type Digest = string
 
 /** A blob by its digest, as manifests name it. */
@@ -24,7 +24,7 @@ export interface ImagePlatform {
   readonly variant?: string
 }
 
-/** OCI image configuration document (image-spec config.md); unknown members are kept. */
+/** The configuration of an OCI image (image-spec config.md). Unknown members are kept. */
 export interface ImageConfig {
   readonly architecture: string
   readonly os: string
@@ -80,7 +80,7 @@ export interface Image {
   readonly config: ImageConfig
   /** The image's tags in docker's short form, such as "busybox:latest" for "docker.io/library/busybox:latest". */
   readonly repoTags: readonly string[]
-  /** "busybox@sha256:..." */
+  /** The image's digests, such as "busybox@sha256:...". */
   readonly repoDigests: readonly string[]
   /** The size of all unpacked layers together, in bytes. */
   readonly sizeBytes: number
@@ -180,14 +180,14 @@ export interface ImageService {
       readonly platform?: ImagePlatform | undefined
     },
   ): Promise<void>
-  /** What a registry has under a name (docker distribution inspect). */
+  /** Returns what a registry has under a name (docker distribution inspect). */
   resolveRemote(
     reference: string,
     options: { readonly auth?: RegistryAuth; readonly signal?: AbortSignal },
   ): Promise<RemoteImage>
   /** The digest that a registry has under a tag. Registries do not count this as a pull. */
   remoteDigest(reference: string, options: Pick<PullOptions, 'auth' | 'signal'>): Promise<string>
-  /** What a pull would bring. Nothing is stored. */
+  /** Describes the image that a pull would bring, and stores nothing. */
   describe(reference: string, options: Pick<PullOptions, 'platform' | 'auth' | 'signal'>): Promise<DescribedImage>
   /**
    * Checks whether a registry accepts the credentials. Returns the identity token that replaces them from now on, or
@@ -289,7 +289,7 @@ export interface ImageService {
     /** The key of the writable layer; null if there is none. */
     readonly snapshot: string | null
     readonly parent: Digest | null
-    /** `diffId`: that of the new layer; null if nothing was written. */
+    /** Returns the new image's configuration. `diffId` is that of the new layer, or null if nothing was written. */
     readonly config: (diffId: Digest | null) => ImageConfig
     /** Whether a part of the image came from elsewhere. */
     readonly isForeign?: boolean
@@ -314,7 +314,7 @@ export interface ImageService {
    * the digest of an index, it finds that image even if the name has moved to another. Null if this host lacks it.
    */
   identify(reference: string, id?: Digest): Promise<ImageIdentity | null>
-  /** How many bytes all layers take, and how many each image shares with others, for `system df`. */
+  /** Returns how many bytes all layers take, and how many each image shares with others, for `system df`. */
   usage(): Promise<{ readonly layersBytes: number; readonly sharedBytes: ReadonlyMap<Digest, number> }>
 }
 
@@ -387,7 +387,7 @@ export interface VolumeRecord {
   readonly status?: Readonly<Record<string, unknown>>
   /** The identity of this copy, once the volume has had a home in a swarm. */
   readonly cluster?: CopyIdentity
-  /** `shoald --repair` has rebuilt this record, so it has lost its labels and `cluster`. */
+  /** Whether `shoald --repair` has rebuilt this record, so that it has lost its labels and `cluster`. */
   readonly isRebuilt?: boolean
   /** The attempt to move the volume for which it is sealed. Nothing can mount it meanwhile. */
   readonly sealedBy?: string
@@ -408,8 +408,8 @@ export interface MigratedVolume {
   /** The directory whose contents are copied; null for none, as with volumes that are mounted. */
   readonly data: string | null
   /**
-   * `data` is a complete copy on disk, in a directory `.tmp-*` of the volume root. It is renamed instead of copied, and
-   * an existing volume of the name becomes a retired copy.
+   * Whether `data` is a complete copy on disk, in a directory `.tmp-*` of the volume root. It is renamed instead of
+   * copied, and an existing volume of the name becomes a retired copy.
    */
   readonly isStaged?: boolean
   readonly signal?: AbortSignal
@@ -424,7 +424,7 @@ export interface VolumeService {
     readonly readActive: LocalVolumeCopies['readActive']
     readonly monitor: Pick<ImageMonitor, 'start' | 'check' | 'stop'>
   }
-  /** The container runtime needs it, so that a volume's writers can be frozen for its snapshots. */
+  /** The freezer of a volume's writers for its snapshots, which the container runtime needs. */
   readonly freezer: Freezer
   start(): Promise<void>
   /**
@@ -440,7 +440,7 @@ export interface VolumeService {
     readonly options?: Readonly<Record<string, string>>
     readonly isHeld?: (name: string) => boolean
     readonly inherited?: MigratedVolume
-    /** The volume is for a container that has no record yet. Until `keep`, `sweep` may remove it. */
+    /** Whether the volume is for a container that has no record yet. Until `keep`, `sweep` may remove it. */
     readonly isUnclaimed?: boolean
   }): Promise<VolumeRecord>
   /** The container that an unclaimed volume was made for has its record now. */
@@ -452,10 +452,10 @@ export interface VolumeService {
   sweep(isUsed: (name: string) => boolean): Promise<void>
   /** Calls the listener for each new volume before `create` resolves. Returns a function that unsubscribes. */
   onCreate(listener: (volume: VolumeRecord) => void): () => void
-  /** Asks plugins too, also about volumes that were not made here. */
+  /** Returns a volume. It asks plugins too, also about volumes that were not made here. */
   get(name: string): Promise<VolumeRecord>
   has(name: string): Promise<boolean>
-  /** Includes everything that plugins list. `onWarning` is called for plugins that do not respond. */
+  /** Lists the volumes, including all that plugins list. `onWarning` is called for plugins that do not respond. */
   list(onWarning?: (text: string) => void): Promise<readonly VolumeRecord[]>
   /**
    * Removes a volume, and returns it. `force`: returns null if there was none, and removes the record even if the
@@ -548,7 +548,7 @@ export interface ShimLog {
 export interface LaunchSpec {
   readonly id: string
   readonly spec: OciSpec
-  /** The environment has values of secrets, so the run directory must be in memory. */
+  /** Whether the environment has values of secrets, so that the run directory must be in memory. */
   readonly hasSecrets?: boolean
   readonly rootfs: RootfsPlan | null
   /** The SELinux label of all files; "" or absent to keep their own. */
@@ -583,7 +583,7 @@ export interface ExitRecord {
 
 /** One client's view of a process's streams. */
 export interface AttachedStreams {
-  /** `end` closes the process's standard input. Null if it was not asked for. */
+  /** The process's standard input, which `end` closes. It is null if the client has not asked for it. */
   readonly stdin: NodeJS.WritableStream | null
   /** The chunks of both streams in order. It ends when the process is gone and everything was delivered. */
   readonly output: AsyncIterable<{ readonly stream: 'stdout' | 'stderr'; readonly data: Uint8Array }>
@@ -602,7 +602,7 @@ export interface AttachRequest {
 /** A command in a running container. */
 export interface ExecSpec {
   readonly id: string
-  /** OCI process object. */
+  /** The process, as the OCI runtime specification describes it. */
   readonly process: Record<string, unknown>
   readonly tty: boolean
   readonly stdin: boolean

@@ -43,7 +43,7 @@ export const specObject = (json: SpecObjectFields, scope: Scope): SpecObjectFiel
 export const specObjects = (list: readonly SpecObjectFields[], scope: Scope): SpecObjectFields[] =>
   list.filter((json) => scope.sees(stackIn(json.Spec.Labels))).map((json) => specObject(json, scope))
 
-/** Secrets or configs. The data of a shared config is not shown. */
+/** Returns the filter for a list of secrets or configs. The data of a shared config is not shown. */
 export const payloads =
   (kind: 'secret' | 'config') =>
   (list: readonly SpecObjectFields[], scope: Scope): SpecObjectFields[] =>
@@ -120,7 +120,7 @@ export function volume(json: AnyVolumeFields, scope: Scope): object {
   return visible
 }
 
-/** Backups, or their runs. Those of the swarm's state have no volume. */
+/** Filters a list of backups or of their runs by volume. Those of the swarm's state have no volume. */
 export function ofVolumes(list: readonly BackupFields[], scope: Scope): object[] {
   const isVisible = scope.backupFilter()
   const visible = new Set([...new Set(list.map((entry) => entry.Volume))].filter(isVisible))

@@ -81,7 +81,7 @@ export const stackInPath: Target = ({ request, scope, role }) => {
   scope.require(role, name, `stack ${name}`)
 }
 
-/** The digest of another stack's image would be enough to run it. */
+/** Checks the stack of the image in the path, since the digest of another stack's image would be enough to run it. */
 export const imageInPath: Target = ({ request, scope, role }) => {
   const stack = stackOfImage((request.params as { '*': string })['*'])
   if (stack !== null) scope.require(role, stack, `an image of stack ${stack}`)
@@ -204,7 +204,7 @@ export const logsInQuery: Target = ({ request, scope, role }) => {
   }
 }
 
-/** The usage of a node is the sum over all stacks. */
+/** Checks a query of the usage history. The usage of a node is the sum over all stacks. */
 export const usageInQuery: Target = (context) => {
   if (text(context.request.query as Query, 'node') !== '' && !context.scope.sees(undefined))
     throw context.scope.refusal('the usage of a whole node')

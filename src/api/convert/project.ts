@@ -123,7 +123,7 @@ export const COPY = {
   IsDataOnly: 'boolean',
 } as const satisfies Record<keyof CopyRequestJson, Shape[string]>
 
-/** A record and a revision have to fit into one Raft entry together. */
+/** The maximum size of a manifest. A record and a revision have to fit into one Raft entry together. */
 const MANIFEST_BYTES_MAX = 256 * 1024
 
 type Fields = Readonly<Record<string, unknown>>

@@ -15,9 +15,12 @@ const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES =
   /^\/shoal\/(node\/stats|node\/gateway-paths|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/(remove|reserve))(\?|$)/
 const FOR_VOLUME_FILES = /^\/shoal\/node\/volume-files\/[^/?]+\/(archive|files)(\?|$)/
-/** `shoal deploy` fills the swarm's volumes, imports absolute paths, and takes over the Compose project of a stack's name. The leader checks tags, and looks for tunnels. */
+/**
+ * The paths that managers may call on a node for deploys. `shoal deploy` fills the swarm's volumes, imports absolute
+ * paths, and takes over the Compose project of a stack's name. The leader checks tags, and looks for tunnels.
+ */
 const FOR_DEPLOYS = /^\/shoal\/node\/(tag-digest\/|volume-sources\/|compose\/|connections\/|host-path(\/archive)?\?)/
-/** `shoal swarm upgrade --package` copies a package to each node. */
+/** The path by which `shoal swarm upgrade --package` copies a package to each node. */
 const FOR_UPGRADES = /^\/shoal\/node\/packages\/[^/?]+$/
 
 /** Serves the connections that the agent has opened for a manager. */

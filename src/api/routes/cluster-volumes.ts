@@ -56,7 +56,7 @@ const COPY_STATES = {
   [CopyState.COPY_STANDBY]: 'standby',
 } as const
 
-/** Shoal's own calls for the volumes of all nodes (docs/api.md). */
+/** Registers Shoal's own routes for the volumes of all nodes (docs/api.md). */
 export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): void {
   const proxy = (): NodeProxy => {
     // If this node is not a manager, this throws the explanation.
@@ -94,7 +94,10 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       throw notFound('volumeNotFound', `no node has a volume named ${name}: see \`shoal volume ls --cluster\``)
     return found
   }
-  /** Sizes, progress and ages are not stored, but asked of the nodes. One that does not answer has none. */
+  /**
+   * Converts volumes to JSON. Sizes, progress and ages are not stored but asked of the nodes, so a node that does not
+   * answer has none.
+   */
   const toJson = async (volumes: readonly Listed[], q: Query, only = ''): Promise<ClusterVolumeJson[]> => {
     const size = bool(q, 'size')
     const targets = volumes.flatMap((v) => v.volume?.move?.target ?? [])
@@ -280,7 +283,10 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
   )
 }
 
-/** What lets a volume be removed while its home is down, without harm to the other members of its group. */
+/**
+ * Returns the remedy that lets a volume be removed while its home is down, without harm to the other members of its
+ * group.
+ */
 export function removalRemedy({ name, volume, group }: Pick<ClusterVolume, 'name' | 'volume' | 'group'>): string {
   const others = group?.members.filter((member) => member !== name) ?? []
   if (!group || others.length === 0) return `run \`shoal volume abandon ${group?.name ?? name}\` first`

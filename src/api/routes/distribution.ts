@@ -16,7 +16,7 @@ import { clientGone } from '../streams.js'
 import { split } from './images.js'
 import { authOf } from './registries.js'
 
-/** What registries and nodes say of an image, without pulling it. */
+/** Registers the routes that return what registries and nodes say of an image, without pulling it. */
 export function registerDistribution(app: FastifyInstance, m: ApiModules): void {
   app.get<{ Params: { '*': string } }>('/distribution/*', async (request) => {
     const { name } = split(request.params['*'], ['json'])

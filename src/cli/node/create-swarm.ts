@@ -41,7 +41,7 @@ interface Flags extends SetupFlags {
   readonly publicNetwork?: boolean
 }
 
-/** A script may run on a terminal that nobody watches. After this time, in ms, the answer to a question is no. */
+/** The time after which the answer to a question is no, in ms. A script may run on a terminal that nobody watches. */
 const ANSWER_TIMEOUT_MS = 60_000
 
 export function registerCreateSwarm(parent: Command, cli: Cli): void {

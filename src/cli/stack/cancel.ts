@@ -44,7 +44,7 @@ function awaitRollback(api: Api, { stack, id }: Target): Promise<DeploymentJson>
   })
 }
 
-/** `stack cancel`. */
+/** Runs `stack cancel`. */
 export async function cancelStack(cli: Cli, stack: string, isForced = false): Promise<void> {
   const api = await cli.api()
   const deployments = await listDeployments(api, stack)

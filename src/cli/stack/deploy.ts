@@ -43,7 +43,7 @@ export interface DeployFlags {
   readonly dryRun?: boolean
   readonly prune?: boolean
   readonly resolveImage: Resolve
-  /** `--resolve-image always` was given, and is not only the default. */
+  /** Whether `--resolve-image always` was given, and is not only the default. */
   readonly requiresDigests?: boolean
   /** Whether to rehearse the deploy. Only `shoal deploy` has this flag. */
   readonly rehearse?: boolean

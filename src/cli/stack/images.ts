@@ -158,7 +158,7 @@ export class ImageResolver {
     return this.#digests.get(image)
   }
 
-  /** Why the lookup has failed. An image that was built here needs none. */
+  /** Returns why the lookup of an image has failed. An image that was built here needs no lookup. */
   #failure(image: string, isBuilt: boolean): string | undefined {
     const found = this.#digests.get(image)
     return found?.isCached ? found.warning : found || isBuilt ? undefined : this.#errors.get(image)

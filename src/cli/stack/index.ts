@@ -39,7 +39,7 @@ const fileFlags = (c: Command): Command =>
     .option('--env-file <file>', 'file of variables for interpolation; .env is not read by default', collect)
     .option('--profile <name>', 'specify a profile to enable', collect)
 
-/** `stack` deploys Compose files to the swarm. */
+/** Registers `stack`, which deploys Compose files to the swarm. */
 export function registerStack(parent: Command, cli: Cli): void {
   const warn = (text: string): void => cli.err(`WARNING: ${text}\n`)
   deployFlags(

@@ -11,8 +11,8 @@ interface Mount {
 }
 
 /**
- * Warnings about the labels of a stack that have no effect. The managers give the same ones for services, but only for
- * those that a deploy writes.
+ * Returns warnings about the labels of a stack that have no effect. The managers give the same ones for services, but
+ * only for those that a deploy writes.
  */
 export function labelWarnings(p: Project, specs: readonly ServiceSpec[]): string[] {
   const ofServices = specs.flatMap(({ Name, Labels, TaskTemplate: { ContainerSpec } }) => {

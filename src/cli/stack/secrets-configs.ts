@@ -31,7 +31,7 @@ export interface FileStep {
   readonly name: string
   id: string | null
   readonly body: { readonly Name?: string; readonly Labels?: Labels; readonly Data?: string }
-  /** The managers keep its contents as versions of one name. */
+  /** Whether the managers keep the object's contents as versions of one name. */
   readonly hasVersions?: boolean
   readonly warning?: string
   /** The object exists with other content, and gets a new version. */

@@ -156,7 +156,7 @@ const rehearsalLines = ({ Rehearsal }: DeploymentJson): string[] =>
     ? [...(Rehearsal.FailedPages ?? []).map((page) => `  ${printable(page)}`), printable(Rehearsal.Message)]
     : []
 
-/** What a deployment that has not succeeded has done to the data in its other phases. */
+/** Returns the lines that say what a deployment that has not succeeded has done to the data in its other phases. */
 const phaseLines = ({ Phases = [] }: DeploymentJson): string[] =>
   Phases.flatMap(({ Name, State, Message }) => {
     if (Name === 'undo')

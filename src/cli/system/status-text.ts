@@ -136,7 +136,7 @@ function memberOf(problem: ReportedProblem): Member {
   }
 }
 
-/** What does not end unless an operator acts, with the commands. */
+/** Lists the problems that do not end unless an operator acts, with their commands. */
 function actionsText(incidents: readonly IncidentOf<Member>[], showAll: boolean): string {
   const lines = incidents
     .flatMap(({ actions }) => actions)

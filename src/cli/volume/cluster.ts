@@ -57,7 +57,7 @@ export function statusOf({ Status, Home, Copies, FormerCopies, LastFailover }: C
   ].join('; ')
 }
 
-/** `volume ls --cluster`. */
+/** Runs `volume ls --cluster`. */
 export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<void> {
   const tests = Object.entries(filters(flags.filter) ?? {}).map(([key, values]) => filterOf(key, values))
   const { Volumes } = await (await cli.api()).get<ClusterVolumeListJson>('/shoal/volumes', {
@@ -122,7 +122,10 @@ function filterOf(key: string, values: readonly string[]): (volume: ClusterVolum
     })
 }
 
-/** Declining is a failure here, so that a script does not go on as if the home had changed. */
+/**
+ * Asks the user to confirm a change of a volume's home. Declining is a failure here, so that a script does not go on as
+ * if the home had changed.
+ */
 export async function confirmChange(cli: Cli, force: boolean | undefined, warning: string): Promise<void> {
   await confirm(cli, force, warning).catch((caught: unknown) => {
     throw caught instanceof Exit ? new Exit(1, 'nothing was changed; use --force to skip the question') : caught
@@ -213,7 +216,7 @@ export async function abandonVolume(cli: Cli, name: string, flags: { force?: boo
   cli.out(`${name}\n`)
 }
 
-/** `volume prune --retired`. */
+/** Runs `volume prune --retired`. */
 export async function pruneRetired(
   cli: Cli,
   flags: { all?: boolean; filter?: string[]; force?: boolean },

@@ -22,7 +22,7 @@ import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 export interface PointRestoreFlags {
   readonly point: string
-  /** `point` is the ID of a retired copy. */
+  /** Whether `point` is the ID of a retired copy. */
   readonly retired?: boolean
   readonly as?: string
   readonly into?: string

@@ -33,13 +33,13 @@ interface PlanJson {
   /** The node that has the volume now, if it is down. */
   readonly DownNode: string
   readonly Warnings?: readonly string[]
-  /** A group's members come from several backups, so no one ID stands for the plan. */
+  /** Whether a group's members come from several backups, so that no one ID stands for the plan. */
   readonly Combined?: boolean
 }
 
 const PATH = '/shoal/backups/restore'
 
-/** `shoal volume restore`. */
+/** Registers `shoal volume restore`. */
 export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer): void {
   parent
     .command('restore')

@@ -23,7 +23,10 @@ export const CHECK_TITLES = {
 
 export type CheckId = keyof typeof CHECK_TITLES
 
-/** `unknown`: Shoal cannot check it, or a part of it. `skipped`: it does not apply, as an address without a domain. */
+/**
+ * The result of a check. It is `unknown` if Shoal cannot check all of it, and `skipped` if it does not apply, as the
+ * check of an address without a domain.
+ */
 export type CheckResult = 'passed' | 'failed' | 'unknown' | 'skipped'
 
 export interface CheckFinding {

@@ -77,7 +77,7 @@ export interface MoveJson {
   readonly Volumes: readonly string[]
   readonly ToStandby?: boolean
   readonly WaitingFor?: string
-  /** "db and files into group data.group", if volumes join or leave groups. */
+  /** The volumes that join or leave groups, such as "db and files into group data.group". */
   readonly Conversion?: string
   readonly Source: NodeNameJson
   readonly Target: NodeNameJson & { readonly FreeBytes?: number }

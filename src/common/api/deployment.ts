@@ -9,12 +9,12 @@ import type { RehearsalJson } from './rehearsal.js'
 /** The size of a deployment's request. */
 export interface DeploymentSize {
   readonly services: number
-  /** Networks, secrets and configs. */
+  /** The number of networks, secrets and configs. */
   readonly resources: number
   readonly bytes?: number
 }
 
-/** docs/reference/sizes.md, "Limits". */
+/** The limits of one deployment (docs/reference/sizes.md, "Limits"). */
 export const DEPLOYMENT_LIMITS = { services: 10_000, resources: 10_000, bytes: 128 * 1024 * 1024 } as const
 /** How many objects one deploy of a deployer may create or change. Each is compared with all services. */
 const DEPLOYER_OBJECTS_MAX = 2000
@@ -25,7 +25,7 @@ export function checkDeployerObjects(count: number): void {
     throw invalid('tooManyObjects', `a deployer's stack can have at most ${DEPLOYER_OBJECTS_MAX} objects: split it`)
 }
 
-/** A deployment above these needs the feature "large-stacks". */
+/** The limits above which a deployment needs the feature "large-stacks". */
 export const LIMITS_OF_0_3_0 = { services: 1000, resources: 5000, bytes: 8 * 1024 * 1024 } as const
 
 /** How long the leader may take to accept a deployment above those, in ms. */

@@ -48,7 +48,7 @@ export interface CheckoutService {
   /** The service's key in the Compose file. */
   readonly Name: string
   readonly Constraints: readonly string[]
-  /** `Source` is a volume's name or an absolute path. */
+  /** The service's mounts. `Source` is a volume's name or an absolute path. */
   readonly Mounts: readonly Readonly<Record<'Source' | 'Target' | 'Subpath', string>>[]
 }
 
@@ -101,9 +101,12 @@ export interface CheckoutSource extends LocalPathJson {
 
 /** A path below a writable one that `--replace` names, or a file that differs from the one that was sent. */
 export interface CheckoutPart {
-  /** Relative to the writable path. */
+  /** The part's path, relative to the writable path. */
   readonly Name: string
-  /** `follow`: it is in a followed path. `changed`: it is in none; only the first of those are listed. */
+  /**
+   * Why the part is listed. With `follow` it is in a followed path. With `changed` it is in none, and only the first
+   * such parts are listed.
+   */
   readonly Reason: 'replace' | 'follow' | 'changed'
   /** The `fileDigest` here, and when it was sent; "" if it is or was no file. */
   readonly Digest: string
@@ -114,7 +117,7 @@ export interface CheckoutPart {
 
 /** A path of x-shoal.follow_paths, and what was sent of it. */
 export interface CheckoutFollowed extends LocalPathJson {
-  /** Relative to the writable path; "" for all of it. */
+  /** The followed path, relative to the writable path, or "" for all of it. */
   readonly Name: string
   readonly SentBytes: number
   readonly SentCount: number

@@ -71,7 +71,7 @@ export interface RoutePaths {
 export interface StackConnectionsJson {
   readonly Tasks: readonly {
     readonly ServiceID: string
-    /** The task has connected to the outside. */
+    /** Whether the task has connected to the outside. */
     readonly HasOutbound: boolean
     /** Whether another task has connected to this one. */
     readonly HasInbound: boolean

@@ -21,7 +21,7 @@ export interface ImageDigest {
   readonly platforms: PlatformJson[]
   /** Why it may not be the image that the registry has under the name. */
   readonly warning: string | undefined
-  /** The registry has failed, and this is what a node has pulled earlier. */
+  /** Whether the registry has failed, and the image is one that a node has pulled earlier. */
   readonly isCached: boolean
   /** Whether the image was built or loaded on a node, and is in no registry. */
   readonly isBuilt?: true

@@ -32,7 +32,7 @@ export interface ImageUpdateJson {
   readonly Service: string
   readonly Image: string
   readonly Digest: string
-  /** `Skipped`: no scheduled update deploys it. */
+  /** The tag's newer image. `Skipped` means that no scheduled update deploys it. */
   readonly Newer: { readonly Digest: string; readonly FirstSeen: string; readonly Skipped: boolean } | null
   /** The error of the last check. */
   readonly Error: string
@@ -44,7 +44,7 @@ export interface ShortRetentionJson {
   /** The age of the oldest point. */
   readonly ReachSeconds: number
   readonly RetentionSeconds: number
-  /** An estimate, in bytes. */
+  /** An estimate of the size that the volume needs, in bytes. */
   readonly SizeNeeded: number
   /** The cause, as one sentence that names the volume. */
   readonly Cause: string
@@ -58,7 +58,7 @@ export interface StatusVolumeJson extends Required<Pick<ClusterVolumeJson, 'Name
 /** A problem of `GET /shoal/status` and `GET /shoal/changes`. */
 export interface ProblemJson {
   readonly Kind: string
-  /** `Title` is what messages call a project's data. */
+  /** The object that has the problem. `Title` is what messages call a project's data. */
   readonly Subject: { readonly Type: string; readonly Name: string; readonly ID?: string; readonly Title?: string }
   readonly Since: string
   readonly Cause: string

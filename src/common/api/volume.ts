@@ -15,7 +15,7 @@ export interface VolumeJson {
 
 /** The response of `GET /volumes`. */
 export interface VolumeListJson {
-  /** dockerd can send null for an empty list. */
+  /** The volumes. dockerd can send null for an empty list. */
   readonly Volumes: VolumeJson[] | null
   readonly Warnings: readonly string[] | null
 }

@@ -2,6 +2,6 @@
 import type { BackupRepair } from '#proto'
 import { shortSnapshotId } from './backup-damage.js'
 
-/** "backup 1a2b3c4d", or "3 backups". */
+/** Names the removed backups, as in "backup 1a2b3c4d" or "3 backups". */
 export const removedText = ({ removedIds }: BackupRepair): string =>
   removedIds.length === 1 ? `backup ${shortSnapshotId(removedIds[0]!)}` : `${removedIds.length} backups`

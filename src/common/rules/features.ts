@@ -1,4 +1,4 @@
-/** Every build before 0.2.0 calls itself 0.1.0, whichever of these it has. */
+/** The features of 0.2.0. Every build before 0.2.0 calls itself 0.1.0, whichever of these it has. */
 const SINCE_0_2_0 = [
   // One line for each, with what it stands for. A name is never removed or reused.
   'gateway', // the HTTPS gateway and its certificates

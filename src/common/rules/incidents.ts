@@ -19,7 +19,7 @@ const HOST_EFFECTS = [
   'failover_unarmed',
   'would_not_survive',
 ]
-/** Causes and events that continue the sentence which their subject begins. Others follow a colon. */
+/** Matches the causes and events that continue the sentence which their subject begins. Others follow a colon. */
 const PREDICATE =
   /^(?:is|was|has|does|would|cannot|still|gets|keeps|reports|runs|ran|stays|waits|answers|fails|serves|accepts|routes|stalls|grew|expire[sd]|became|joined|scaled) /
 
@@ -54,21 +54,24 @@ const DEFINITIONS: Readonly<Record<string, ProblemDefinition | undefined>> = PRO
 const bySeverity = (a: { readonly severity: Severity }, b: { readonly severity: Severity }): number =>
   Number(b.severity === 'critical') - Number(a.severity === 'critical')
 
-/** "service db". */
+/** Names a problem's subject, as in "service db". */
 export const subjectText = ({ subject: { type, name, title } }: Pick<IncidentItem, 'subject'>): string =>
   title || (name ? `${type} ${name}` : type)
 
-/** What comes between a subject and this text about it. */
+/** Returns the separator between a subject and this text about it. */
 export const separatorFor = (text: string): string => (PREDICATE.test(text) ? ' ' : ': ')
 
-/** "node w1 is not responding", "service db: 0 of 1 tasks run". */
+/** Joins a problem's subject and cause, as in "node w1 is not responding" or "service db: 0 of 1 tasks run". */
 export const problemText = (problem: Pick<IncidentItem, 'subject' | 'cause'>): string =>
   subjectText(problem) + separatorFor(problem.cause) + problem.cause
 
 /** Whether the key is that of the failure of one host, or of all. */
 export const isHostFailure = (key: string): boolean => /^(node_down|manager_unreachable|power_failure)\//.test(key)
 
-/** Critical incidents come first, of those the ones that need an operator, and past failovers last. Otherwise they are in the order of their first problems. */
+/**
+ * Groups problems into incidents. Critical incidents come first, of those the ones that need an operator, and past
+ * failovers last. Otherwise they are in the order of their first problems.
+ */
 export function groupIntoIncidents<T extends IncidentItem>(all: readonly T[]): IncidentOf<T>[] {
   const groups = new Map<string, T[]>()
   for (const problem of all) {
@@ -94,7 +97,10 @@ export function groupIntoIncidents<T extends IncidentItem>(all: readonly T[]): I
 const urgency = ({ root, severity, actions }: IncidentOf<IncidentItem>): number =>
   root.kind === 'volume_failed_over' ? -1 : 2 * Number(severity === 'critical') + Number(actions.length > 0)
 
-/** What is down comes back with what it waits for, so that comes first. */
+/**
+ * Returns the problems that need an operator, one for each subject. Outages come last, since they end with what they
+ * wait for.
+ */
 function actionsOf<T extends IncidentItem>(problems: readonly T[]): T[] {
   const bySubject = new Map<string, T>()
   for (const p of problems) if (p.needsOperator && !bySubject.has(subjectText(p))) bySubject.set(subjectText(p), p)
@@ -149,10 +155,10 @@ export const isPast = ({ kind }: Pick<IncidentItem, 'kind'>): boolean => DEFINIT
 /** Whether an alert is one message, which is never resolved. */
 export const isNotice = ({ kind }: Pick<IncidentItem, 'kind'>): boolean => DEFINITIONS[kind]?.isNotice === true
 
-/** "a, b, c and 2 more". */
+/** Formats a list, as in "a, b, c and 2 more". */
 export const listText = (all: readonly string[]): string => listOf(all, NAMES_MAX, NAMES_MAX)
 
-/** Among warnings, the root cause is the one to act on. */
+/** Ranks a problem within its incident. Among warnings, the root cause is the one to act on. */
 function rank({ key, incidentKey, severity, subject }: IncidentItem): number {
   if (key === incidentKey && severity === 'warning') return -1
   return SUBJECT_ORDER.includes(subject.type) ? SUBJECT_ORDER.indexOf(subject.type) : SUBJECT_ORDER.length
@@ -163,7 +169,10 @@ export function isOutage({ kind, severity }: { readonly kind: string; readonly s
   return severity === 'critical' && DEFINITIONS[kind]?.isOutage === true
 }
 
-/** "service db and service queue are down"; "" if the root cause has taken nothing else down. */
+/**
+ * Says what an incident has taken down, as in "service db and service queue are down". The result is "" if that is
+ * nothing but its root cause.
+ */
 export function outageText({ root, problems }: Pick<IncidentOf<IncidentItem>, 'root' | 'problems'>): string {
   const outages = problems.filter((p) => p !== root && isOutage(p))
   const down = [...new Set(outages.map(subjectText))]

@@ -54,7 +54,7 @@ export interface LabelUse {
 
 /** A label that all managers must know, and possibly other nodes. */
 export interface LabelGate {
-  /** `features.ts` has the release that added it. */
+  /** The feature that the label needs. `features.ts` has the release that added it. */
   readonly feature: FeatureName
   readonly usesIn: (labels: ServiceLabels) => LabelUse[]
   /**
@@ -68,7 +68,10 @@ export interface LabelGate {
   readonly isAppliedByNode?: true
   /** A service that has the label already can be updated while a manager is older. */
   readonly acceptsStored?: true
-  /** The tasks cannot work without the label. So the command refuses dockerd too, and the leader also checks a rollback. */
+  /**
+   * Whether the tasks cannot work without the label. The command then refuses dockerd too, and the leader also checks a
+   * rollback.
+   */
   readonly isEssential?: true
   /** The leader checks a rollback too, although the command accepts dockerd. */
   readonly checksRollback?: true

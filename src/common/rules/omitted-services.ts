@@ -11,7 +11,7 @@ export interface HostSettings {
   readonly hasPrivilegedHook: boolean
   readonly hasDevices: boolean
   readonly hasDeviceRules: boolean
-  /** The modes are "" if the namespace is the default one, or that of another service. */
+  /** The PID mode. A mode is "" if the namespace is the default one, or that of another service. */
   readonly pidMode: string
   readonly ipcMode: string
   readonly runtime: string

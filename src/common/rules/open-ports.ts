@@ -9,7 +9,7 @@ export interface PublishedPort {
   readonly published: string
   readonly target: number
   readonly protocol: string
-  /** "every node", or another text for where it is open. */
+  /** Where the port is open, such as "every node". */
   readonly place: string
 }
 

@@ -12,7 +12,10 @@ export type SubjectType =
   | 'network'
   | 'user'
 
-/** Critical: clients or data are affected, or the cluster cannot react to a failure. */
+/**
+ * The severity of a problem. It is critical if clients or data are affected, or if the cluster cannot react to a
+ * failure.
+ */
 export type Severity = 'warning' | 'critical'
 
 export interface ProblemDefinition {

@@ -9,7 +9,9 @@ import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 export const RESTORE_POINTS_LABEL = 'shoal.restore-points'
 /** The name in `features.ts`. */
 export const RESTORE_POINTS = 'restore-points'
-/** Points are deleted from this usage on, in percent. It is below the usage that raises an alert or stops a standby. */
+/**
+ * The usage from which points are deleted, in percent. It is below the usage that raises an alert or stops a standby.
+ */
 export const POINT_USAGE_PERCENT_MAX = 78
 
 const RETENTION_MS_MIN = 60_000
@@ -17,7 +19,7 @@ const RETENTION_MS_MAX = 30 * 86_400_000
 /** The bounds of the time between two periodic points, in ms. */
 const INTERVAL_MS_MIN = 10_000
 const INTERVAL_MS_MAX = 5 * 60_000
-/** Within those bounds, the retention has this many intervals. */
+/** The number of intervals in the retention, within those bounds. */
 const INTERVALS = 60
 
 /** Returns the label's duration: 0 for `none`, and null if the label is absent or invalid. */

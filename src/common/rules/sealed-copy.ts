@@ -17,7 +17,10 @@ export const LOCAL_LOG_DRIVERS: readonly string[] = ['local', 'json-file', 'none
 
 /** The paths of a node that have neither data nor sockets. */
 const HARMLESS_HOST_PATHS = ['/etc/localtime', '/etc/timezone', '/usr/share/zoneinfo', '/etc/ssl/certs']
-/** Traefik and caddy-docker-proxy read these from all services, and would send production's requests to the copy. */
+/**
+ * Matches the labels of Traefik and caddy-docker-proxy, which read them from all services and would send production's
+ * requests to the copy.
+ */
 const PROXY_LABEL = /^(traefik\.|caddy(_\d+)?($|\.))/i
 
 /** Whether a copy may mount this path of its node, read-only. */

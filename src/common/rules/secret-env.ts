@@ -95,9 +95,8 @@ export function secretVariables(container: {
 }
 
 /**
- * The entries `NAME=VALUE`. A byte order mark and one final line end are left out, since editors and `echo` add them.
- *
- * @throws invalid `badSecretValue`, without any part of a value
+ * Returns the entries `NAME=VALUE` for variables from secrets. A byte order mark and one final line end are left out,
+ * since editors and `echo` add them.  @throws invalid `badSecretValue`, without any part of a value
  */
 export function secretEnvironment(variables: readonly (SecretVariable & { readonly data: Uint8Array })[]): string[] {
   let bytes = 0

@@ -11,7 +11,10 @@ const LISTED_BYTES_MAX = 10 * SMALL_SOURCE_BYTES
 
 /** What a volume has at a relative path. */
 export interface PartState {
-  /** `text` is a small file without a zero byte. `blocked`: a parent is a symbolic link or a file. */
+  /**
+   * The kind of entry. `text` is a small file without a zero byte, and `blocked` means that a parent is a symbolic link
+   * or a file.
+   */
   readonly Type: 'missing' | 'blocked' | 'directory' | 'text' | 'other'
   /** The `fileDigest` of a file or link; otherwise "". */
   readonly Digest: string

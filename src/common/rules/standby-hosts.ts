@@ -6,7 +6,7 @@ import { failoverMaxLossMs, standbyIntervalMs } from './volume-standby.js'
 
 /** The fewest managers that keep their quorum without one of them. */
 const MANAGERS_MIN = 3
-/** A task has to be created with these, so adding them restarts it. */
+/** The labels of a failover. A task has to be created with them, so adding them restarts it. */
 export const FAILOVER_LABELS: readonly string[] = labelsNeeding('failover')
 
 export interface StandbyHosts {

@@ -7,9 +7,9 @@ import type { Labels } from './labels.js'
 export const SIZE_LABEL = 'shoal.size'
 
 const MIB = 1024 ** 2
-/** btrfs does not resize a file system below this. */
+/** The smallest size of a volume, below which btrfs does not resize a file system. */
 const SIZE_BYTES_MIN = 256 * MIB
-/** Below the largest file of ext4. */
+/** The largest size of a volume, which is below the largest file of ext4. */
 const SIZE_BYTES_MAX = 15 * 1024 ** 4
 /** What an empty btrfs sets aside. */
 const METADATA_BYTES_MIN = 48 * MIB
@@ -74,7 +74,7 @@ export function requireSizeForData(
   )
 }
 
-/** Why a host cannot have volumes with a size, with the remedy; "" if it can. */
+/** Returns why a host cannot have volumes with a size, with the remedy, or "" if it can. */
 export function sizedVolumeObstacle(host: {
   hasPrograms: boolean
   hasBtrfs: boolean

@@ -58,7 +58,7 @@ export const standbyAgeMaxMs = (labels: OptionalLabels): number =>
 export const standbyAgeLimitMs = (labels: OptionalLabels): number =>
   Math.min(standbyAgeMaxMs(labels), (failoverMaxLossMs(labels) || Infinity) - MAX_LOSS_MARGIN_MS)
 
-/** Rounded up to whole seconds: "1m7s". */
+/** Formats a duration, rounded up to whole seconds, as in "1m7s". */
 export const secondsText = (ms: number): string => goDuration(Math.ceil(ms / 1000) * 1e9)
 
 const badLabel = (labels: OptionalLabels, key: string, why: string): Error =>
@@ -116,10 +116,10 @@ function durationMs(labels: OptionalLabels, key: keyof typeof DURATIONS): number
   return ms >= DURATIONS[key].minMs && ms <= DURATIONS[key].maxMs ? ms : null
 }
 
-/** `copying`: it has no snapshot yet. `down`: its node is. */
+/** The state of a standby. It is `copying` while it has no snapshot yet, and `down` while its node is down. */
 export type StandbyState = 'copying' | 'ready' | 'behind' | 'down'
 
-/** `Standby` of a volume in `GET /shoal/volumes`. */
+/** The field `Standby` of a volume in `GET /shoal/volumes`. */
 export interface StandbyJson {
   readonly NodeID: string
   readonly Hostname: string
@@ -133,10 +133,10 @@ export interface StandbyJson {
   readonly Error: string
 }
 
-/** `LastFailover` of a volume in `GET /shoal/volumes`. */
+/** The field `LastFailover` of a volume in `GET /shoal/volumes`. */
 export interface FailoverJson {
   readonly Time: string
-  /** Host names. */
+  /** The host names of the former home and, in the next field, of the new one. */
   readonly From: string
   readonly To: string
   /** The most that the failover has lost, or null if no bound is known. */
@@ -144,7 +144,7 @@ export interface FailoverJson {
   readonly Automatic: boolean
 }
 
-/** "w2, 7s behind, armed". */
+/** Describes a standby, as in "w2, 7s behind, armed". */
 export function standbyText(standby: StandbyJson, protection?: ProtectionJson | null): string {
   const { Hostname, State, AgeSeconds, Armed } = standby
   const age = AgeSeconds === null ? State : `${secondsText(AgeSeconds * 1000)} behind`

@@ -30,11 +30,9 @@ export interface MountingContainer {
 }
 
 /**
- * What a node enforces for a volume. A volume's own labels never change, so those in the mounts of services take
- * precedence. A standalone container can ask for `one`, but cannot lift it.
- *
- * @param containers the oldest first
- * @param volumeLabels those that the managers have for it, and then those that it was created with
+ * Returns the rule for writers that a node enforces for a volume. A volume's own labels never change, so those in the
+ * mounts of services take precedence. A standalone container can ask for `one`, but cannot lift it. `containers` has
+ * the oldest first. `volumeLabels` are the managers' labels for the volume, and then those that it was created with.
  */
 export function writersOnNode(
   containers: readonly MountingContainer[],

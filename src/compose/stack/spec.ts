@@ -16,8 +16,9 @@ export type FindFile = (kind: 'secret' | 'config', key: string) => StoredFile
 const byText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 
 /**
- * A service of the project. For the keys that `docker stack deploy` supports, it has exactly the fields that that command
- * sends. The managers replace tasks whose template has changed, so both can deploy such a stack without restarting it.
+ * Builds the spec of a project's service. For the keys that `docker stack deploy` supports, it has exactly the fields
+ * that that command sends. The managers replace tasks whose template has changed, so both can deploy such a stack
+ * without restarting it.
  */
 export function serviceSpec(p: Project, name: string, find: FindFile): ServiceSpec {
   const s = p.services[name]!

@@ -26,7 +26,7 @@ export const stackAffinityLines = (p: Project): string[] =>
     return why ? `Placement of ${name}: on one node with the project's other services, since it ${why}` : []
   })
 
-/** How a service depends on having the others on its host; "" if it does not, or if the file decides. */
+/** Returns how a service depends on having the others on its host, or "" if it does not or the file decides. */
 function hostDependency(p: Project, s: Service): string {
   if (s.deploy?.mode?.startsWith('global') || s.deploy?.labels?.[WITH_STACK_LABEL] !== undefined) return ''
   // Traefik's Swarm provider gets the tasks of all nodes from a manager.

@@ -56,7 +56,7 @@ function restrictedPortLines(p: Project): string[] {
   })
 }
 
-/** Why Docker publishes no port of a container; "" if it does. */
+/** Returns why Docker publishes no port of a container, or "" if it does. */
 function whyUnpublished(p: Project, { network_mode: mode, networks = {} }: Service): string {
   if (mode) return mode === 'host' || mode === 'none' ? `its network_mode is ${mode}` : ''
   return Object.keys(networks).every((key) => p.networks[key]?.internal) ? 'all its networks are internal' : ''

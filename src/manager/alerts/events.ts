@@ -24,7 +24,7 @@ type Times = (key: string) => Timestamp
 /** What a chat message needs besides the alerts. */
 interface Details {
   readonly stored?: readonly Incident[]
-  /** An alert keeps the texts with which it was announced. This returns it with the present ones. */
+  /** Returns an alert with its present texts. A stored alert keeps those with which it was announced. */
   readonly updated?: (alert: Alert) => Alert
 }
 

@@ -174,7 +174,7 @@ export class BackupService {
   }
   /** The backups, from the targets. */
   list = (r: ListBackupsRequest) => this.#calls.read('ListBackups', r)
-  /** Targets, schedules and runs, from the store. */
+  /** Returns the targets, schedules and runs in the store. */
   status = () => this.#calls.read('Status', Empty.create())
 
   /** The backup that a restore would use, for this manager's own restic to read. */

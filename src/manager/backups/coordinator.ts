@@ -52,7 +52,7 @@ export class BackupCoordinator {
     )
   }
 
-  /** Nodes continue their operations, and the next leader follows them. */
+  /** Stops the coordinator. Nodes continue their operations, and the next leader follows them. */
   async stop(): Promise<void> {
     this.#stopping.abort(unavailable('notLeader', 'this manager is no longer the leader'))
     await this.#loop.stop()

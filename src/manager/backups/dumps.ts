@@ -83,7 +83,7 @@ export function dumpRemedy(group: string, failures: readonly DumpFailure[]): Rem
   )
 }
 
-/** Groups whose last backup lacks a good dump. */
+/** Reports the groups whose last backup lacks a good dump. */
 export const dumpProblems: ProblemRule = (view, nowMs) =>
   view.list('backupJob').flatMap(({ id, lastBackup, schedule }): Problem[] => {
     const name = volumeOfJob(id)

@@ -10,7 +10,7 @@ export interface ListedBackup {
   readonly backup: BackupSnapshot
 }
 
-/** `volume` is empty if the user has named none. */
+/** A backup as a user names it. `volume` is empty if the user has named none. */
 interface BackupName {
   readonly volume: string
   readonly id: string

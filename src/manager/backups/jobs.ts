@@ -141,7 +141,7 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
 export const needsNewBackup = ({ repair, error, dataWarnings }: BackupRun): boolean =>
   Boolean(repair?.readsData) && error === '' && dataWarnings.length > 0
 
-/** `BackupJob.restorable` after a backup has succeeded. A repair's backup replaces no entry. */
+/** Returns `BackupJob.restorable` after a backup has succeeded. A repair's backup replaces no entry. */
 function restorableAfter(view: ReadView, job: BackupJob, run: BackupRun): BackupJob['restorable'] {
   if (!managersSupport(view, RESTORABLE_BACKUPS)) return []
   const entries = restorableEntries(job)
@@ -162,7 +162,10 @@ function recordMembers(tx: Transaction, run: BackupRun): void {
   }
 }
 
-/** Further backups of the small size do not end the report, and a further drop still names the largest one. */
+/**
+ * Returns the job's report of a shrunk backup after a run. Further backups of the small size do not end the report, and
+ * a further drop still names the largest one.
+ */
 function shrinkageAfter({ shrinkage: known }: BackupJob, run: BackupRun): BackupJob['shrinkage'] {
   if (!known) return run.shrinkage
   const sizeBytes = run.snapshot?.sizeBytes ?? 0
@@ -186,7 +189,7 @@ export function withoutStaleRun(job: BackupJob): BackupJob {
   return run && run.nodeId !== '' ? { ...job, runs: job.runs.slice(0, -1) } : job
 }
 
-/** `atMs`: 0 for no limit. Times count in whole seconds, as they are shown. */
+/** Whether a backup was made by `atMs`, which is 0 for no limit. Times count in whole seconds, as they are shown. */
 export const isMadeUpTo = ({ timeMs }: BackupSnapshot, atMs: number): boolean =>
   atMs === 0 || Math.floor(timeMs / 1000) * 1000 <= atMs
 

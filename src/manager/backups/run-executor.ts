@@ -596,7 +596,10 @@ export class RunExecutor {
   }
 }
 
-/** Why no task runs on a copy of the volume: one is pending, or has failed. "" if that is not known. */
+/**
+ * Returns why no task runs on a copy of the volume: one is pending, or has failed. The result is "" if that is not
+ * known.
+ */
 function startError(tasks: readonly Task[], volume: string, copyId: string): string {
   const failing = tasks.filter((task) => task.status?.err && (isWanted(task) || copyIdFor(task, volume) === copyId))
   const task = failing.find(isWanted) ?? failing.at(-1)

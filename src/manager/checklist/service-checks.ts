@@ -8,9 +8,12 @@ import { composeName, inProject, projectOf } from '../problems/projects.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 
 const MIB = 2 ** 20
-/** A proposed limit is this multiple of a week's peak. Older samples are averages, and a migration needs more than any day. */
+/**
+ * The multiple of a week's peak that is proposed as a limit. Older samples are averages, and a migration needs more
+ * than any day.
+ */
 const LIMIT_FACTOR = 4
-/** A proposed limit is a whole number of these steps. */
+/** The step to which a proposed limit is rounded. */
 const LIMIT_STEP_MIB = 256
 
 /** Whether the service is meant to keep running. */

@@ -40,7 +40,7 @@ function hasLabel(labels: Readonly<Record<string, string>>, wanted: string): boo
 const labelled = (labels: Readonly<Record<string, string>> | undefined, values: readonly string[]): boolean =>
   values.every((v) => hasLabel(labels ?? {}, v))
 
-/** Names and ids are matched by prefix. */
+/** Whether a name or id matches one of the values, which are prefixes. */
 const begins = (text: string, values: readonly string[]): boolean =>
   values.some((v) => lower(text).startsWith(lower(v)))
 
@@ -193,7 +193,10 @@ export function listObjects<K extends Kind>(
   return filterInSteps(candidates(view, kind, filters), (o) => isShown(o) && tests.every((t) => t(o)))
 }
 
-/** Clients find a secret's id by a list with its name as filter. So NAME@N and NAME.vN are listed under that name. */
+/**
+ * Returns the versions that a filter names as NAME@N or NAME.vN. Clients find a secret's id by a list with its name as
+ * filter, so versions are listed under those names.
+ */
 function namedVersions(view: ReadView, kind: PayloadKind, filters: readonly ListFilter[]): Payload[] {
   const names = new Set(filters.flatMap((f) => (f.key === 'name' || f.key === 'names' ? f.values : [])))
   const isObject = (name: string): boolean => view.byName(kind, name)?.replaced === ''

@@ -316,7 +316,7 @@ function warningsOfDryRun(caught: unknown): readonly string[] {
   throw caught
 }
 
-/** Warnings about parts of the spec that are overridden or deferred. */
+/** Returns warnings about parts of the spec that are overridden or deferred. */
 function warningsFor(given: ServiceSpec | null, stored: Service | null): string[] {
   const hasHostPort = given?.endpoint?.ports.some((p) => p.publishMode === PublishMode.HOST && p.publishedPort !== 0)
   const name = stored?.spec?.annotations?.name ?? ''
@@ -478,8 +478,8 @@ function withoutRemovedPorts(endpoint: Endpoint | null, spec: ServiceSpec): Endp
 }
 
 /**
- * Docker's clients send back only the fields that they know. Shoal's extensions are preserved if absent, and removed if
- * empty.
+ * Returns the spec with Shoal's extensions, which are preserved if absent and removed if empty. Docker's clients send
+ * back only the fields that they know.
  */
 function preserveExtensions(given: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
   const schedule = given.schedule ?? old?.schedule ?? null
@@ -496,8 +496,8 @@ function preserveExtensions(given: ServiceSpec, old: ServiceSpec | null): Servic
 }
 
 /**
- * Credentials come with the specification. If none came, those of the stored specification (or of the one before) are
- * kept. They may be another user's, so a deployer cannot have them sent to another registry.
+ * Returns the spec with its registry credentials. If it has none, those of the stored specification (or of the one
+ * before) are kept. They may be another user's, so a deployer cannot have them sent to another registry.
  */
 function preserveRegistryAuth(
   spec: ServiceSpec,

@@ -72,7 +72,7 @@ export class AssignmentSet {
     this.volumes = new VolumeAssignments(nodeId, subscriptions)
   }
 
-  /** Everything, as it is now. Forgets the changes noted before. */
+  /** Returns all of the node's assignments, and forgets the changes noted before. */
   full(view: ReadView): Assignments {
     for (const id of this.#secrets.keys()) this.subscriptions.delete(subscriptionKey('secret', id))
     for (const id of this.#configs.keys()) this.subscriptions.delete(subscriptionKey('config', id))
@@ -110,7 +110,7 @@ export class AssignmentSet {
     if (kind === 'config' && this.#configs.has(id)) this.#configChanges.changed.add(id)
   }
 
-  /** What has changed since the last message; null if nothing has. */
+  /** Returns what has changed since the last message, or null if nothing has. */
   changes(view: ReadView): Assignments | null {
     const changed = this.#taskChanges.changed.size + this.#secretChanges.changed.size + this.#configChanges.changed.size
     if (changed === 0 && !this.volumes.hasChanges) return null

@@ -182,7 +182,7 @@ export class NetworkState {
     runAtOnce(this.load(view, version))
   }
 
-  /** The same in steps. Nothing else may be called until the last one. */
+  /** Rebuilds the state in steps. Nothing else may be called until the last one. */
   *load(view: ReadView, version: number): Steps {
     this.#networks.clear()
     this.#nodes.clear()
@@ -260,7 +260,10 @@ export class NetworkState {
     })
   }
 
-  /** `full` as a message. All sessions get the same one until the network changes, so it is encoded once. */
+  /**
+   * Returns the result of `full` as a message. All sessions get the same one until the network changes, so it is
+   * encoded once.
+   */
   fullMessage(networkId: string): ManagerMessage | null {
     const record = this.#networks.get(networkId)
     if (!record || record.fullMessage) return record?.fullMessage ?? null

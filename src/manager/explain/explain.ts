@@ -56,13 +56,16 @@ export interface NodeVerdict {
 export interface TaskVerdict {
   /** The task's id, or "" if a global service has no task on the node. */
   readonly taskId: string
-  /** `web.2`, or `web.HOSTNAME` for global services. */
+  /** The task's name, such as `web.2`, or `web.HOSTNAME` for a global service. */
   readonly name: string
   readonly state: TaskState
   readonly why: string
   /** The task, this one or an earlier one, whose log may show why it exited; "" if there is none. */
   readonly exitedTaskId: string
-  /** Given for tasks that were asked for by name, and for the first that waits for a node. */
+  /**
+   * The verdict for each node. It is given for tasks that were asked for by name, and for the first that waits for a
+   * node.
+   */
   readonly nodes: readonly NodeVerdict[]
 }
 
@@ -276,7 +279,7 @@ function explainState(view: View, service: Service, task: Task, nowMs: number): 
   return `on ${node}, not running yet: ${error || task.status?.message || 'no status from the node yet'}`
 }
 
-/** " on w1: task: non-zero exit (3)". */
+/** Describes how a task has ended, as in " on w1: task: non-zero exit (3)". */
 function endingOf(view: View, task: Task): string {
   const node = nameOf(view.get('node', task.nodeId))
   return `${node ? ` on ${node}` : ''}: ${task.status?.err || 'exit status 0'}`

@@ -46,7 +46,7 @@ export function failoverReason(failure: Failure, volume: Volume): Reason {
   )
 }
 
-/** Why the volume stays on its lost home. `run` is null without a quorum. */
+/** Returns why the volume stays on its lost home. `run` is null without a quorum. */
 export function volumeReason(failure: Failure, run: DryRun | null, volume: Volume): Reason {
   const { view, index, lost } = failure
   const name = volumeName(volume)

@@ -28,7 +28,7 @@ const CONFIRM_IN_UPDATE_MS = 10 * 60_000
  * The interval between checks of the images, in ms. No commit shows that a node or a registry has got or lost an image.
  */
 const IMAGE_POLL_MS = 60_000
-/** Nor does a commit show how much memory tasks use. In ms. */
+/** The interval between checks of the tasks' memory, in ms. No commit shows how much they use. */
 const MEMORY_POLL_MS = 5 * 60_000
 const TEXT_CHARS_MAX = 1000
 const KINDS: readonly Kind[] = ['node', 'service', 'task', 'volume', 'network', 'cluster']

@@ -40,7 +40,7 @@ import { addressReasons, placementReason } from './placement-reasons.js'
 import { startAllowedMs } from './start-order.js'
 import { quorumReason } from './swarm-reasons.js'
 
-/** A service with a volume for each replica can have a reason for each. */
+/** The maximum number of reasons for a service. One with a volume for each replica can have a reason for each. */
 const REASONS_MAX = 10
 const DOWNTIME_STEP_S = 5
 
@@ -221,7 +221,7 @@ function withoutReplacements(
   return { outcome: 'keeps serving', reasons: [] }
 }
 
-/** Why the slot of a lost task would not work again; empty if it would. */
+/** Returns why the slot of a lost task would not work again. The list is empty if it would. */
 function obstaclesTo(
   context: Context,
   { service, ready }: ServiceState,

@@ -41,12 +41,14 @@ export interface DomainLabels {
     readonly checkPath?: string
   }[]
   readonly redirects: readonly string[]
-  /** "acme", "internal", "none" or "secret:NAME"; "" if it depends on the name. */
+  /**
+   * The source of the certificate: "acme", "internal", "none" or "secret:NAME". It is "" if that depends on the name.
+   */
   readonly tls: string
   readonly isH2c: boolean
   /** Whether WebSockets use HTTP/2 too, if `isH2c` is set. */
   readonly isH2cOnly: boolean
-  /** CIDRs; none if any client may use the routes. */
+  /** The subnets of the allowed clients. The list is empty if any client may use the routes. */
   readonly allow: readonly string[]
   /** The names of the secret with the users, and of the config with the error page; "" for none. */
   readonly authSecret: string

@@ -34,7 +34,7 @@ export class RoutingTable {
   /** Why a service's routes have the default error page instead of its own, by service id. */
   readonly pageErrors = new Map<string, string>()
 
-  /** `exceptId`: a service to leave out, since it is about to be updated. */
+  /** `exceptId` names a service to leave out, since it is about to be updated. */
   constructor(
     private readonly view: ReadView,
     exceptId = '',
@@ -69,7 +69,10 @@ export class RoutingTable {
     return conflicts.find((c) => c !== null) ?? (target.access?.error || null)
   }
 
-  /** What all routes of the service have in common. Without its password file they stay in the table, but closed. */
+  /**
+   * Returns what all routes of the service have in common. Without its password file they stay in the table, but
+   * closed.
+   */
   #targetOf({ id, spec }: Pick<Service, 'id' | 'spec'>, labels: DomainLabels): DomainRoute {
     const page = labels.errorPageConfig ? findFile(this.view, spec, 'config', labels.errorPageConfig) : null
     const users = labels.authSecret ? findFile(this.view, spec, 'secret', labels.authSecret) : null
@@ -112,7 +115,10 @@ export class RoutingTable {
   }
 }
 
-/** `stack deploy` stores a certificate for other domains as NAME.v2, and updates its services one after another. */
+/**
+ * Removes the version from a certificate's name. `stack deploy` stores a certificate for other domains as NAME.v2, and
+ * updates its services one after another.
+ */
 const withoutVersion = (tls: string): string => tls.replace(/\.v\d+$/, '')
 
 function wildcardError(name: string, tls: string, settings: GatewaySpec | null): string | null {

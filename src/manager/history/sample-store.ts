@@ -17,7 +17,7 @@ export interface Sample {
 
 export interface Series {
   readonly intervalMs: number
-  /** Oldest first, without those that have no value. */
+  /** The samples, oldest first, without those that have no value. */
   readonly samples: readonly Sample[]
 }
 

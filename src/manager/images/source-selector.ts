@@ -70,7 +70,10 @@ interface Entry {
   usedMs: number
 }
 
-/** A lookup waits for busy nodes only once, so that the requesting node gets a response in time. */
+/**
+ * The record of whether a lookup may still wait for busy nodes. It waits only once, so that the requesting node gets a
+ * response in time.
+ */
 interface WaitBudget {
   isLeft: boolean
 }
@@ -223,7 +226,10 @@ export class ImageSourceSelector {
     }
   }
 
-  /** `granted`: to a manager, or by an operator's command. `needed`: by a task of the node, or for a spare copy. */
+  /**
+   * Returns why a node may have an image. It is `granted` to a manager or by an operator's command, and `needed` by a
+   * task of the node or for a spare copy.
+   */
   #authorize({ nodeId, reference }: ImageLookup): 'granted' | 'needed' {
     if (reference === '') throw invalid('noReference', 'an image reference is required')
     const view = this.modules.store.view()
@@ -319,7 +325,7 @@ export class ImageSourceSelector {
     return ImageSource.create({ nodeId, address, isSpare, hostname: node?.description?.hostname ?? '' })
   }
 
-  /** Concurrent queries for the same image share the responses. */
+  /** Queries the nodes for an image. Concurrent queries for the same image share the responses. */
   async #sharedQuery(reference: string, digest: string, budget: WaitBudget): Promise<readonly NodeAnswer[]> {
     const key = `${reference} ${digest}`
     const before = await this.#queries.get(key)

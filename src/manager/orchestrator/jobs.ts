@@ -46,7 +46,7 @@ function outcomeOfAll(slots: readonly Progress[]): Outcome {
   return slots.length > 0 && slots.every((p) => p === 'complete') ? 'complete' : 'failed'
 }
 
-/** How far a slot has come in the present iteration. */
+/** Returns how far a slot has come in the present iteration. */
 function progressOf(
   draft: ServiceDraft,
   slot: readonly Task[],

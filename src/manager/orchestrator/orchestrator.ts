@@ -33,7 +33,7 @@ import { planService } from './plan.js'
 import { isDeletable, type Unit } from './service-draft.js'
 import { newUpdateProgress, type UpdateProgress } from './updater.js'
 
-/** Longest pause between two passes, in ms. */
+/** The longest pause between two passes, in ms. */
 const THROTTLE_MAX_MS = 50
 /** The longest timer, in ms. Timers overflow after 24 days. */
 const TIMER_MAX_MS = 3_600_000
@@ -43,7 +43,7 @@ const SERVICES_PER_PASS = 256
 export const TASKS_PER_PASS = 1000
 /** How often a large service is planned while it waits for a dependency, in ms. */
 const DEPENDENCY_POLL_MS = 5_000
-/** A service with at most this many tasks is planned in its pass even then. */
+/** The number of tasks up to which a service is planned in its pass even if that exceeds `TASKS_PER_PASS`. */
 const SMALL_SERVICE_TASKS = 10
 
 export interface OrchestratorModules {
@@ -353,7 +353,7 @@ export class Orchestrator {
   }
 }
 
-/** How many tasks the service has or is to have. The tasks that it has are counted up to `limit`. */
+/** Returns how many tasks the service has or is to have. The tasks that it has are counted up to `limit`. */
 function sizeOf(view: ReadView, serviceId: string, limit: number): number {
   const service = view.get('service', serviceId)
   if (service === null) return view.countTasksOfService(serviceId, limit)
@@ -383,7 +383,10 @@ const hasLeftNode = (event: StoreEvent & { kind: 'task' }): boolean =>
     ? holdsNode(event.old) && !holdsNode(event.object)
     : event.action === 'remove' && holdsNode(event.object)
 
-/** Plans treat a node in the state Unknown as one that is Ready. Each change of the leader makes all nodes Unknown. */
+/**
+ * Whether a change of a node matters to plans. They treat the state Unknown as Ready, since each change of the leader
+ * makes all nodes Unknown.
+ */
 function concernsPlacement(old: Node, node: Node): boolean {
   return (
     isLostNode(old) !== isLostNode(node) ||
@@ -408,7 +411,10 @@ function planWithoutService({ id }: Task): Unit {
   }
 }
 
-/** Network attachments of standalone containers are never restarted. They are deleted after shutdown. */
+/**
+ * Plans the removal of a standalone container's network attachment. Attachments are never restarted, and are deleted
+ * after shutdown.
+ */
 function planAttachment(task: Task | null): Unit | null {
   if (task === null || task.desiredState < TaskState.TASK_SHUTDOWN || !isDeletable(task)) return null
   return (tx) => {

@@ -77,7 +77,10 @@ function* planRemoval(draft: ServiceDraft, memory: UpdateProgress, stackTaskCoun
   draft.removeService()
 }
 
-/** Clients remove the services of a stack, and wait for them, together. */
+/**
+ * Counts the tasks of all services of the stack that are being removed, since clients remove them and wait for them
+ * together.
+ */
 function tasksOfStack(service: Service, view: PlanView): number {
   const stack = stackOf(service.spec)
   if (stack === '') return 0

@@ -13,7 +13,7 @@ export const endedWithoutShutdown = (task: Task): boolean => {
   return state === TaskState.TASK_COMPLETE || state === TaskState.TASK_FAILED || state === TaskState.TASK_REJECTED
 }
 
-/** How many restart attempts the slot had used, within the restart window, when this task of it ended. */
+/** Returns how many restart attempts the slot had used, within the restart window, when this task of it ended. */
 export function attemptsBefore(task: Task, slot: readonly Task[]): number {
   const position = slot.findIndex((t) => t.id === task.id)
   const { records } = task.restartHistory ?? restartHistory(task, slot.slice(0, Math.max(0, position)))

@@ -158,7 +158,7 @@ export class ServiceDraft {
     return id === '' ? null : this.view.get('node', id)
   }
 
-  /** Tasks by slot number (as text) or, for global modes, by node id; oldest first. */
+  /** The tasks by slot number (as text) or, for global modes, by node id. Each slot has its oldest task first. */
   get slots(): ReadonlyMap<string, readonly Task[]> {
     return this.#slots
   }
@@ -260,7 +260,7 @@ export class ServiceDraft {
     return managersSupport(this.view, feature)
   }
 
-  /** What the responses of the new tasks mean for the update in progress. */
+  /** Returns what the responses of the new tasks mean for the update in progress. */
   errorLimit(): ErrorLimitResult {
     return errorLimitResult(this.view, this.service)
   }

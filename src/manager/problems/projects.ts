@@ -44,7 +44,10 @@ export const isProjectData = (view: ReadView, name: string): boolean =>
 /** Returns the path in its project that a mounted volume stands for, such as "./postgres", or "". */
 const pathOf = ({ volumeLabels }: Mount): string => volumeLabels[PATH_LABEL]?.replace(/(?<=.)\/$/, '') ?? ''
 
-/** "data of forge (./gitea and ./postgres)". Undefined unless a project knows some of the data by a path. */
+/**
+ * Names a project's data, as in "data of forge (./gitea and ./postgres)". The result is undefined unless a project
+ * knows some of the data by a path.
+ */
 export function volumeTitle(view: ReadView, name: string): string | undefined {
   const mounts = projectMounts(view, name)
   if (!mounts.some(({ mount }) => pathOf(mount))) return undefined
@@ -52,7 +55,7 @@ export function volumeTitle(view: ReadView, name: string): string | undefined {
   return `data of ${mounts[0]!.project} (${listText([...parts].sort())})`
 }
 
-/** What a message calls a volume or group. */
+/** Returns the name of a volume or group in a message. */
 export const volumeText = (view: ReadView, name: string): string => volumeTitle(view, name) ?? `volume ${name}`
 
 /** The remedy that changes a project's files with this step, and deploys them. */

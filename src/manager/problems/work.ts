@@ -252,7 +252,7 @@ function* plannedConversions({ is, problem }: Target, context: Context): Iterabl
   if (!hasFailed) yield { ...work, deadlineMs: Math.max(changedMs(deployment) + NEXT_STEP_MS, ...deadlines) }
 }
 
-/** Moves include conversions, and restores from a restore point. */
+/** Yields the work of moves, which include conversions and restores from a restore point. */
 function* moves(target: Target, { view }: Context): Iterable<Candidate> {
   for (const volume of target.volumes) {
     const { move, lastMove } = volume

@@ -199,7 +199,7 @@ function whyNoSnapshot(view: ReadView, volume: Volume): string {
   return `its standby on ${hostnameOf(node)} ${isLostNode(node) ? 'is down' : 'has no snapshot yet'}`
 }
 
-/** Why the standby would not take over by itself; null if it would. */
+/** Returns why the standby would not take over by itself, or null if it would. */
 function failoverObstacle({ view, index, now }: Context, volume: Volume, standby: Node): Verdict | null {
   const manual = (reason: string, isPrevented = true): Verdict => ({ state: MANUAL, reason, isPrevented })
   const host = hostnameOf(standby)

@@ -59,7 +59,7 @@ export function checkQuotas(
   throw forbidden('quotaExceeded', lines.map((line) => printable(line, 500)).join('\n'))
 }
 
-/** What deployments in progress have been admitted with, and have not written yet. */
+/** Returns the specs that deployments in progress have been admitted with, and have not written yet. */
 function plannedSpecs(view: ReadView): ServiceSpec[] {
   const running = view.list('deployment').filter(isDeploying)
   if (running.length === 0) return []

@@ -84,7 +84,10 @@ function checkRequest(view: ReadView, { stack, constraints, isShared }: UpdateQu
     refuse(`no node meets ${constraints.join(', ')}: correct the constraints, or add or label a node first`)
 }
 
-/** Tasks leave the nodes that a quota excludes. That must not stop a service, nor separate it from its data. */
+/**
+ * Checks that tasks can leave the nodes that a quota excludes. That must not stop a service, nor separate it from its
+ * data.
+ */
 function checkTasksCanMove(view: ReadView, { id, constraints }: StackQuota): void {
   const refuse = (message: string): never => {
     throw conflict('quotaExcludesNode', printable(message, 1000))

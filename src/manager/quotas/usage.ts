@@ -25,7 +25,10 @@ import type { VolumeUse } from '../volume-model/index.js'
 import { findVolume, isLocalVolume, sampleTask, wantedHomeUses } from '../volume-model/index.js'
 import { allowedNodes, isInStacks } from './nodes.js'
 
-/** The volumes of later slots are counted together, without expanding their names. */
+/**
+ * The number of slots whose volumes are counted by name. The volumes of later slots are counted together, without
+ * expanding their names.
+ */
 const NAMED_SLOTS_MAX = 1000
 const PROTECT_REMEDY = "give the project's data one with `shoal protect --size SIZE`, and deploy again"
 

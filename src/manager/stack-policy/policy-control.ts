@@ -80,7 +80,10 @@ export class StackPolicyControl {
     return (tag?.digest === digest && tag.project) || undefined
   }
 
-  /** Changes nothing. @throws forbidden, with every setting that the leader would refuse */
+  /**
+   * Checks a planned stack against the policy, and changes nothing. @throws forbidden, with every setting that the
+   * leader would refuse
+   */
   async check(planned: PlannedStack, caller: Caller | null): Promise<void> {
     if (!isRestricted(caller)) return
     await this.#catchUp()

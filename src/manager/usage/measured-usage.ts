@@ -7,17 +7,17 @@ import { seriesKey } from './series.js'
 
 const MIB = 2 ** 20
 const HOUR_MS = 3_600_000
-/** A proposal is based on the samples of this period, and needs at least an hour of them. */
+/** The period on whose samples a proposal is based. A proposal needs at least an hour of them. */
 export const PROPOSAL_PERIOD_MS = 7 * 24 * HOUR_MS
-/** A week of samples may lack this much, as after outages. */
+/** The time that a week of samples may lack, as after outages. */
 const GAPS_MAX_MS = 24 * HOUR_MS
-/** A proposal is this multiple of the measured peak, rounded up to a whole step. */
+/** The multiple of the measured peak that is proposed, rounded up to a whole step. */
 const MEMORY_MARGIN = 1.15
 const MEMORY_STEP_MIB = 16
 /** A task that lacks CPU time only gets slower, so its peaks are not reserved. */
 const CPU_PERCENTILE = 0.9
 const CPU_STEPS_PER_CORE = 20
-/** A reservation of up to this multiple of the proposal is left as it is. */
+/** The multiple of the proposal up to which a reservation is left as it is. */
 const EXCESS_FACTOR = 2
 
 /**

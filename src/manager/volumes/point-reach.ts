@@ -24,9 +24,9 @@ import {
 } from '../volume-model/index.js'
 
 const GIB = 2 ** 30
-/** The free space in the block groups for metadata is not available for data. */
+/** The margin on an estimated size. The free space in the block groups for metadata is not available for data. */
 const SIZE_MARGIN = 1.1
-/** Below this usage, in percent, space no longer limits the points, as after a single burst of writes. */
+/** The usage in percent below which space no longer limits the points, as after a single burst of writes. */
 const LIMITING_PERCENT = 60
 
 /** What a volume holds now. */

@@ -175,7 +175,10 @@ function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pendin
   }
 }
 
-/** Sized volumes that are nearly full, slow, not reserved or not mounted, and volumes that lack the size in their label. */
+/**
+ * Reports sized volumes that are nearly full, slow, not reserved or not mounted, and volumes that lack the size in
+ * their label.
+ */
 export const sizeProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
   const ofCopies = [...index.allCopies].flatMap(([name, copies]) => {

@@ -5,7 +5,10 @@ import type { Disk } from './disk.js'
 
 /** The key that encrypts a member's files. */
 export interface DataKey {
-  /** Rises by one with each new key. The directory of the files that it encrypts is named after it. */
+  /**
+   * The key's number, which rises by one with each new key. The directory of the files that it encrypts is named after
+   * it.
+   */
   readonly epoch: number
   readonly dek: Uint8Array
   /** The format of the member's directory, which is stored with the key. By default 1. */

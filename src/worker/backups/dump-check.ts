@@ -10,9 +10,9 @@ const SQL_FORMATS = [
 ]
 /** Finds the lines that may be such a comment. */
 const COMMENT = /\n(?=(-- (?:PostgreSQL database|MariaDB dump|MySQL dump|Dump completed).{0,30}\n?))/g
-/** A chunk is searched together with this many characters before it, since a comment may begin there. */
+/** The number of characters before a chunk that are searched together with it, since a comment may begin there. */
 const OVERLAP = 64
-/** Other formats, such as tar, may have such a comment inside. */
+/** Matches the start of a plain SQL dump. Other formats, such as tar, may have such a comment inside. */
 const SQL_START = /^(--|\/\*)/
 
 /** The first bytes of gzip, zstd, xz, bzip2, lz4 and zip. */

@@ -54,7 +54,10 @@ export const READ_PATHS_MAX = 16
  * incremental check.
  */
 export const FULL_CHECK_SNAPSHOTS_MAX = 30
-/** A full check and a deferred prune are due after this time, in ms, or when the repository has grown by this fraction. */
+/**
+ * The time in ms, and the fraction of the repository's growth, after either of which a full check and a deferred prune
+ * are due.
+ */
 export const FULL_CHECK_INTERVAL_MS = 24 * 3_600_000
 export const FULL_CHECK_GROWTH = 0.05
 /** How many new index files an incremental check reads. Each costs a call of restic. */

@@ -3,8 +3,8 @@ import { conflict, notFound, unavailable } from '../../common/index.js'
 import { type CommitContext, retentionObstacle } from './commit-backup.js'
 
 /**
- * `backup rm` on one repository: removes the backups with these IDs, their dumps, and all data that no other backup has.
- * It can be repeated.
+ * Runs `backup rm` on one repository: it removes the backups with these IDs, their dumps, and all data that no other
+ * backup has. It can be repeated.
  */
 export async function removeBackups(
   { repository, onProgress }: CommitContext,

@@ -4,7 +4,7 @@ import { isDamaged } from '../../common/rules/backup-damage.js'
 import type { CommitContext } from './commit-backup.js'
 import { removeBackups } from './remove-backups.js'
 
-/** `backup repair` on one repository. The result's warnings say what was found and removed. */
+/** Runs `backup repair` on one repository. The result's warnings say what was found and removed. */
 export async function repairRepository(
   ctx: CommitContext,
   { readsData, removesDamaged, removedIds }: BackupRepair,

@@ -46,7 +46,7 @@ export type SnapshotSource =
       readonly mayMissFiles: boolean
       /** Files that are removed meanwhile are no error. */
       readonly mayVanish?: boolean
-      /** The directory is in a snapshot of its file system. */
+      /** Whether the directory is in a snapshot of its file system. */
       readonly isSnapshot?: boolean
     }
   | { readonly name: string; readonly content: NonNullable<ResticCall['stdin']> }
@@ -305,7 +305,10 @@ export class Repository {
     })
   }
 
-  /** `flags` returns those for restic's last call. It is only called if there is something to remove. */
+  /**
+   * Removes backups with their dumps. `flags` returns the flags of restic's last call, and is only called if there is
+   * something to remove.
+   */
   async #forgetWithDumps(backupIds: readonly string[], noun: string, flags: () => string[]): Promise<string> {
     const incomplete = this.#listed.filter((s) => s.tags?.includes(INCOMPLETE))
     const dumpIds = backupIds.length > 0 && this.#isListingComplete ? expiredDumps(this.#listed, backupIds) : []

@@ -13,7 +13,10 @@ export interface SnapshotJson {
   readonly tags?: readonly string[]
 }
 
-/** restic also leaves a snapshot when files were unreadable or its input broke off. Only this tag makes it a backup. */
+/**
+ * The tag that makes a snapshot a backup. restic also leaves a snapshot when files were unreadable or its input broke
+ * off.
+ */
 export const COMPLETE = 'complete'
 export const INCOMPLETE = 'incomplete'
 export const PINNED = 'pinned'

@@ -11,7 +11,10 @@ import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HEADERS_MAX } from './options.js'
 import type { Host, ProxyState, Route } from './proxy-state.js'
 
-/** Paths are relative to the working directory, so that they are the same on the host and in the container. */
+/**
+ * The files of HAProxy. Their paths are relative to the working directory, so that they are the same on the host and in
+ * the container.
+ */
 export const CONFIG_FILE = 'haproxy.cfg'
 export const CERTIFICATE_LIST = 'certificates.list'
 /** The map file with the gateway's health. Its one entry is changed only in the running process. */
@@ -36,14 +39,14 @@ const DEFAULT_ERROR_PAGE = `<!DOCTYPE html>
 `
 
 /**
- * Idle connections are closed before servers do so (2 s for Gunicorn), and do not hold up a task's drain. Before
- * HAProxy 3.0, a server that is added at runtime keeps none unless `pool-max-conn` is given. Few servers take WebSockets by
- * HTTP/2, and HAProxy cannot fall back from one version to the other.
+ * Returns the options of a route's servers. Idle connections are closed before servers do so (2 s for Gunicorn), and do
+ * not hold up a task's drain. Before HAProxy 3.0, a server that is added at runtime keeps none unless `pool-max-conn`
+ * is given. Few servers take WebSockets by HTTP/2, and HAProxy cannot fall back from one version to the other.
  */
 export const serverOptions = ({ isH2c, isH2cOnly }: Pick<Route, 'isH2c' | 'isH2cOnly'>): string =>
   `pool-purge-delay 1s pool-max-conn -1${isH2c ? ` proto h2 ws ${isH2cOnly ? 'h2' : 'h1'}` : ''}`
 
-/** Named by a hash, since a domain can be longer than a file name. */
+/** Returns the path of a certificate's file. It is named by a hash, since a domain can be longer than a file name. */
 export const certificateFile = (name: string): string =>
   `${CERTIFICATES_DIR}/${createHash('sha256').update(name).digest('hex').slice(0, 32)}.pem`
 
@@ -77,7 +80,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
   ])
 }
 
-/** Every byte that could be syntax is escaped. */
+/** Renders the rule for an error page. Every byte that could be syntax is escaped. */
 function errorPage(page: string): string {
   const escaped = Buffer.from(page)
     .toString('latin1')

@@ -12,7 +12,10 @@ import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HELD_BODY_BYTES, H
 /** The command whose output `parseHeldRequests` reads. */
 export const SHOW_HOLDS = 'show table waiting'
 
-/** Passes DEADLINE:SERVICE:DOMAIN through the socket. The deadline is that of the request's first hold, or 0. */
+/**
+ * The header that passes DEADLINE:SERVICE:DOMAIN through the socket. The deadline is that of the request's first hold,
+ * or 0.
+ */
 const HEADER = 'x-shoal-hold'
 const REFUSE = 'http-request deny deny_status 503'
 const READ_HOLD = `http-request set-var(txn.held_until) ${routeField('hold')}`

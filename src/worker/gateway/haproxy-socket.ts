@@ -38,7 +38,7 @@ export interface BackendStats {
    * are included.
    */
   readonly responses: Readonly<Record<string, number>>
-  /** Failed connects and invalid or aborted responses. */
+  /** The number of failed connects and, in the next field, of invalid or aborted responses. */
   readonly connectErrors: number
   readonly responseErrors: number
   /** The mean time until the response headers, of the last 1,024 requests. */

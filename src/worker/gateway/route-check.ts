@@ -44,7 +44,7 @@ export class RouteCheck {
     return counts
   }
 
-  /** Sends nothing while a request of that kind is running. */
+  /** Sends a check or a probe, unless one of that kind is running. */
   async #send(kind: 'check' | 'probe', request: Request, timeoutMs: number): Promise<Result> {
     if (this.#running.has(kind)) return null
     const abort = new AbortController()

@@ -139,7 +139,7 @@ export class GatewaySupervisor {
     return this.proxy.takeResponses?.() ?? []
   }
 
-  /** `report`: sends the node's description to the manager that the update is from. */
+  /** Applies an update from a manager. `report` sends the node's description to that manager. */
   handleUpdate(update: GatewayUpdate, report: () => void): void {
     this.#report = report
     const domains = update.full ? new Map<string, ServedDomain>() : (this.#incoming ?? new Map(this.#domains))
@@ -156,7 +156,10 @@ export class GatewaySupervisor {
     this.#queue()
   }
 
-  /** Call it once the kernel has the update, so that a new task is reachable before it gets requests. */
+  /**
+   * Applies an update of the gateway network. Call it once the kernel has the update, so that a new task is reachable
+   * before it gets requests.
+   */
   handleNetworkUpdate(update: NetworkUpdate): void {
     if (update.full && update.network?.spec?.gateway) this.#network = { id: update.networkId, endpoints: new Map() }
     if (update.networkId !== this.#network?.id) return

@@ -3,7 +3,10 @@ import { readFile } from 'node:fs/promises'
 import { endianness } from 'node:os'
 import type { Task } from '#proto'
 
-/** ESTABLISHED, SYN_RECV, and FIN_WAIT1, in which the end of a response may not have been sent yet. */
+/**
+ * The TCP states that count as open: ESTABLISHED, SYN_RECV, and FIN_WAIT1, in which the end of a response may not have
+ * been sent yet.
+ */
 const OPEN_STATES = new Set(['01', '03', '04'])
 const LISTEN_STATE = '0A'
 

@@ -97,7 +97,10 @@ export class TaskRunner {
     )
   }
 
-  /** May run beside the other calls. A task that has not had a container yet has no lines, and has lost none. */
+  /**
+   * Streams the task's log, and may run beside the other calls. A task that has not had a container yet has no lines,
+   * and has lost none.
+   */
   async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogLine> {
     const hasHadContainer = Boolean(this.#task.status?.container?.containerId)
     try {
@@ -159,7 +162,7 @@ export class TaskRunner {
     this.kick()
   }
 
-  /** Call it when the daemon stops. Leaves the container as it is, and resolves when no call is running. */
+  /** Leaves the container as it is, and waits until no call is running. Call it when the daemon stops. */
   async release(): Promise<void> {
     this.#isReleased = true
     this.#reportTimer?.cancel()
@@ -238,8 +241,8 @@ export class TaskRunner {
   }
 
   /**
-   * Clients look up the container of a STARTING task, so that state is reported once it runs and awaits its health
-   * check.
+   * Starts the task. Clients look up the container of a STARTING task, so that state is reported once the container
+   * runs and awaits its health check.
    */
   async #start(): Promise<void> {
     await this.#transition(TaskState.TASK_STARTING)
@@ -327,7 +330,10 @@ export class TaskRunner {
     })
   }
 
-  /** A task has to be ready throughout its monitor period. A backup's pause does not interrupt that. */
+  /**
+   * Records a change of the task's readiness. A task has to be ready throughout its monitor period. A backup's pause
+   * does not interrupt that.
+   */
   readonly #setReadiness: ReadinessListener = (readiness, err) => {
     if (readiness === this.#task.status?.readiness || this.observed > TaskState.TASK_RUNNING || this.#isReleased) return
     this.#reportHealth({ readiness, err })
@@ -475,8 +481,8 @@ export class TaskRunner {
   }
 
   /**
-   * States before STARTING are not persisted, since their steps are idempotent. Transient states are reported only if a
-   * task is slow, since each report is a Raft write.
+   * Changes the task's state. States before STARTING are not persisted, since their steps are idempotent. Transient
+   * states are reported only if a task is slow, since each report is a Raft write.
    */
   async #transition(state: TaskState, change: StatusChange = {}): Promise<void> {
     const next = withState(this.#task, state, change, this.modules.clock.now())
@@ -512,7 +518,7 @@ export class TaskRunner {
   }
 }
 
-/** What the container is made of is unchanged; desired state, status and version are not. */
+/** Whether two versions of a task give the same container. Their desired state, status and version may differ. */
 function sameForContainer(a: Task, b: Task): boolean {
   const bare = (t: Task): Uint8Array =>
     Task.encode({

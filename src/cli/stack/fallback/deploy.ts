@@ -184,7 +184,10 @@ const MET: Readonly<Record<string, readonly State['is'][]>> = {
   service_completed_successfully: ['complete'],
 }
 
-/** A service was not started because one that it depends on has failed. That one's error is reported. */
+/**
+ * The error of a service that was not started because one that it depends on has failed. Only the dependency's error is
+ * reported.
+ */
 class DependencyFailed extends Error {}
 
 /**
