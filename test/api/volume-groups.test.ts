@@ -135,10 +135,8 @@ test('the status of a stack, its deployers and metrics have the group once', asy
   )
   t.like(filters.status(report, scope('other')), { Volumes: [], Problems: [] })
   const list = await get('/shoal/volumes')
-  t.deepEqual(
-    ['shop', 'other'].map((stack) => filters.volumes(list, scope(stack)).Volumes.length),
-    [2, 0],
-  )
+  t.is(filters.volumes(list, scope('shop')).Volumes.length, 2)
+  t.is(filters.volumes(list, scope('other')).Volumes.length, 0)
   const registry = new Registry()
   collectCluster(status, registry)
   t.deepEqual((await registry.metrics()).match(/^shoal_volume_protection.* 1$/gm), [

@@ -10,5 +10,6 @@ test("the setting takes Compose's booleans, and another value is refused", (t) =
 
 test('a manifest with unreadable settings does not have it', (t) => {
   const read = (settings: string): boolean => hasRehearseSetting({ settings })
-  t.deepEqual(['{"rehearse":true}', '', 'null', '{"rehearse":1}'].map(read), [true, false, false, false])
+  t.true(read('{"rehearse":true}'))
+  for (const text of ['', 'null', '{"rehearse":1}']) t.false(read(text), text)
 })

@@ -108,15 +108,18 @@ test('each kind of problem in the manual has a series before its first problem',
 test("a service's counters do not fall when tasks are replaced, nor jump when the daemon restarts", async (t) => {
   const cpu = new Map([['old', 1000]])
   const usage = new ServiceUsage(containers(cpu))
-  const values = async (): Promise<number[]> =>
-    (await scrape((registry) => usage.collect('m1', registry))).map((line) => Number(line.split(' ')[1]))
-  t.deepEqual(await values(), [0, 0, 0, 70])
+  const values = async (): Promise<Record<string, number>> => {
+    const lines = await scrape((registry) => usage.collect('m1', registry))
+    const names = ['cpu', 'received', 'sent', 'memory']
+    return Object.fromEntries(lines.map((line, i) => [names[i], Number(line.split(' ')[1])]))
+  }
+  t.deepEqual(await values(), { cpu: 0, received: 0, sent: 0, memory: 70 })
   cpu.set('old', 1002).set('new', 3)
-  t.deepEqual(await values(), [5, 5, 0, 140])
+  t.deepEqual(await values(), { cpu: 5, received: 5, sent: 0, memory: 140 })
   cpu.set('old', -1).set('new', 4)
-  t.deepEqual(await values(), [6, 6, 0, 70])
+  t.deepEqual(await values(), { cpu: 6, received: 6, sent: 0, memory: 70 })
   cpu.clear()
-  t.deepEqual(await values(), [])
+  t.deepEqual(await values(), {})
 })
 
 test('commits are timed, and a leader that is elected again is no change', async (t) => {

@@ -84,7 +84,7 @@ test.serial(
     for (const port of [8081, 8082, 8083]) t.regex(await firstPage(port), /It swims/, String(port))
     const ended = once(p, 'exit')
     p.kill('SIGTERM')
-    t.deepEqual(await ended, [0, null])
+    t.deepEqual(await ended, [0, null], 'the daemon exits with status 0, and not by a signal')
     for (const port of [8081, 8083]) t.regex(await page(port), /It swims/, String(port))
     await ok(h, 'rm', '-f', 'first', 'third')
   },

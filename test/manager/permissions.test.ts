@@ -116,7 +116,9 @@ function outcome(client: grpc.Client, call: string, request: object): Promise<st
   })
 }
 
-/** docs/internals/cluster-ca.md as call → kind of caller → cell. */
+const OTHER_CALLS = 'any other call'
+
+/** Reads the cells of the table in docs/internals/cluster-ca.md, by call and kind of caller. */
 function table(): Map<string, Map<string, string>> {
   const lines = readFileSync('docs/internals/cluster-ca.md', 'utf8').split('\n')
   const rows = lines
@@ -152,9 +154,14 @@ test('each call is open to whom the manual says, and to nobody else', async (t) 
     'removed node': removed.identity,
   }
   const token = (await lab.cluster()).rootCa!.workerToken
-  const rows = table()
+  const listed = table()
   const all = Object.entries(SERVICES).flatMap(([s, methods]) => Object.keys(methods).map((m) => `${s}.${m}`))
-  t.deepEqual([...rows.keys()].sort(), all.sort(), 'the manual names each call')
+  t.deepEqual(
+    [...listed.keys()].filter((call) => !all.includes(call)),
+    [OTHER_CALLS],
+    'the manual names no call that does not exist',
+  )
+  const rows = new Map(all.map((call) => [call, listed.get(call) ?? listed.get(OTHER_CALLS)!]))
   // Both the leader, who knows, and the other one, who has read of it.
   for (const m of lab.managers.slice(0, 2))
     for (const [kind, identity] of Object.entries(callers)) {

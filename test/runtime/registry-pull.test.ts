@@ -79,7 +79,10 @@ test('a pull reclaims space before its download, and once more if the disk still
   store.blobs.put = (...args) =>
     requested.length === 1 ? Promise.reject(new Error('No space left on device')) : put(...args)
   await images.pull(`${r.host}/x`, {})
-  t.deepEqual(requested.map(Number.isFinite), [true, false, true])
+  t.deepEqual(
+    requested.map((bytes) => (Number.isFinite(bytes) ? 'the estimate' : 'all space')),
+    ['the estimate', 'all space', 'the estimate'],
+  )
   t.true(requested[0]! > 0)
   await images.pull(`${r.host}/x`, {})
   t.is(requested.length, 3, 'an image that is here needs no space')

@@ -34,8 +34,7 @@ test('a volume is slow after long pauses in five minutes, and until the last one
   history.add('write', 1999, 7 * MINUTE_MS)
   t.false(history.status(7 * MINUTE_MS).isSlow)
   history.add('write', 2000, 8 * MINUTE_MS)
-  t.deepEqual(
-    [8, 22, 23].map((minute) => history.status(minute * MINUTE_MS).isSlow),
-    [true, true, false],
-  )
+  t.true(history.status(8 * MINUTE_MS).isSlow)
+  t.true(history.status(22 * MINUTE_MS).isSlow)
+  t.false(history.status(23 * MINUTE_MS).isSlow)
 })

@@ -228,10 +228,10 @@ test('service statuses count running, wanted and completed', async (t) => {
   await task('e', job.id, TaskState.TASK_RUNNING, TaskState.TASK_COMPLETE)
   const { statuses } = await lab.control.serviceStatuses(ServiceStatusRequest.create({ serviceIds: [web.id, job.id] }))
   t.deepEqual(
-    statuses.map((s) => [s.runningTasks, s.desiredTasks, s.completedTasks]),
+    statuses.map((s) => ({ running: s.runningTasks, desired: s.desiredTasks, completed: s.completedTasks })),
     [
-      [1, 1, 0],
-      [1, 2, 1],
+      { running: 1, desired: 1, completed: 0 },
+      { running: 1, desired: 2, completed: 1 },
     ],
   )
 })

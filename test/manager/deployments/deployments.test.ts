@@ -191,9 +191,8 @@ test('a port and a domain have exactly one service after every commit, in any or
   s.checks.push(() => {
     const view = s.store.view()
     const { domains, errors } = new RoutingTable(view)
-    counts.add(
-      `${view.servicesPublishing(0, 81).filter((x) => !x.pendingDelete).length} ${domains.size} ${errors.size}`,
-    )
+    const publishers = view.servicesPublishing(0, 81).filter((x) => !x.pendingDelete)
+    counts.add(`${publishers.length} service with the port, ${domains.size} domain, ${errors.size} errors`)
   })
   const files: StackFile[] = [
     { a: port(82), b: front },
@@ -207,7 +206,7 @@ test('a port and a domain have exactly one service after every commit, in any or
   }
   t.is(await s.deploy({ a: { ...front, image: 'bad' }, renamed: {} }, ROLLBACK), 'rolled_back')
   t.is(await s.deploy({ a: { image: 'bad' }, b: { ...front, needs: { a: 'healthy' } } }), 'failed')
-  t.deepEqual([...counts], ['1 1 0'])
+  t.deepEqual([...counts], ['1 service with the port, 1 domain, 0 errors'])
 })
 
 test('global services swap host ports', async (t) => {

@@ -16,12 +16,18 @@ async function startStack() {
   const create = (name: string): Promise<string> =>
     c.createService(name, { image: '1', spec: { annotations: { name, labels: { [STACK_LABEL]: 'shop' } } } })
   const ids = { web: await create('web'), db: await create('db') }
-  const text = ({ task, mode }: ServiceSpec): string => `${task!.container!.image}x${mode!.replicated!.replicas}`
+  const text = ({ annotations, task, mode }: ServiceSpec): string => {
+    const { replicas } = mode!.replicated!
+    return `${annotations!.name}:${task!.container!.image}${replicas === 1 ? '' : ` (${replicas} replicas)`}`
+  }
   const checkpoint = (checkpoint: StackCheckpoint, description = ''): Promise<void> =>
     recorder.checkpoint({ stack: 'shop', checkpoint, description })
-  /** "NUMBER DB WEB DESCRIPTION" */
+  /** Describes each stored revision with its services, as NAME:IMAGE, and the command that has made it. */
   const recorded = (): string[] =>
-    revisionsOf(c.store.view(), 'shop').map((r) => [r.number, ...r.services.map(text), r.description].join(' ').trim())
+    revisionsOf(c.store.view(), 'shop').map(
+      ({ number, services, description }) =>
+        `revision ${number}: ${services.map(text).join(', ')}${description && `, by ${description}`}`,
+    )
   return {
     ...{ c, ids, create, checkpoint, recorded },
     history: () => checkpoint(CHECKPOINT_FLUSH).then(recorded),
@@ -46,7 +52,12 @@ test("another client's changes are one revision until the stack is quiet, or a s
   await s.setImage('web', '4')
   s.changeLeader()
   await s.c.clock.advance(10_000)
-  t.deepEqual(s.recorded(), ['1 1x1 1x1', '2 2x1 2x1', '3 3x1 3x1', '4 3x1 4x1'])
+  t.deepEqual(s.recorded(), [
+    'revision 1: db:1, web:1',
+    'revision 2: db:2, web:2',
+    'revision 3: db:3, web:3',
+    'revision 4: db:3, web:4',
+  ])
   t.notRegex(JSON.stringify(revisionsOf(s.c.store.view(), 'shop')), /password/)
 })
 
@@ -55,10 +66,14 @@ test('scaling makes no revision, but the size before a change is recorded', asyn
   await s.history()
   for (const replicas of [2, 3]) await s.scale(replicas)
   await s.c.clock.advance(20_000)
-  t.deepEqual(await s.history(), ['1 1x1 1x1'])
+  t.deepEqual(await s.history(), ['revision 1: db:1, web:1'])
   await s.setImage('web', '2')
   await s.scale(4)
-  t.deepEqual(await s.history(), ['1 1x1 1x1', '2 1x1 1x3', '3 1x1 2x4'])
+  t.deepEqual(await s.history(), [
+    'revision 1: db:1, web:1',
+    'revision 2: db:1, web:1 (3 replicas)',
+    'revision 3: db:1, web:2 (4 replicas)',
+  ])
 })
 
 test('a deploy is one revision however long it takes, and one that is interrupted is a revision too', async (t) => {
@@ -66,7 +81,7 @@ test('a deploy is one revision however long it takes, and one that is interrupte
   await s.checkpoint(CHECKPOINT_BEGIN)
   await s.setImage('db', '2')
   await s.c.clock.advance(60_000)
-  t.deepEqual(await s.history(), ['1 1x1 1x1', '2 2x1 1x1 deploy (unfinished)'])
+  t.deepEqual(await s.history(), ['revision 1: db:1, web:1', 'revision 2: db:2, web:1, by deploy (unfinished)'])
   await s.setImage('web', '2')
   await s.checkpoint(CHECKPOINT_END, 'deploy')
   await s.checkpoint(CHECKPOINT_BEGIN)
@@ -77,9 +92,9 @@ test('a deploy is one revision however long it takes, and one that is interrupte
   await s.setImage('web', '2')
   await s.checkpoint(CHECKPOINT_END, 'rollback to 2')
   t.deepEqual((await s.history()).slice(1), [
-    '2 2x1 2x1 deploy',
-    '3 2x1 3x1 deploy (unfinished)',
-    '4 2x1 2x1 rollback to 2',
+    'revision 2: db:2, web:2, by deploy',
+    'revision 3: db:2, web:3, by deploy (unfinished)',
+    'revision 4: db:2, web:2, by rollback to 2',
   ])
 })
 
@@ -87,11 +102,12 @@ test('ten revisions are kept, and a stack that is removed loses them', async (t)
   const s = await startStack()
   for (let i = 2; i <= 15; i++) await s.setImage('web', String(i))
   const history = await s.history()
-  t.deepEqual([history.length, history.at(-1)], [10, '15 1x1 15x1'])
+  t.is(history.length, 10)
+  t.is(history.at(-1), 'revision 15: db:1, web:15')
   for (const id of Object.values(s.ids)) await s.c.removeService(id)
   t.deepEqual(s.recorded(), [])
   await s.create('web')
-  t.deepEqual(await s.history(), ['1 1x1'])
+  t.deepEqual(await s.history(), ['revision 1: web:1'])
 })
 
 test('a revision names the users who changed its services, also after a change of the leader', async (t) => {

@@ -37,8 +37,8 @@ test('a release that ran until it was replaced has worked, whichever client made
   await s.changeLeader()
   t.is(target(s), 'v5')
   t.deepEqual(
-    s.revisions().map((r) => r.ranUntilReplaced),
-    [false, true, true, true, true, false],
+    s.revisions().flatMap((r) => (r.ranUntilReplaced ? r.services[0]!.task!.container!.image : [])),
+    ['v2', 'v3', 'v4', 'v5'],
   )
 })
 

@@ -152,10 +152,9 @@ test('data is converted only if it needs a new copy, on the home of its group', 
       ({ name, nodeId, regrouped }) => [name, nodeId, ...regrouped].join(' '),
     )
   t.deepEqual(needed(group(), SIZED, 'p_db', 'p_new'), ['p_data.group m1'])
-  t.deepEqual(
-    [1, 2, 3].map((gib) => needed(group(gib), SIZED, 'p_db').length),
-    [0, 0, 1],
-  )
+  t.deepEqual(needed(group(1), SIZED, 'p_db'), [], 'a group grows in place')
+  t.deepEqual(needed(group(2), SIZED, 'p_db'), [], 'it has that size already')
+  t.deepEqual(needed(group(3), SIZED, 'p_db'), ['p_data.group m1'], 'a smaller size needs a new copy')
   t.deepEqual(needed(group(2), GROUP, 'p_db'), [])
   t.deepEqual(needed(group(2), { 'shoal.size': '1G' }, 'p_db'), [])
   t.deepEqual(needed(s.copy('m2', 'p_old'), GROUP, 'p_old'), ['p_data.group m2 p_old'])

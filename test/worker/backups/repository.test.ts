@@ -180,8 +180,8 @@ test('a backup that is dated in the future comes before the next one, and expire
   })
   await backUpVolume(ctx, keepsTwo)
   t.deepEqual(
-    repository.ownBackups().map((s) => s.timeMs > Date.parse('2098')),
-    [true, false],
+    repository.ownBackups().map((s) => (s.timeMs > Date.parse('2098') ? 'future' : 'present')),
+    ['future', 'present'],
   )
   await backUp(12)
   t.deepEqual(listed(), ['12'])

@@ -1,6 +1,6 @@
 // The responses of each task, as the real HAProxy counts them.
 import http from 'node:http'
-import { NetworkEndpoint } from '#proto'
+import { NetworkEndpoint, type ResponseCounts } from '#proto'
 import { sumOf } from '../../../src/manager/releases/statistics.js'
 import { type ProxyKit, proxyTest, site } from './proxy-kit.js'
 
@@ -13,11 +13,11 @@ const listen = (kit: ProxyKit): Promise<number> =>
   )
 
 /** Returns the successes, errors and repeated errors of each task. */
-async function take({ proxy }: ProxyKit): Promise<Record<string, number[]>> {
+async function take({ proxy }: ProxyKit): Promise<Record<string, ResponseCounts>> {
   await proxy.countResponses()
   const all = proxy.takeResponses()
   const countsOf = (id: string) => all.flatMap(({ taskId, counts }) => (taskId === id ? counts! : []))
-  return Object.fromEntries(all.map(({ taskId }) => [taskId, Object.values(sumOf(countsOf(taskId)))]))
+  return Object.fromEntries(all.map(({ taskId }) => [taskId, sumOf(countsOf(taskId))]))
 }
 
 proxyTest('checks are not counted, and a client that gets only errors is counted apart', async (t, kit) => {
@@ -26,11 +26,11 @@ proxyTest('checks are not counted, and a client that gets only errors is counted
   })
   for (const path of [200, 500, 500, 404, 'close']) await kit.get(`a.test/${path}`)
   t.is(await kit.proxy.check({ domain: 'a.test', path: '' }, new AbortController().signal), 200)
-  t.deepEqual(await take(kit), { web: [2, 3, 0] })
+  t.deepEqual(await take(kit), { web: { successes: 2, errors: 3, repeatedErrors: 0 } })
   t.like(await kit.proxy.stats(), [{ taskRequests: 6, taskResponses: 4 }])
   for (const client of ['192.0.2.1', '2001:db8::1'])
     for (let i = 0; i < 4; i++) await kit.get('a.test/500', { 'x-forwarded-for': client })
-  t.deepEqual(await take(kit), { web: [0, 2, 6] })
+  t.deepEqual(await take(kit), { web: { successes: 0, errors: 2, repeatedErrors: 6 } })
 })
 
 proxyTest('a response counts once, for its task: after a reused slot, a reload and a new daemon', async (t, kit) => {
@@ -50,7 +50,10 @@ proxyTest('a response counts once, for its task: after a reused slot, a reload a
   await apply(['new'], ['192.0.2.0/24'])
   t.not(await kit.pid(), pid)
   await kit.get('a.test/200')
-  t.deepEqual(await take(kit), { old: [0, 1, 0], new: [2, 0, 0] })
+  t.deepEqual(await take(kit), {
+    old: { successes: 0, errors: 1, repeatedErrors: 0 },
+    new: { successes: 2, errors: 0, repeatedErrors: 0 },
+  })
   kit.proxy = kit.newProxy()
   await apply(['new'], ['192.0.2.0/24'])
   t.deepEqual(await take(kit), {})

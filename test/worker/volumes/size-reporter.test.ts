@@ -10,8 +10,12 @@ test('pauses change a report only when they double or halve, or the volume becom
     const status = { sizeBytes: 1000, usedBytes: 0, availableBytes: 1000, mountError: '', pauses }
     return reporter.withSizes([copy], new Map([['db', status]]), new Map())[0]!.size!.pauses?.longestWriteMs
   }
-  t.deepEqual(
-    [report(5), report(99), report(150), report(290), report(2000), report(2100, true), report(1000, true), report(5)],
-    [undefined, undefined, 150, 150, 2000, 2100, 1000, undefined],
-  )
+  t.is(report(5), undefined)
+  t.is(report(99), undefined)
+  t.is(report(150), 150)
+  t.is(report(290), 150, 'the pause has not doubled')
+  t.is(report(2000), 2000)
+  t.is(report(2100, true), 2100, 'the volume has become slow')
+  t.is(report(1000, true), 1000, 'the pause has halved')
+  t.is(report(5), undefined)
 })

@@ -70,7 +70,8 @@ testOn(
       { 0: 'image_updated', 1: 'image_update_failed', length: 2 },
     )
     t.regex(alerts(sim)[1]!, /The data is as before.*shop_migrate: timeout/)
-    t.deepEqual([isUpdated(sim, 'shop_db'), sim.containers('shop_web').length], [false, 1])
+    t.false(isUpdated(sim, 'shop_db'))
+    t.is(sim.containers('shop_web').length, 1)
   },
 )
 

@@ -7,8 +7,10 @@ test('the report names the pairs that were not drawn, and those that were never 
   pairs.offer(['release', 'rollback'], ['copy', 'standby'])
   pairs.add('release', ['copy', 'standby'])
   pairs.add('rollback', ['standby'])
-  t.deepEqual([pairs.missingShare('copy'), pairs.missingShare('standby')], [0.5, 0])
-  t.deepEqual([pairs.missing('release', ['copy', 'standby']), pairs.missing('rollback', ['copy', 'standby'])], [0, 1])
+  t.is(pairs.missingShare('copy'), 0.5)
+  t.is(pairs.missingShare('standby'), 0)
+  t.is(pairs.missing('release', ['copy', 'standby']), 0)
+  t.is(pairs.missing('rollback', ['copy', 'standby']), 1)
   t.deepEqual(
     pairs.lines().filter((line) => !line.endsWith('was never reached')),
     [
