@@ -8,6 +8,7 @@ import {
   rangeText,
   stringifyJson,
 } from '../common/index.js'
+import { isJsonObject } from '../common/json-fields.js'
 
 type Kind =
   | 'string'
@@ -141,16 +142,16 @@ function checkField<K extends string | number>(
   if (isList(want)) {
     if (!Array.isArray(v)) throw wrong(where, v, 'array of objects')
     for (const [i, x] of v.entries()) {
-      if (!isObject(x)) throw wrong(`${where}[${i}]`, x, 'object')
+      if (!isJsonObject(x)) throw wrong(`${where}[${i}]`, x, 'object')
       check(x, want[0], `${where}[${i}]`)
     }
   } else if (typeof want === 'object') {
-    if (!isObject(v)) throw wrong(where, v, 'object')
+    if (!isJsonObject(v)) throw wrong(where, v, 'object')
     check(v, want, where)
   } else if (want === 'object') {
-    if (!isObject(v)) throw wrong(where, v, want)
+    if (!isJsonObject(v)) throw wrong(where, v, want)
   } else if (want === 'map') {
-    if (!isObject(v)) throw wrong(where, v, 'object of strings')
+    if (!isJsonObject(v)) throw wrong(where, v, 'object of strings')
     for (const [k, x] of Object.entries(v)) if (typeof x !== 'string') throw wrong(`${where}.${k}`, x, 'string')
   } else if (want === 'string[][]') {
     if (!Array.isArray(v)) throw wrong(where, v, 'array of arrays of strings')
@@ -189,13 +190,11 @@ export function withIntegersInRange<T>(value: T, want: Shape[string] | undefined
     const element = want === 'uint64[]' ? 'uint64' : isList(want) ? want[0] : undefined
     return value.map((x: unknown) => withIntegersInRange(x, element)) as T
   }
-  if (typeof want !== 'object' || isList(want) || !isObject(value)) return value
+  if (typeof want !== 'object' || isList(want) || !isJsonObject(value)) return value
   return Object.fromEntries(
     Object.entries(value).map(([k, v]) => [k, withIntegersInRange(v, want['*'] ?? want[k])]),
   ) as T
 }
-
-const isObject = (v: unknown): v is Record<string, unknown> => typeof v === 'object' && v !== null && !Array.isArray(v)
 
 /**
  * The paths of everything in a checked body that its table does not have, except for nulls. Newer clients ask for such

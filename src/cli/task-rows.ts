@@ -27,7 +27,8 @@ const NARROWING = {
   noted: 'Error',
 }
 
-const capital = (s: string): string => s.charAt(0).toUpperCase() + s.slice(1)
+/** Returns a text with a capital first letter, as Docker shows states and roles. */
+export const capital = (s: string): string => s.charAt(0).toUpperCase() + s.slice(1)
 /** An image's reference without its digest. */
 export const shortImage = (image: string): string => image.replace(/@sha256:[0-9a-f]+$/, '')
 

@@ -30,3 +30,7 @@ export function withGoFields(
   })
   return Object.fromEntries(fields)
 }
+
+/** Whether a parsed JSON value is an object, and neither an array nor null. */
+export const isJsonObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)

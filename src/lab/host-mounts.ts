@@ -6,8 +6,9 @@
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync, rmdirSync } from 'node:fs'
 import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { isWithin } from '../common/rules/mount-paths.js'
 import { SHOAL } from './binaries.js'
-import { bindShared, isWithin, mountPoints, unmountBelow } from './kernel.js'
+import { bindShared, mountPoints, unmountBelow } from './kernel.js'
 import { hostDir, LABS_DIR, type LabHost, type LabPlan, type SharedDirectory, switchAddress } from './plan.js'
 
 /** The directories of which each host has its own. They are kept at the same paths below its directory. */

@@ -7,6 +7,7 @@ import type { Clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
 import { parseIp } from '../common/ip.js'
 import { mountTable, volumeLoopDevices } from '../common/mount-table.js'
+import { isWithin } from '../common/rules/mount-paths.js'
 import { nativeProgram } from '../overlay/native.js'
 import { native } from './native.js'
 
@@ -33,10 +34,6 @@ const NSFS_MAGIC = 0x6e736673
 /** Whether the network namespace exists. Its file may outlast it. */
 export const hasNetns = (name: string): boolean =>
   existsSync(netnsPath(name)) && statfsSync(netnsPath(name)).type === NSFS_MAGIC
-
-/** Whether `path` is `dir` or lies below it. */
-export const isWithin = (path: string, dir: string): boolean =>
-  dir === '/' || path === dir || path.startsWith(`${dir}/`)
 
 /** Returns all mount points of this process's mount namespace. */
 export const mountPoints = (): string[] => mountTable().map(({ target }) => target)

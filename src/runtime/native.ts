@@ -93,9 +93,6 @@ export interface NativeRuntime {
   notify(address: string, text: string): boolean
 }
 
-/** build/src/runtime/native.js -> build/native/shoal.node */
-export const nativeDirectory = new URL('../../native/', import.meta.url).pathname
-
 let loaded: NativeRuntime | undefined
 
 /** The addon. It is loaded at the first call, so that programs that never use a container start without it. */

@@ -26,13 +26,13 @@ import { isProven, proofOf } from '../../src/manager/ca/rejoin-proof.js'
 import { parseJoinToken } from '../../src/manager/ca/token.js'
 import { forwardingPlan } from '../../src/overlay/swarm/forwarding-plan.js'
 import { applyUpdate, balancedServices } from '../../src/overlay/swarm/network-state.js'
-import { nativeDirectory } from '../../src/runtime/index.js'
 import { isIndex, MEDIA, parseManifest } from '../../src/runtime/registry/media-types.js'
 import { choosePlatform } from '../../src/runtime/registry/platform-match.js'
 import { parseReference, withDefaultTag } from '../../src/runtime/registry/reference.js'
 import { faultWith } from '../build/frontend/any-text.js'
 import { tarOf } from '../runtime/image-kit.js'
 import { mutate } from '../support/mutate.js'
+import { nativeDirectory } from '../support/native-directory.js'
 
 /** One reader: returns, or throws a ShoalError that says what is wrong. */
 interface Reader {

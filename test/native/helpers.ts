@@ -17,7 +17,8 @@ import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { native, nativeDirectory, type SpawnedShim } from '../../src/runtime/index.js'
+import { native, type SpawnedShim } from '../../src/runtime/index.js'
+import { nativeDirectory } from '../support/native-directory.js'
 import { until } from '../support/until.js'
 
 /** Set by `npm test -- --sanitizers`: the shim and the runtime are the builds of `make -C native sanitized`. */

@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { nativeDirectory } from '../../src/runtime/index.js'
+import { nativeDirectory } from '../support/native-directory.js'
 import { exec } from './helpers.js'
 
 /** glibc of Ubuntu 20.04 and Debian 11; GCC_ is libgcc_s, which had all that C++ exceptions take long before. */

@@ -1,5 +1,6 @@
 // The options of `swarm init --force-new-cluster`. The cluster exists already, so they are applied as updates.
 import { AnySpec, type Cluster, type NodeAvailability, ObjectKind } from '#proto'
+import { isJsonObject } from '../../common/json-fields.js'
 import type { ControlApi } from '../../manager/index.js'
 import { update } from '../cluster-objects.js'
 import { type ClusterSpecJson, clusterSpecFrom, clusterSpecJson } from '../convert/swarm.js'
@@ -18,14 +19,12 @@ const NULLABLE = [
 
 type Json = Readonly<Record<string, unknown>>
 
-const isObject = (value: unknown): value is Json => typeof value === 'object' && value !== null && !Array.isArray(value)
-
 /** `present` with the fields that `given` sets. */
 function merged(present: Json, given: Json): Json {
   const result = { ...present }
   for (const [name, value] of Object.entries(given)) {
     const old = present[name]
-    if (isObject(value) && isObject(old)) result[name] = merged(old, value)
+    if (isJsonObject(value) && isJsonObject(old)) result[name] = merged(old, value)
     else if (value || (value !== null && NULLABLE.includes(name))) result[name] = value
   }
   return result
@@ -33,7 +32,7 @@ function merged(present: Json, given: Json): Json {
 
 const hasSettings = (given: Json): boolean =>
   Object.entries(given).some(([name, value]) =>
-    isObject(value) ? hasSettings(value) : value || (value !== null && NULLABLE.includes(name)),
+    isJsonObject(value) ? hasSettings(value) : value || (value !== null && NULLABLE.includes(name)),
   )
 
 /** Changes the settings that the request names, and no others. Without any, it does not need the new leader. */

@@ -2,6 +2,7 @@
 
 import { MIN_AGE_KEY, UPDATES_KEY, updatesText } from '../../common/rules/image-updates.js'
 import { LABELS } from '../../common/rules/label-table.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { REHEARSE_KEY, rehearseSetting } from '../../common/rules/rehearse-setting.js'
 import { scheduleOf } from '../../common/rules/schedule-words.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
@@ -12,8 +13,6 @@ import { isMapping, type Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { isProjectData } from './data-group.js'
 import { FOLLOW_PATHS, IMPORT_PATHS } from './path-settings.js'
-
-export type Labels = Readonly<Record<string, string>>
 
 /** The top-level extension with Shoal's settings, and its key for the labels of the project's data. */
 export const VOLUME_LABELS_PATH = ['x-shoal', 'volume_labels'] as const

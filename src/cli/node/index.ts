@@ -15,7 +15,7 @@ import {
   printList,
 } from '../command.js'
 import { findNodes, getNode, selfId } from '../node-reference.js'
-import { printTasks } from '../task-rows.js'
+import { capital, printTasks } from '../task-rows.js'
 import { registerAdd } from './add.js'
 import { demoteIfDown, selfLast, waitUntilDemoted } from './demote.js'
 import { finishDrain, moveVolumesFirst } from './drain.js'
@@ -76,8 +76,6 @@ async function updateAddresses(cli: Cli, name: string, f: UpdateFlags): Promise<
   cli.out('self\n')
   return true
 }
-
-const capital = (s: string): string => s.charAt(0).toUpperCase() + s.slice(1)
 
 export function registerNode(parent: Command, cli: Cli): void {
   registerNodeStats(parent, cli)

@@ -1,7 +1,6 @@
 import type { NodeJson } from '../../common/api/node.js'
 import { binarySize } from '../format/units.js'
-
-const capital = (s: string): string => s.charAt(0).toUpperCase() + s.slice(1)
+import { capital } from '../task-rows.js'
 
 /** The output of `node inspect --pretty`, in docker's format. */
 export function prettyNode(node: object): string {

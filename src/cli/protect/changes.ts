@@ -1,5 +1,6 @@
 // Translates the flags of `shoal protect` into labels. Pure.
 import { parseCron } from '../../common/cron.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
 import { scheduleOf } from '../../common/rules/schedule-words.js'
 import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
@@ -15,7 +16,7 @@ import {
 } from '../../common/rules/volume-standby.js'
 import { Exit } from '../command.js'
 import { checkFlag } from '../deploy/check-flag.js'
-import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
+import { BACKUP_LABEL } from '../deploy/protection.js'
 
 /** The flags of `shoal protect`. A setting whose flag is absent stays as it is. */
 export interface ProtectFlags {

@@ -1,11 +1,13 @@
 // Translates `shoal protect --rehearse` and `--no-rehearse` into a key of x-shoal. Pure.
+
+import type { Labels } from '../../common/rules/labels.js'
 import { REHEARSE_KEY } from '../../common/rules/rehearse-setting.js'
 import { pointRetentionMs } from '../../common/rules/restore-points.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { EXTENSION } from '../deploy/path-settings.js'
-import { type Labels, projectRehearses } from '../deploy/protection.js'
+import { projectRehearses } from '../deploy/protection.js'
 import { POINT_RETENTION, type ProtectFlags } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 

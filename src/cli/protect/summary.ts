@@ -1,6 +1,7 @@
 // What `shoal protect` says about a project's protection. Pure.
 
 import { parseRoute } from '../../common/rules/domain-route.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
 import { fenceObstacle } from '../../common/rules/volume-failover.js'
 import { labelledSizeBytes } from '../../common/rules/volume-size.js'
@@ -20,7 +21,7 @@ import { type Classification, HOME_LABEL } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { SHOAL_FILE } from '../deploy/load.js'
 import { importRemedy } from '../deploy/mount-lines.js'
-import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
+import { BACKUP_LABEL } from '../deploy/protection.js'
 import { KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
 import { portWarnings } from './ports.js'
 

@@ -7,6 +7,7 @@ import {
   UPDATES_KEY,
   updatesText,
 } from '../../common/rules/image-updates.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { pointRetentionMs } from '../../common/rules/restore-points.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
@@ -14,7 +15,6 @@ import { checkFlag } from '../deploy/check-flag.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { projectUpdates } from '../deploy/image-updates.js'
 import { EXTENSION } from '../deploy/path-settings.js'
-import type { Labels } from '../deploy/protection.js'
 import type { ProtectFlags } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 

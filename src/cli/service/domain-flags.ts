@@ -1,7 +1,6 @@
 import { DOMAIN_LABEL, DOMAIN_LABELS, labelEntries } from '../../common/rules/domain-labels.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { Exit } from '../command.js'
-
-type Labels = Record<string, string>
 
 /** An entry's name and path, by which `--domain-add` replaces it and `--domain-rm` finds it. */
 const routeOf = (entry: string): string =>

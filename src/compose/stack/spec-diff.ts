@@ -1,4 +1,5 @@
 import { stringifyJson } from '../../common/exact-json.js'
+import { isJsonObject } from '../../common/json-fields.js'
 import { normalForm } from '../../common/rules/spec-normal-form.js'
 import type { Json, ServiceSpec } from './types.js'
 
@@ -39,12 +40,10 @@ interface Change {
   readonly after: unknown
 }
 
-const isObject = (v: unknown): v is Json => typeof v === 'object' && v !== null && !Array.isArray(v)
-
 function* changes(before: unknown, after: unknown, path: readonly string[]): Generator<Change> {
   if (stringifyJson(before) === stringifyJson(after)) return
   const [a, b] = [before ?? {}, after ?? {}]
-  if (isObject(a) && isObject(b))
+  if (isJsonObject(a) && isJsonObject(b))
     for (const key of Object.keys({ ...a, ...b })) yield* changes(a[key], b[key], [...path, key])
   else yield { setting: path.filter((w) => w !== 'TaskTemplate' && w !== 'ContainerSpec').join('.'), before, after }
 }

@@ -4,6 +4,7 @@ import { labelReference, TLS_LABEL, versionLabel } from '../../common/rules/doma
 import type { Labels } from '../../common/rules/labels.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
+import { byText } from '../schema.js'
 import type { FileReference, Port } from '../service-fields.js'
 import { endpointOptions } from '../service-fields.js'
 import { gpuCount, hostAddress, hostConfig } from './host-options.js'
@@ -12,8 +13,6 @@ import { type Json, type ServiceSpec, STACK, type StoredFile } from './types.js'
 
 /** Finds the object of the swarm that has the content of a secret or config of the project. */
 export type FindFile = (kind: 'secret' | 'config', key: string) => StoredFile
-
-const byText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 
 /**
  * Builds the spec of a project's service. For the keys that `docker stack deploy` supports, it has exactly the fields

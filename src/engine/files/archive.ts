@@ -3,6 +3,7 @@ import { access, lstat, stat } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { pipeline, type Readable, Transform } from 'node:stream'
 import { conflict, forbidden, invalid, notFound, ShoalError } from '../../common/index.js'
+import { isWithin } from '../../common/rules/mount-paths.js'
 import type { LayerTool } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
@@ -44,8 +45,6 @@ export function goFileMode(mode: number): number {
 
 /** The kernel's file systems. A copy of the root directory has them empty, whether the container runs or not. */
 const KERNEL_DIRECTORIES = ['dev', 'proc', 'sys']
-
-const isWithin = (path: string, dir: string): boolean => dir === '/' || path === dir || path.startsWith(`${dir}/`)
 
 const missing = (container: Pick<Container, 'id'>, path: string, cause?: unknown): Error =>
   notFound('noSuchPath', `Could not find the file ${path} in container ${container.id}`, { path }, { cause })

@@ -24,6 +24,7 @@ import type { ReadView } from '../objects/store-contract.js'
 import { Explanation, filtersFor } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
+import { nodeName } from '../problems/index.js'
 import { chooseNode } from '../scheduler/volume-constraints.js'
 import { StackAffinity, type VolumeConstraint, VolumePlacement } from '../volume-model/index.js'
 import { earlierExits } from './earlier-exits.js'
@@ -167,8 +168,7 @@ function volumeVerdict(constraint: VolumeConstraint, node: Node): FilterVerdict 
   }
 }
 
-const nameOf = (node: Node | null): string =>
-  node?.spec?.annotations?.name || node?.description?.hostname || node?.id || ''
+const nameOf = (node: Node | null): string => (node ? nodeName(node) : '')
 
 /**
  * Explains why a service's tasks are where they are, or nowhere. It works on any manager, from one view. `place`: only

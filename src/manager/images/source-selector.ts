@@ -11,6 +11,7 @@ import {
 } from '#proto'
 import { joinHostPort } from '../../common/host-port.js'
 import { type Clock, forbidden, invalid, isKind } from '../../common/index.js'
+import { digestIn } from '../../common/rules/backup-images.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
 import { directAddressOf, hostnameOf, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
@@ -368,8 +369,6 @@ function recordAnswer(entry: Entry, nodeId: string, { isWhole, isPublished, from
   // A node that pulls from peers has this information from them.
   if (isWhole || fromIds.length > 0) entry.isPublished = isPublished || entry.isPublished === true
 }
-
-export const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? ''
 
 /** Whether a task that is assigned to the node, and is not being shut down, uses the image, or would after a failover or a move. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>

@@ -1,5 +1,6 @@
 // The labels of a project's data that wait for more hosts (docs/reference/protect.md, "What the swarm needs"). Pure.
 import { NodeRole, type ProjectManifest, type ServiceSpec } from '#proto'
+import type { Labels } from '../../common/rules/labels.js'
 import { DATA_GROUP } from '../../common/rules/project-labels.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { FAILOVER_LABELS, type StandbyShortage, standbyShortage } from '../../common/rules/standby-hosts.js'
@@ -10,8 +11,6 @@ import type { ReadView } from '../store/index.js'
 import { volumeObject } from '../volume-model/index.js'
 import { eligibleNodes } from './host-paths.js'
 import { isDataMount, mountsOf } from './record.js'
-
-type Labels = Readonly<Record<string, string>>
 
 export const dataGroupName = (stack: string): string => labelledGroup({ [GROUP_LABEL]: DATA_GROUP }, stack)!
 

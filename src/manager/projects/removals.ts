@@ -5,6 +5,7 @@ import { failoverMaxLossMs, standbyIntervalMs } from '../../common/index.js'
 import { type DomainClaim, isSameClaim, labelClaims } from '../../common/rules/domain-claims.js'
 import { ALLOW_LABEL, AUTH_LABEL } from '../../common/rules/domain-labels.js'
 import { dumpCommandOf } from '../../common/rules/dumps.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { isWithin, overlap } from '../../common/rules/mount-paths.js'
 import { HOST_PATH_LABEL, PATH_LABEL } from '../../common/rules/project-labels.js'
 import { RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
@@ -15,7 +16,6 @@ import type { ReadView } from '../store/index.js'
 import { BACKUP_LABEL, bindDataPaths, decidingMounts } from '../volume-model/index.js'
 import { hostPathsOf, mountsOf, pinnedName } from './record.js'
 
-type Labels = Readonly<Record<string, string>>
 type Specs = readonly ServiceSpec[]
 
 /** The services of a stack before and after a change. */

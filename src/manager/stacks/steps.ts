@@ -9,13 +9,13 @@ import {
   StepAction,
   StepState,
 } from '#proto'
-import { hasRollback, isDeploying, isOneOffService, stackOf } from '../objects/index.js'
+import { hasRollback, isDeploying, isOneOffService, specName, stackOf } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
 /** How many services the error of a deployment names. */
 const ERRORS_MAX = 50
 
-export const nameOf = (spec: Pick<ServiceSpec, 'annotations'> | null): string => spec?.annotations?.name ?? ''
+export const nameOf = specName
 
 export const servicesOf = (view: ReadView, stack: string): Service[] =>
   view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete && !isOneOffService(s.spec))

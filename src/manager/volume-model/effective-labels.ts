@@ -1,6 +1,7 @@
 // The labels that apply to a volume, which are not always those of its mounts. Pure.
 import { type Service, type Task, UpdateState, type Volume } from '#proto'
 import { LABELS } from '../../common/rules/label-table.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { labelledGroup, memberLabels } from '../../common/rules/volume-group.js'
 import { isMember, volumeKind } from '../../common/rules/volume-kind.js'
 import { SIZE_LABEL } from '../../common/rules/volume-size.js'
@@ -12,8 +13,6 @@ import { plannedLabels } from './planned-conversions.js'
 import { withKeptSize } from './sizes.js'
 import { sampleTask, sampleTasksByVolume, volumeUses } from './uses.js'
 import { type ServiceUse, VolumeIndex } from './volume-index.js'
-
-type Labels = Readonly<Record<string, string>>
 
 /**
  * Returns the labels that the volume has with the services of this index. The reconciler stores them in the Volume object,

@@ -3,6 +3,7 @@
 import { CopyState, type Node, type Service, type Volume, VolumeOrigin } from '#proto'
 import { conflict, labelledSizeBytes, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { moveType } from '../../common/rules/move-kind.js'
 import { groupLabels, labelledGroup, memberLabels, VOLUME_GROUPS } from '../../common/rules/volume-group.js'
 import { groupOf, isGroup, withKind } from '../../common/rules/volume-kind.js'
@@ -12,8 +13,6 @@ import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { plannedLabels, plannedMembers } from './planned-conversions.js'
 import { isCurrentCopy } from './reported-copies.js'
 import { isPerNode, type NodeCopy, type ServiceUse, VolumeIndex } from './volume-index.js'
-
-type Labels = Readonly<Record<string, string>>
 
 /** A volume whose label asks for another group than the one that it is in. "" stands for no group. */
 export interface GroupChange {

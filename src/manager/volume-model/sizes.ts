@@ -3,6 +3,7 @@
 import { type Node, type Volume, type VolumeCopy, VolumeOrigin, VolumeState } from '#proto'
 import { conflict, labelledSizeBytes, SIZE_LABEL, withSizeLabel } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { labelledGroup } from '../../common/rules/volume-group.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
@@ -10,8 +11,6 @@ import { VOLUME_SIZE } from './contract.js'
 import { mountLabels } from './homes.js'
 import { volumeName } from './lookup.js'
 import type { VolumeIndex } from './volume-index.js'
-
-type Labels = Readonly<Record<string, string>>
 
 /** The size of the volume's next copy, to which the current one grows too; 0 for a plain directory. */
 export const wantedSizeBytes = (volume: Volume): number => labelledSizeBytes(volume.spec?.annotations?.labels) ?? 0

@@ -10,6 +10,7 @@ import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, effectiveConstraints, hostnameOf, isGlobal, matchesConstraints, stackOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
+import { serviceName } from '../placement/placement-labels.js'
 import type { Finding, Problem, ProblemRule } from '../problems/contract.js'
 import { conversionRemedy } from '../problems/projects.js'
 import {
@@ -38,7 +39,6 @@ type Labelled = Pick<VolumeUse, 'name' | 'labels'>
 
 const AGREEMENT_REMEDY = 'give all members the same value; until then the earlier one counts, or the larger size'
 
-const nameOf = ({ spec }: Pick<Service, 'spec'>): string => spec?.annotations?.name ?? ''
 const usesOf = (service: Service | null): readonly VolumeUse[] => (service ? volumeUses(sampleTask(service)) : [])
 
 /**
@@ -67,7 +67,7 @@ export function checkGroups(view: ReadView, { next, old, otherServices, deployme
       isNew || isComplete ? theirs.find(({ use }) => names.has(use.name) && use.group && use.group !== group) : null
     if (rival && (isComplete || !usesOf(old).some((use) => use.name === rival.use.name)))
       throw badSpec(
-        `volume ${rival.use.name} cannot be in group ${group}, since service ${nameOf(rival.service)} puts it in ${rival.use.group}: give both mounts the same ${GROUP_LABEL}`,
+        `volume ${rival.use.name} cannot be in group ${group}, since service ${serviceName(rival.service)} puts it in ${rival.use.group}: give both mounts the same ${GROUP_LABEL}`,
       )
     const difference = disagreement(isNew || isComplete ? members : mine)
     if (difference)
@@ -99,7 +99,7 @@ function checkMounts(view: ReadView, service: Service): void {
 
 const disagreement = (mounts: readonly Mounter[]): string | null =>
   labelDisagreement(
-    mounts.map(({ service, use }) => ({ name: `${use.name} of service ${nameOf(service)}`, labels: use.labels })),
+    mounts.map(({ service, use }) => ({ name: `${use.name} of service ${serviceName(service)}`, labels: use.labels })),
   )
 
 /** Follows "group NAME"; null if the volumes agree on all labels that a group has. */
@@ -125,7 +125,7 @@ function requireCommonNode(view: ReadView, group: string, services: readonly Ser
   if (nodes.length > 0 && common.length === 0) {
     const constrained = placeable.filter((service) => constraints.get(service)!.length > 0)
     throw badSpec(
-      `all services of group ${group} run on one node, but no node meets the constraints of ${listOf(constrained.map((s) => `${nameOf(s)} (${printable(constraints.get(s)!.join(', '), 200)})`))}: change them, or use separate groups`,
+      `all services of group ${group} run on one node, but no node meets the constraints of ${listOf(constrained.map((s) => `${serviceName(s)} (${printable(constraints.get(s)!.join(', '), 200)})`))}: change them, or use separate groups`,
     )
   }
   if (common[0] && common.every(groupObstacle))

@@ -1,5 +1,6 @@
 import type { Clock } from '../../common/clock.js'
-import type { Info, Labels, MountPoint, Volume } from './objects.js'
+import type { Labels } from '../../common/rules/labels.js'
+import type { Info, MountPoint, Volume } from './objects.js'
 import type { Progress } from './progress.js'
 
 export type Engine = 'docker' | 'shoal'

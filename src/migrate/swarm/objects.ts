@@ -1,8 +1,7 @@
 // The Engine API's objects, as far as the migration reads them. Other fields are passed on unchanged.
 import { posix } from 'node:path'
 import type { Int64 } from '../../common/int64.js'
-
-export type Labels = Readonly<Record<string, string>>
+import type { Labels } from '../../common/rules/labels.js'
 
 export interface Versioned<Spec> {
   readonly ID: string

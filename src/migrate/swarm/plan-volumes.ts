@@ -1,5 +1,6 @@
 // Decides which copies of each volume are imported, and which node becomes its home. No I/O.
 
+import type { Labels } from '../../common/rules/labels.js'
 import { expandTemplate } from '../../common/rules/swarm-template.js'
 import { humanSize } from '../../common/size.js'
 import {
@@ -8,7 +9,6 @@ import {
   hostnameOf,
   isActive,
   isGlobal,
-  type Labels,
   type Mount,
   mountsOf,
   type Node,

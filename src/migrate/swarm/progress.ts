@@ -4,9 +4,10 @@ import { parseWithChecksum, stringifyWithChecksum } from '../../common/checksumm
 import { replaceFile, syncDirectory } from '../../common/durable-file.js'
 import { invalid } from '../../common/errors.js'
 import type { Int64 } from '../../common/int64.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { readIfExists } from '../files.js'
 import type { MigrationModules, NodeAddress, Ports } from './contract.js'
-import type { Labels, Placement, Port, ServiceSpec, UpdateConfig } from './objects.js'
+import type { Placement, Port, ServiceSpec, UpdateConfig } from './objects.js'
 
 export const PROGRESS_FORMAT = 1
 

@@ -1,17 +1,9 @@
 // Docker's specs and settings as Shoal takes them. No I/O.
 import { notFound } from '../../common/errors.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { repositoryOf } from '../names.js'
 import type { HostFacts, Settings } from './contract.js'
-import {
-  cleanPath,
-  isBind,
-  type Labels,
-  type Mount,
-  type Network,
-  type Port,
-  type Service,
-  type ServiceSpec,
-} from './objects.js'
+import { cleanPath, isBind, type Mount, type Network, type Port, type Service, type ServiceSpec } from './objects.js'
 
 /** What replaces Docker's IDs, by kind and Docker's ID. Networks are given by name. */
 export type IdMap = { readonly [kind in 'node' | 'network' | 'secret' | 'config']: ReadonlyMap<string, string> }

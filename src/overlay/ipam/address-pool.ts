@@ -5,7 +5,10 @@ export type Allocation =
   | { readonly ok: true; readonly address: string }
   | { readonly ok: false; readonly reason: 'exhausted' | 'outside' | 'inUse' }
 
-/** Allocates the addresses of one subnet. Pure: after a restart, the pool is filled from the endpoints' records. */
+/**
+ * Allocates the addresses of one subnet of this host. Like dockerd, it takes the lowest free one, whereas the managers'
+ * pool (manager/ipam) reuses an address as late as possible. After a restart, it is filled from the endpoints' records.
+ */
 export class AddressPool {
   readonly subnet: Cidr
   readonly #range: Cidr

@@ -1,4 +1,5 @@
 import { invalid } from '../../common/index.js'
+import { isJsonObject } from '../../common/json-fields.js'
 import { isDigest } from '../content/blob-store.js'
 import type { Descriptor, ImagePlatform } from '../contract.js'
 
@@ -43,10 +44,8 @@ const KNOWN_TYPES: ReadonlySet<string> = new Set([
 export const isIndexType = (mediaType: string): boolean =>
   mediaType === MEDIA.dockerList || mediaType === MEDIA.ociIndex
 
-const isRecord = (x: unknown): x is Record<string, unknown> => typeof x === 'object' && x !== null && !Array.isArray(x)
-
 function checkDescriptor(x: unknown, where: string): Descriptor {
-  if (!isRecord(x) || typeof x.digest !== 'string' || !isDigest(x.digest))
+  if (!isJsonObject(x) || typeof x.digest !== 'string' || !isDigest(x.digest))
     throw invalid('badManifest', `the manifest's ${where} has no sha256 digest`)
   if (typeof x.size !== 'number' || !Number.isSafeInteger(x.size) || x.size < 0)
     throw invalid('badManifest', `the manifest's ${where} has no size, a whole number of bytes`)
@@ -66,7 +65,7 @@ export function parseManifest(data: Uint8Array, mediaType: string): Manifest | M
   } catch (cause) {
     throw invalid('badManifest', 'the manifest is not valid JSON', { mediaType }, { cause })
   }
-  if (!isRecord(doc)) throw invalid('badManifest', 'the manifest is not a JSON object', { mediaType })
+  if (!isJsonObject(doc)) throw invalid('badManifest', 'the manifest is not a JSON object', { mediaType })
   if (doc.schemaVersion === undefined)
     throw invalid('badManifest', 'the manifest has no schemaVersion; this engine takes version 2', { mediaType })
   if (doc.schemaVersion !== 2)

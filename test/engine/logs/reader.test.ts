@@ -17,8 +17,8 @@ import { nullLogger, systemClock } from '../../../src/common/index.js'
 import type { LogQuery } from '../../../src/engine/contract.js'
 import { LogFile } from '../../../src/engine/logs/files.js'
 import { readLog } from '../../../src/engine/logs/reader.js'
-import { nativeDirectory } from '../../../src/runtime/index.js'
 import { eventually } from '../../native/helpers.js'
+import { nativeDirectory } from '../../support/native-directory.js'
 
 const ALL: LogQuery = { stdout: true, stderr: true, follow: false, sinceMs: null, untilMs: null, tail: null }
 const FOLLOW = { ...ALL, follow: true }

@@ -18,7 +18,7 @@ import type { MountRecord } from '../../../src/engine/container/record.js'
 import type { EngineContext, HostMounts } from '../../../src/engine/context.js'
 import { openInRoot, pathOf } from '../../../src/engine/mounts/open-in-root.js'
 import { mountAll, populateVolumes } from '../../../src/engine/mounts/volumes.js'
-import { nativeDirectory } from '../../../src/runtime/index.js'
+import { nativeDirectory } from '../../support/native-directory.js'
 
 function scratch(t: ExecutionContext, ...dirs: string[]): string[] {
   const root = mkdtempSync(join(tmpdir(), 'shoal-volume-'))

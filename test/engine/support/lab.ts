@@ -14,7 +14,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { nativeDirectory } from '../../../src/runtime/index.js'
+import { nativeDirectory } from '../../support/native-directory.js'
 import { isRoot } from '../../support/root.js'
 import { testProgram } from '../../support/test-program.js'
 import type { DaemonOptions } from './daemon.js'

@@ -8,9 +8,9 @@ import {
   createSnapshotService,
   createVolumeService,
   type LocalImageService,
-  nativeDirectory,
   Plugins,
 } from '../../../src/runtime/index.js'
+import { nativeDirectory } from '../../support/native-directory.js'
 
 export interface WholeEngineOptions {
   readonly root: string

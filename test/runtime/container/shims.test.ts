@@ -14,15 +14,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { nullLogger, ShoalError, systemClock } from '../../../src/common/index.js'
-import {
-  createContainerRuntime,
-  isExitRecord,
-  type LaunchSpec,
-  native,
-  nativeDirectory,
-} from '../../../src/runtime/index.js'
+import { createContainerRuntime, isExitRecord, type LaunchSpec, native } from '../../../src/runtime/index.js'
 import { busyboxTree, whyNoEngine } from '../../engine/support/lab.js'
 import { cgroupFolders } from '../../native/helpers.js'
+import { nativeDirectory } from '../../support/native-directory.js'
 
 const reason = whyNoEngine()
 if (reason) console.log(`skipped: ${reason}`)
