@@ -54,7 +54,7 @@ export async function followRuns(
     return { jobId: stateJobId(target), find: (job) => (job ? job.runs.find(isLater) : GONE) }
   })
   const all = [...ended, ...(await untilEnded(follower, follower.ignoresState ? [] : states, skips))]
-  // On lines of their own, since a terminal cuts off those of the progress.
+  // Warnings get lines of their own, since a terminal cuts off those of the progress.
   for (const { jobId, run } of all.filter(({ run }) => run.error === ''))
     for (const warning of warningsOf(run, nameOf(jobId)))
       follower.onProgress({ status: `WARNING: ${nameOf(jobId)}: ${warning}` })

@@ -75,7 +75,7 @@ type Rules = Readonly<Record<string, Omit<RouteRule, 'role'>>>
 const service = objectInPath('service')
 
 const FOR_VIEWERS: Rules = {
-  // The same for all stacks.
+  // These responses are the same for all stacks.
   'GET /_ping': { owner: 'cluster' },
   'HEAD /_ping': { owner: 'cluster' },
   'GET /version': { owner: 'cluster' },

@@ -208,7 +208,10 @@ export interface NetNative {
   netFastPath(netns: string, request: FastPathRequest): Promise<void>
   netLinks(netns: string | null): Promise<LinkState[]>
   netAddresses(netns: string | null): Promise<AddressState[]>
-  /** The same number as at the last call only if no address or link of the daemon's namespace has changed. */
+  /**
+   * Returns a number that is the same as at the last call only if no address or link of the daemon's namespace has
+   * changed.
+   */
   netAddressVersion(): number
   netRoutes(netns: string | null): Promise<RouteState[]>
   netNeighbours(netns: string | null, family: 'ip' | 'bridge'): Promise<NeighbourState[]>

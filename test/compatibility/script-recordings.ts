@@ -14,7 +14,7 @@ const fileOf = (version: string, script: string): string => join(DIR, version, `
 const acceptedFileOf = (version: string): string => join(DIR, version, 'accepted.txt')
 const readOrEmpty = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '')
 
-/** Writes nothing for a script that the release has skipped as a whole. */
+/** Records a script's results, unless the release has skipped it as a whole. */
 export function record(version: string, { script, steps }: ScriptResult): void {
   if (steps.length === 0) return
   mkdirSync(join(DIR, version), { recursive: true })

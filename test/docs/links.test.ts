@@ -45,7 +45,7 @@ const sources = (): string[] =>
       .filter((f) => !f.startsWith('test/docs/')),
   )
 
-/** docs/internals/raft.md, "Split votes": also where a comment goes on in the next line. */
+/** Matches a reference such as docs/internals/raft.md, "Split votes", even if a comment goes on in the next line. */
 const REFERENCE = /(?<![\w/])(docs\/[\w/-]+\.md)(?:,[\s*/]+"([^"]+)")?/g
 
 test('comments and pages refer to pages by their path, and to sections by a title that is there', (t) => {

@@ -20,7 +20,10 @@ const DUMP = 'rows in a dump'
 const KEPT_LINE = 'kept after its service'
 
 export interface ProjectState {
-  /** Restore points and kept logs expire, so the daemon opens the data root with its clock at this time. */
+  /**
+   * The time of the recording. Restore points and kept logs expire, so the daemon opens the data root with its clock at
+   * this time.
+   */
   readonly recordedMs: number
   readonly lists: Readonly<Record<string, string>>
   /** The project's records, which 0.5.0 does not have. */

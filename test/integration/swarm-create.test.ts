@@ -30,7 +30,7 @@ let laptop: SshLab
 let m1: SshHost
 /** A host that has another SSH port, and tcsh with a login script that prints. */
 let m2: SshHost
-/** Shoal is not installed on it. */
+/** A host on which Shoal is not installed. */
 let m3: SshHost
 
 test.before(async (t) => {
@@ -44,7 +44,7 @@ test.before(async (t) => {
   m3 = await laptop.startSshd(hosts[2], { isInstalled: false })
   await m2.exec(`usermod -s ${tcsh} admin; echo 'echo swarm=none; echo -n Welcome' >/run/admin/.cshrc`)
   laptop.configure(M3_CONFIG)
-  // Too long for a socket.
+  // This path is too long for a socket.
   laptop.env.TMPDIR = join(laptop.dir, 'temporary files'.repeat(8))
   mkdirSync(laptop.env.TMPDIR)
 })
@@ -122,7 +122,7 @@ step('a host whose sudo is slow is named', async (t) => {
 })
 
 step('a refused login is explained', async (t) => {
-  // What cloud-init's disable_root writes.
+  // This is what cloud-init's disable_root writes.
   await m1.exec(`sed -i 's/^/command="echo Use the user admin.; echo; exit 142" /' /run/keys-root`)
   await fails(t, `${CREATE} root@${NET}.11`, /^root@\S+ Use the user admin.\n/)
   await fails(t, `-H ssh://root@${NET}.11 ps`, /status 142: Use the user admin/)

@@ -1,7 +1,7 @@
 // Which test files the short run has, and how the full run is divided into shards.
 import { recordedTime, testName } from './times.js'
 
-/** The short run has every file that needs at most this much CPU time. */
+/** The CPU time up to which a file is in the short run. */
 const QUICK_CPU_S = 5
 
 /** The slower files that the short run has too: a few labs for the main job, and each feature's decisions. */

@@ -1,4 +1,4 @@
-// What a viewer or deployer gets of each response. A filter takes the JSON that an admin would get.
+// Decides what a viewer or deployer gets of each response. A filter takes the JSON that an admin would get.
 
 import type { ChangedObjects } from '../../common/api/changes.js'
 import type {

@@ -1,5 +1,5 @@
-// How the stack of a request is found. Each function checks the object that the request names, and replaces the name
-// by one that cannot mean another object when the handler runs.
+// Finds the stack of a request. Each function checks the object that the request names, and replaces the name by one
+// that cannot mean another object when the handler runs.
 
 import type { FastifyRequest } from 'fastify'
 import type { UserRole } from '#proto'

@@ -3,7 +3,7 @@ import type { FileSystemJson, VolumeJson } from '../../common/api/volume.js'
 import { rfc3339 } from '../../common/index.js'
 import type { SizeStatus, VolumeRecord } from '../../runtime/index.js'
 
-/** A volume as docker writes it. */
+/** Converts a volume to JSON as docker writes it. */
 export const volumeJson = (v: VolumeRecord): VolumeJson => ({
   ...(v.createdMs > 0 ? { CreatedAt: rfc3339(v.createdMs).replace(/\.\d+Z$/, 'Z') } : {}),
   Driver: v.driver,

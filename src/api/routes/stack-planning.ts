@@ -1,4 +1,4 @@
-// What `shoal deploy` asks the managers in order to translate a project's mounts.
+// Answers what `shoal deploy` asks the managers in order to translate a project's mounts.
 
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { ServiceSpec } from '#proto'

@@ -285,7 +285,7 @@ export class Context {
 
   #stack: Promise<ProjectStack> | null = null
 
-  /** The project's stack, if the verb applies to that; it then says so once. */
+  /** Returns the project's stack if the verb applies to it, and prints a notice of that once. */
   async stack(): Promise<ProjectStack | null> {
     if (!(await this.usesStack())) return null
     this.#stack ??= import('./project-stack.js').then(({ openStack }) => openStack(this))

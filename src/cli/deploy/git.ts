@@ -1,4 +1,4 @@
-// What git knows about a checkout.
+// Finds out what git knows about a checkout.
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'

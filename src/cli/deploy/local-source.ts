@@ -190,7 +190,7 @@ function entryWarning(entry: TreeEntry, tree: SourcePath, project: string): stri
   if (entry.type === 'device') return `${shownPath(path, tree)} is a device, and is not copied: list it under "devices"`
   const target = resolve(dirname(path), decodeName(entry.target))
   if (isWithin(target, project) || isWithin(target, tree.path)) return null
-  // Such as a log that points to /dev/stdout, or a database's link to its socket.
+  // A link to a system path is expected, such as a log that points to /dev/stdout, or a database's link to its socket.
   if (isSystemPath(target)) return null
   return `${shownPath(path, tree)} is a symbolic link that leaves the project, to ${decodeName(entry.target)}. Only the link is copied: if the container does not have its target, replace the link with a copy`
 }

@@ -1,4 +1,4 @@
-// What `shoal protect` says about a project's protection. Pure.
+// Describes what `shoal protect` says about a project's protection. Pure.
 
 import { parseRoute } from '../../common/rules/domain-route.js'
 import type { Labels } from '../../common/rules/labels.js'

@@ -87,7 +87,7 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       let query = { ...f, ...(into && { as: into, replace: true }), volume: source, at: await parseAt(f.at) }
       if (!f.force && !f.as) {
         const plan = await waitForTarget(cli, api.post<PlanJson>(PATH, { query: { ...query, dryRun: true } }))
-        // Scripts from before --from restore without --force.
+        // A plain restore asks only on a terminal, since scripts from before --from run it without --force.
         if (process.stdin.isTTY || plan.DownNode || (earlier && !into)) await confirmRestore(cli, volume, plan)
         const backup = plan.Combined ? {} : { at: undefined, snapshot: plan.Snapshot.ID }
         query = { ...query, ...backup, target: plan.Target, force: plan.DownNode !== '' }

@@ -1,4 +1,5 @@
-// What `shoal deploy` tells the leader about a checkout, and the plan that it gets back (docs/api.md, "Projects").
+// Describes what `shoal deploy` tells the leader about a checkout, and the plan that it gets back (docs/api.md,
+// "Projects").
 import type { Labels } from '../rules/labels.js'
 import type { UpdateSafetyJson } from './update-safety.js'
 

@@ -1,4 +1,5 @@
-// What protects a project's updates. `shoal protect`, a deploy's plan and `shoal check` print it (docs/reference/rehearsals.md).
+// Describes what protects a project's updates. `shoal protect`, a deploy's plan and `shoal check` print it
+// (docs/reference/rehearsals.md).
 
 /**
  * - `rehearsal`: no rehearsal can run.

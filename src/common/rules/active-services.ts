@@ -1,4 +1,5 @@
-// Which services of a project a command or the leader acts on if none is named (docs/reference/projects.md, "Some services").
+// Decides which services of a project a command or the leader acts on if none is named (docs/reference/projects.md,
+// "Some services").
 
 /** What decides whether a service is active. */
 export interface ProfiledService {

@@ -1,4 +1,4 @@
-// What messages call the backups that `backup rm` removes. Pure.
+// Describes what messages call the backups that `backup rm` removes. Pure.
 import type { BackupRepair } from '#proto'
 import { shortSnapshotId } from './backup-damage.js'
 

@@ -1,4 +1,5 @@
-// Which routes and redirects of the gateway a service's labels claim. The gateway's admission checks the labels themselves.
+// Decides which routes and redirects of the gateway a service's labels claim. The gateway's admission checks the labels
+// themselves.
 import { isDeepStrictEqual } from 'node:util'
 import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from './domain-labels.js'
 import type { Labels } from './labels.js'

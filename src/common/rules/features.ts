@@ -1,6 +1,6 @@
 /** The features of 0.2.0. Every build before 0.2.0 calls itself 0.1.0, whichever of these it has. */
 const SINCE_0_2_0 = [
-  // One line for each, with what it stands for. A name is never removed or reused.
+  // Each feature has one line, which says what it stands for. A name is never removed or reused.
   'gateway', // the HTTPS gateway and its certificates
   'acme-eab', // external account binding at an ACME CA
   'gateway-route-options', // further labels of a domain's routes, such as access rules

@@ -1,4 +1,5 @@
-// How the problems of an incident are ordered and summarized, for `shoal status`, alerts and the dashboard alike.
+// Decides how the problems of an incident are ordered and summarized, for `shoal status`, alerts and the dashboard
+// alike.
 
 import { listOf } from '../list-of.js'
 import { PROBLEMS, type ProblemDefinition, type Severity } from './problem-kinds.js'

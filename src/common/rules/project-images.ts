@@ -1,4 +1,5 @@
-// Which image a name stands for in a project (docs/internals/updates.md). The command and the leader both use this. Pure.
+// Decides which image a name stands for in a project (docs/internals/updates.md). The command and the leader both use
+// this. Pure.
 import { serviceImageName } from './spec-normal-form.js'
 
 /** The label of a service with the name of its image, as the Compose file has it. */

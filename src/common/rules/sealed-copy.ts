@@ -1,4 +1,5 @@
-// What a sealed copy of a project leaves out (docs/reference/copies.md). The command and the leader both apply these rules.
+// Decides what a sealed copy of a project leaves out (docs/reference/copies.md). The command and the leader both apply
+// these rules.
 import { ADDRESS_JOB_LABEL } from './address-job.js'
 import { DOMAIN_LABEL, DOMAIN_LABELS, REDIRECT_LABEL, TLS_LABEL } from './domain-labels.js'
 import { DUMP_LABEL } from './dumps.js'

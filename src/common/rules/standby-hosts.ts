@@ -1,4 +1,5 @@
-// Whether the swarm has the hosts for a project's standby and automatic failover. The leader and `shoal protect` ask this.
+// Decides whether the swarm has the hosts for a project's standby and automatic failover. The leader and `shoal
+// protect` ask this.
 
 import { labelsNeeding } from './label-table.js'
 import type { Labels } from './labels.js'

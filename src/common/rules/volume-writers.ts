@@ -1,4 +1,4 @@
-// How many containers may write to a volume (docs/reference/volumes.md, "Writers").
+// Decides how many containers may write to a volume (docs/reference/volumes.md, "Writers").
 import { conflict, type ShoalError } from '../errors.js'
 import type { OptionalLabels } from './labels.js'
 

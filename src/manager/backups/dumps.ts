@@ -1,4 +1,4 @@
-// Which services add dumps to a group's backups, and what is reported about them. Pure.
+// Decides which services add dumps to a group's backups, and what is reported about them. Pure.
 import type { DumpFailure, Service } from '#proto'
 import { invalid, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'

@@ -28,7 +28,7 @@ export const volumeOfJob = (jobId: string): string | null =>
   jobId.startsWith(VOLUME_JOB) ? jobId.slice(VOLUME_JOB.length) : null
 export const targetOfStateJob = (jobId: string): string => jobId.slice(STATE_JOB.length)
 
-/** The job as it is stored, or a new one. */
+/** Returns the job as it is stored, or a new one. */
 export const jobOf = (view: Pick<ReadView, 'get'>, id: string): BackupJob =>
   view.get('backupJob', id) ?? BackupJob.create({ id, confirmed: ConfirmedLabels.create() })
 
@@ -181,8 +181,8 @@ function requestStateBackup(tx: Transaction, target: string, nowMs: number): voi
 }
 
 /**
- * The job as a restored swarm needs it. The runs that were in progress when the state was saved have long ended, and a
- * restore must not happen a second time. Only those that wait for a node go on.
+ * Returns the job as a restored swarm needs it. The runs that were in progress when the state was saved have long
+ * ended, and a restore must not happen a second time. Only those that wait for a node go on.
  */
 export function withoutStaleRun(job: BackupJob): BackupJob {
   const run = activeRun(job)

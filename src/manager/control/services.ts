@@ -334,7 +334,10 @@ function runsAgain(service: Service, spec: ServiceSpec): boolean {
   return isDirty(sampleTask(service), { ...service, spec }, null)
 }
 
-/** A job runs as soon as it is made, unless it has a schedule or has completed in another cluster. */
+/**
+ * Returns the status of a new job. A job runs as soon as it is made, unless it has a schedule or has completed in
+ * another cluster.
+ */
 function firstIteration(view: ReadView, spec: ServiceSpec, now: Timestamp, imported: boolean): JobStatus {
   const { schedule } = spec
   return schedule
@@ -343,7 +346,8 @@ function firstIteration(view: ReadView, spec: ServiceSpec, now: Timestamp, impor
 }
 
 /**
- * An update or rollback reruns a job. A scheduled job runs only if the update was forced; a run in progress continues.
+ * Returns a job's status after an update or rollback, which reruns it. A scheduled job runs only if the update was
+ * forced; a run in progress continues.
  */
 function nextIteration(view: ReadView, service: Service, spec: ServiceSpec, now: Timestamp): JobStatus | null {
   if (!isJob(spec.mode)) return service.jobStatus

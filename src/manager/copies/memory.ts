@@ -1,4 +1,5 @@
-// Whether the nodes have the memory for a copy. The scheduler counts only reservations, which most projects lack.
+// Decides whether the nodes have the memory for a copy. The scheduler counts only reservations, which most projects
+// lack.
 import type { DeployRequest, Node, Task } from '#proto'
 import { binarySize } from '../../common/index.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'

@@ -1,4 +1,4 @@
-// What a copy adds to the plan of a deployment (docs/internals/copies.md, "The plan"). Pure.
+// Decides what a copy adds to the plan of a deployment (docs/internals/copies.md, "The plan"). Pure.
 import { DeploymentPhase, type DeployRequest, ProjectCopyState, ProjectDeployment } from '#proto'
 import type { CopyPlan, PlanJson, Removal } from '../../common/api/project-plan.js'
 import { conflict, notFound, rfc3339 } from '../../common/index.js'

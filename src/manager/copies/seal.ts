@@ -1,4 +1,4 @@
-// What the services of a sealed copy may not have (docs/reference/copies.md, "The seal"). Pure.
+// Decides what the services of a sealed copy may not have (docs/reference/copies.md, "The seal"). Pure.
 import {
   type ContainerSpec,
   type DeployRequest,

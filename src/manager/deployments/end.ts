@@ -1,4 +1,4 @@
-// How a deployment ends, and the revision that it leaves.
+// Decides how a deployment ends, and the revision that it leaves.
 
 import {
   type Caller,

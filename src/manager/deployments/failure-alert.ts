@@ -51,7 +51,7 @@ export function rollbackProblem(
       'then correct the cause and deploy again',
     ),
     sinceMs: millis(meta?.createdAt ?? tx.now),
-    // A silence of one of these services covers it.
+    // A silence of one of these services covers the alert.
     aliases: failed.map(({ name }) => serviceOutage(name)),
   }
 }

@@ -1,4 +1,4 @@
-// What the end of a deployment means for its phases and for the project's record (docs/internals/projects.md).
+// Decides what the end of a deployment means for its phases and for the project's record (docs/internals/projects.md).
 
 import {
   type Deployment,

@@ -139,7 +139,7 @@ class NodeSet {
   }
 }
 
-/** The task as the scheduler would see it if it had to be placed again. */
+/** Returns the task as the scheduler would see it if it had to be placed again. */
 function successorOf(task: Task, view: View): Task {
   const service = view.get('service', task.serviceId)
   return task.nodeId === '' || (service && isGlobal(service)) ? task : { ...task, nodeId: '', lastNodeId: task.nodeId }

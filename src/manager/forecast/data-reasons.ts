@@ -1,4 +1,4 @@
-// What becomes of volumes and bind mounts.
+// Describes what becomes of volumes and bind mounts.
 
 import { posix } from 'node:path'
 import { type Mount, MountType, type Node, type Task, type Volume } from '#proto'

@@ -1,4 +1,4 @@
-// Whether a replacement could get its image.
+// Decides whether a replacement could get its image.
 import type { LocateImageRequest, NodeAnswer, Task, Volume } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
 import { splitDomain } from '../../common/image-reference.js'

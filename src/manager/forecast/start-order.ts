@@ -1,4 +1,4 @@
-// How much later a replacement starts because of its `depends_on`.
+// Decides how much later a replacement starts because of its `depends_on`.
 import type { Service } from '#proto'
 import { DEPENDENCY_WAIT_MS, dependenciesOf, holdsNode, isReady, isWanted } from '../objects/index.js'
 import type { DryRun } from './dry-run.js'

@@ -1,4 +1,4 @@
-// What keeps the label shoal.domain.hold from working.
+// Describes what keeps the label shoal.domain.hold from working.
 import type { DomainRoute, Service } from '#proto'
 import { badLabel } from '../../common/rules/domain-route.js'
 import { versionNeededFor } from '../../common/rules/features.js'

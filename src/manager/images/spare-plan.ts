@@ -1,4 +1,4 @@
-// Which nodes keep spare copies of images (docs/internals/image-distribution.md, "Spare copies"). Pure.
+// Decides which nodes keep spare copies of images (docs/internals/image-distribution.md, "Spare copies"). Pure.
 import { type Node, NodeAvailability, type Service, type Task, TaskState } from '#proto'
 import { digestOf, type Steps } from '../../common/index.js'
 import { isProjectFiles } from '../../common/rules/project-files.js'

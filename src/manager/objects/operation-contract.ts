@@ -1,4 +1,4 @@
-// What an operation declares, and which kinds wait for each other (docs/internals/operations.md).
+// Describes what an operation declares, and which kinds wait for each other (docs/internals/operations.md).
 import type { Task, Timestamp } from '#proto'
 import type { Remedy } from '../../common/rules/remedy.js'
 import { clusterMs } from './time.js'

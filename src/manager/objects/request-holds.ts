@@ -1,4 +1,4 @@
-// Which services have their requests held, and for which restarts (docs/internals/gateway.md, "Holds"). Pure.
+// Decides which services have their requests held, and for which restarts (docs/internals/gateway.md, "Holds"). Pure.
 import type { Deployment, Service } from '#proto'
 import { DEFAULT_HOLD_MS, HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
 import { usesGateway } from './gateway.js'

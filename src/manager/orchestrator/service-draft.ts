@@ -337,7 +337,10 @@ export class ServiceDraft {
     return order === UpdateOrder.START_FIRST && this.isAtHome(task) ? null : order
   }
 
-  /** The constraint enforcer leaves the running tasks of a service with a minimum to the plan. */
+  /**
+   * Whether a running task of a service with a minimum violates its constraints. The constraint enforcer leaves such
+   * tasks to the plan.
+   */
   #violatesConstraints(task: Task, node: Node): boolean {
     return (
       hasMinAvailable(this.service) &&

@@ -1,4 +1,5 @@
-// What messages say about the projects of `shoal deploy`. Their services tell, since a stack of 0.5.0 has no record. Pure.
+// Describes what messages say about the projects of `shoal deploy`. Their services tell, since a stack of 0.5.0 has no
+// record. Pure.
 import type { Mount, Service } from '#proto'
 import { listText } from '../../common/rules/incidents.js'
 import { DATA_GROUP, PATH_LABEL } from '../../common/rules/project-labels.js'

@@ -347,7 +347,7 @@ function* rebuilds({ is, problem }: Target, { view, now, rebuild }: Context): It
   }
 }
 
-/** A rolling reboot or an upgrade brings its node back, or pauses. */
+/** Yields the work of a rolling reboot or an upgrade, which brings its node back or pauses. */
 function* maintenance({ is, problem, services, volumes }: Target, { view, now }: Context): Iterable<Candidate> {
   const operation = view.cluster()?.maintenance?.operation
   const kind = operation?.kind === MaintenanceKind.KIND_REBOOT ? 'reboot' : 'upgrade'

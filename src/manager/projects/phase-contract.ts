@@ -1,4 +1,4 @@
-// What the phases of a deployment get from the leader's loop, and what they return to it.
+// Describes what the phases of a deployment get from the leader's loop, and what they return to it.
 import type { Caller, Deployment, DeploymentPhase, DeployRequest, ProjectDeployment } from '#proto'
 import type { ApiModules } from '../feature/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'

@@ -1,4 +1,4 @@
-// What the services that a user has stopped mean for the order of a project's deploy. Pure.
+// Decides what the services that a user has stopped mean for the order of a project's deploy. Pure.
 import type { DeploymentStep } from '#proto'
 import { conflict } from '../../common/index.js'
 import { serviceNamed } from '../stacks/steps.js'

@@ -1,4 +1,4 @@
-// What the leader knows about the tags of a project's images (docs/internals/updates.md). Pure.
+// Tracks what the leader knows about the tags of a project's images (docs/internals/updates.md). Pure.
 import { ImageUpdates, type ProjectRecord, type ProjectRequest, SeenDigest, type ServiceSpec, TrackedTag } from '#proto'
 import type { ImageUpdateJson } from '../../common/api/status.js'
 import { rfc3339 } from '../../common/index.js'

@@ -1,4 +1,4 @@
-// What a scheduled update waits for (docs/internals/operations.md, "Who waits for whom"). Pure.
+// Decides what a scheduled update waits for (docs/internals/operations.md, "Who waits for whom"). Pure.
 import type { Timestamp } from '#proto'
 import { claimHolders, millis, type Operation, volumeClaims } from '../objects/index.js'
 import { servicesOf } from '../stacks/steps.js'

@@ -1,4 +1,5 @@
-// What would happen to a volume's data if its home failed now. The rules are those of ../volumes and ../failover. Pure.
+// Decides what would happen to a volume's data if its home failed now. The rules are those of ../volumes and
+// ../failover. Pure.
 
 import { FailoverRequest, type Node, ProtectionState, type Timestamp, type Volume, VolumeProtection } from '#proto'
 import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyAgeMaxMs } from '../../common/index.js'

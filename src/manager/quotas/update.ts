@@ -1,4 +1,4 @@
-// What `shoal stack quota` stores and lists.
+// Describes what `shoal stack quota` stores and lists.
 import { QuotaLimits, StackQuota, type UpdateQuotaRequest } from '#proto'
 import { conflict, invalid, notFound } from '../../common/index.js'
 import { printable } from '../../common/printable.js'

@@ -1,5 +1,5 @@
-// What services count against a quota: the most that their specifications let them use, and the volumes that nodes
-// report (docs/reference/quotas.md).
+// Computes what services count against a quota: the most that their specifications let them use, and the volumes that
+// nodes report (docs/reference/quotas.md).
 import { CopyState, type Mount, type ServiceSpec, type VolumeCopy } from '#proto'
 import { isKind, STACK_LABEL } from '../../common/index.js'
 import { conversionStep } from '../../common/rules/conversion-remedy.js'

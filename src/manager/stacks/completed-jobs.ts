@@ -1,4 +1,4 @@
-// Which jobs have completed on a project's data (docs/internals/deployments.md, "The jobs of a project"). Pure.
+// Decides which jobs have completed on a project's data (docs/internals/deployments.md, "The jobs of a project"). Pure.
 import { createHash } from 'node:crypto'
 import type { CompletedJob, Service, ServiceSpec, StackRevision } from '#proto'
 import { runAtOnce } from '../../common/index.js'

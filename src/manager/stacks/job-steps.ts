@@ -1,4 +1,5 @@
-// What deploys and rollbacks do with the jobs of a project (docs/internals/deployments.md, "The jobs of a project"). Pure.
+// Decides what deploys and rollbacks do with the jobs of a project (docs/internals/deployments.md, "The jobs of a
+// project"). Pure.
 import {
   type Deployment,
   type DeploymentStep,

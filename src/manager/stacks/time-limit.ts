@@ -1,4 +1,4 @@
-// How long a deployment waits for its services (docs/internals/operations.md, "Deadlines"). Pure.
+// Decides how long a deployment waits for its services (docs/internals/operations.md, "Deadlines"). Pure.
 import { type Deployment, DeploymentState } from '#proto'
 import { activeCutover, isScheduledUpdate, startLimitMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'

@@ -1,4 +1,4 @@
-// What a change of a node, or of an upgrade or reboot, means for the timeline. Pure.
+// Describes what a change of a node, or of an upgrade or reboot, means for the timeline. Pure.
 import {
   type Cluster,
   MaintenanceKind,

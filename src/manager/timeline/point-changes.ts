@@ -1,4 +1,4 @@
-// What restore points add to the timeline. Pure.
+// Describes what restore points add to the timeline. Pure.
 import type { Node, PointSource, Volume } from '#proto'
 import { timeText } from '../../common/clock.js'
 import { printable } from '../../common/printable.js'

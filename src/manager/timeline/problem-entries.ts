@@ -133,7 +133,10 @@ export class ProblemEntries {
     )
   }
 
-  /** A restart sets the cluster time back to that of the last commit, and entries are written without one. */
+  /**
+   * Returns an increasing time for the next entry. A restart sets the cluster time back to that of the last commit, and
+   * entries are written without one.
+   */
   #nextRecordedMs(): number {
     this.#lastRecordedMs = Math.max(this.#lastRecordedMs + 1, Math.round(clusterMs(this.modules.store.now())))
     return this.#lastRecordedMs

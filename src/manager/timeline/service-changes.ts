@@ -1,4 +1,4 @@
-// What a change of a deployment, service or task means for the timeline. Pure.
+// Describes what a change of a deployment, service or task means for the timeline. Pure.
 import {
   type Deployment,
   DeploymentState,

@@ -1,4 +1,4 @@
-// What a change of a volume or of its backups means for the timeline. Pure.
+// Describes what a change of a volume or of its backups means for the timeline. Pure.
 
 import { type BackupJob, JobResult, type Volume, VolumeOrigin } from '#proto'
 import { timeText } from '../../common/clock.js'

@@ -1,4 +1,4 @@
-// What a task of a service needs, by the stored samples of its largest task.
+// Computes what a task of a service needs, by the stored samples of its largest task.
 import type { Service } from '#proto'
 import { humanDuration } from '../../common/duration.js'
 import { binarySize } from '../../common/size.js'

@@ -1,4 +1,4 @@
-// Whether the services of a volume with automatic failover can be fenced. Pure.
+// Decides whether the services of a volume with automatic failover can be fenced. Pure.
 import type { Service, Volume } from '#proto'
 import { failoverMaxLossMs, MAX_LOSS_LABEL } from '../../common/index.js'
 import { fenceObstacle } from '../../common/rules/volume-failover.js'

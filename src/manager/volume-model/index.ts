@@ -1,4 +1,4 @@
-// Which tasks use a volume, and where its data is (docs/internals/volumes.md).
+// Finds out which tasks use a volume, and where its data is (docs/internals/volumes.md).
 export * from './availability.js'
 export * from './bind-data.js'
 export * from './colocation.js'

@@ -1,4 +1,4 @@
-// What a deploy and `shoal status` say about the label shoal.size.
+// Describes what a deploy and `shoal status` say about the label shoal.size.
 
 import type { Node, Service, Task, VolumeCopy, VolumeSize } from '#proto'
 import {

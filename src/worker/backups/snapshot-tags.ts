@@ -1,4 +1,4 @@
-// How a backup is described by the tags of its snapshot. Pure.
+// Describes how a backup is described by the tags of its snapshot. Pure.
 import { BackupDump, BackupSnapshot } from '#proto'
 import { parseTime } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'

@@ -1,4 +1,4 @@
-// Whether a route's tasks have stopped answering. Pure.
+// Decides whether a route's tasks have stopped answering. Pure.
 
 /** How many requests of clients have to be without a response. One slow page or upload may occupy a small server. */
 const REQUESTS_MIN = 3

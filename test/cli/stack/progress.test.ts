@@ -49,7 +49,7 @@ class Deploy {
     )
   }
 
-  /** Streams need turns of the event loop between the clock's steps. */
+  /** Advances the clock in steps, since streams need iterations of the event loop between them. */
   async run(seconds: number): Promise<void> {
     for (let i = 0; i < seconds; i++) {
       await this.clock.advance(1000)

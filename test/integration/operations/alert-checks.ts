@@ -75,7 +75,7 @@ export function checkOutages(
   })
 }
 
-/** Every alert that has fired was resolved, unless its problem is among those that `status` still has. */
+/** Checks that every alert that has fired was resolved, unless its problem is among those that `status` still has. */
 export function checkResolved(
   notifications: readonly Notification[],
   nowMs: number,

@@ -19,7 +19,7 @@ const states = (c: BackupScript): string =>
     .join(' ')
 const problems = (c: BackupScript) => damageProblems(c.store.view(), c.now())
 
-/** Two backups, which is as many as are kept. */
+/** Makes two backups, which is as many as are kept. */
 async function setUp(c: BackupScript, damageOfLast?: StoredBackup['damage']): Promise<void> {
   c.setBackups([])
   await c.addTarget()

@@ -26,7 +26,7 @@ import { storedSpec } from '../../../src/manager/stacks/stored-spec.js'
 import { MS, RUNS, type ServiceOptions, TestCluster } from '../support/cluster.js'
 
 export interface FileService extends ServiceOptions {
-  /** Conditions by service; with "?" at the end an optional one. */
+  /** The condition of each dependency, by service. A "?" at the end makes it optional. */
   readonly needs?: Record<string, string>
   readonly labels?: Record<string, string>
   readonly update?: Partial<UpdateConfig>

@@ -23,7 +23,7 @@ const SENT: CheckoutSource = {
   ...{ Permissions: 'modes', Fingerprint: 'times', Origin: 'laptop', Digest: 'sent' },
 }
 const EDITED = { Fingerprint: 'later', Digest: 'edited' }
-/** A large path is not read. */
+/** A path that is too large to be read. */
 const LARGE = { SizeBytes: 1e9, Digest: '' }
 
 function volume(State: SourceContents['State'], SizeBytes = 5, Paths = ['f']): SourceContents {

@@ -34,7 +34,7 @@ import type { Records } from './audit-records.js'
 import { renderTable } from './render-table.js'
 
 export interface Wants {
-  /** Links, addresses and routes. */
+  /** The links, addresses and routes. */
   readonly lines: readonly string[]
   /** Texts that load a table; "": it is missing. Of several any will do. */
   readonly tables: readonly { readonly table: string; readonly texts: readonly string[] }[]

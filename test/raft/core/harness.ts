@@ -31,7 +31,7 @@ export const entry = (term: number, index: number, data = ''): Entry => ({
   data: data === '' ? NO_BYTES : bytes(data),
 })
 
-/** Entries 1… with these terms. */
+/** Returns entries with these terms, from index 1 on. */
 export const entries = (...terms: number[]): Entry[] => terms.map((term, i) => entry(term, i + 1))
 
 export const confState = (voters: RaftId[], rest: Partial<ConfState> = {}): ConfState => ({
@@ -192,7 +192,7 @@ export class Member {
     throw new Error(`member ${this.id} does not come to rest`)
   }
 
-  /** Async mode: one order of the append worker. Own answers are stepped, others come back. */
+  /** Carries out one order of the asynchronous append worker. It steps its own answers, and returns the others. */
   appendOne(): Message[] {
     const m = this.appendQueue.shift()!
     const hard = m.term || m.vote || m.commit ? { term: m.term, vote: m.vote, commit: m.commit } : null
@@ -239,7 +239,7 @@ export class Member {
     return found
   }
 
-  /** Snapshot of what was applied, log cut up to it. */
+  /** Takes a snapshot of what was applied, and cuts the log up to it. */
   compact(index = this.commit): void {
     this.storage.createSnapshot(index, this.status.config, bytes(`state@${index}`))
     this.storage.compact(index)

@@ -20,7 +20,7 @@ import { describeProgressMap } from './describe.js'
 
 const LETTERS: Record<string, ConfChangeType> = { v: 'addNode', l: 'addLearnerNode', r: 'removeNode', u: 'updateNode' }
 
-/** `v1 l2 r3 u4`. */
+/** Parses changes in the form `v1 l2 r3 u4`. */
 export function parseChanges(text: string): ConfChangeSingle[] {
   return text
     .split(/\s+/)

@@ -54,7 +54,7 @@ function firstId(d: Directive): number {
   return parseNumber(arg.key, d)
 }
 
-/** Several ids: each under a header, indented. */
+/** Runs an action for each id. With several ids, each output is indented under a header. */
 function perNode(env: Environment, d: Directive, header: string, act: (id: number) => void): void {
   const ids = positionalNumbers(d)
   for (const id of ids) {

@@ -59,7 +59,7 @@ class End {
     public identity: TlsIdentity,
   ) {}
 
-  /** `announced`: the address that it advertises, for the port that it listens on. */
+  /** Opens this end. `announced` returns the address that it advertises for the port that it listens on. */
   async open(announced = async (port: number): Promise<string> => `127.0.0.1:${port}`): Promise<this> {
     this.hub = createRaftHub({ identity: () => this.identity, clock: systemClock, rng: systemRng, logger: nullLogger })
     this.server = await listenGrpc({

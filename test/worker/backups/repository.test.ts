@@ -40,7 +40,7 @@ function setUp(t: ExecutionContext) {
   t.teardown(() => rmSync(dir, { recursive: true }))
   const data = join(dir, '_data')
   mkdirSync(data)
-  /** `cases`: branches of a shell's `case` on restic's command. */
+  /** Puts a script in front of restic. `cases` are the branches of a shell's `case` on restic's command. */
   const intercept = (cases: string): void =>
     writeFileSync(join(dir, 'restic'), `#!/bin/sh\ncase $1 in ${cases} esac\nexec ${restic} "$@"\n`, { mode: 0o755 })
   intercept('')

@@ -71,7 +71,7 @@ export const basic = (user: string, password: string): { authorization: string }
 export class ProxyKit {
   /** HAProxy's standard output. */
   log = ''
-  /** Appended to the configuration. */
+  /** Text that is appended to the configuration. */
   extraConfig = ''
   /** Changes the configuration before it is written. */
   editConfig = (text: string): string => text

@@ -29,9 +29,9 @@ export interface CommandOptions {
 
 export interface RunningCommand {
   readonly ended: Promise<CommandResult>
-  /** SIGINT. */
+  /** Sends SIGINT. */
   interrupt(): void
-  /** SIGKILL: its connections close, and none of its code has an effect any more. */
+  /** Sends SIGKILL: the command's connections close, and none of its code has an effect any more. */
   kill(): void
 }
 

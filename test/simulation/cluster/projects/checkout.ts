@@ -96,7 +96,7 @@ export class Checkout {
     return readdirSync(join(this.directory, path)).flatMap((name) => this.files(`${path}/${name}`))
   }
 
-  /** VERSION in .env. */
+  /** The value of VERSION in .env. */
   get version(): string {
     return /^VERSION=(.*)$/m.exec(this.read('./.env'))?.[1] ?? ''
   }

@@ -107,7 +107,7 @@ export function runSeed(
   )
 }
 
-/** Between two actions, the application writes and a task is restarted. */
+/** Lets the application write and restarts a task, between two actions. */
 async function use(team: Team, restartChance = 0.15): Promise<void> {
   const { rng } = team
   if (team.checkout && chance(rng, 0.7)) await team.write()

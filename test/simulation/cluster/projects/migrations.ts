@@ -68,7 +68,7 @@ export class JobRuns {
   }
 }
 
-/** Returns false if the volume is full or read-only. */
+/** Writes the schema, and returns false if the volume is full or read-only. */
 function write({ files }: Container, schema: string): boolean {
   try {
     files.write(SCHEMA_FILE, schema)

@@ -10,7 +10,7 @@ import { publishImages } from './containers.js'
 import { composeFile, type Project, REPOSITORY } from './project.js'
 
 const MINUTE_MS = 60_000
-/** Command lines are split at spaces. */
+/** The schedule has tabs, since command lines are split at spaces. */
 const UPDATES = '--updates *\t*\t*\t*\t* --min-age 0'
 const DB = { mounts: ['db:/db'] }
 

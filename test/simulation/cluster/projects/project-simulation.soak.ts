@@ -10,7 +10,7 @@ import type { Result } from './run.js'
 
 /** The code that fills volumes and restores them. */
 const VOLUME_CODE = /^(runtime\/volume\/(source|image-points|point)|worker\/volumes\/(source|point|restore-point))/
-/** Fewer actions do not include every kind. These are about 100 seeds. */
+/** The number of actions from which a run includes every kind. They are about 100 seeds. */
 const ACTIONS_FOR_ALL_KINDS = 1300
 /** Gets the scenario of each seed that fails, and its stack's commands with their output. */
 const FAILURES_DIR = 'build/project-simulation'

@@ -8,7 +8,7 @@ import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
 
 const IMAGE = 'registry.example.com/shop:latest'
-/** Command lines are split at spaces. */
+/** A schedule with tabs, since command lines are split at spaces. */
 const EVERY_MINUTE = '*\t*\t*\t*\t*'
 const COMMON = { image: IMAGE, environment: ['V'], volumes: ['db:/db'] }
 const WEB = { ...COMMON, restart: 'always' }

@@ -6,7 +6,7 @@ import type { Project } from './project.js'
 export interface Scenario {
   /** The seed for ids and delays. */
   readonly seed: number
-  /** Separated by spaces. Names that begin with m are managers. */
+  /** The host names, separated by spaces. Names that begin with m are managers. */
   readonly hosts: string
   readonly steps: readonly Step[]
 }
@@ -58,7 +58,7 @@ export interface CommandStep {
   readonly as?: string | undefined
   /** The API version of an older client. */
   readonly api?: string
-  /** The following steps do not wait for the command. */
+  /** Whether the following steps go on without waiting for the command. */
   readonly background?: boolean
   /** Whether the application writes to its data every second meanwhile. */
   readonly writes?: boolean | undefined
@@ -138,7 +138,7 @@ export interface PublishStep {
 /** Deploys a release of rehearsed-store.ts with `--rehearse`. It is good, fails on real rows or in production, or migrates slowly. */
 export interface RehearsalStep {
   readonly rehearse: 'good' | 'rows' | 'production' | 'slow' | 'page' | 'hang' | 'port'
-  /** The release is an image under the same tag, which the leader deploys by its schedule. */
+  /** Whether the release is an image under the same tag, which the leader deploys by its schedule. */
   readonly isScheduled?: boolean
   readonly meanwhile?: Disturbance | undefined
 }

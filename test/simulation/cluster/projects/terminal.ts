@@ -39,7 +39,7 @@ export interface Command extends CommandResult {
   readonly hangsIn: 'production' | 'rehearsal' | null
 }
 
-/** A command has been killed, since it did not end. */
+/** The violation of a command that was killed because it did not end. */
 export class CommandTimeout extends Violation {
   constructor(readonly command: Command) {
     const { line, output, checkout } = command

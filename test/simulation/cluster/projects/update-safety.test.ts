@@ -8,7 +8,7 @@ import { publishImages } from './containers.js'
 import { composeFile, type Project, REPOSITORY } from './project.js'
 
 const PRIVILEGED = { more: { privileged: true } }
-/** Command lines are split at spaces. */
+/** A schedule with tabs, since command lines are split at spaces. */
 const EVERY_MINUTE = '*\t*\t*\t*\t*'
 const LEFT_OUT = /a rehearsal leaves out service shop_agent, since it has access to its node/
 

@@ -12,7 +12,7 @@ import { BROKEN, composeFile, REPOSITORY } from './project.js'
 
 const IMAGE = `${REPOSITORY}:1`
 const MINUTE_MS = 60_000
-/** Command lines are split at spaces. */
+/** A schedule with tabs, since command lines are split at spaces. */
 const EVERY_MINUTE = '*\t*\t*\t*\t*'
 
 const publish = (sim: Simulation, release: string) =>

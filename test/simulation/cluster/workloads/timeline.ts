@@ -81,7 +81,10 @@ async function violationsOn(sim: Simulation, host: Host): Promise<string[]> {
   return violations
 }
 
-/** Every manager's timeline has each problem of each incident, whichever manager led at the time. */
+/**
+ * A workload that checks that every manager's timeline has each problem of each incident, whichever manager led at the
+ * time.
+ */
 export const timeline: Workload = {
   features: ['timeline'],
   actions: [

@@ -16,7 +16,7 @@ type Call = (...args: unknown[]) => unknown
 
 const uncachedRequire = createRequire(import.meta.url)
 const modules = new Map<string, ReturnType<typeof uncachedRequire>>()
-/** `require`, without the search for the module's file at each call. */
+/** Loads a module as `require` does, without the search for its file at each call. */
 const nodeRequire = (name: string) => modules.get(name) ?? modules.set(name, uncachedRequire(name)).get(name)
 /** Modules that have no effect outside the process, or that the event loop has made repeatable. */
 const UNCHANGED = /^(buffer|crypto|events|readline|stream(\/.*)?|string_decoder|url|util|zlib)$/
@@ -94,7 +94,7 @@ function load(command: Command, name: string): unknown {
 
 const ABORT_ERROR = { name: 'AbortError', code: 'ABORT_ERR' }
 
-/** node:fs or node:fs/promises. Once the command has exited, its writes have no effect. */
+/** Wraps node:fs or node:fs/promises. Once the command has exited, its writes have no effect. */
 function laptopFs(command: Command, module: Module): Module {
   const { laptop, options, process } = command
   const pathOf = (given: unknown): unknown => {
@@ -125,7 +125,7 @@ function laptopFs(command: Command, module: Module): Module {
   })
 }
 
-/** `http.request`, which reports each request, and drops the fields that an older client does not know. */
+/** Wraps `http.request`, so that it reports each request, and drops the fields that an older client does not know. */
 function requestFor({ options: { onRequest, apiVersion }, process, laptop }: Command) {
   return (options: RequestOptions, onResponse?: (response: Readable) => void): ClientRequest => {
     if (!options.agent && !options.createConnection) unmodelled(laptop.sim, `a request to ${options.host}`)

@@ -10,7 +10,7 @@ import { type Action, drawFault, type Team } from './team.js'
 
 export const hasOneOff = ({ cluster, name }: Team): boolean => oneOffContainers(cluster.operator.sim, name).length > 0
 const isUp = ({ cluster, name }: Team): boolean => composeContainers(cluster.operator.sim, name).length > 0
-/** Compose mounts secrets and configs from the host, which lacks the laptop's files. */
+/** Whether the project has secrets or configs. Compose mounts them from the host, which lacks the laptop's files. */
 const hasLocalFiles = ({ project }: Team): boolean => Object.values(project.services).some((s) => s.secret || s.config)
 const contextOf = ({ composeHost }: Team): { on?: string } => (composeHost === 'm1' ? {} : { on: composeHost })
 
@@ -109,7 +109,7 @@ export const HABIT_ACTIONS: readonly Action[] = [
       operator.remedies.length > 0 && (operator.remedies.some(changesState) ? 30 : 3),
     async run({ cluster: { operator }, rng, perform }) {
       const { line } = pick(rng, operator.remedies)
-      // Without the IDs, which depend on earlier steps.
+      // The remedy is recorded without its IDs, which depend on earlier steps.
       const command = await perform({ remedy: line.replace(/ --(point|copy) .*/, ' --$1') })
       return typeof command !== 'boolean' && command.status === 0
     },

@@ -10,7 +10,7 @@ import { deploy, isDeployed, replaceFlag } from './releases.js'
 import type { Action, Team } from './team.js'
 
 const hasVolumes = (team: Team): boolean => team.volumes.length > 0
-/** Two managers have no quorum without one of them. */
+/** Whether the cluster survives the loss of a host. Two managers have no quorum without one of them. */
 const canLoseHost = (team: Team): boolean => team.managers.length !== 2
 const hasAbsolutePath = ({ project }: Team): boolean =>
   Object.entries(project.services).some(([name, service]) =>
@@ -300,7 +300,7 @@ export const DEPLOYER_ACTIONS: readonly Action[] = [
       const results: boolean[] = []
       for (const from of ['point', 'retired', 'present'] as const)
         results.push(await isRefused(team, readCommand(team, other, from)))
-      // The ID of another stack's point, with one's own volume.
+      // This names another stack's point together with one's own volume.
       const own = pick(team.rng, team.volumes)
       if (own) await isRefused(team, `volume cp --point POINT:1:${other.group} ${own}:/ ${DOWNLOADS}`)
       return results.every(Boolean)

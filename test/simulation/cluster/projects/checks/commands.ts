@@ -81,7 +81,10 @@ export function checkRepeatedDeploy({ line, host, checkout }: Command, before: S
   throw new Violation('unchanged', message, checkout.project.name)
 }
 
-/** `volume files --point` and `volume files` list rows that the volume has had. The present data has all acknowledged ones. */
+/**
+ * Checks that `volume files --point` and `volume files` list rows that the volume has had. The present data has all
+ * acknowledged ones.
+ */
 export function checkListing(stack: StackModel, { line, args, status, stdout }: Command): void {
   const source = stack.volumes.get(args.at(-1)!)
   if (!line.startsWith('volume files -q') || status !== 0 || source === undefined) return

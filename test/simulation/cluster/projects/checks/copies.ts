@@ -19,7 +19,7 @@ export const copyName = (stack: string): string => `copy-${stack.replace('_', '-
 /** Whether a command line acts on the copy of a project. */
 export const isAboutCopy = (line: string): boolean => / copy-[a-z-]+( |$)/.test(line)
 
-/** Everything that the managers and the nodes have of a copy. */
+/** Lists everything that the managers and the nodes have of a copy. */
 export function remainsOf(sim: Simulation, stack: string): string[] {
   const view = sim.view()
   const objects = (['service', 'network', 'secret', 'config', 'volume'] as const).flatMap((kind) =>

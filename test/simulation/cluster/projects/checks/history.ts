@@ -32,7 +32,7 @@ export async function checkHistoryCommand(terminal: Terminal, command: Command):
   if (fault) throw new Violation('history', `after shoal ${command.line}, ${fault}`, command.checkout.project.name)
 }
 
-/** `backup rm VOLUME ID` deletes that backup, and without `--force` leaves one of a volume that exists. */
+/** Checks that `backup rm VOLUME ID` deletes that backup, and without `--force` leaves one of a volume that exists. */
 async function removalFault(terminal: Terminal, { args, checkout }: Command): Promise<string | null> {
   const [volume = '', id] = args.slice(2).filter((arg) => !arg.startsWith('-'))
   const remaining = await idsOf(terminal, checkout, KINDS.BACKUP, volume)
@@ -42,7 +42,7 @@ async function removalFault(terminal: Terminal, { args, checkout }: Command): Pr
   return status === 0 ? `${volume} exists and has no backup` : null
 }
 
-/** `volume restore --from ID --as NEW` gives the new volume the entry's files, and leaves the entry. */
+/** Checks that `volume restore --from ID --as NEW` gives the new volume the entry's files, and leaves the entry. */
 async function restoreFault(terminal: Terminal, { line, checkout }: Command): Promise<string | null> {
   const [, id, name, volume] = /^volume restore .*--from (\S+) --as (\S+) (\S+)$/.exec(line) ?? []
   if (!id) return null

@@ -28,7 +28,10 @@ function removable(releases: readonly Release[], both: readonly string[]): strin
   })
 }
 
-/** `before` are the stack's releases before the command, or null if they were not certain. */
+/**
+ * Checks the plan that a command has printed. `before` are the stack's releases before the command, or null if they
+ * were not certain.
+ */
 export function checkPlan(stack: StackModel, before: readonly Release[] | null, command: Command): void {
   const { line, status, output, checkout, isDisturbed } = command
   if (!before || status !== 0 || isDisturbed || !/^(deploy|stack rollback)\b(?!.*--(dry-run|help))/.test(line)) return

@@ -9,7 +9,7 @@ import type { StackModel } from './stack.js'
 export const RELEASE_KINDS = ['good', 'fails', 'fails-in-production', 'hangs'] as const
 export type ReleaseKind = (typeof RELEASE_KINDS)[number]
 export const FIRST_RELEASE = 'v0'
-/** The schema has this suffix until a migration has ended. */
+/** The suffix that the schema has until a migration has ended. */
 export const UNFINISHED = ', unfinished'
 /** The release of an image that may not have been built. */
 const MISSING = `${BROKEN}, or missing`

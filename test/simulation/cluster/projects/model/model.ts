@@ -12,9 +12,14 @@ import { mayBeBroken, type Release } from './release.js'
 import { noteAttempt, promiseAfter } from './schema.js'
 import { anyOf, StackModel } from './stack.js'
 
-/** The printed time of a restore point is rounded, and the snapshot takes a moment. In ms. */
+/**
+ * The tolerance for the time of a restore point, in ms. Its printed time is rounded, and the snapshot takes a moment.
+ */
 const POINT_TOLERANCE_MS = 1500
-/** `shoal protect --standby` accepts the loss of two minutes of writes, before a failure that lasts up to 90 s. In ms. */
+/**
+ * The most that a failover may lose, in ms. `shoal protect --standby` accepts the loss of two minutes of writes, before
+ * a failure that lasts up to 90 s.
+ */
 const FAILOVER_LOSS_MS = 240_000
 
 const flagValue = ({ args }: Command, flag: string): string | undefined => args.find((_, i) => args[i - 1] === flag)

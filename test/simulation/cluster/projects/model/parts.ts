@@ -25,7 +25,7 @@ export function selectedServices(command: Command): string[] {
   return [...all].filter((name) => name in services)
 }
 
-/** Whatever its result, a deploy of some services leaves the others as they were `before`. */
+/** Restores the services that a deploy has not named to what they were `before`, whatever its result. */
 export function keepOtherServices(stack: StackModel, command: Command, before: Services): void {
   if (namedServices(command).length === 0) return
   const selected = selectedServices(command)

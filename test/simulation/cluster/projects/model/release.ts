@@ -27,7 +27,7 @@ export type Settings = Readonly<
 export interface Release {
   readonly service: string
   readonly definition: ServiceDefinition
-  /** VERSION in its environment; "" for none. */
+  /** The value of VERSION in the release's environment, or "" for none. */
   readonly version: string
   /** The releases that its shared image may have; none without such an image. An observation reduces them to one. */
   images: readonly string[]
