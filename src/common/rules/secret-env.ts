@@ -96,7 +96,7 @@ export function secretVariables(container: {
 
 /**
  * Returns the entries `NAME=VALUE` for variables from secrets. A byte order mark and one final line end are left out,
- * since editors and `echo` add them.  @throws invalid `badSecretValue`, without any part of a value
+ * since editors and `echo` add them. @throws invalid `badSecretValue`, without any part of a value
  */
 export function secretEnvironment(variables: readonly (SecretVariable & { readonly data: Uint8Array })[]): string[] {
   let bytes = 0

@@ -1,8 +1,8 @@
 // The phases after a deployment's success: the wait for standbys, and the images that a failover needs.
 import { ImageQuery, type Node, NodeState, PhaseState, ProtectionState, type Volume } from '#proto'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/index.js'
+import { digestIn } from '../../common/rules/backup-images.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'
-import { digestIn } from '../images/source-selector.js'
 import { clusterMs, hostnameOf } from '../objects/index.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import { servicesOf } from '../stacks/steps.js'

@@ -118,8 +118,8 @@ export const isSameImage = (a: SeenDigest, b: SeenDigest, architectures: readonl
 
 /**
  * Returns the images that the tag has had since the service's, oldest first, up to its present one. An image is left
- * out if it is the same for the cluster, was built earlier, or lacks one of the cluster's architectures. An image that
- * shares a changed part with a skipped digest is skipped too. Each has the time at which it was first seen.
+ * out if it is the same for the cluster, was built earlier, or lacks one of the cluster's architectures. A digest that
+ * shares a changed image with a skipped one is skipped too. Each has the time at which its image was first seen.
  */
 export function newerDigests(
   { tags }: ImageUpdates,

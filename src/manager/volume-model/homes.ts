@@ -121,7 +121,7 @@ export const hostnames = (nodes: readonly Node[]): string => listOf(nodes.map(ho
 
 /**
  * Checks that a volume may get a home. With `chosen`, the operator has named the copy on that node, so other nodes'
- * volumes do not matter.  @throws conflict `volumeWithoutHome` or `managersTooOld`
+ * volumes do not matter. @throws conflict `volumeWithoutHome` or `managersTooOld`
  */
 export function requireHomeAllowed(view: ReadView, index: VolumeIndex, name: string, chosen?: Node): void {
   requireManagers(view, VOLUME_HOMES, `a home for volume ${name}`)
