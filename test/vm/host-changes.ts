@@ -1,6 +1,7 @@
 // Steps in which a host's own programs change what Shoal has set up in the kernel, and the start of the daemon by systemd.
 import assert from 'node:assert/strict'
 import { systemClock } from '../../src/common/index.js'
+import { RESET_CHAIN } from '../../src/overlay/balancer/reset-rules.js'
 import { HOST_SECONDS } from './cloud-hosts.js'
 import type { Machine } from './machine.js'
 import type { ReadmeContext, Step } from './readme-context.js'
@@ -11,13 +12,13 @@ const RESTORE_SECONDS = 30
 
 /**
  * Prints the host's routes, rules, links, addresses, sysctls and nftables rules. It leaves out what differs in a link that was
- * created again, and the table of Debian's nftables.conf.
+ * created again, the table of Debian's nftables.conf, and the chain that expires some minutes after a task's removal.
  */
 const PRINT_STATE = `{
   ip -4 route show table all; ip -4 rule; ip -4 -brief address
   ip -oneline link | sed -E 's/^[0-9]+: ([^:@]+)[^ ]* (.*) state .*/\\1 \\2/'
   grep . /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv4/conf/*/route_localnet
-  nft --stateless --terse list ruleset | sed '/^table inet filter/,/^}/d'
+  nft --stateless --terse list ruleset | sed -e '/^table inet filter/,/^}/d' -e '/chain ${RESET_CHAIN} {/,/}/d' -e '/^$/d'
 } | sed 's/@if[0-9]* */ /' | sort`
 
 /** Restarts systemd-networkd. It fails unless that has deleted the tunnels' blackhole route. */
