@@ -6,30 +6,10 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
-#include <sys/stat.h>
 
 #include "../runtime/kernel.h"
 #include "../runtime/systemd.h"
 #include "shim.h"
-
-// Moves to a leaf cgroup: the service's own cannot enable controllers while it has a process. Not by cgroup_make:
-// threaded controllers would be enabled anyway, making the children "domain invalid" (cgroups(7)).
-static int move_to_leaf(struct err *e) {
-  autobuf own = {0};
-  struct cgroup cg = {0};
-  if (read_file_at(AT_FDCWD, "/proc/self/cgroup", &own, 65536) < 0) return fail(e, 0, "open", "/proc/self/cgroup", "cannot read this process's cgroup: %s", strerror(errno));
-  char *path = strstr(own.p, "0::/");
-  if (!path) return fail(e, ENODEV, "parse", "/proc/self/cgroup", "this host has no cgroup v2");
-  path += 3;
-  path[strcspn(path, "\n")] = 0;
-  autofree char *aside = xasprintf("%s/keeper", path);
-  int r = cgroup_find(&cg, aside, e);
-  const struct cgroup_tree *t = cgroup_v2(&cg);
-  if (r == 0 && mkdir(t->dir, 0755) < 0 && errno != EEXIST) r = fail(e, 0, "mkdir", t->dir, "cannot create the cgroup %s: %s", t->dir, strerror(errno));
-  if (r == 0) r = cgroup_write(t, "cgroup.procs", "0", e);
-  cgroup_free(&cg);
-  return r;
-}
 
 // A shim from before an upgrade may not know the signal.
 static bool ignores_sigterm(pid_t pid) {
@@ -75,13 +55,11 @@ static void stop_containers(const char *path) {
 }
 
 int delegate_service_main(const char *containers) {
-  struct err e;
   sigset_t set;
   sigemptyset(&set);
   sigaddset(&set, SIGTERM);
   sigprocmask(SIG_BLOCK, &set, NULL);
   prctl(PR_SET_NAME, "shoal-keeper");
-  if (move_to_leaf(&e) < 0) return fprintf(stderr, "shoal-shim --keep: %s\n", e.msg), 1;
   const char *manager = getenv("NOTIFY_SOCKET");
   if (manager && systemd_notify(manager, "READY=1") < 0) return fprintf(stderr, "shoal-shim --keep: cannot send READY=1 to %s: %s\n", manager, strerror(errno)), 1;
   while (sigwaitinfo(&set, NULL) < 0) {

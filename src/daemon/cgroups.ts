@@ -68,11 +68,27 @@ export function openCgroups(
   if (systemdRoot() === null || !(wantsGroup || isSlice(o.cgroupParent))) return { parent: o.cgroupParent, shims: null }
   try {
     const group = native().delegateGroup([join(nativeDir, 'shoal-shim'), '--keep', join(o.execRoot, 'containers')])
+    moveKeeperToLeaf(join('/sys/fs/cgroup', group))
     return { parent: wantsGroup ? `${group}/containers` : o.cgroupParent, shims: `${group}/shims` }
   } catch (e) {
     logger.warn('failed to get a delegated cgroup from systemd', { error: (e as Error).message })
     return { parent: wantsGroup ? DEFAULT_PARENT : o.cgroupParent, shims: null }
   }
+}
+
+/**
+ * Moves the process of the delegated service to a leaf, since a cgroup with a process cannot have containers below it. The
+ * process cannot do that itself: systemd attaches it to the service's cgroup again if the child has run before the parent.
+ */
+export function moveKeeperToLeaf(service: string): void {
+  const words = (file: string): string[] => readFileSync(join(service, file), 'utf8').split(/\s/).filter(Boolean)
+  const pids = words('cgroup.procs')
+  if (pids.length === 0) return
+  // Controllers that were enabled beside the process have made all children "domain invalid" (cgroups(7)).
+  const controllers = words('cgroup.subtree_control').map((name) => `-${name}`)
+  if (controllers.length > 0) writeFileSync(join(service, 'cgroup.subtree_control'), controllers.join(' '))
+  mkdirSync(join(service, 'keeper'), { recursive: true })
+  for (const pid of pids) writeFileSync(join(service, 'keeper/cgroup.procs'), pid)
 }
 
 /**

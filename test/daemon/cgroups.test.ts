@@ -1,5 +1,8 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import test from 'ava'
-import { planCgroups } from '../../src/daemon/cgroups.js'
+import { moveKeeperToLeaf, planCgroups } from '../../src/daemon/cgroups.js'
 import { isSlice, slicePath } from '../../src/runtime/index.js'
 
 const SYSTEMD = ['native.cgroupdriver=systemd']
@@ -38,4 +41,21 @@ test('a slice lies in those that its name begins with', (t) => {
   for (const name of ['a.slice', 'a-b.slice', '-.slice', 'my_db.slice']) t.true(isSlice(name), name)
   for (const name of ['.slice', 'a--b.slice', '-a.slice', 'a-.slice', '/a.slice', 'a/b.slice', 'a.scope', ''])
     t.false(isSlice(name), name)
+})
+
+test("a process in the delegated service's own cgroup moves to a leaf, after the controllers are disabled", (t) => {
+  for (const [procs, controllers, expected] of [
+    ['565\n', '', { moved: '565', subtreeControl: '' }],
+    ['565\n', 'cpuset cpu pids\n', { moved: '565', subtreeControl: '-cpuset -cpu -pids' }],
+    ['', 'cpu memory\n', { moved: null, subtreeControl: 'cpu memory\n' }],
+  ] as const) {
+    const service = mkdtempSync(join(tmpdir(), 'cgroup-'))
+    t.teardown(() => rmSync(service, { recursive: true }))
+    const read = (file: string): string | null =>
+      existsSync(join(service, file)) ? readFileSync(join(service, file), 'utf8') : null
+    writeFileSync(join(service, 'cgroup.procs'), procs)
+    writeFileSync(join(service, 'cgroup.subtree_control'), controllers)
+    moveKeeperToLeaf(service)
+    t.deepEqual({ moved: read('keeper/cgroup.procs'), subtreeControl: read('cgroup.subtree_control') }, expected)
+  }
 })
