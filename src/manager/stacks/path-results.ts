@@ -117,6 +117,9 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
     return [PATH_INSTALLED, isReported || (isChanged && hasFormerFiles) ? `has ${files}${former}` : '']
   }
   if (state === SourceState.SOURCE_MISSING && !(isData && (isReturning || !isChanged))) {
+    // A deployment fails only for a version that it has asked for. A scheduled update, for example, brings no files.
+    if (!isChanged && !(isUndoing ? isProvisional : isReturning))
+      return [PATH_UNCHANGED, "keeps other files than the revision's, as after a restore or a failover"]
     const why = cause || `${host} does not have that version, as after a restore or a failover`
     return [PATH_FAILED, `has not got ${files}, and keeps the present ones: ${why}${former}`]
   }

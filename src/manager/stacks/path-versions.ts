@@ -1,6 +1,7 @@
 // Gives the volumes of writable paths the versions of the revision that a deployment leads to. Pure.
 import { type Deployment, DeploymentPath, type DeploymentStep, type ServiceSpec, StepAction } from '#proto'
 import { PATH_LABEL } from '../../common/rules/project-labels.js'
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { NO_VERSION, SOURCE_LABEL, SOURCE_REPORTS } from '../../common/rules/source-label.js'
 import { hasRollback, managersSupport } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -52,9 +53,15 @@ export function targetVersions(view: ReadView, deployment: Deployment): Versions
 /** Returns the paths whose version a new deployment changes. Its steps have to be stored. */
 export function changedPaths(view: ReadView, deployment: Deployment): DeploymentPath[] {
   if (!managersSupport(view, SOURCE_REPORTS)) return []
+  const { stack, project } = deployment
+  const source = project?.copy?.source
+  const wantedOf = (name: string): string | undefined => volumeObject(view, name)?.source?.version
   return Object.entries(targetVersions(view, deployment)).flatMap(([volume, version]) => {
-    const previousVersion = volumeObject(view, volume)?.source?.version ?? ''
-    return version === previousVersion ? [] : DeploymentPath.create({ volume, previousVersion, version })
+    const previousVersion = wantedOf(volume) ?? ''
+    // The volume of a new copy begins with the files of its source.
+    const isUnchanged =
+      version === (previousVersion || (source && wantedOf(nameInCopy(volume, { source: stack, stack: source }))))
+    return isUnchanged ? [] : DeploymentPath.create({ volume, previousVersion, version })
   })
 }
 

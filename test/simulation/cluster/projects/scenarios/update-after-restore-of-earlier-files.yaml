@@ -1,8 +1,5 @@
 # a scheduled update passes after a restore has brought back earlier files of a path
-violation: '^update: the update of \S+ to the good release \S+ has failed'
-commands:
-  - '\$ shoal (volume (restore|adopt|failover)|stack rollback --with-data)'
-  - 'LASThas not got the new files, and keeps the present ones: \w+ does not have that version'
+output: '\./conf keeps other files than the revision''s'
 seed: 1
 hosts: m1
 steps:
