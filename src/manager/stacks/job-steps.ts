@@ -10,6 +10,7 @@ import {
 import { runsOnce } from '../objects/index.js'
 import { missingDependencies } from '../orchestrator/index.js'
 import type { ReadView } from '../store/index.js'
+import { differInImports } from '../volume-model/index.js'
 import {
   completedJobs,
   completedNow,
@@ -36,6 +37,12 @@ export interface Rollback {
   readonly isStopped?: boolean
 }
 
+const serversOf = ({ services }: StackRevision): ServiceSpec[] => services.filter((spec) => !runsOnce(spec))
+
+/** Whether a job has a path as an imported volume while a revision's servers have the host's own, or the reverse. */
+const hasOtherData = (job: ServiceSpec, revision: StackRevision): boolean =>
+  serversOf(revision).some((server) => differInImports(server, job))
+
 const presentJobs = (view: ReadView, stack: string): Jobs =>
   completedJobs(view, { stack, services: specsOf(view, stack) }, revisionsOf(view, stack))
 
@@ -49,7 +56,8 @@ export function jobRollbackSteps(view: ReadView, { target, hasData, isStopped }:
   return target.services.filter(runsOnce).flatMap((spec) => {
     const service = serviceNamed(view, stack, nameOf(spec))
     const state = service && runsOnce(service.spec!) ? jobState(view, service) : null
-    if (!hasData && (state === 'completed' || (state === 'running' && !isStopped))) return []
+    const stays = state === 'completed' ? !hasOtherData(service!.spec!, target) : state === 'running' && !isStopped
+    if (!hasData && stays) return []
     const isComplete = findJob(jobs, spec) !== undefined
     const isSame = service !== null && !isRevised(service.spec!, spec)
     if (isSame ? isComplete === (state === 'completed') : !service && !isComplete) return []
@@ -83,7 +91,12 @@ export function jobsAfterRollback(view: ReadView, deployment: Deployment, { targ
     ({ action, state, spec, stops }) =>
       action !== StepAction.STEP_KEEP && state === StepState.STEP_CONVERGED && !stops ? (spec ?? []) : [],
   )
-  const jobs = withRollback(recordedJobs(view, revisions), [...deployed.filter(runsOnce), ...present], target)
+  const undone = stepsOf(view, deployment).flatMap(({ previousSpec: job }) =>
+    job && runsOnce(job) && hasOtherData(job, target) ? job : [],
+  )
+  const jobs = withRollback(recordedJobs(view, revisions), [...deployed.filter(runsOnce), ...present], target).filter(
+    (job) => !undone.some((spec) => findJob([job], spec)),
+  )
   // A job that goes together with a server or a volume has to run again, since its result may be gone too.
   const removed = stepsOf(view, deployment).flatMap(({ spec, action, previousSpec }) =>
     action === StepAction.STEP_REMOVE && !spec ? (previousSpec ?? []) : [],
@@ -107,7 +120,6 @@ export function jobRepairSteps(view: ReadView, stack: string): DeploymentStep[] 
   if (index < 0) return []
   const made = revisions[index]!
   const { target, hasData } = describedRollback(made, revisions.slice(0, index))!
-  const servers = ({ services }: StackRevision): ServiceSpec[] => services.filter((spec) => !runsOnce(spec))
   const isLeft = (spec: ServiceSpec): boolean => {
     const service = serviceNamed(view, stack, nameOf(spec))
     const since = revisions.slice(index).map((revision) => specNamed(revision, nameOf(spec)))
@@ -121,6 +133,7 @@ export function jobRepairSteps(view: ReadView, stack: string): DeploymentStep[] 
     )
   }
   const left = target.services.filter((spec) => runsOnce(spec) && isLeft(spec))
-  if (left.length === 0 || !tracksJobs(view, left) || !haveSameDefinitions(servers(made), servers(target))) return []
+  if (left.length === 0 || !tracksJobs(view, left) || !haveSameDefinitions(serversOf(made), serversOf(target)))
+    return []
   return jobRollbackSteps(view, { target: { ...target, services: left }, hasData: false }).filter((s) => s.isComplete)
 }

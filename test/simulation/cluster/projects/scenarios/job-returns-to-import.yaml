@@ -1,7 +1,5 @@
-# `compose restart` works after a rollback that has returned the servers to an imported path, and has left their job
-violation: '^compose: shoal compose (re)?start.* has failed: .*_migrate: it would mount /srv/\S+ of the host, which is a volume for'
-commands:
-  - 'Remove the import of [^]*Skipped: jobs are not run again'
+# `compose restart` works after a rollback that has returned the servers and their job to an imported path
+output: 'Remove the import of [^]*shop_migrate +Restarting\n *Service shop_migrate +Started'
 seed: 1
 hosts: m1
 steps:
