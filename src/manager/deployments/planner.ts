@@ -8,7 +8,7 @@ import { checkCopyTarget, withCopy } from '../copies/plan.js'
 import { SampleStore, type SegmentStore } from '../history/index.js'
 import { refusal } from '../projects/contract.js'
 import { copiesData } from '../projects/copy-record.js'
-import { gatherCopyFacts, gatherFacts } from '../projects/facts.js'
+import { checkRollbackMounts, gatherCopyFacts, gatherFacts } from '../projects/facts.js'
 import type { NodeModules } from '../projects/nodes.js'
 import { type ProjectPlan, planProject, planWithoutCheckout } from '../projects/plan.js'
 import { projectRecord } from '../projects/record.js'
@@ -66,6 +66,7 @@ const measureMemory = ({ history, clock }: PlannerModules): Promise<MeasuredMemo
 async function prepareSteps(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
   const { stack, project } = request
   if (copiesData(request)) return prepareCopyPlan(modules, request, isDryRun)
+  await checkRollbackMounts(modules, modules.store.view(), request)
   if (!project?.checkout)
     return (view, steps) => {
       const record = projectRecord(view, stack)

@@ -11,6 +11,7 @@ import type { SourceContents, SourceStatus } from '../../common/rules/volume-sou
 import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
 import { isRestricted } from '../stack-policy/index.js'
 import { ownVolumeFilter, requireOwnVolume } from '../stack-policy/volumes.js'
+import { revisionsOf } from '../stacks/revisions.js'
 import { servicesOf } from '../stacks/steps.js'
 import type { ReadView } from '../store/index.js'
 import { lacksWantedVersion } from '../volume-model/index.js'
@@ -127,6 +128,25 @@ export async function gatherCopyFacts(
     if (states) parts.set(local.Volume, states)
   }
   return { composeHosts: [], unreachable: [], sources, parts, hostPaths: new Map(), dataBytes: new Map() }
+}
+
+/** @throws conflict if a rollback would mount data that is a single file as a directory, or the reverse */
+export async function checkRollbackMounts(modules: NodeModules, view: ReadView, request: DeployRequest): Promise<void> {
+  const { stack, caller, options, restorePoint } = request
+  if (!options?.rollbackTo || restorePoint) return
+  const earlier = revisionsOf(view, stack).find(({ number }) => number === options.rollbackTo)?.manifest?.paths ?? []
+  const present = projectRecord(view, stack)?.manifest?.paths ?? []
+  for (const { path, kind, source, fileName } of earlier) {
+    if (kind !== 'volume' || present.some((now) => now.source === source && now.fileName === fileName)) continue
+    if (isRestricted(caller)) requireOwnVolume(view, caller, source)
+    const status = await inspect(modules, view, source)
+    const contents = status instanceof ShoalError ? null : status.Contents
+    if (contents?.State !== 'data' || (contents.Version?.FileName ?? fileName) === fileName) continue
+    const [then, now] = fileName ? ['file', 'directory'] : ['directory', 'file']
+    throw refusal(
+      `revision ${options.rollbackTo} mounts ${path} as a ${then}, and it is now a ${now} that a container has written to: deploy that release from its checkout instead, which keeps the data`,
+    )
+  }
 }
 
 async function findComposeHosts(

@@ -1,8 +1,5 @@
-# a rollback mounts a path as a file, or says that it cannot, if `--replace` has made the directory a file that is data now
-violation: '^writes: \S+ on \w+ has nothing in /data/state\.db \('
-commands:
-  - '\$ write /data/state\.db/row[^]*--replace \./state\.db[^]*\$ write /data/state\.db\n[^]*\$ shoal stack rollback'
-  - 'LAST\./state\.db keeps its data, since a container has written to it'
+# a rollback is refused if `--replace` has made its directory a file that is data now
+output: 'revision 1 mounts \./state\.db as a directory, and it is now a file'
 seed: 1
 hosts: m1
 steps:
