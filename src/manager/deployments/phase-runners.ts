@@ -113,8 +113,10 @@ async function importPaths(modules: ProjectModules, deployment: Deployment, sign
     const report = (message: string): Promise<void> => store(PhaseState.PHASE_RUNNING, message)
     await importHostPaths(modules, { deployment, signal, report })
   } catch (caught) {
-    if (signal.aborted || isKind(caught, 'unavailable') || isKind(caught, 'internal')) throw caught
-    return store(PhaseState.PHASE_FAILED, ShoalError.from(caught).message)
+    // A lost connection is a plain Error, whose kind is internal.
+    const { kind, message } = ShoalError.from(caught)
+    if (signal.aborted || kind === 'unavailable' || kind === 'internal') throw caught
+    return store(PhaseState.PHASE_FAILED, message)
   }
   const copied = project!.imports.map(({ hostname, path, volume }) => `${hostname}:${path} to volume ${volume}`)
   await store(PhaseState.PHASE_SUCCEEDED, `Copied ${copied.join(', ')}`)

@@ -77,7 +77,7 @@ testOn('m1', 'a file beside data is replaced or followed by itself, and comes ba
   t.regex(output, /^Remove what a container has written to .\/data\/app.ini \(10B\)/m)
   const paths = ['app.ini', 'dags/a.py', 'dags/b.py', 'dags/cache', 'rows'].map((name) => `/data/${name}`)
   t.is(read(sim, ...paths), 'two,A,,cache,rows')
-  await project.succeed(/shoal (volume cp --retired \S+\.former:\/) DIRECTORY/.exec(output)![1] + ' former')
+  await project.succeed(`${/shoal (volume cp --retired \S+\.former:\/) DIRECTORY/.exec(output)![1]} former`)
   t.is(readFileSync(`${project.directory}/former/app.ini`, 'utf8'), 'one secret')
 
   const { id } = task(sim)
@@ -113,6 +113,21 @@ testOn(
     await project.succeed('volume rm shop_db')
   },
 )
+
+testOn('m1 w1', 'an import is repeated after its connection to the host has broken', async (t, sim) => {
+  const project = checkout(sim, { app: { mounts: ['/srv/db:/db'], more: on('w1') } })
+  await project.succeed('deploy')
+  task(sim).files.write('/db/a', 'a')
+  await project.succeed('protect --import /srv/db')
+  const host = sim.host('w1')!
+  const { sources } = host.daemon!.engine.volumes
+  const original = sources.import.bind(sources)
+  // The first response ends without an error and without a copy. The daemon ends during the second.
+  const failures = [async () => {}, () => host.killDaemon(1000)]
+  sources.import = (...args) => failures.shift()?.() ?? original(...args)
+  t.regex(await project.succeed('deploy'), /Copied w1:\/srv\/db/)
+  t.deepEqual([failures.length, read(sim, '/db/a')], [0, 'a'])
+})
 
 testOn(
   'm1 m2 m3',
