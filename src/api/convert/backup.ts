@@ -25,7 +25,8 @@ import {
   volumeOfJob,
 } from '../../manager/index.js'
 
-const time = (t: Timestamp | null): string | undefined => (t ? rfc3339(millisOf(t.seconds, t.nanos)) : undefined)
+const millis = (t: Timestamp | null): number => (t ? millisOf(t.seconds, t.nanos) : 0)
+const time = (t: Timestamp | null): string | undefined => (t ? rfc3339(millis(t)) : undefined)
 
 export const targetJson = (target: BackupTarget, isFirst: boolean): object => ({
   Name: target.id,
@@ -43,8 +44,9 @@ export function snapshotsJson(
   return snapshots.map((s) => {
     const name = repositoryName(s, volume)
     const job = jobs.find(({ id }) => id === (name === '' ? stateJobId(target) : volumeJobId(name))) ?? null
+    // A verification says nothing about a later backup.
     const [last, success] = [lastVerification(job), job?.verification?.lastSuccess].map((run) =>
-      run?.target === target ? run : null,
+      run?.target === target && s.timeMs <= Math.max(millis(run.started), run.snapshot?.timeMs ?? 0) ? run : null,
     )
     return {
       ID: backupId(s),

@@ -19,7 +19,7 @@ export interface BackupJson {
   readonly ForRepair?: boolean
   readonly Pinned?: boolean
   readonly Status?: 'ok' | 'damaged' | 'unchecked'
-  /** These two are about the volume on this target, and may concern another of its backups. */
+  /** These two are about the volume's last verification on this target, unless that was before this backup. */
   readonly LastVerified?: string
   readonly VerificationError?: string
 }
