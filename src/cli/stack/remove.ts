@@ -1,7 +1,9 @@
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
+import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { isStackPattern } from '../../common/rules/stack-pattern.js'
+import { nearest } from '../../common/suggest.js'
 import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
@@ -61,8 +63,15 @@ export async function removeStacks(
     if (services.length + secrets.length + configs.length + networks.length === 0) {
       await requireVisible(api, stack).then(
         async () => {
-          if (!(volumes && (await removeVolumes(cli, api, stack, failures))))
-            cli.err(`Nothing found in stack: ${stack}\n`)
+          if (volumes && (await removeVolumes(cli, api, stack, failures))) return
+          // As in Docker, this is no failure.
+          cli.err(`Nothing found in stack: ${stack}\n`)
+          const others = await stackRows(cli).catch(() => [])
+          const similar = nearest(
+            stack,
+            others.map(({ Name }) => Name).filter((name) => !stacks.includes(name)),
+          )
+          if (similar) cli.err(`A stack with a similar name exists: ${printable(similar)}\n`)
         },
         (e: Error) => failures.push(e.message),
       )

@@ -16,3 +16,17 @@ test("stack rm fails for another team's stack, and only warns of an empty one, a
   })
   t.deepEqual(lines, ['Nothing found in stack: shop\n', 'Nothing found in stack: old\n'])
 })
+
+test('stack rm of a misspelt name succeeds as in Docker, and names the similar stack', async (t) => {
+  const service = { Spec: { Name: 'shop_web', Labels: { 'com.docker.stack.namespace': 'shop' } } }
+  const get = async (path: string, query?: { filters?: { label?: string[] } }): Promise<object[]> =>
+    path === '/services' && query?.filters?.label?.[0] === 'com.docker.stack.namespace' ? [service] : []
+  const lines: string[] = []
+  const cli = { api: async () => ({ get }), err: (line: string) => lines.push(line) } as unknown as Cli
+  await removeStacks(cli, ['shpo', 'blog'], { detach: true })
+  t.deepEqual(lines, [
+    'Nothing found in stack: shpo\n',
+    'A stack with a similar name exists: shop\n',
+    'Nothing found in stack: blog\n',
+  ])
+})
