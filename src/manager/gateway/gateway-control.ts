@@ -13,6 +13,7 @@ import {
 } from '#proto'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, conflict, notFound, unavailable } from '../../common/index.js'
+import { isOfProject } from '../../common/rules/listening.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { equal, holdsNode, requireManagers } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
@@ -324,10 +325,13 @@ function checkPlacement(view: ReadView, gateway: GatewayState): void {
     const isOnGateway = (): boolean =>
       view.tasksOfService(service.id).some((t) => holdsNode(t) && nodeIds.has(t.nodeId))
     const port = ports.find((p) => p.publishMode === PublishMode.INGRESS || isOnGateway())
-    if (port)
-      throw conflict(
-        'portInUse',
-        `port ${port.publishedPort} is already in use by service ${serviceName(service)}: remove the service or its published port first`,
-      )
+    if (!port) continue
+    const remedy = isOfProject(service.spec?.task)
+      ? `in its project's directory, run \`shoal protect --close-port ${port.publishedPort}\` and \`shoal deploy\` first`
+      : 'remove the service or its published port first'
+    throw conflict(
+      'portInUse',
+      `port ${port.publishedPort} is already in use by service ${serviceName(service)}: ${remedy}`,
+    )
   }
 }
