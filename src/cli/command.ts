@@ -76,6 +76,14 @@ export function duration(v: string): number {
   return n
 }
 
+/** A whole number of seconds, or a duration with a unit, which is rounded up to seconds. */
+export function seconds(v: string): number {
+  if (/^\+?\d+$/.test(v)) return Number(v)
+  const n = parseNonNegativeDuration(v)
+  if (n === null) throw new InvalidArgumentError('give a whole number of seconds, or a duration such as 90s or 5m')
+  return Math.ceil(n / 1e9)
+}
+
 /** Parses one --filter NAME=VALUE. */
 export function filterFlag(v: string, all: string[] = []): string[] {
   if (!v.includes('=')) throw new InvalidArgumentError('bad format of filter (expected name=value)')

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import test from 'ava'
-import { filters, labels, sizeOrUnlimited, unsigned, whole } from '../../src/cli/command.js'
+import { filters, labels, seconds, sizeOrUnlimited, unsigned, whole } from '../../src/cli/command.js'
 import { splitReference } from '../../src/cli/container/copy.js'
 import {
   type ContainerFlags,
@@ -539,4 +539,10 @@ test('a service takes from its flags what docker run takes, a schedule and GPUs;
   const host = (next.TaskTemplate as typeof spec & { ContainerSpec: { HostConfig: object } }).ContainerSpec.HostConfig
   t.like(host, { Privileged: false, Devices: [], PidMode: 'host' })
   t.like(next.Schedule as object, { Cron: '' })
+})
+
+test('--wait-timeout takes seconds, or a duration that is rounded up', (t) => {
+  t.deepEqual(['0', '30', '30s', '1m30s', '2h', '1500ms'].map(seconds), [0, 30, 30, 90, 7200, 2])
+  for (const text of ['', '-1', '-1s', '1.5', 'soon'])
+    t.throws(() => seconds(text), { message: /seconds, or a duration such as 90s/ }, text)
 })

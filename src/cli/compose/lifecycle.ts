@@ -15,13 +15,14 @@ import {
   withDependents,
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
-import { type Command, confirm, Exit, whole } from '../command.js'
+import { type Command, confirm, Exit, seconds, whole } from '../command.js'
 import { clientConfigText } from '../registry-auth.js'
 import { style } from './bring-up.js'
 import type { Context, SelectedContainers } from './context.js'
 import { withInterruptibleHooks } from './interrupt-hooks.js'
 import { Progress } from './progress.js'
 import type { StackLifecycle } from './stack-lifecycle.js'
+import { untilRunning, type WaitFlags } from './up.js'
 
 /** Registers `stop`, `start`, `restart`, `kill`, `pause`, `unpause`, `rm` and `wait`. */
 export function registerLifecycle(parent: Command, context: Context): void {
@@ -74,18 +75,30 @@ export function registerLifecycle(parent: Command, context: Context): void {
       await stopAll(api, project, containers, { timeout: f.timeout, progress })
     }),
   )
-  verb('start', 'Start services').action((services: string[]) =>
-    withProgress(async (progress, api) => {
-      const stack = await stackLifecycle(progress)
-      if (stack) return stack.start(services)
-      const chosen = await context.selectContainers(services)
-      if (chosen.containers.length === 0)
-        throw new Exit(1, `the project ${chosen.name} has no container to start: shoal compose up creates them`)
-      await withInterruptibleHooks(api, chosen.project, (aroundStart) =>
-        startAll(context, chosen, progress, aroundStart),
-      )
-    }),
-  )
+  verb('start', 'Start services')
+    .option('--wait', 'wait for services to be running|healthy')
+    .option('--wait-timeout <seconds>', 'maximum duration to wait for the services to be running|healthy', seconds)
+    .action((services: string[], f: WaitFlags) =>
+      withProgress(async (progress, api) => {
+        if (f.waitTimeout && !f.wait) throw new Exit(1, '--wait-timeout needs --wait: add that flag')
+        const stack = await stackLifecycle(progress)
+        if (stack) return stack.start(services, f)
+        const chosen = await context.selectContainers(services)
+        if (chosen.containers.length === 0)
+          throw new Exit(1, `the project ${chosen.name} has no container to start: shoal compose up creates them`)
+        const states = new ContainerWatcher(api, chosen.name)
+        try {
+          if (f.wait) await states.open()
+          await withInterruptibleHooks(api, chosen.project, (aroundStart) =>
+            startAll(context, chosen, { progress, states }, aroundStart),
+          )
+          const ids = new Map(chosen.containers.map((c) => [containerName(c), c.Id]))
+          if (f.wait) await untilRunning({ project: chosen.project, states, progress }, ids, f)
+        } finally {
+          states.close()
+        }
+      }),
+    )
   timed(verb('restart', 'Restart service containers'))
     .option('--no-deps', "don't restart dependent services")
     .action((services: string[], f: { timeout?: number; deps: boolean }) =>
@@ -185,11 +198,10 @@ function boundToRestart(project: Project | null): Project | null {
 async function startAll(
   context: Context,
   { name, project, containers }: SelectedContainers,
-  progress: Progress,
+  { progress, states }: { readonly progress: Progress; readonly states: ContainerWatcher },
   aroundStart: NonNullable<Run['aroundStart']>,
 ): Promise<void> {
   const api = await context.api()
-  const states = new ContainerWatcher(api, name)
   const containersOf = (service: string): Container[] => containers.filter((c) => c.Labels[LABEL.service] === service)
   const services = [...new Set(containers.map((c) => c.Labels[LABEL.service]!))]
   const order = project ? inOrder({ services: { ...project.disabled, ...project.services } }) : []
@@ -232,9 +244,5 @@ async function startAll(
   }
   for (const s of [...order.filter((o) => services.includes(o)), ...services.filter((x) => !order.includes(x))])
     done.set(s, start(s))
-  try {
-    await Promise.all(done.values())
-  } finally {
-    states.close()
-  }
+  await Promise.all(done.values())
 }

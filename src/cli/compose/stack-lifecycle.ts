@@ -11,10 +11,13 @@ import { pollCondition } from '../service/wait.js'
 import type { Progress } from './progress.js'
 import type { ProjectStack, StackService } from './project-stack.js'
 import { isUp } from './task-containers.js'
+import type { WaitFlags } from './up.js'
 
 const POLL_MS = 200
 const HEALTHY = 'service_healthy'
 const COMPLETED = 'service_completed_successfully'
+/** The condition of `start --wait`: each task has run for its monitor period, or has completed. */
+const STABLE = 'stable'
 
 const rowOf = ({ json }: StackService): string => `Service ${json.Spec.Name}`
 
@@ -43,8 +46,20 @@ export class StackLifecycle {
   }
 
   /** Starts the services and what they depend on. As in Compose, one that has exited runs again. */
-  async start(names: readonly string[]): Promise<void> {
-    return this.#start(await this.#withoutInactive(this.stack.select(names), names), { repeatsCompleted: true })
+  async start(names: readonly string[], { wait, waitTimeout }: WaitFlags): Promise<void> {
+    const named = await this.#withoutInactive(this.stack.select(names), names)
+    const services = await this.#start(named, { repeatsCompleted: true })
+    if (!wait) return
+    const deadlineMs = waitTimeout ? this.#poller.clock.monotonic() + waitTimeout * 1000 : Number.POSITIVE_INFINITY
+    await inOrder(
+      services.filter(({ json }) => !json.Spec.Schedule),
+      () => [],
+      async (service) => {
+        this.progress.report(rowOf(service), 'Waiting')
+        await this.#until(service, STABLE, { deadlineMs })
+        this.progress.report(rowOf(service), 'Healthy')
+      },
+    )
   }
 
   /** Starts what a service depends on, and waits for its conditions. A dependency that has completed does not run again. */
@@ -76,7 +91,11 @@ export class StackLifecycle {
     )
   }
 
-  async #start(named: readonly StackService[], { repeatsCompleted }: { repeatsCompleted: boolean }): Promise<void> {
+  /** Returns the named services and their dependencies. */
+  async #start(
+    named: readonly StackService[],
+    { repeatsCompleted }: { repeatsCompleted: boolean },
+  ): Promise<StackService[]> {
     const services = new Set(named)
     for (const { name } of services) for (const dependency of this.#dependencies(name)) services.add(dependency)
     await inOrder(
@@ -97,6 +116,7 @@ export class StackLifecycle {
         this.progress.report(rowOf(service), 'Started')
       },
     )
+    return [...services]
   }
 
   /** Leaves out what has exited in an inactive profile. `stop` does so too, since `start` would not undo its stop. */
@@ -132,12 +152,17 @@ export class StackLifecycle {
     }
   }
 
-  /** Waits for a condition of `depends_on`, or else until the containers have started. @throws Exit if that will not happen */
-  async #until(service: StackService, wanted: string, { acceptsRollback = true } = {}): Promise<void> {
+  /** Waits for `STABLE` or a condition of `depends_on`, or else until the containers have started. @throws Exit if that will not happen */
+  async #until(
+    service: StackService,
+    wanted: string,
+    { acceptsRollback = true, deadlineMs = Number.POSITIVE_INFINITY } = {},
+  ): Promise<void> {
     const { ID, Spec } = service.json
     const notify = changesOnly(this.#poller.notify)
-    const isMet = async ({ Reason, Desired, Started, Running }: ConditionJson): Promise<boolean> => {
+    const isMet = async ({ Reason, Desired, Started, Running, Stable }: ConditionJson): Promise<boolean> => {
       if (wanted === COMPLETED) return Reason === 'completed'
+      if (wanted === STABLE) return Stable >= Desired && Reason !== 'unschedulable'
       if (Running >= Desired && Reason !== 'unschedulable') return true
       // The tasks of a job may run one after another.
       const needed = isJob(Spec.Mode) ? 1 : Desired
@@ -151,9 +176,12 @@ export class StackLifecycle {
       // An update that has been paused says nothing about the tasks.
       const isRelevant = !acceptsRollback || !Reason.endsWith('_paused')
       if (!(State === 'failed' && isRelevant) && Reason !== 'stopped' && (await isMet(condition))) return
-      if (State === 'failed' || Reason === 'stopped' || blockedMs > BLOCKED_TIMEOUT_MS) {
+      const isLate = this.#poller.clock.monotonic() > deadlineMs
+      if (State === 'failed' || Reason === 'stopped' || isLate || blockedMs > BLOCKED_TIMEOUT_MS) {
         this.progress.report(rowOf(service), 'Error')
-        const cause = Message || 'it was stopped meanwhile'
+        const cause = isLate
+          ? `timeout: ${error || 'its tasks are not stable yet'}`
+          : Message || 'it was stopped meanwhile'
         throw new Exit(1, printable(`service ${Spec.Name}: ${cause}; see shoal service explain ${Spec.Name}`))
       }
       if (error || activity) notify(printable(`service ${Spec.Name}: ${error || activity}`))

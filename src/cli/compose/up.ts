@@ -2,16 +2,20 @@ import { TIMER_MAX_MS } from '../../common/clock.js'
 import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import type { Condition } from '../../compose/executor/run-table.js'
 import type { Project } from '../../compose/index.js'
-import { type Command, collect, Exit, whole } from '../command.js'
+import { type Command, collect, Exit, seconds, whole } from '../command.js'
 import { bringUp, type CreateFlags, createFlags, negativeFlag, style } from './bring-up.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
 import type { AttachFlags } from './up-attached.js'
 
-export interface UpFlags extends CreateFlags, AttachFlags {
-  readonly detach?: boolean
+export interface WaitFlags {
   readonly wait?: boolean
+  /** In seconds; 0 for no limit. */
   readonly waitTimeout?: number
+}
+
+export interface UpFlags extends CreateFlags, AttachFlags, WaitFlags {
+  readonly detach?: boolean
 }
 
 export function registerUp(parent: Command, context: Context): void {
@@ -32,7 +36,7 @@ export function registerUp(parent: Command, context: Context): void {
     )
     .option('-t, --timeout <seconds>', 'use this timeout in seconds for container shutdown', whole)
     .option('--wait', 'wait for services to be running|healthy. Implies detached mode')
-    .option('--wait-timeout <seconds>', 'maximum duration to wait for the project to be running|healthy', whole)
+    .option('--wait-timeout <seconds>', 'maximum duration to wait for the project to be running|healthy', seconds)
     .option('--abort-on-container-exit', 'stops all containers if any container was stopped')
     .option('--abort-on-container-failure', 'stops all containers if any container ended with failure')
     .option(
@@ -53,8 +57,8 @@ export function registerUp(parent: Command, context: Context): void {
  * The condition that --wait sets for a service. If others wait for its completion it must have completed, otherwise it
  * must run.
  */
-const conditionOf = (p: Project, service: string): Condition =>
-  Object.values(p.services).some((s) => s.depends_on?.[service]?.condition === 'service_completed_successfully')
+const conditionOf = (p: Project | null, service: string): Condition =>
+  Object.values(p?.services ?? {}).some((s) => s.depends_on?.[service]?.condition === 'service_completed_successfully')
     ? 'service_completed_successfully'
     : 'running_or_healthy'
 
@@ -86,21 +90,29 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
   try {
     if (f.wait) await states.open()
     const { project, ids } = await bringUp(context, api, services, f, { progress, states })
-    if (!f.wait) return
-    const hint = f.waitTimeout ? '' : ': waiting until it runs (set a limit with --wait-timeout)'
-    const signal = f.waitTimeout ? AbortSignal.timeout(Math.min(f.waitTimeout * 1000, TIMER_MAX_MS)) : undefined
-    await Promise.all(
-      [...ids].map(async ([name, id]) => {
-        progress.report(`Container ${name}`, 'Waiting')
-        const onRestart = (exitCode: number): void =>
-          progress.warn(`container ${name} exited (${exitCode}), and is restarted${hint}`)
-        await states.until(id, (service) => conditionOf(project, service), signal, onRestart)
-        progress.report(`Container ${name}`, 'Healthy')
-      }),
-    )
-    await states.requireNoFailure([...ids.values()])
+    if (f.wait) await untilRunning({ project, states, progress }, ids, f)
   } finally {
     states.close()
     progress.close()
   }
+}
+
+/** Waits as `--wait` does for the containers, whose ids are given by their names. @throws Exit if one fails or is late */
+export async function untilRunning(
+  { project, states, progress }: { project: Project | null; states: ContainerWatcher; progress: Progress },
+  ids: ReadonlyMap<string, string>,
+  f: WaitFlags,
+): Promise<void> {
+  const hint = f.waitTimeout ? '' : ': waiting until it runs (set a limit with --wait-timeout)'
+  const signal = f.waitTimeout ? AbortSignal.timeout(Math.min(f.waitTimeout * 1000, TIMER_MAX_MS)) : undefined
+  await Promise.all(
+    [...ids].map(async ([name, id]) => {
+      progress.report(`Container ${name}`, 'Waiting')
+      const onRestart = (exitCode: number): void =>
+        progress.warn(`container ${name} exited (${exitCode}), and is restarted${hint}`)
+      await states.until(id, (service) => conditionOf(project, service), signal, onRestart)
+      progress.report(`Container ${name}`, 'Healthy')
+    }),
+  )
+  await states.requireNoFailure([...ids.values()])
 }

@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 import type { swarm } from '../../migrate/index.js'
-import { type Cli, type Command, collect, Exit, pairs, printList, unsigned } from '../command.js'
+import { type Cli, type Command, collect, Exit, pairs, printList, seconds, unsigned } from '../command.js'
 import { humanSize } from '../format/units.js'
 import { checkPackage } from '../node/ssh.js'
 import { withInterruptMessage } from './interrupt.js'
@@ -19,7 +19,7 @@ interface Flags extends HostFlags {
 }
 
 const COLUMNS = { Kind: 'KIND', Name: 'NAME', Size: 'SIZE', Action: 'ACTION', Note: 'NOTE' }
-const WAIT_TIMEOUT = ['--wait-timeout <seconds>', 'how long services may take to run (default: 300)', unsigned] as const
+const WAIT_TIMEOUT = ['--wait-timeout <seconds>', 'how long services may take to run (default: 300)', seconds] as const
 const SWITCH_INTERRUPTED =
   'The switch has not finished, and services may be down. Repeat "shoal migrate swarm switch", or return to Docker with "shoal migrate swarm revert".'
 const REVERT_INTERRUPTED = 'The revert has not finished, and services may be down. Repeat the command.'

@@ -195,3 +195,49 @@ testOn('m1', "a deployer's tool has the limits of a deploy, and does not end a d
   await project.succeed('stack wait shop')
   t.deepEqual(serviceNames(sim), ['shop_db'])
 })
+
+testOn(
+  'm1',
+  'start --wait fails for a service that crashes after its start, and plain start does not',
+  async (t, sim) => {
+    const project = checkout(sim, { db: {}, web: { dependsOn: 'db', more: { environment: { ROLE: 'web' } } } })
+    await project.succeed('deploy --wait-timeout 2m')
+    await project.succeed('compose stop')
+    t.regex(await project.succeed('compose start --wait web'), /shop_db {2}Healthy/)
+    sim.programs.unshift(({ env }) => (env.includes('ROLE=web') ? { runMs: 2000, exitCode: 3 } : undefined))
+    for (const [flags, status, message] of [
+      ['', 0, /shop_web {2}Started/],
+      [' --wait', 1, /shop_web {2}Started.*shop_web {2}Error.*see shoal service explain/s],
+      [' --wait --wait-timeout 1s', 1, /service shop_web: timeout: /],
+      [' --wait-timeout 30', 1, /--wait-timeout needs --wait/],
+      [' --wait --wait-timeout soon', 1, /"soon".*a duration such as 90s/],
+    ] as const) {
+      await project.succeed('compose stop web')
+      const result = await project.run(`compose start${flags} web`)
+      t.is(Math.min(result.status, 1), status, flags)
+      t.regex(result.stderr, message)
+    }
+  },
+)
+
+testOn('m1', 'start --wait fails for a container of compose up that exits', async (t, sim) => {
+  const project = checkout(sim, {
+    web: { more: { network_mode: 'none', restart: 'no', environment: { ROLE: 'web' } } },
+  })
+  await project.succeed('compose up -d')
+  await project.succeed('compose stop')
+  t.regex(await project.succeed('compose start --wait'), /shop-web-1 {2}Healthy/)
+  await project.succeed('compose stop')
+  sim.programs.unshift(({ env }) => (env.includes('ROLE=web') ? { runMs: 1, exitCode: 3 } : undefined))
+  const { status, stderr } = await project.run('compose start --wait')
+  t.is(status, 1)
+  t.regex(stderr, /container shop-web-1 exited \(3\)/)
+})
+
+testOn('m1', "gateway enable names the commands that close a project's port", async (t, sim) => {
+  const project = checkout(sim, { web: { port: 80 } })
+  await project.succeed('deploy')
+  const commands = [...(await project.run('gateway enable')).stderr.matchAll(/`shoal (.*?)`/g)].map(([, line]) => line!)
+  t.deepEqual(commands, ['protect --close-port 80', 'deploy'])
+  for (const line of [...commands, 'gateway enable']) await project.succeed(line)
+})
