@@ -96,13 +96,12 @@ function withImage(name: string, service: ServiceDefinition, image: 'pulled' | '
   }
 }
 
+/** The flags of `protect` that deploy each new image within a minute. */
+export const SCHEDULE_FLAGS = `--size 512M --updates ${EVERY_MINUTE} --min-age 0`
+
 /** The flags of `shoal protect` for the setting `updates`. A schedule needs restore points. */
 export const drawUpdates = (rng: Rng): string =>
-  pick(rng, [
-    '--updates notify',
-    '--updates none',
-    ...Array(2).fill(`--size 512M --updates ${EVERY_MINUTE} --min-age 0`),
-  ])
+  pick(rng, ['--updates notify', '--updates none', SCHEDULE_FLAGS, SCHEDULE_FLAGS])
 
 const forStack = (mount: string, stack: string): string => mount.replace('STACK', stack)
 

@@ -1,9 +1,8 @@
 // New releases of a project's shared image, the setting `updates`, profiles, and migrations that fail or hang.
 import { intBetween } from '../../../../../src/common/index.js'
 import { pick } from '../../../../integration/operations/generator.js'
-import { chance, drawUpdates } from '../draw-project.js'
+import { chance, drawUpdates, SCHEDULE_FLAGS } from '../draw-project.js'
 import { JobRuns } from '../migrations.js'
-import { isSchedule } from '../model/images.js'
 import { isAbsolute, isMigration, mountsOf } from '../project.js'
 import { deploy, edit, isDeployed, newRelease, releaseName } from './releases.js'
 import type { Action, Team } from './team.js'
@@ -45,12 +44,13 @@ export const UPDATE_ACTIONS: readonly Action[] = [
   },
   {
     name: 'update during a deploy',
-    weight: (team) =>
-      isPulled(team) &&
-      team.stack.hasSchedule === 'yes' &&
-      isSchedule(team.checkout?.protection().updates ?? 'none') &&
-      3,
+    enters: 'scheduled updates',
+    weight: (team) => isDeployed(team) && isPulled(team) && canBeSealed(team) && !hangs(team) && 3,
     async run(team) {
+      // Few projects have a schedule, restore points and a good release at once, so the action provides them.
+      for (const correct of team.corrections.splice(0)) await correct()
+      await team.admin(`protect ${SCHEDULE_FLAGS}`)
+      if ((await team.admin('deploy --pull'))?.status !== 0) return false
       const meanwhile = { request: intBetween(team.rng, 1, 40), publish: releaseName(team, 'good') }
       await team.admin('deploy', { ...team.caller(), meanwhile })
       return team.stack.updatedTo === meanwhile.publish
