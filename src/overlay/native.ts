@@ -4,7 +4,9 @@ import type { InterfaceStats } from './contract.js'
 import { runNft } from './firewall/nft.js'
 import type { SetSpecs } from './firewall/table-model.js'
 
-/** One change by rtnetlink. `tolerate`: names of errors that count as success, such as EEXIST and ENODEV. */
+/**
+ * A single change by rtnetlink. `tolerate` has the names of errors that count as success, such as EEXIST and ENODEV.
+ */
 export type LinkOperation = { readonly tolerate?: readonly string[] } & (
   | {
       readonly op: 'linkAdd'
@@ -14,11 +16,11 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
       readonly mac?: string
       readonly up?: boolean
       readonly master?: string
-      /** The link is made directly in the namespace that is bound at this path. */
+      /** The path of the namespace in which the link is made. */
       readonly netns?: string
       readonly parent?: string
       readonly mode?: string
-      /** For ipvlan: who may talk to whom. */
+      /** The flag of an ipvlan link, which says who may talk to whom. */
       readonly flag?: string
       readonly vlanId?: number
       readonly vni?: number
@@ -38,7 +40,7 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
       readonly up?: boolean
       readonly mtu?: number
       readonly mac?: string
-      /** "" removes the link from its bridge. */
+      /** The link's bridge, or "" to remove the link from its bridge. */
       readonly master?: string
       readonly rename?: string
       readonly netns?: string
@@ -62,7 +64,7 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
     }
   | {
       readonly op: 'routeReplace' | 'routeDel'
-      /** "default" or CIDR. */
+      /** The destination: "default" or a CIDR. */
       readonly to: string
       readonly via?: string
       readonly dev?: string
@@ -83,7 +85,10 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
     }
   | { readonly op: 'neighReplace'; readonly dev: string; readonly address: string; readonly mac: string }
   | { readonly op: 'neighDel'; readonly dev: string; readonly address: string }
-  /** With `dst`, it is an entry of a VXLAN device's own table, otherwise of the bridge that `dev` is a port of. */
+  /**
+   * A forwarding entry. With `dst` it is in a VXLAN device's own table, and otherwise in that of the bridge that `dev`
+   * is a port of.
+   */
   | { readonly op: 'fdbReplace' | 'fdbDel'; readonly dev: string; readonly mac: string; readonly dst?: string }
 )
 
@@ -129,7 +134,7 @@ export const OWN_ROUTE_METRIC = 24_064
 
 /** A route. */
 export interface RouteState {
-  /** CIDR; "default" of IPv4, "::/0" of IPv6. */
+  /** The destination: a CIDR, "default" for IPv4, or "::/0" for IPv6. */
   readonly to: string
   readonly via: string
   readonly dev: string
@@ -143,7 +148,7 @@ export interface NeighbourState {
   readonly mac: string
 }
 
-/** Which tracked flows are meant. All given conditions have to be met. */
+/** A selection of tracked flows. All given conditions have to be met. */
 export interface ConntrackFilter {
   readonly protocol?: 'tcp' | 'udp'
   readonly originalDestination?: string
@@ -155,7 +160,10 @@ export interface ConntrackFilter {
    * connection is sent a probe, so that an idle connection is reset too.
    */
   readonly removedPeers?: readonly string[]
-  /** Only flows whose destination was translated. With `removedPeers`: translated to one of them. */
+  /**
+   * Whether to select only flows whose destination was translated. With `removedPeers`, it must have been translated to
+   * one of them.
+   */
   readonly dnatOnly?: boolean
 }
 
@@ -163,13 +171,13 @@ export interface ConntrackFilter {
 export interface TrackedConnection {
   readonly source: string
   readonly destination: string
-  /** The destination's. */
+  /** The destination's port. */
   readonly port: number
 }
 
 /** A socket that is to be opened. */
 export interface SocketRequest {
-  /** icmp is only for echo requests. */
+  /** The protocol. ICMP is only for echo requests. */
   readonly protocol: 'tcp' | 'udp' | 'sctp' | 'icmp'
   readonly address: string
   readonly port: number
@@ -182,7 +190,10 @@ export interface SocketRequest {
  * daemon's own. Each call runs on a thread of the addon. @throws NativeError
  */
 export interface NetNative {
-  /** `users`: the path of the user namespace that it belongs to; by default the daemon's own. */
+  /**
+   * Creates a network namespace. `users` is the path of the user namespace that it belongs to, by default the daemon's
+   * own.
+   */
   netnsCreate(path: string, sysctls: Readonly<Record<string, string>>, users?: string): Promise<void>
   netnsDelete(path: string): Promise<void>
   netSysctl(netns: string | null, values: Readonly<Record<string, string>>): Promise<void>
@@ -191,11 +202,16 @@ export interface NetNative {
   /** The same for several sockets: all or none. */
   netSockets(netns: string | null, sockets: readonly SocketRequest[]): Promise<number[]>
   netLink(netns: string | null, operations: readonly LinkOperation[]): Promise<void>
-  /** If the verifier rejects a program, its log follows the first line of the error's message. */
+  /**
+   * Changes the fast path. If the verifier rejects a program, its log follows the first line of the error's message.
+   */
   netFastPath(netns: string, request: FastPathRequest): Promise<void>
   netLinks(netns: string | null): Promise<LinkState[]>
   netAddresses(netns: string | null): Promise<AddressState[]>
-  /** The same number as at the last call only if no address or link of the daemon's namespace has changed. */
+  /**
+   * Returns a number that is the same as at the last call only if no address or link of the daemon's namespace has
+   * changed.
+   */
   netAddressVersion(): number
   netRoutes(netns: string | null): Promise<RouteState[]>
   netNeighbours(netns: string | null, family: 'ip' | 'bridge'): Promise<NeighbourState[]>
@@ -229,7 +245,7 @@ export interface NetNative {
   netNftWatch(own: readonly string[], changed: (tables: readonly string[], by: string) => void): () => void
   /** The connections with ports that have had a reply. The kernel keeps a closed TCP connection for two minutes. */
   netConntrackList(netns: string): Promise<TrackedConnection[]>
-  /** `netns`: one namespace, or several, of which some may be gone. */
+  /** Deletes tracked flows. `netns` is one namespace, or several, of which some may be gone. */
   netConntrackDelete(netns: string | null | readonly string[], filter: ConntrackFilter): Promise<number>
   /**
    * Starts a program in this process's namespace, with these descriptors as its 3, 4, ... The caller owns `stdinFd`, the
@@ -247,7 +263,7 @@ export interface NetNative {
    * with the complete answer.
    */
   localRequest(path: string, text: string, descriptors: readonly number[]): Promise<string>
-  /** Resolves when the process has ended. `startTicks`: 0 if it does not matter when the process was started. */
+  /** Waits until a process has ended. `startTicks` is 0 if it does not matter when the process was started. */
   pidfdWait(pid: number, startTicks: 0): Promise<void>
 }
 
@@ -258,7 +274,7 @@ export interface NativeError extends Error {
   readonly errno: number
   readonly syscall: string
   readonly path: string
-  /** Only on errors of the addon. */
+  /** The stage that has failed. Only errors of the addon have it. */
   readonly stage?: string
 }
 

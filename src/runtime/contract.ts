@@ -5,7 +5,7 @@ import type { CopyIdentity, LocalVolumeCopies, VolumeCopies } from './volume/cop
 import type { ImageMonitor } from './volume/image-monitor.js'
 import type { VolumeSources } from './volume/sources.js'
 
-/** `sha256:` and 64 hexadecimal digits. */
+/** A digest: `sha256:` and 64 hexadecimal digits. */
 export type Digest = string
 
 /** A blob by its digest, as manifests name it. */
@@ -24,7 +24,7 @@ export interface ImagePlatform {
   readonly variant?: string
 }
 
-/** OCI image configuration document (image-spec config.md); unknown members are kept. */
+/** The configuration of an OCI image (image-spec config.md). Unknown members are kept. */
 export interface ImageConfig {
   readonly architecture: string
   readonly os: string
@@ -78,15 +78,18 @@ export interface ImageIdentity {
 export interface Image {
   readonly id: Digest
   readonly config: ImageConfig
-  /** In docker's short form: "busybox:latest" for "docker.io/library/busybox:latest". */
+  /** The image's tags in docker's short form, such as "busybox:latest" for "docker.io/library/busybox:latest". */
   readonly repoTags: readonly string[]
-  /** "busybox@sha256:..." */
+  /** The image's digests, such as "busybox@sha256:...". */
   readonly repoDigests: readonly string[]
   /** The size of all unpacked layers together, in bytes. */
   readonly sizeBytes: number
   readonly createdMs: number
   readonly lastTaggedMs: number
-  /** When the image was last pulled, loaded or built on this host; absent if an older version did that. */
+  /**
+   * The time at which the image was last pulled, loaded or built on this host. It is absent if an older version did
+   * that.
+   */
   readonly arrivedMs?: number
   readonly parent: Digest | null
   /** The exact bytes of the config blob. */
@@ -103,7 +106,7 @@ export interface ProgressMessage {
   readonly progressDetail?: { readonly current?: number; readonly total?: number }
   readonly progress?: string
   readonly stream?: string
-  /** If it is a text, it contains bytes in base64. */
+  /** Additional data. If it is a text, it contains bytes in base64. */
   readonly aux?: object | string
 }
 /** Gets the messages about progress. */
@@ -128,7 +131,10 @@ export interface PullOptions {
   readonly allTags?: boolean
   readonly onProgress?: OnProgress
   readonly signal?: AbortSignal
-  /** Called with the estimated disk space of the missing layers, in place of the store's `reclaimSpace`. It may refuse the pull. */
+  /**
+   * A check of the estimated disk space of the missing layers, which replaces the store's `reclaimSpace`. It may refuse
+   * the pull.
+   */
   readonly checkSpace?: (bytes: number) => Promise<void>
 }
 
@@ -162,7 +168,7 @@ export interface SearchResult {
 export interface ImageService {
   start(): Promise<void>
   stop(): Promise<void>
-  /** Resolves when the image is complete on disk and its reference is durable. */
+  /** Pulls an image, and returns when it is complete on disk and its reference is durable. */
   pull(reference: string, options: PullOptions): Promise<Image>
   push(
     reference: string,
@@ -170,18 +176,18 @@ export interface ImageService {
       readonly auth?: RegistryAuth
       readonly onProgress?: OnProgress
       readonly signal?: AbortSignal
-      /** If the image is for several platforms, only this one. */
+      /** The only platform to push, if the image is for several. */
       readonly platform?: ImagePlatform | undefined
     },
   ): Promise<void>
-  /** What a registry has under a name (docker distribution inspect). */
+  /** Returns what a registry has under a name (docker distribution inspect). */
   resolveRemote(
     reference: string,
     options: { readonly auth?: RegistryAuth; readonly signal?: AbortSignal },
   ): Promise<RemoteImage>
   /** The digest that a registry has under a tag. Registries do not count this as a pull. */
   remoteDigest(reference: string, options: Pick<PullOptions, 'auth' | 'signal'>): Promise<string>
-  /** What a pull would bring. Nothing is stored. */
+  /** Describes the image that a pull would bring, and stores nothing. */
   describe(reference: string, options: Pick<PullOptions, 'platform' | 'auth' | 'signal'>): Promise<DescribedImage>
   /**
    * Checks whether a registry accepts the credentials. Returns the identity token that replaces them from now on, or
@@ -213,13 +219,13 @@ export interface ImageService {
       readonly onProgress?: OnProgress
       readonly platform?: ImagePlatform
       /**
-       * For an archive that is not trusted. It gets the names of each image before any is loaded, and throws to refuse the
-       * archive. Nothing but these names is then changed of the images that exist.
+       * A check for an archive that is not trusted. It gets the names of each image before any is loaded, and throws to
+       * refuse the archive. Nothing but these names is then changed of the images that exist.
        */
       readonly authorize?: (names: readonly string[]) => void
     },
   ): Promise<readonly string[]>
-  /** With a platform, images for several platforms are reduced to that one. */
+  /** Exports images as an archive. With a platform, images for several platforms are reduced to that one. */
   save(references: readonly string[], platform?: ImagePlatform): Promise<Readable>
   /** The files and links of an image's last layer, each with its `fileDigest`. That of a large file is of its contents, not its time. */
   topLayerFiles(reference: string): Promise<ReadonlyMap<string, string>>
@@ -283,7 +289,7 @@ export interface ImageService {
     /** The key of the writable layer; null if there is none. */
     readonly snapshot: string | null
     readonly parent: Digest | null
-    /** `diffId`: that of the new layer; null if nothing was written. */
+    /** Returns the new image's configuration. `diffId` is that of the new layer, or null if nothing was written. */
     readonly config: (diffId: Digest | null) => ImageConfig
     /** Whether a part of the image came from elsewhere. */
     readonly isForeign?: boolean
@@ -308,7 +314,7 @@ export interface ImageService {
    * the digest of an index, it finds that image even if the name has moved to another. Null if this host lacks it.
    */
   identify(reference: string, id?: Digest): Promise<ImageIdentity | null>
-  /** How many bytes all layers take, and how many each image shares with others, for `system df`. */
+  /** Returns how many bytes all layers take, and how many each image shares with others, for `system df`. */
   usage(): Promise<{ readonly layersBytes: number; readonly sharedBytes: ReadonlyMap<Digest, number> }>
 }
 
@@ -371,7 +377,7 @@ export interface VolumeRecord {
   readonly name: string
   readonly driver: string
   readonly mountpoint: string
-  /** Null if none were given, as opposed to an empty set. */
+  /** The volume's labels. Null means that none were given, as opposed to an empty set. */
   readonly labels: Readonly<Record<string, string>> | null
   readonly options: Readonly<Record<string, string>> | null
   readonly createdMs: number
@@ -379,17 +385,17 @@ export interface VolumeRecord {
   /** What the plugin says; local if it is absent. */
   readonly scope?: 'local' | 'global'
   readonly status?: Readonly<Record<string, unknown>>
-  /** Set once the volume has had a home in a swarm. */
+  /** The identity of this copy, once the volume has had a home in a swarm. */
   readonly cluster?: CopyIdentity
-  /** `shoald --repair` has rebuilt this record, so it has lost its labels and `cluster`. */
+  /** Whether `shoald --repair` has rebuilt this record, so that it has lost its labels and `cluster`. */
   readonly isRebuilt?: boolean
   /** The attempt to move the volume for which it is sealed. Nothing can mount it meanwhile. */
   readonly sealedBy?: string
-  /** Of a retired copy: it was a standby, and the managers did not know its volume any more. */
+  /** Whether this retired copy was a standby whose volume the managers no longer knew. */
   readonly isOrphaned?: boolean
-  /** Of a group: the volumes that are directories of its data. Containers mount only those. */
+  /** The members of a group, which are directories of its data. Containers mount only members. */
   readonly members?: Readonly<Record<string, Pick<VolumeRecord, 'labels' | 'createdMs'>>>
-  /** Of a member: the name of its group, whose `cluster` and `sealedBy` it shows. */
+  /** The name of a member's group, whose `cluster` and `sealedBy` the member shows. */
   readonly group?: string
 }
 
@@ -402,8 +408,8 @@ export interface MigratedVolume {
   /** The directory whose contents are copied; null for none, as with volumes that are mounted. */
   readonly data: string | null
   /**
-   * `data` is a complete copy on disk, in a directory `.tmp-*` of the volume root. It is renamed instead of copied, and
-   * an existing volume of the name becomes a retired copy.
+   * Whether `data` is a complete copy on disk, in a directory `.tmp-*` of the volume root. It is renamed instead of
+   * copied, and an existing volume of the name becomes a retired copy.
    */
   readonly isStaged?: boolean
   readonly signal?: AbortSignal
@@ -418,7 +424,7 @@ export interface VolumeService {
     readonly readActive: LocalVolumeCopies['readActive']
     readonly monitor: Pick<ImageMonitor, 'start' | 'check' | 'stop'>
   }
-  /** The container runtime needs it, so that a volume's writers can be frozen for its snapshots. */
+  /** The freezer of a volume's writers for its snapshots, which the container runtime needs. */
   readonly freezer: Freezer
   start(): Promise<void>
   /**
@@ -434,19 +440,22 @@ export interface VolumeService {
     readonly options?: Readonly<Record<string, string>>
     readonly isHeld?: (name: string) => boolean
     readonly inherited?: MigratedVolume
-    /** The volume is for a container that has no record yet. Until `keep`, `sweep` may remove it. */
+    /** Whether the volume is for a container that has no record yet. Until `keep`, `sweep` may remove it. */
     readonly isUnclaimed?: boolean
   }): Promise<VolumeRecord>
   /** The container that an unclaimed volume was made for has its record now. */
   keep(name: string): Promise<void>
-  /** After a restart, removes volumes that the last daemon created for containers whose creation never finished. */
+  /**
+   * Removes the volumes that the last daemon created for containers whose creation never finished. Call it after a
+   * restart.
+   */
   sweep(isUsed: (name: string) => boolean): Promise<void>
   /** Calls the listener for each new volume before `create` resolves. Returns a function that unsubscribes. */
   onCreate(listener: (volume: VolumeRecord) => void): () => void
-  /** Asks plugins too, also about volumes that were not made here. */
+  /** Returns a volume. It asks plugins too, also about volumes that were not made here. */
   get(name: string): Promise<VolumeRecord>
   has(name: string): Promise<boolean>
-  /** Includes everything that plugins list. `onWarning` is called for plugins that do not respond. */
+  /** Lists the volumes, including all that plugins list. `onWarning` is called for plugins that do not respond. */
   list(onWarning?: (text: string) => void): Promise<readonly VolumeRecord[]>
   /**
    * Removes a volume, and returns it. `force`: returns null if there was none, and removes the record even if the
@@ -461,9 +470,9 @@ export interface VolumeService {
    * path to bind.
    */
   mount(name: string, containerId: string): Promise<string>
-  /** If a plugin refuses, that is logged. The container ends all the same. */
+  /** Unmounts a volume for a container. If a plugin refuses, that is logged, and the container ends all the same. */
   unmount(name: string, containerId: string): Promise<void>
-  /** After a restart, unmounts volumes for users of the last daemon that are gone. It runs in the background. */
+  /** Unmounts volumes in the background for containers of the last daemon that are gone. Call it after a restart. */
   settle(isLive: (containerId: string) => boolean): void
   /** The size in bytes; −1 for a plugin's volume. */
   usage(name: string): Promise<number>
@@ -479,17 +488,17 @@ export interface VolumeService {
 /** OCI runtime-spec config.json; typed loosely, since the native side validates it. */
 export type OciSpec = Record<string, unknown>
 
-/** Where the shim sends lines, in addition to the file (docs/internals/shim-protocol.md, "Logs"). */
+/** The destination to which the shim sends lines, in addition to the file (docs/internals/shim-protocol.md, "Logs"). */
 export interface ShimForward {
   readonly driver: 'syslog' | 'journald' | 'gelf' | 'fluentd'
   readonly network: 'udp' | 'tcp' | 'unix' | 'unixgram'
   /** An IP address or an absolute path. */
   readonly address: string
   readonly port: number
-  /** For TLS: the program shoal-tls, the name that the server has to prove, and further arguments. */
+  /** The settings for TLS: the program shoal-tls, the name that the server has to prove, and further arguments. */
   readonly tls?: { readonly program: string; readonly name: string; readonly arguments: readonly string[] } | null
   readonly format: 'unix' | 'rfc3164' | 'rfc5424' | 'rfc5424micro'
-  /** 0 to 23. */
+  /** The syslog facility, from 0 to 23. */
   readonly facility: number
   readonly tag: string
   readonly hostname: string
@@ -499,10 +508,13 @@ export interface ShimForward {
   readonly bufferLines?: number
   /** Fields that are sent with each line: those of the journal, of GELF, or of Fluentd's record. */
   readonly fields: Readonly<Record<string, string>>
-  /** For GELF by UDP. The level is -1 to 9. */
+  /** The compression of GELF over UDP. Its level is from -1 to 9. */
   readonly compression?: 'gzip' | 'zlib' | 'none'
   readonly compressionLevel?: number
-  /** For Fluentd: times with nanoseconds, and whether a message is kept until the server has acknowledged it. */
+  /**
+   * Whether Fluentd gets times with nanoseconds. The next field says whether a message is kept until Fluentd has
+   * acknowledged it.
+   */
   readonly subSecond?: boolean
   readonly acknowledged?: boolean
   /** Whether the container starts even if the server does not answer. */
@@ -518,7 +530,7 @@ export interface ShimForward {
 /** How the shim writes a container's log. */
 export interface ShimLog {
   readonly driver: 'json-file'
-  /** Null if there is no file, only `forward` or `plugin`. */
+  /** The log file, or null if the lines go only to `forward` or `plugin`. */
   readonly path: string | null
   readonly maxSizeBytes: number
   readonly maxFiles: number
@@ -536,7 +548,7 @@ export interface ShimLog {
 export interface LaunchSpec {
   readonly id: string
   readonly spec: OciSpec
-  /** The environment has values of secrets, so the run directory must be in memory. */
+  /** Whether the environment has values of secrets, so that the run directory must be in memory. */
   readonly hasSecrets?: boolean
   readonly rootfs: RootfsPlan | null
   /** The SELinux label of all files; "" or absent to keep their own. */
@@ -571,14 +583,14 @@ export interface ExitRecord {
 
 /** One client's view of a process's streams. */
 export interface AttachedStreams {
-  /** `end` closes the process's standard input. Null if it was not asked for. */
+  /** The process's standard input, which `end` closes. It is null if the client has not asked for it. */
   readonly stdin: NodeJS.WritableStream | null
   /** The chunks of both streams in order. It ends when the process is gone and everything was delivered. */
   readonly output: AsyncIterable<{ readonly stream: 'stdout' | 'stderr'; readonly data: Uint8Array }>
   close(): void
 }
 
-/** Which streams a client wants. */
+/** The streams that a client wants. */
 export interface AttachRequest {
   readonly stdin: boolean
   readonly stdout: boolean
@@ -590,7 +602,7 @@ export interface AttachRequest {
 /** A command in a running container. */
 export interface ExecSpec {
   readonly id: string
-  /** OCI process object. */
+  /** The process, as the OCI runtime specification describes it. */
   readonly process: Record<string, unknown>
   readonly tty: boolean
   readonly stdin: boolean
@@ -600,7 +612,7 @@ export interface ExecSpec {
 export interface ExecHandle {
   readonly pid: number
   attach(request: AttachRequest): Promise<AttachedStreams>
-  /** Rejects with the stage `exec` if the command was not found. */
+  /** Starts the process. It rejects with the stage `exec` if the command was not found. */
   start(): Promise<void>
   readonly exited: Promise<number>
   resize(width: number, height: number): Promise<void>
@@ -611,7 +623,7 @@ export interface ExecHandle {
 export interface LiveContainer {
   readonly id: string
   readonly pid: number
-  /** 0 until the container was started. */
+  /** The time of the container's start, or 0 until it was started. */
   readonly startedAtMs: number
   readonly cgroup: string
   /** Whether the container is frozen, as far as the shim knows. */
@@ -621,7 +633,7 @@ export interface LiveContainer {
    * ENOENT and EACCES at the stage `exec` mean 127 and 126.
    */
   start(): Promise<void>
-  /** Resolves when the record is durable in exit.json. Never rejects. */
+  /** The container's exit record, once that is durable in exit.json. The promise never rejects. */
   readonly exited: Promise<ExitRecord>
   attach(request: AttachRequest): Promise<AttachedStreams>
   exec(spec: ExecSpec): Promise<ExecHandle>
@@ -644,7 +656,10 @@ export interface ContainerRuntime {
    * yet. If it fails, nothing is left.
    */
   create(spec: LaunchSpec): Promise<LiveContainer>
-  /** After a restart of the daemon: the running container, its exit record, or null if there is no trace of it. */
+  /**
+   * Finds a container after a restart of the daemon. Returns the running container, its exit record, or null if there
+   * is no trace of it.
+   */
   adopt(id: string): Promise<LiveContainer | ExitRecord | null>
   /**
    * Kills what is still running, and removes the cgroup and the run directory. The latter tells how the container has

@@ -38,7 +38,7 @@ function second(place: Record<string, string> = {}): string[] {
 const pidOf = (host: LabHost, name: string): Promise<string> => ok(host, 'inspect', '-f', '{{.State.Pid}}', name)
 const page = (port: number): Promise<string> =>
   l.inNetns(h.netns, ['curl', '-fsS', '-m', '5', `http://127.0.0.1:${port}/`])
-/** Of a container that was just started: its server may not listen yet. */
+/** Fetches the page of a container that was just started, whose server may not listen yet. */
 const firstPage = (port: number): Promise<string> => until(`port ${port} answers`, 60, () => page(port))
 
 test.serial(
@@ -84,7 +84,7 @@ test.serial(
     for (const port of [8081, 8082, 8083]) t.regex(await firstPage(port), /It swims/, String(port))
     const ended = once(p, 'exit')
     p.kill('SIGTERM')
-    t.deepEqual(await ended, [0, null])
+    t.deepEqual(await ended, [0, null], 'the daemon exits with status 0, and not by a signal')
     for (const port of [8081, 8083]) t.regex(await page(port), /It swims/, String(port))
     await ok(h, 'rm', '-f', 'first', 'third')
   },

@@ -1,5 +1,5 @@
-// How the stack of a request is found. Each function checks the object that the request names, and replaces the name
-// by one that cannot mean another object when the handler runs.
+// Finds the stack of a request. Each function checks the object that the request names, and replaces the name by one
+// that cannot mean another object when the handler runs.
 
 import type { FastifyRequest } from 'fastify'
 import type { UserRole } from '#proto'
@@ -34,7 +34,10 @@ export interface TargetContext {
   readonly role: UserRole
 }
 
-/** @throws forbidden if the object is outside the user's stacks, notFound if there is none */
+/**
+ * A check that the user may act on a request's object. @throws forbidden if the object is outside the user's stacks,
+ * notFound if there is none
+ */
 export type Target = (context: TargetContext) => void
 
 const paramsOf = (request: FastifyRequest) => request.params as { id: string; name: string }
@@ -78,7 +81,7 @@ export const stackInPath: Target = ({ request, scope, role }) => {
   scope.require(role, name, `stack ${name}`)
 }
 
-/** The digest of another stack's image would be enough to run it. */
+/** Checks the stack of the image in the path, since the digest of another stack's image would be enough to run it. */
 export const imageInPath: Target = ({ request, scope, role }) => {
   const stack = stackOfImage((request.params as { '*': string })['*'])
   if (stack !== null) scope.require(role, stack, `an image of stack ${stack}`)
@@ -201,7 +204,7 @@ export const logsInQuery: Target = ({ request, scope, role }) => {
   }
 }
 
-/** The usage of a node is the sum over all stacks. */
+/** Checks a query of the usage history. The usage of a node is the sum over all stacks. */
 export const usageInQuery: Target = (context) => {
   if (text(context.request.query as Query, 'node') !== '' && !context.scope.sees(undefined))
     throw context.scope.refusal('the usage of a whole node')
@@ -220,7 +223,8 @@ export const containerInPath: Target = ({ modules, request, scope, role }) => {
   const task = local ? scope.taskOfContainer(local.id, local.config.Labels) : scope.view().get('task', remote!.taskId)
   if (!task) throw scope.refusal(`container ${id}`)
   scope.require(role, scope.stackOfTask(task), `container ${id}`)
-  // Not the container id of a remote task: its node reports that, and could name a container of this host.
+  // A remote task is named instead of its container id, since its node reports that id and could name a container of
+  // this host.
   pin(request, local?.id ?? remote!.name)
 }
 

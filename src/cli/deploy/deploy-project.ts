@@ -50,11 +50,11 @@ import { buildAndTranslate } from './translate.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
 
-/** Where a deploy reports. */
+/** The destinations of a deploy's progress, results and warnings. */
 interface Output {
   readonly progress: Progress
   readonly print: (...lines: readonly string[]) => void
-  /** All warnings so far, for `--json`. */
+  /** The warnings so far, which `--json` prints. */
   readonly warnings: PlanWarning[]
 }
 
@@ -167,7 +167,8 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   checkLocalWriters(mounts.classified.project, mounts.sources, layout)
   await warnOfAccess(deploy, mounts.sources, layout)
   const planned = await planServices(run, withPlan(mounts, layout))
-  // This comes first, since it explains why the managers find the project's ports and domains in use.
+  // The warning about a renamed project comes first, since it explains why the managers find the project's ports and
+  // domains in use.
   if (planned.existing.services.length === 0 && !definition.copy)
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   const plan = await askLeader(planned.request!)
@@ -226,7 +227,7 @@ async function sendPaths(prepared: PreparedDeploy): Promise<PreparedDeploy> {
   return { ...prepared, planned, body: { ...body, Checkout } }
 }
 
-/** The deployment for the leader, which accepts the removals of the plan. */
+/** Builds the deployment request, in which the removals of the plan count as accepted. */
 const requestOf = ({ planned, body, plan }: PreparedDeploy): DeploymentBody => ({
   ...planned.request!,
   ...body,
@@ -273,7 +274,9 @@ function confirmPlan({ deploy, interrupt, plan }: PreparedDeploy): Promise<void>
   })
 }
 
-/** The output of `--dry-run --json`: the plan, with the changes of each service, and the command's own warnings. */
+/**
+ * Returns the output of `--dry-run --json`: the plan, with the changes of each service, and the command's own warnings.
+ */
 const planJson = (plan: PlanJson, planned: PlannedStack, Warnings: readonly PlanWarning[]): object => ({
   Project: planned.project.name,
   ...plan,
@@ -284,7 +287,7 @@ const planJson = (plan: PlanJson, planned: PlannedStack, Warnings: readonly Plan
   Warnings,
 })
 
-/** The line that names the project and the files that were read. */
+/** Returns the line that names the project and the files that were read. */
 function filesLine(context: Context, { name, files }: Project): string {
   const paths = [...files, ...context.projectFiles().envFiles]
   return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative(context.workingDirectory, path))).join(', ')}`

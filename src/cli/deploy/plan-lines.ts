@@ -9,7 +9,7 @@ import { safetyLines, verificationLines } from './safety-lines.js'
 const DOWNTIME_MS = 2000
 const DOWNTIME_MS_PER_BYTE = 1500 / 1e9
 
-/** The lines about data, and about what is kept. */
+/** Returns the lines about data, and about what is kept. */
 export function planLines(plan: PlanJson): string[] {
   const { Takeover, Paths, Imports, Restart, Conversions, Kept, CreatedStopped, Started, Copy, Rehearsal } = plan
   const volumes = Paths.filter(({ Kind }) => Kind === 'volume')
@@ -65,7 +65,10 @@ const rehearsalLines = ({
   ),
 ]
 
-/** A rehearsed deploy has warnings for the data that it would not restore, so its lines do not repeat those. */
+/**
+ * Returns the lines that say how updates are protected. A rehearsed deploy has warnings for the data that it would not
+ * restore, so its lines do not repeat those.
+ */
 function updateSafetyLines({ UpdateSafety, Rehearsal }: PlanJson): string[] {
   if (!UpdateSafety) return []
   if (!Rehearsal) return safetyLines(UpdateSafety)
@@ -73,7 +76,10 @@ function updateSafetyLines({ UpdateSafety, Rehearsal }: PlanJson): string[] {
   return verificationLines({ ...UpdateSafety, Gaps })
 }
 
-/** `paths` are the volumes of writable paths, which have lines of their own. */
+/**
+ * Returns the lines that describe a sealed copy's data. `paths` are the volumes of writable paths, which have lines of
+ * their own.
+ */
 function copyLines(
   { Source, Volume, Hostname, PointCreatedAt, EmptyVolumes }: CopyPlan,
   paths: readonly string[],

@@ -81,7 +81,10 @@ export class ProjectBuilds {
     return buildInputsDigest(this.project, service, (name, pulls) => this.#resolveBase(name, pulls))
   }
 
-  /** As the builder does, it prefers an image of this project, and then one that the manager has. */
+  /**
+   * Returns the ID or digest of a build's base image. Like the builder, it prefers an image of this project, and then
+   * one that the manager has.
+   */
   async #resolveBase(given: string, pulls: boolean): Promise<string> {
     const { api } = this.run
     const name = serviceImageName(given)
@@ -176,7 +179,10 @@ export class ProjectBuilds {
   }
 }
 
-/** The digest by which a service has this image already. A push gives an image a second one, which must restart nothing. */
+/**
+ * Returns the digest by which a service has this image already. A push gives an image a second one, which must restart
+ * nothing.
+ */
 async function deployedDigest(api: Api, services: readonly Service[], id: string): Promise<string | undefined> {
   for (const reference of new Set(services.map(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Image)))
     if (reference.includes('@') && (await findImage(api, reference))?.Id === id) return reference.split('@')[1]

@@ -1,6 +1,7 @@
-// What `shoal protect` says about a project's protection. Pure.
+// Describes what `shoal protect` says about a project's protection. Pure.
 
 import { parseRoute } from '../../common/rules/domain-route.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
 import { fenceObstacle } from '../../common/rules/volume-failover.js'
 import { labelledSizeBytes } from '../../common/rules/volume-size.js'
@@ -20,7 +21,7 @@ import { type Classification, HOME_LABEL } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { SHOAL_FILE } from '../deploy/load.js'
 import { importRemedy } from '../deploy/mount-lines.js'
-import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
+import { BACKUP_LABEL } from '../deploy/protection.js'
 import { KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
 import { portWarnings } from './ports.js'
 
@@ -32,7 +33,7 @@ export interface Protection {
   readonly holds?: ReadonlyMap<string, string>
 }
 
-/** The facts are those of docs/manual/storage.md. */
+/** The lines that explain what a standby costs. Their facts are those of docs/manual/storage.md. */
 export const STANDBY_COSTS: readonly string[] = [
   'A standby is a copy of the data on a second host, which takes over after a minute. It costs:',
   '  - the last seconds of writes, in a failover;',
@@ -41,7 +42,7 @@ export const STANDBY_COSTS: readonly string[] = [
   '  - the whole size, reserved on both hosts. They need btrfs-progs, and 7946/udp between them.',
 ]
 
-/** One line for each setting. */
+/** Returns the summary of a project's protection, with one line for each setting. */
 export function summaryLines({ project, mounts }: Classification, { labels, routes, holds }: Protection): string[] {
   const domains = [...routes].flatMap(([service, entries]) =>
     entries.map(parseRoute).map(({ name, path, port }) => `${name}${path} -> ${service}, port ${port}`),

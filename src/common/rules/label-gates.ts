@@ -44,17 +44,17 @@ export interface ServiceLabels {
 
 /** One use of a gated label by a service. */
 export interface LabelUse {
-  /** For messages, such as "the volume label shoal.size". */
+  /** The use as messages name it, such as "the volume label shoal.size". */
   readonly what: string
   /** The volume that has the label. Absent for a label of the service or its containers. */
   readonly volume?: string
-  /** If set, another value counts as a new use. */
+  /** The label's value, if another value counts as a new use. */
   readonly value?: string
 }
 
 /** A label that all managers must know, and possibly other nodes. */
 export interface LabelGate {
-  /** `features.ts` has the release that added it. */
+  /** The feature that the label needs. `features.ts` has the release that added it. */
   readonly feature: FeatureName
   readonly usesIn: (labels: ServiceLabels) => LabelUse[]
   /**
@@ -68,7 +68,10 @@ export interface LabelGate {
   readonly isAppliedByNode?: true
   /** A service that has the label already can be updated while a manager is older. */
   readonly acceptsStored?: true
-  /** The tasks cannot work without the label. So the command refuses dockerd too, and the leader also checks a rollback. */
+  /**
+   * Whether the tasks cannot work without the label. The command then refuses dockerd too, and the leader also checks a
+   * rollback.
+   */
   readonly isEssential?: true
   /** The leader checks a rollback too, although the command accepts dockerd. */
   readonly checksRollback?: true
@@ -110,7 +113,10 @@ const unitUses = (labels: readonly string[]): LabelUse[] =>
 const BACKUP_LABELS = labelGroup('shoal.backup')
 const PLACEMENT_LABELS = labelGroup('shoal.placement')
 
-/** If a service needs several features that a node lacks, the refusal names the first. */
+/**
+ * The labels that need a feature of the nodes or managers. If a service needs several features that a node lacks, the
+ * refusal names the first.
+ */
 export const LABEL_GATES: readonly LabelGate[] = [
   {
     feature: 'secret-env',

@@ -1,4 +1,4 @@
-// How many containers may write to a volume (docs/reference/volumes.md, "Writers").
+// Decides how many containers may write to a volume (docs/reference/volumes.md, "Writers").
 import { conflict, type ShoalError } from '../errors.js'
 import type { OptionalLabels } from './labels.js'
 
@@ -23,18 +23,16 @@ export function writersOf(...sources: readonly OptionalLabels[]): Writers | null
 export interface MountingContainer {
   /** The volume labels in its mount. */
   readonly labels: OptionalLabels
-  /** Null for a standalone container. */
+  /** The container's service, or null for a standalone container. */
   readonly serviceId: string | null
   /** Whether it runs, or is starting. */
   readonly isActive: boolean
 }
 
 /**
- * What a node enforces for a volume. A volume's own labels never change, so those in the mounts of services take
- * precedence. A standalone container can ask for `one`, but cannot lift it.
- *
- * @param containers the oldest first
- * @param volumeLabels those that the managers have for it, and then those that it was created with
+ * Returns the rule for writers that a node enforces for a volume. A volume's own labels never change, so those in the
+ * mounts of services take precedence. A standalone container can ask for `one`, but cannot lift it. `containers` has
+ * the oldest first. `volumeLabels` are the managers' labels for the volume, and then those that it was created with.
  */
 export function writersOnNode(
   containers: readonly MountingContainer[],

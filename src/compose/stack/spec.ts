@@ -4,6 +4,7 @@ import { labelReference, TLS_LABEL, versionLabel } from '../../common/rules/doma
 import type { Labels } from '../../common/rules/labels.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
+import { byText } from '../schema.js'
 import type { FileReference, Port } from '../service-fields.js'
 import { endpointOptions } from '../service-fields.js'
 import { gpuCount, hostAddress, hostConfig } from './host-options.js'
@@ -13,11 +14,10 @@ import { type Json, type ServiceSpec, STACK, type StoredFile } from './types.js'
 /** Finds the object of the swarm that has the content of a secret or config of the project. */
 export type FindFile = (kind: 'secret' | 'config', key: string) => StoredFile
 
-const byText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
-
 /**
- * A service of the project. For the keys that `docker stack deploy` supports, it has exactly the fields that that command
- * sends. The managers replace tasks whose template has changed, so both can deploy such a stack without restarting it.
+ * Builds the spec of a project's service. For the keys that `docker stack deploy` supports, it has exactly the fields
+ * that that command sends. The managers replace tasks whose template has changed, so both can deploy such a stack
+ * without restarting it.
  */
 export function serviceSpec(p: Project, name: string, find: FindFile): ServiceSpec {
   const s = p.services[name]!
@@ -219,7 +219,7 @@ function resources(s: Service): Json {
           }),
         }
       : {}),
-    // In the file this is the sum of memory and swap, in a service it is swap alone.
+    // In the file the limit is the sum of memory and swap, and in a service it is swap alone.
     ...(s.memswap_limit
       ? { SwapBytes: s.memswap_limit < 0 ? -1 : clampInteger(addInt64(s.memswap_limit, -memory), 'uint64') }
       : {}),

@@ -256,7 +256,7 @@ export class ServiceControl {
       ...service,
       spec,
       endpoint: withoutRemovedPorts(service.endpoint, spec),
-      // This is not the version that the write will get. It only has to differ from the one before.
+      // The index is not the version that the write will get. It only has to differ from the one before.
       specVersion: Version.create({ index: service.meta?.version?.index ?? 0 }),
       halt: service.halt?.untilUpdate && runsAgain(service, spec) ? null : service.halt,
       jobStatus: nextIteration(tx, service, spec, tx.now),
@@ -289,7 +289,10 @@ export class ServiceControl {
   }
 }
 
-/** A deployer could otherwise get back what an administrator has taken away, by an update that fails and is rolled back. */
+/**
+ * Whether the caller may have the service's stable spec. A deployer could otherwise get back what an administrator has
+ * taken away, by an update that fails and is rolled back.
+ */
 function mayReturnToStable(view: ReadView, service: Service, caller: Caller | null): boolean {
   if (service.stableSpec === null || hasStableSpec(service)) return true
   try {
@@ -313,7 +316,7 @@ function warningsOfDryRun(caught: unknown): readonly string[] {
   throw caught
 }
 
-/** Warnings about parts of the spec that are overridden or deferred. */
+/** Returns warnings about parts of the spec that are overridden or deferred. */
 function warningsFor(given: ServiceSpec | null, stored: Service | null): string[] {
   const hasHostPort = given?.endpoint?.ports.some((p) => p.publishMode === PublishMode.HOST && p.publishedPort !== 0)
   const name = stored?.spec?.annotations?.name ?? ''
@@ -331,7 +334,10 @@ function runsAgain(service: Service, spec: ServiceSpec): boolean {
   return isDirty(sampleTask(service), { ...service, spec }, null)
 }
 
-/** A job runs as soon as it is made, unless it has a schedule or has completed in another cluster. */
+/**
+ * Returns the status of a new job. A job runs as soon as it is made, unless it has a schedule or has completed in
+ * another cluster.
+ */
 function firstIteration(view: ReadView, spec: ServiceSpec, now: Timestamp, imported: boolean): JobStatus {
   const { schedule } = spec
   return schedule
@@ -340,7 +346,8 @@ function firstIteration(view: ReadView, spec: ServiceSpec, now: Timestamp, impor
 }
 
 /**
- * An update or rollback reruns a job. A scheduled job runs only if the update was forced; a run in progress continues.
+ * Returns a job's status after an update or rollback, which reruns it. A scheduled job runs only if the update was
+ * forced; a run in progress continues.
  */
 function nextIteration(view: ReadView, service: Service, spec: ServiceSpec, now: Timestamp): JobStatus | null {
   if (!isJob(spec.mode)) return service.jobStatus
@@ -358,7 +365,10 @@ const dueAfter = (schedule: Schedule, nowMs: number): Timestamp | null => {
   return due === null ? null : timestamp(due)
 }
 
-/** Only tasks created from `now` on count for the rollback, since the spec may have had failures earlier. */
+/**
+ * Returns the service with its previous spec. Only tasks created from `now` on count for the rollback, since the spec
+ * may have had failures earlier.
+ */
 function rolledBack(view: ReadView, service: Service, now: Timestamp, caller: Caller | null): Service {
   if (!service.previousSpec)
     throw refused(
@@ -472,8 +482,8 @@ function withoutRemovedPorts(endpoint: Endpoint | null, spec: ServiceSpec): Endp
 }
 
 /**
- * Docker's clients send back only the fields that they know. Shoal's extensions are preserved if absent, and removed if
- * empty.
+ * Returns the spec with Shoal's extensions, which are preserved if absent and removed if empty. Docker's clients send
+ * back only the fields that they know.
  */
 function preserveExtensions(given: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
   const schedule = given.schedule ?? old?.schedule ?? null
@@ -490,8 +500,8 @@ function preserveExtensions(given: ServiceSpec, old: ServiceSpec | null): Servic
 }
 
 /**
- * Credentials come with the specification. If none came, those of the stored specification (or of the one before) are
- * kept. They may be another user's, so a deployer cannot have them sent to another registry.
+ * Returns the spec with its registry credentials. If it has none, those of the stored specification (or of the one
+ * before) are kept. They may be another user's, so a deployer cannot have them sent to another registry.
  */
 function preserveRegistryAuth(
   spec: ServiceSpec,

@@ -42,14 +42,17 @@ const FAILOVER_WARNING: PlanWarning = {
 }
 
 export interface DataPlan {
-  /** Its `volume` is empty if the services mount none of the source's data. */
+  /** The copy to make. Its `volume` is empty if the services mount none of the source's data. */
   readonly planned: PlannedCopy
   /** Why the data cannot be copied, each with its remedy. */
   readonly obstacles: readonly string[]
   readonly warnings: readonly PlanWarning[]
 }
 
-/** @throws notFound for a restore point that does not exist; forbidden */
+/**
+ * Plans which data a sealed copy gets, and on which node. @throws notFound for a restore point that does not exist;
+ * forbidden
+ */
 export function planData(view: ReadView, request: DeployRequest, measured: MeasuredMemory): DataPlan {
   const { stack, services, caller } = request
   const { source, point: reference, opens } = request.project!.copy!
@@ -105,14 +108,14 @@ export function planData(view: ReadView, request: DeployRequest, measured: Measu
   return { planned: { ...planned, nodeId: choice.id }, obstacles: [], warnings }
 }
 
-/** @throws forbidden unless the user may read all data that is copied */
+/** Checks that the user may read all data that is copied. @throws forbidden */
 export function authorizeCopy(view: ReadView, caller: Caller | null, { source, volume, members }: PlannedCopy): void {
   requireStack(caller, source)
   if (isRestricted(caller) && volume !== '')
     for (const name of [volume, ...Object.keys(members)]) requireOwnVolume(view, caller, name)
 }
 
-/** Why a volume or group cannot be copied from a restore point now; null if it can. */
+/** Returns why a volume or group cannot be copied from a restore point now, or null if it can. */
 function sourceObstacle(index: VolumeIndex, volume: Volume, source: string): string | null {
   const name = volumeName(volume)
   const home = index.view.get('node', volume.home)
@@ -125,7 +128,7 @@ function sourceObstacle(index: VolumeIndex, volume: Volume, source: string): str
     : `${name} is on ${hostnameOf(home)}: upgrade that node to ${versionNeededFor(PROJECT_COPIES)}`
 }
 
-/** A name that two volumes of the copy would have, or that a volume outside the copy has. */
+/** Returns a name that two volumes of the copy would have, or that a volume outside the copy has. */
 export function takenName(view: ReadView, stack: string, { destination, members }: PlannedCopy): string | undefined {
   const index = new VolumeIndex(view)
   const own = dataOfStack(view, stack)

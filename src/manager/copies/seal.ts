@@ -1,4 +1,4 @@
-// What the services of a sealed copy may not have (docs/reference/copies.md, "The seal"). Pure.
+// Decides what the services of a sealed copy may not have (docs/reference/copies.md, "The seal"). Pure.
 import {
   type ContainerSpec,
   type DeployRequest,
@@ -57,7 +57,7 @@ export const admitToCopy: NonNullable<Admission['validateService']> = (tx, { old
   if (reasons.length > 0) throw sealError(stack, reasons)
 }
 
-/** @throws conflict unless services can run on the copy's data */
+/** Checks that the copy has its data, so that services can run on it. @throws conflict `copyIncomplete` */
 export function requireData(stack: string, copy: ProjectCopy): void {
   if (copy.state === ProjectCopyState.PROJECT_COPY_READY) return
   const state = isBeingCleared(copy) ? 'whose data is being removed' : 'without its data'
@@ -150,7 +150,7 @@ function mountViolations({ scope }: Seal, spec: ServiceSpec, mount: Mount): stri
   return label ? [`${volume} has the label ${label}: remove that`] : []
 }
 
-/** The namespaces that a container shares with a service outside the copy. */
+/** Returns the namespaces that a container shares with a service outside the copy. */
 function foreignNamespaces({ scope: { view, stack } }: Seal, { host }: ContainerSpec): string[] {
   const isOutside = (name: string): boolean => {
     const service = view.byName('service', name)

@@ -20,7 +20,7 @@ export function announceRollback(tx: Transaction, deployment: Deployment): void 
   if (problem) announcePastProblem(tx, problem)
 }
 
-/** Null for a deployment without a rollback. */
+/** Returns the problem that reports a deployment's rollback, or null if there was no rollback. */
 export function rollbackProblem(
   tx: Transaction,
   deployment: Deployment,
@@ -51,7 +51,7 @@ export function rollbackProblem(
       'then correct the cause and deploy again',
     ),
     sinceMs: millis(meta?.createdAt ?? tx.now),
-    // A silence of one of these services covers it.
+    // A silence of one of these services covers the alert.
     aliases: failed.map(({ name }) => serviceOutage(name)),
   }
 }

@@ -8,7 +8,7 @@ import { checkCopyTarget, withCopy } from '../copies/plan.js'
 import { SampleStore, type SegmentStore } from '../history/index.js'
 import { refusal } from '../projects/contract.js'
 import { copiesData } from '../projects/copy-record.js'
-import { gatherCopyFacts, gatherFacts } from '../projects/facts.js'
+import { checkRollbackMounts, gatherCopyFacts, gatherFacts } from '../projects/facts.js'
 import type { NodeModules } from '../projects/nodes.js'
 import { type ProjectPlan, planProject, planWithoutCheckout } from '../projects/plan.js'
 import { projectRecord } from '../projects/record.js'
@@ -28,7 +28,7 @@ export interface PlannerModules extends NodeModules {
 /** Makes the plan of a request from the present state, and the steps that its services would have. */
 export type Planner = (view: ReadView, steps: readonly DeploymentStep[]) => ProjectPlan | null
 
-/** @throws conflict while containers of the stack are being taken over */
+/** Checks that no containers of the stack are being taken over. @throws conflict `takeoverInProgress` */
 export function requireNoTakeover(view: ReadView, stack: string): void {
   if (view.get('projectRecord', stack)?.takeover)
     throw conflict(
@@ -66,6 +66,7 @@ const measureMemory = ({ history, clock }: PlannerModules): Promise<MeasuredMemo
 async function prepareSteps(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
   const { stack, project } = request
   if (copiesData(request)) return prepareCopyPlan(modules, request, isDryRun)
+  await checkRollbackMounts(modules, modules.store.view(), request)
   if (!project?.checkout)
     return (view, steps) => {
       const record = projectRecord(view, stack)

@@ -20,7 +20,7 @@ const FAILED = { outcome: RevisionOutcome.OUTCOME_FAILED }
 /** Changes of a stack that are not recorded yet. */
 interface Unrecorded {
   readonly serviceIds: ReadonlySet<string>
-  /** During a deploy: the number of the revision before it. */
+  /** The number of the revision before the running deploy, or undefined outside a deploy. */
   readonly deployAfter: number | undefined
   readonly timer: Timer
 }
@@ -40,7 +40,7 @@ export interface RecorderModules {
  */
 export class RevisionRecorder {
   readonly #unrecorded = new Map<string, Unrecorded>()
-  /** By stack, the users whose changes are not recorded yet. */
+  /** The users whose changes are not recorded yet, by stack. */
   readonly #authors = new Map<string, Set<string>>()
   readonly #stopWatch: () => void
   /** The state before the commit that is being handled. */
@@ -74,8 +74,8 @@ export class RevisionRecorder {
   }
 
   /**
-   * A deploy that has not ended is recorded as it stands, so that one that was interrupted can be rolled back. Its end
-   * replaces that revision. @throws conflict `managersTooOld`
+   * Records a checkpoint in a stack's history. A deploy that has not ended is recorded as it stands, so that one that
+   * was interrupted can be rolled back. Its end replaces that revision. @throws conflict `managersTooOld`
    */
   async checkpoint(request: Omit<StackCheckpointRequest, 'author'>, author = ''): Promise<void> {
     const { stack, checkpoint, description } = request
@@ -195,7 +195,7 @@ export class RevisionRecorder {
   }
 }
 
-/** The stacks that a change of the store gives a new revision. */
+/** Returns the stacks that a change of the store gives a new revision. */
 function revisedStacks(event: StoreEvent): string[] {
   if (event.kind !== 'service' || event.old?.pendingDelete) return []
   const { old, object } = event

@@ -12,8 +12,9 @@ export interface DeploymentStatus {
 }
 
 /**
- * The deployment with this id, or the "current" one. If another client has made the stack's last change, that is one
- * without an id, made from the conditions of the services. `nowMs` is cluster time. @throws notFound
+ * Returns the status of the deployment with this id, or of the "current" one. If another client has made the stack's
+ * last change, that is one without an id, made from the conditions of the services. `nowMs` is cluster time. @throws
+ * notFound
  */
 export function* deploymentStatus(view: ReadView, stack: string, id: string, nowMs: number): Steps<DeploymentStatus> {
   const deployment = id === 'current' ? currentDeployment(view, stack) : view.get('deployment', id)
@@ -22,7 +23,7 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string, now
     const found = yield* conditionsOf(view, stack, steps.filter(isApplied))
     if (id !== 'current' || deployment.state !== DeploymentState.DEPLOYMENT_SUCCEEDED)
       return { deployment, steps, conditions: found }
-    // Its tasks may have begun to crash after their monitor period.
+    // The deployment has ended, but its tasks may have begun to crash after their monitor period.
     const conditions = yield* withCrashLoops(view, found, nowMs)
     const rejudged = steps.map((step) => {
       const condition = conditions.get(step.name)
@@ -42,7 +43,10 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string, now
   return { deployment: Deployment.create({ stack, ...resultOf(steps) }), steps, conditions }
 }
 
-/** A task does not count as stable until it has ended its slot's crash loop, which may take longer than its monitor period. */
+/**
+ * Returns the conditions with those of crash-looping services corrected. A task does not count as stable until it has
+ * ended its slot's crash loop, which may take longer than its monitor period.
+ */
 function* withCrashLoops(view: ReadView, conditions: Conditions, nowMs: number): Steps<Conditions> {
   const result = new Map(conditions)
   for (const [name, condition] of conditions) {

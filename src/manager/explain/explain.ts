@@ -24,6 +24,7 @@ import type { ReadView } from '../objects/store-contract.js'
 import { Explanation, filtersFor } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
+import { nodeName } from '../problems/index.js'
 import { chooseNode } from '../scheduler/volume-constraints.js'
 import { StackAffinity, type VolumeConstraint, VolumePlacement } from '../volume-model/index.js'
 import { earlierExits } from './earlier-exits.js'
@@ -54,15 +55,18 @@ export interface NodeVerdict {
 
 /** Why a task is where it is, or nowhere. */
 export interface TaskVerdict {
-  /** "" if a global service has no task on the node. */
+  /** The task's id, or "" if a global service has no task on the node. */
   readonly taskId: string
-  /** `web.2`, or `web.HOSTNAME` for global services. */
+  /** The task's name, such as `web.2`, or `web.HOSTNAME` for a global service. */
   readonly name: string
   readonly state: TaskState
   readonly why: string
   /** The task, this one or an earlier one, whose log may show why it exited; "" if there is none. */
   readonly exitedTaskId: string
-  /** Given for tasks that were asked for by name, and for the first that waits for a node. */
+  /**
+   * The verdict for each node. It is given for tasks that were asked for by name, and for the first that waits for a
+   * node.
+   */
   readonly nodes: readonly NodeVerdict[]
 }
 
@@ -119,7 +123,7 @@ class NodeSet {
     })
   }
 
-  /** Where the scheduler would put the task now. */
+  /** Returns the node on which the scheduler would put the task now. */
   choice(task: Task, nowMs: number): { readonly node: Node | null; readonly reason: string } {
     const { view, nodes, counts } = this
     const successor = successorOf(task, view)
@@ -135,7 +139,7 @@ class NodeSet {
   }
 }
 
-/** The task as the scheduler would see it if it had to be placed again. */
+/** Returns the task as the scheduler would see it if it had to be placed again. */
 function successorOf(task: Task, view: View): Task {
   const service = view.get('service', task.serviceId)
   return task.nodeId === '' || (service && isGlobal(service)) ? task : { ...task, nodeId: '', lastNodeId: task.nodeId }
@@ -164,8 +168,7 @@ function volumeVerdict(constraint: VolumeConstraint, node: Node): FilterVerdict 
   }
 }
 
-const nameOf = (node: Node | null): string =>
-  node?.spec?.annotations?.name || node?.description?.hostname || node?.id || ''
+const nameOf = (node: Node | null): string => (node ? nodeName(node) : '')
 
 /**
  * Explains why a service's tasks are where they are, or nowhere. It works on any manager, from one view. `place`: only
@@ -180,7 +183,7 @@ export function explainService(
 ): ServiceVerdict {
   const name = service.spec?.annotations?.name ?? service.id
   const global = isGlobal(service)
-  // For a global service: nodes without a task that is to run, and what keeps them from having one.
+  // For a global service, the answer also lists the nodes without a wanted task, and what keeps them from having one.
   const without = global ? nodesWithout(view, service, places) : null
   const verdicts: TaskVerdict[] = []
   const placement = new PlacementExplainer(view, service, (id) => nameOf(view.get('node', id)))
@@ -276,7 +279,7 @@ function explainState(view: View, service: Service, task: Task, nowMs: number): 
   return `on ${node}, not running yet: ${error || task.status?.message || 'no status from the node yet'}`
 }
 
-/** " on w1: task: non-zero exit (3)". */
+/** Describes how a task has ended, as in " on w1: task: non-zero exit (3)". */
 function endingOf(view: View, task: Task): string {
   const node = nameOf(view.get('node', task.nodeId))
   return `${node ? ` on ${node}` : ''}: ${task.status?.err || 'exit status 0'}`
@@ -296,7 +299,7 @@ interface NodesWithoutTask {
   readonly nodeSet: NodeSet
   /** A task as the service would make it. */
   readonly task: Task
-  /** From a node to the numbers of the first filter that refuses it; "" if none does. */
+  /** The numbers of the first filter that refuses a node, by node. The value is "" if no filter does. */
   readonly refused: ReadonlyMap<string, string>
 }
 

@@ -1,4 +1,4 @@
-// What becomes of volumes and bind mounts.
+// Describes what becomes of volumes and bind mounts.
 
 import { posix } from 'node:path'
 import { type Mount, MountType, type Node, type Task, type Volume } from '#proto'
@@ -46,7 +46,7 @@ export function failoverReason(failure: Failure, volume: Volume): Reason {
   )
 }
 
-/** Why the volume stays on its lost home. `run` is null without a quorum. */
+/** Returns why the volume stays on its lost home. `run` is null without a quorum. */
 export function volumeReason(failure: Failure, run: DryRun | null, volume: Volume): Reason {
   const { view, index, lost } = failure
   const name = volumeName(volume)
@@ -141,7 +141,10 @@ export function missingSources(failure: Failure, { planner }: DryRun, task: Task
 
 const mountsOf = (task: Task): readonly Mount[] => task.spec?.container?.mounts ?? []
 
-/** False for caches, remote storage, and volumes with a home, which the scheduler follows. */
+/**
+ * Whether a mount ties a task to its node's data. Caches and remote storage do not, nor do volumes with a home, which
+ * the scheduler follows.
+ */
 function dependsOnNode({ view, index }: Pick<Failure, 'view' | 'index'>, task: Task, mount: Mount): boolean {
   if (mount.type === MountType.BIND) return !isSystemMount(posix.resolve('/', mount.source))
   if (!hasLocalData(mount) || mount.volumeDriver?.options.type === 'tmpfs') return false

@@ -1,11 +1,11 @@
-// Whether a replacement could get its image.
+// Decides whether a replacement could get its image.
 import type { LocateImageRequest, NodeAnswer, Task, Volume } from '#proto'
 import type { Reason } from '../../common/api/forecast.js'
 import { splitDomain } from '../../common/image-reference.js'
 import type { Steps } from '../../common/index.js'
+import { digestIn } from '../../common/rules/backup-images.js'
 import { isProjectFiles } from '../../common/rules/project-files.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
-import { digestIn } from '../images/source-selector.js'
 import { planSpareImages } from '../images/spare-plan.js'
 import { IMAGES_LABEL, resolveTag } from '../images/tag-resolution.js'
 import { activeAddressJobs, hostnameOf, isGlobal } from '../objects/index.js'
@@ -15,9 +15,12 @@ import { type Baseline, reason } from './baseline.js'
 import type { Failure } from './failure.js'
 import { locateServer, serverState } from './servers.js'
 
-/** By reference: the answers of the nodes that have the image. */
+/** The answers of the nodes that have an image, by reference. */
 export interface ImageLocations extends ReadonlyMap<string, readonly NodeAnswer[]> {
-  /** By reference, if its registry was asked: why that does not serve the image, or "" if it does. */
+  /**
+   * Why the registry does not serve an image, or "" if it does, by the reference of each image whose registry was
+   * asked.
+   */
   readonly registryErrors?: ReadonlyMap<string, string>
 }
 

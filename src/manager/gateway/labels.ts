@@ -41,12 +41,14 @@ export interface DomainLabels {
     readonly checkPath?: string
   }[]
   readonly redirects: readonly string[]
-  /** "acme", "internal", "none" or "secret:NAME"; "" if it depends on the name. */
+  /**
+   * The source of the certificate: "acme", "internal", "none" or "secret:NAME". It is "" if that depends on the name.
+   */
   readonly tls: string
   readonly isH2c: boolean
-  /** With `isH2c`: WebSockets use HTTP/2 too. */
+  /** Whether WebSockets use HTTP/2 too, if `isH2c` is set. */
   readonly isH2cOnly: boolean
-  /** CIDRs; none if any client may use the routes. */
+  /** The subnets of the allowed clients. The list is empty if any client may use the routes. */
   readonly allow: readonly string[]
   /** The names of the secret with the users, and of the config with the error page; "" for none. */
   readonly authSecret: string
@@ -117,7 +119,10 @@ function parseProtocol(text: string): string {
   throw badLabel(PROTOCOL_LABEL, `${quoted(text)} is not one of http, h2c (for gRPC), h2c-only`)
 }
 
-/** An empty list is refused: it is usually a variable that was not set, and must not open the site. */
+/**
+ * Parses the list of allowed client addresses. An empty list is refused: it is usually a variable that was not set, and
+ * must not open the site.
+ */
 function parseAllow(value: string | undefined, routeCount: number): string[] {
   if (value === undefined) return []
   const entries = labelEntries(value)
@@ -137,7 +142,10 @@ function parseAllow(value: string | undefined, routeCount: number): string[] {
   return [...new Set(cidrs)]
 }
 
-/** The value is not quoted in the message, since it may be a user's hash, as in Traefik's labels. */
+/**
+ * Parses a label that names a secret or config. The value is not quoted in the message, since it may be a user's hash,
+ * as in Traefik's labels.
+ */
 function parseReference(label: string, value: string | undefined, form: string): string {
   if (value === undefined) return ''
   const reference = labelReference(label, value)

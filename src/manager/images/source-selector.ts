@@ -11,6 +11,7 @@ import {
 } from '#proto'
 import { joinHostPort } from '../../common/host-port.js'
 import { type Clock, forbidden, invalid, isKind } from '../../common/index.js'
+import { digestIn } from '../../common/rules/backup-images.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
 import { directAddressOf, hostnameOf, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
@@ -70,7 +71,10 @@ interface Entry {
   usedMs: number
 }
 
-/** A lookup waits for busy nodes only once, so that the requesting node gets a response in time. */
+/**
+ * The record of whether a lookup may still wait for busy nodes. It waits only once, so that the requesting node gets a
+ * response in time.
+ */
 interface WaitBudget {
   isLeft: boolean
 }
@@ -85,17 +89,20 @@ interface StoredResolution {
 /** How often other sources are chosen because the chosen ones do not answer. */
 const ROUNDS_MAX = 8
 
-/** On the leader: tracks which nodes have which image, and selects the sources for each node. */
+/** The leader's record of which nodes have which image. It selects the sources for each node. */
 export class ImageSourceSelector {
   /** The records, by the digest of the manifest or index. */
   readonly #entries = new Map<string, Entry>()
   readonly #queries = new Map<string, Promise<readonly NodeAnswer[]>>()
-  /** From node and reference to the end of the permission, in ms of the monotonic clock. */
+  /** The end of each permission, by node and reference, in ms of the monotonic clock. */
   readonly #permits = new Map<string, number>()
 
   constructor(private readonly modules: SourceSelectorModules) {}
 
-  /** @throws forbidden `notManager` if no task of a worker needs the image */
+  /**
+   * Finds the nodes from which an image can be fetched. @throws forbidden `notManager` if no task of a worker needs the
+   * image
+   */
   async find(lookup: ImageLookup): Promise<FindImageResponse> {
     const found = await this.#findSources(lookup)
     return { ...found, downIds: (lookup.sourceIds ?? []).filter((id) => this.#isDown(id)) }
@@ -220,7 +227,10 @@ export class ImageSourceSelector {
     }
   }
 
-  /** `granted`: to a manager, or by an operator's command. `needed`: by a task of the node, or for a spare copy. */
+  /**
+   * Returns why a node may have an image. It is `granted` to a manager or by an operator's command, and `needed` by a
+   * task of the node or for a spare copy.
+   */
   #authorize({ nodeId, reference }: ImageLookup): 'granted' | 'needed' {
     if (reference === '') throw invalid('noReference', 'an image reference is required')
     const view = this.modules.store.view()
@@ -316,7 +326,7 @@ export class ImageSourceSelector {
     return ImageSource.create({ nodeId, address, isSpare, hostname: node?.description?.hostname ?? '' })
   }
 
-  /** Concurrent queries for the same image share the responses. */
+  /** Queries the nodes for an image. Concurrent queries for the same image share the responses. */
   async #sharedQuery(reference: string, digest: string, budget: WaitBudget): Promise<readonly NodeAnswer[]> {
     const key = `${reference} ${digest}`
     const before = await this.#queries.get(key)
@@ -359,8 +369,6 @@ function recordAnswer(entry: Entry, nodeId: string, { isWhole, isPublished, from
   // A node that pulls from peers has this information from them.
   if (isWhole || fromIds.length > 0) entry.isPublished = isPublished || entry.isPublished === true
 }
-
-export const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? ''
 
 /** Whether a task that is assigned to the node, and is not being shut down, uses the image, or would after a failover or a move. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>

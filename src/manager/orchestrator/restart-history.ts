@@ -2,8 +2,8 @@ import { type RestartHistory, type RestartRecord, type Task, TaskState, type Tim
 import { clusterMs, hasEndedByItself, NANOS_PER_MS, stateOf, statusMs } from '../objects/index.js'
 
 /**
- * Up to this many failures within the restart window are stored one by one. Beyond that, those in the same fraction of
- * the window share a record, so that a task never has more than about twice as many records.
+ * The number of failures within the restart window that are stored one by one. Beyond that, those in the same fraction
+ * of the window share a record, so that a task never has more than about twice as many records.
  */
 const EXACT_RECORDS = 64
 
@@ -13,7 +13,7 @@ export const endedWithoutShutdown = (task: Task): boolean => {
   return state === TaskState.TASK_COMPLETE || state === TaskState.TASK_FAILED || state === TaskState.TASK_REJECTED
 }
 
-/** How many restart attempts the slot had used, within the restart window, when this task of it ended. */
+/** Returns how many restart attempts the slot had used, within the restart window, when this task of it ended. */
 export function attemptsBefore(task: Task, slot: readonly Task[]): number {
   const position = slot.findIndex((t) => t.id === task.id)
   const { records } = task.restartHistory ?? restartHistory(task, slot.slice(0, Math.max(0, position)))

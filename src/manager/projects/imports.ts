@@ -34,7 +34,10 @@ export interface PlannedHostPath {
 
 const binds = (spec: ServiceSpec, path: string): boolean => hostPathsOf(spec).some((other) => isWithin(other, path))
 
-/** What the stack's services mount now. A rollback leaves jobs that run once as they are, so other services decide. */
+/**
+ * Returns whether the stack's services now mount an imported path as a volume or from the host. A rollback leaves jobs
+ * that run once as they are, so other services decide.
+ */
 export function mountedForm(view: ReadView, stack: string, { Path, Volume }: CheckoutImport): 'volume' | 'host' | null {
   const mounts = (spec: ServiceSpec): boolean => mountsOf(spec).some(({ source }) => source === Volume)
   const users = servicesOf(view, stack).flatMap(({ spec }) => (mounts(spec!) || binds(spec!, Path) ? spec! : []))
@@ -55,7 +58,7 @@ export function checkEndedImports(view: ReadView, stack: string, steps: readonly
   }
 }
 
-/** The node whose path is imported. @throws conflict if it has left */
+/** Returns the node whose path is imported. @throws conflict if it has left */
 export function importNode(
   context: Pick<PlanContext, 'view' | 'stack' | 'record' | 'checkout'>,
   { Path, Volume }: CheckoutImport,
@@ -73,7 +76,7 @@ export function importNode(
   throw refusal(`no node meets the constraints of the services that mount ${Path}: change them`)
 }
 
-/** @throws forbidden unless the user may read the host's path, and fill the volume */
+/** Checks that the user may read the host's path and fill the volume. @throws forbidden */
 export function authorizeImport(
   view: ReadView,
   caller: Caller | null,
@@ -89,7 +92,10 @@ export function authorizeImport(
     )
 }
 
-/** @throws conflict if the path's contents are needed, and cannot be copied */
+/**
+ * Plans whether a host's path is copied into its volume. @throws conflict if the path's contents are needed, and cannot
+ * be copied
+ */
 export function planImport(
   context: PlanContext,
   wanted: CheckoutImport,

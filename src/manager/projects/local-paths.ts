@@ -109,7 +109,10 @@ export function planSource(context: PlanContext, request: SourceRequest): Planne
   }
 }
 
-/** The senders of a writable path after the deploy. A checkout that lacks some of the volume's files does not become one. */
+/**
+ * Returns the senders of a writable path after the deploy. A checkout that lacks some of the volume's files does not
+ * become one.
+ */
 function sendersAfter(
   context: PlanContext,
   { Path, Volume, Exists, MissingFile, Parts }: CheckoutSource,
@@ -127,7 +130,10 @@ type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message' |
 const localDigest = ({ Digest, Fingerprint, Permissions, SizeBytes }: CheckoutSource): string =>
   `${(SizeBytes <= SMALL_SOURCE_BYTES && Digest) || Fingerprint} ${Permissions}`
 
-/** While its home is away, a path that has not changed since the last deploy does not hold up the other services. */
+/**
+ * Plans a writable path whose home is unavailable. A path that has not changed since the last deploy is kept, so that
+ * it does not hold up the other services. @throws `error` for any other path
+ */
 function withoutHome(context: PlanContext, { local, steps }: SourceRequest, error: ShoalError): SourcePlan {
   const last = lastPath(context, local.Volume)
   const changed = steps.filter(({ action }) => action !== StepAction.STEP_KEEP).map(({ spec }) => spec)

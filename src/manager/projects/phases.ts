@@ -21,7 +21,7 @@ export const isOpen = ({ state }: DeploymentPhase): boolean => state === PHASE_P
 export const phaseNamed = ({ project }: Deployment, name: PhaseName): DeploymentPhase | undefined =>
   project?.phases.find((phase) => phase.name === name)
 
-/** The phase that is due, or the one whose failure ends the deployment. */
+/** Returns the phase that is due, or the one whose failure ends the deployment. */
 export const currentPhase = ({ project }: Deployment): DeploymentPhase | undefined =>
   project?.phases.find((phase) => isOpen(phase) || (phase.state === PHASE_FAILED && !OPTIONAL.includes(phase.name)))
 
@@ -47,7 +47,7 @@ export function needsUndo(view: ReadView, deployment: Deployment): boolean {
   return takeover !== null && takeover.state !== TakeoverState.TAKEOVER_REMOVING
 }
 
-/** Has the takeover of a deployment undone, unless that has begun. Returns the deployment to store. */
+/** Begins to undo the takeover of a deployment, unless that has begun already. Returns the deployment to store. */
 export function beginUndo(tx: Transaction, deployment: Deployment): Deployment {
   const takeover = tx.get('projectRecord', deployment.stack)!.takeover!
   if (takeover.state === TakeoverState.TAKEOVER_UNDOING) return deployment

@@ -1,8 +1,8 @@
 // The phases after a deployment's success: the wait for standbys, and the images that a failover needs.
 import { ImageQuery, type Node, NodeState, PhaseState, ProtectionState, type Volume } from '#proto'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/index.js'
+import { digestIn } from '../../common/rules/backup-images.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'
-import { digestIn } from '../images/source-selector.js'
 import { clusterMs, hostnameOf } from '../objects/index.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import { servicesOf } from '../stacks/steps.js'
@@ -18,7 +18,7 @@ import { mountsOf } from './record.js'
 const ARMING_TIMEOUT_MS = 4 * 60_000
 const OBSTACLE_TIMEOUT_MS = 15_000
 
-/** The volumes and groups for which the stack's mounts ask for a standby, with those labels. */
+/** Returns the volumes and groups for which the stack's mounts ask for a standby, with those labels. */
 function protectedVolumes(view: ReadView, stack: string): Map<Volume, Readonly<Record<string, string>>> {
   const mounts = servicesOf(view, stack).flatMap(({ spec }) => mountsOf(spec))
   return new Map(
@@ -57,7 +57,7 @@ interface ImagesRequest {
   readonly onProgress: (message: string) => Promise<void>
 }
 
-/** Has the managers and standbys that keep the stack's images fetch them now. Returns what is still missing. */
+/** Asks the managers and standbys that keep the stack's images to fetch them now. Returns what is still missing. */
 export async function prepareFailoverImages(modules: ImageModules, request: ImagesRequest): Promise<string[]> {
   const { stack, signal, onProgress } = request
   const view = modules.store.view()

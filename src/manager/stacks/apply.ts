@@ -83,7 +83,9 @@ export class ServiceBatch {
     this.#tx.update('service', { ...service, jobStatus: { ...service.jobStatus!, imported: true } })
   }
 
-  /** A service that somebody has stopped meanwhile stays stopped. */
+  /**
+   * Stops a service for a deployment, or starts it again. A service that somebody has stopped meanwhile stays stopped.
+   */
   #stopOrStart({ name, stops }: DeploymentStep): void {
     const service = serviceNamed(this.#tx, this.context.stack, name)
     if (!service || (service.halt?.all && !service.halt.untilDeploy)) return
@@ -181,7 +183,10 @@ export function applySteps(
   return [...holders.map(asUpdate), ...ready].flatMap(changesOf)
 }
 
-/** The service's own rollback must not claim what another service has now. */
+/**
+ * Removes the ports and domains that another service has taken from a service's previous and stable specs, so that its
+ * own rollback does not claim them again.
+ */
 function dropFromRollback(
   tx: Transaction,
   service: Service | null,

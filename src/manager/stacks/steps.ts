@@ -9,18 +9,21 @@ import {
   StepAction,
   StepState,
 } from '#proto'
-import { hasRollback, isDeploying, isOneOffService, stackOf } from '../objects/index.js'
+import { hasRollback, isDeploying, isOneOffService, specName, stackOf } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
 /** How many services the error of a deployment names. */
 const ERRORS_MAX = 50
 
-export const nameOf = (spec: Pick<ServiceSpec, 'annotations'> | null): string => spec?.annotations?.name ?? ''
+export const nameOf = specName
 
 export const servicesOf = (view: ReadView, stack: string): Service[] =>
   view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete && !isOneOffService(s.spec))
 
-/** Null also if a service outside the stack has the name. */
+/**
+ * Returns the stack's service with this name. The result is null if there is none, or if a service outside the stack
+ * has the name.
+ */
 export function serviceNamed(view: ReadView, stack: string, name: string): Service | null {
   const service = view.byName('service', name)
   return stackOf(service?.spec) === stack ? service : null
@@ -34,18 +37,18 @@ export function specNamed(revision: StackRevision | undefined, name: string): Se
   return specsByName.get(revision)!.get(name)
 }
 
-/** The deployment that is in progress, or has made the stack's last change. */
+/** Returns the deployment that is in progress, or has made the stack's last change. */
 export const currentDeployment = (view: ReadView, stack: string): Deployment | undefined =>
   view.list('deployment').find((d) => d.stack === stack && d.isCurrent)
 
 export const runningDeployment = (view: ReadView, stack: string): Deployment | undefined =>
   view.list('deployment').find((d) => d.stack === stack && isDeploying(d))
 
-/** The steps of the deploy or, once that has begun, of its rollback. */
+/** Returns the steps of the deploy or, once that has begun, of its rollback. */
 export const stepsOf = (view: ReadView, { id, firstStep, stepCount }: Deployment): DeploymentStep[] =>
   Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`)!)
 
-/** The steps of the deploy itself, also after its rollback has begun. */
+/** Returns the steps of the deploy itself, also after its rollback has begun. */
 export const deployStepsOf = (view: ReadView, deployment: Deployment): DeploymentStep[] =>
   stepsOf(view, hasRollback(deployment) ? { ...deployment, firstStep: 0, stepCount: deployment.firstStep } : deployment)
 
@@ -59,7 +62,7 @@ export const isApplied = (step: DeploymentStep): boolean => !isWaiting(step) && 
 export const hasFailed = ({ state }: DeploymentStep): boolean =>
   state === StepState.STEP_FAILED || state === StepState.STEP_SKIPPED
 
-/** The step that gives a service this specification, or removes it. */
+/** Returns the step that gives a service this specification, or removes it. */
 export function stepTo(service: Service | null, spec: ServiceSpec | null): DeploymentStep {
   const previousSpec = service?.spec ?? null
   return DeploymentStep.create({
@@ -90,7 +93,10 @@ function actionOf(from: ServiceSpec | null, to: ServiceSpec | null): StepAction 
   return isSameMode ? StepAction.STEP_UPDATE : StepAction.STEP_REPLACE
 }
 
-/** Steps have no effect until their deployment counts them. Those of an interrupted attempt are overwritten. */
+/**
+ * Stores the steps of a deployment. They have no effect until the deployment counts them, and those of an interrupted
+ * attempt are overwritten.
+ */
 export const storeSteps = (
   store: Store,
   { id: owner, firstStep }: Deployment,
@@ -102,7 +108,7 @@ export const storeSteps = (
     tx.create('deploymentStep', { ...step, id })
   })
 
-/** One transaction for each item. @throws the first error */
+/** Writes each item in a transaction of its own. @throws the first error */
 export async function writeEach<T>(
   store: Store,
   items: readonly T[],
@@ -112,7 +118,10 @@ export async function writeEach<T>(
   if (error) throw error
 }
 
-/** One line for each service that has failed by itself, and not because of a dependency. */
+/**
+ * Returns a deployment's error text, with one line for each service that has failed by itself and not because of a
+ * dependency.
+ */
 export function errorOfSteps(steps: readonly DeploymentStep[]): string {
   const lines = steps
     .filter((s) => s.state === StepState.STEP_FAILED || (hasFailed(s) && s.message))

@@ -1,4 +1,4 @@
-// Which tasks use a volume, and where its data is (docs/internals/volumes.md).
+// Finds out which tasks use a volume, and where its data is (docs/internals/volumes.md).
 export * from './availability.js'
 export * from './bind-data.js'
 export * from './colocation.js'
@@ -10,6 +10,7 @@ export * from './free-space.js'
 export * from './group-constraints.js'
 export * from './groups.js'
 export * from './homes.js'
+export * from './imported-paths.js'
 export * from './listing.js'
 export * from './lookup.js'
 export * from './member-mapping.js'

@@ -10,9 +10,9 @@ const SQL_FORMATS = [
 ]
 /** Finds the lines that may be such a comment. */
 const COMMENT = /\n(?=(-- (?:PostgreSQL database|MariaDB dump|MySQL dump|Dump completed).{0,30}\n?))/g
-/** A chunk is searched together with this many characters before it, since a comment may begin there. */
+/** The number of characters before a chunk that are searched together with it, since a comment may begin there. */
 const OVERLAP = 64
-/** Other formats, such as tar, may have such a comment inside. */
+/** Matches the start of a plain SQL dump. Other formats, such as tar, may have such a comment inside. */
 const SQL_START = /^(--|\/\*)/
 
 /** The first bytes of gzip, zstd, xz, bzip2, lz4 and zip. */
@@ -22,13 +22,13 @@ const HEAD_LENGTH = 16
 
 /** Finds the defects of a dump that its command's exit status does not show. */
 export class DumpCheck {
-  /** Set once the output has ended, or has taken too long. */
+  /** What is wrong with the dump. It is set once the output has ended, or has taken too long. */
   defect: ShoalError | null = null
   #head = ''
 
   constructor(private readonly clock: Pick<Clock, 'monotonic'>) {}
 
-  /** The sizes of a plain and a compressed dump cannot be compared. */
+  /** Whether the dump is plain or compressed. The sizes of the two encodings cannot be compared. */
   get encoding(): 'plain' | 'compressed' {
     const head = this.#head
     if (!head.startsWith('PGDMP')) return MAGIC_NUMBERS.some((magic) => head.startsWith(magic)) ? 'compressed' : 'plain'

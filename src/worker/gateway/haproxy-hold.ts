@@ -12,7 +12,10 @@ import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HELD_BODY_BYTES, H
 /** The command whose output `parseHeldRequests` reads. */
 export const SHOW_HOLDS = 'show table waiting'
 
-/** Passes DEADLINE:SERVICE:DOMAIN through the socket. The deadline is that of the request's first hold, or 0. */
+/**
+ * The header that passes DEADLINE:SERVICE:DOMAIN through the socket. The deadline is that of the request's first hold,
+ * or 0.
+ */
 const HEADER = 'x-shoal-hold'
 const REFUSE = 'http-request deny deny_status 503'
 const READ_HOLD = `http-request set-var(txn.held_until) ${routeField('hold')}`
@@ -39,8 +42,8 @@ const KEEPS_HTTP1_ACL = [
 ].map((condition) => `acl keeps_http1 ${condition}`)
 
 /**
- * From HAProxy 3.1 on, one stream can fill the receive buffers of its connection: one for each of 100 possible streams. The
- * allocator adds up to a quarter to each.
+ * The memory of an HTTP/2 connection's receive buffers. From HAProxy 3.1 on, one stream can fill them all, and there is
+ * one for each of 100 possible streams. The allocator adds up to a quarter to each.
  */
 const H2_RECEIVE_BYTES = 100 * 1.25 * BUFFER_BYTES
 

@@ -3,7 +3,7 @@ import { PROBE_TIMEOUT_MS } from './unanswered-requests.js'
 
 /** How long a task has for the headers of its response, in ms. */
 const TIMEOUT_MS = 9000
-/** After this many failures in a row the check fails. */
+/** The number of failures in a row after which the check fails. */
 const FAILURES_MIN = 3
 
 /** Sends a request. Resolves with the status, or with null if there is no response. */
@@ -44,7 +44,7 @@ export class RouteCheck {
     return counts
   }
 
-  /** Sends nothing while a request of that kind is running. */
+  /** Sends a check or a probe, unless one of that kind is running. */
   async #send(kind: 'check' | 'probe', request: Request, timeoutMs: number): Promise<Result> {
     if (this.#running.has(kind)) return null
     const abort = new AbortController()

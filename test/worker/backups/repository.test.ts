@@ -40,7 +40,7 @@ function setUp(t: ExecutionContext) {
   t.teardown(() => rmSync(dir, { recursive: true }))
   const data = join(dir, '_data')
   mkdirSync(data)
-  /** `cases`: branches of a shell's `case` on restic's command. */
+  /** Puts a script in front of restic. `cases` are the branches of a shell's `case` on restic's command. */
   const intercept = (cases: string): void =>
     writeFileSync(join(dir, 'restic'), `#!/bin/sh\ncase $1 in ${cases} esac\nexec ${restic} "$@"\n`, { mode: 0o755 })
   intercept('')
@@ -59,7 +59,7 @@ function setUp(t: ExecutionContext) {
     writeFileSync(join(data, 'rows'), 'x'.repeat(bytes))
     return backUpVolume(ctx, BackupVolumeOperation.create({ volume: 'db', mode: 'live', retention }))
   }
-  /** As the versions before retention groups made a backup. */
+  /** Makes a backup as the versions before retention groups did. */
   const backUpAsOlderNode = async (bytes: number) => {
     writeFileSync(join(data, 'rows'), 'x'.repeat(bytes))
     const tags = `complete,size=${bytes},mode=live,node=${execFileSync('uname', ['-n']).toString().trim()},mine`
@@ -180,8 +180,8 @@ test('a backup that is dated in the future comes before the next one, and expire
   })
   await backUpVolume(ctx, keepsTwo)
   t.deepEqual(
-    repository.ownBackups().map((s) => s.timeMs > Date.parse('2098')),
-    [true, false],
+    repository.ownBackups().map((s) => (s.timeMs > Date.parse('2098') ? 'future' : 'present')),
+    ['future', 'present'],
   )
   await backUp(12)
   t.deepEqual(listed(), ['12'])

@@ -10,7 +10,7 @@ import { publishImages } from './containers.js'
 import { composeFile, type Project, REPOSITORY } from './project.js'
 
 const MINUTE_MS = 60_000
-/** Command lines are split at spaces. */
+/** The schedule has tabs, since command lines are split at spaces. */
 const UPDATES = '--updates *\t*\t*\t*\t* --min-age 0'
 const DB = { mounts: ['db:/db'] }
 
@@ -70,7 +70,8 @@ testOn(
       { 0: 'image_updated', 1: 'image_update_failed', length: 2 },
     )
     t.regex(alerts(sim)[1]!, /The data is as before.*shop_migrate: timeout/)
-    t.deepEqual([isUpdated(sim, 'shop_db'), sim.containers('shop_web').length], [false, 1])
+    t.false(isUpdated(sim, 'shop_db'))
+    t.is(sim.containers('shop_web').length, 1)
   },
 )
 

@@ -27,14 +27,14 @@ export type Settings = Readonly<
 export interface Release {
   readonly service: string
   readonly definition: ServiceDefinition
-  /** VERSION in its environment; "" for none. */
+  /** The value of VERSION in the release's environment, or "" for none. */
   readonly version: string
   /** The releases that its shared image may have; none without such an image. An observation reduces them to one. */
   images: readonly string[]
   readonly domain: string
   /** The labels of the project's data. */
   readonly protection: Labels
-  /** All that compose.shoal.yaml has said. */
+  /** The settings of compose.shoal.yaml. */
   readonly settings: Settings
   /** The checkout's files at the deploy. */
   readonly files: Contents
@@ -44,9 +44,9 @@ export interface Release {
 
 /** A file that a container has, or should have. */
 export interface ComparedFile {
-  /** In the container. */
+  /** The file's path in the container. */
   readonly target: string
-  /** In the project. */
+  /** The file's path in the project. */
   readonly path: string
   readonly isData: boolean
   readonly found: Text
