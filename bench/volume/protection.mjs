@@ -5,6 +5,7 @@ import { KeyedMutex, newObjectId, nullLogger, systemClock, volumeUsedPercent } f
 import { POINT_USAGE_PERCENT_MAX } from '../../build/src/common/rules/restore-points.js'
 import { isMetadataFull } from '../../build/src/runtime/volume/allocation.js'
 import { Balancer } from '../../build/src/runtime/volume/balancer.js'
+import { FileOperations } from '../../build/src/runtime/volume/file-operations.js'
 import { ImageSnapshots } from '../../build/src/runtime/volume/image-snapshots.js'
 import { LocalVolumePoints } from '../../build/src/runtime/volume/points.js'
 import { startProgram } from '../../build/src/runtime/volume/programs.js'
@@ -38,7 +39,8 @@ export class Protection {
     const clock = { ...systemClock, now: this.nowMs, monotonic: () => this.timeFactor * performance.now() }
     const records = new Map([[this.#name, {}]])
     const writersOf = () => withWriters
-    const points = new LocalVolumePoints({ clock, root, tool: home.tool, locks: this.#locks, records, writersOf })
+    const [locks, operations] = [this.#locks, new FileOperations(() => [])]
+    const points = new LocalVolumePoints({ clock, root, tool: home.tool, locks, records, operations, writersOf })
     const reclaim = points.reclaim.bind(points)
     points.reclaim = (name) => (this.#reclaimed = reclaim(name))
     this.#points = points
@@ -160,6 +162,7 @@ export class Protection {
     this.#monitor.stop()
     await this.#points.load(this.#name)
     await this.#reclaimed
+    await this.#points.reclaim(this.#name)
   }
 
   async *#sendWithoutData(id, parentId) {

@@ -314,6 +314,7 @@ int command_list(const char *root);
 long long monotonic_ms(void);
 int command_wait_deleted(const char *root, int timeout_ms);
 int command_fill_metadata(const char *root);
+int command_empty_snapshot(const char *live_path, const char *snapshot_path);
 int command_sync(const char *root);
 /* fsyncs files and directories. Those that do not exist are skipped. */
 int command_flush(char **paths, int count);

@@ -247,6 +247,8 @@ static int run(int argc, char **argv)
 		return command_wait_deleted(need(apply.root, "root"), snapshot.timeout_ms);
 	if (strcmp(command, "fill-metadata") == 0)
 		return command_fill_metadata(need(apply.root, "root"));
+	if (strcmp(command, "empty-snapshot") == 0)
+		return command_empty_snapshot(need(source, "source"), need(apply.root, "root"));
 	if (strcmp(command, "sync") == 0)
 		return command_sync(need(apply.root, "root"));
 	if (strcmp(command, "flush") == 0)

@@ -1,8 +1,26 @@
 // Restore points on real btrfs.
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { EventEmitter, once } from 'node:events'
+import {
+  closeSync,
+  fsyncSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { systemClock as clock, nullLogger as logger, newObjectId, systemRng as rng } from '../../src/common/index.js'
+import {
+  type Clock,
+  systemClock as clock,
+  nullLogger as logger,
+  newObjectId,
+  systemRng as rng,
+} from '../../src/common/index.js'
 import { unmountBelow } from '../../src/lab/kernel.js'
 import { createVolumeService, type VolumeCopies } from '../../src/runtime/index.js'
 import { PointSpaceMonitor } from '../../src/worker/volumes/point-space-monitor.js'
@@ -11,11 +29,14 @@ import { requireRoot } from '../support/root.js'
 import { LAYER_TOOL } from './image-kit.js'
 
 const MIB = 1024 ** 2
+const BLOCK_BYTES = 4096
+/** Half of these are written, which is enough extents for a gradual deletion. */
+const TABLE_BLOCKS = 100_000
 
 test.serial.before(requireRoot)
 test.serial.before(requireBtrfs)
 
-async function setUp(t: ExecutionContext) {
+async function setUp(t: ExecutionContext, { size = '256M', sleep = clock.sleep } = {}) {
   t.timeout(300_000)
   const root = mkdtempSync('/var/tmp/volume-points-')
   t.teardown(async () => {
@@ -23,9 +44,9 @@ async function setUp(t: ExecutionContext) {
     rmSync(root, { recursive: true })
   })
   const start = async (): Promise<VolumeCopies> => {
-    const volumes = createVolumeService({ root, layerTool: LAYER_TOOL }, { clock, rng, logger })
+    const volumes = createVolumeService({ root, layerTool: LAYER_TOOL }, { clock: { ...clock, sleep }, rng, logger })
     await volumes.start()
-    await volumes.copies.claim('data', { volumeId: 'v', generation: 1, copyId: 'c' }, { 'shoal.size': '256M' })
+    await volumes.copies.claim('data', { volumeId: 'v', generation: 1, copyId: 'c' }, { 'shoal.size': size })
     await volumes.copies.points.load('data')
     return volumes.copies
   }
@@ -87,3 +108,64 @@ test.serial(
     t.notThrows(() => writeFileSync(path('more'), Buffer.alloc(90 * MIB, 3)))
   },
 )
+
+/** Writes one block in every `distance` blocks of a file, so that each is an extent of its own. */
+function writeBlocks(path: string, { distance, value }: { distance: number; value: number }): void {
+  const [fd, block] = [openSync(path, value === 1 ? 'w' : 'r+'), Buffer.alloc(BLOCK_BYTES, value)]
+  for (let i = 0; i < TABLE_BLOCKS; i += distance) writeSync(fd, block, 0, BLOCK_BYTES, i * BLOCK_BYTES)
+  fsyncSync(fd)
+  closeSync(fd)
+}
+
+test.serial('a deleted point of a fragmented volume is emptied in steps, until its space is needed', async (t) => {
+  // The emptying pauses after each step, and the test decides when it goes on.
+  const pauses = new EventEmitter()
+  let isStepping = false
+  const sleep: Clock['sleep'] = async (ms, signal) => {
+    if (!isStepping) return clock.sleep(ms, signal)
+    const ended = once(pauses, 'end', { signal })
+    pauses.emit('begin')
+    await ended
+  }
+  const { copies, path } = await setUp(t, { size: '1G', sleep })
+  const { points } = copies
+  const directory = path('../fs/snapshots/points')
+  const snapshots = (): string[] => readdirSync(directory).filter((name) => !name.endsWith('.json'))
+  const tableOf = (id: string): string => join(directory, id, '_data/table')
+  writeBlocks(path('table'), { distance: 2, value: 1 })
+  const ids: string[] = []
+  for (const value of [2, 3, 4]) {
+    ids.push(await take(copies))
+    writeBlocks(path('table'), { distance: 40, value })
+  }
+  const [first, second, third] = ids as [string, string, string]
+  const sizeBytes = statSync(path('table')).size
+  const beginRemoval = async (id: string): Promise<string> => {
+    isStepping = true
+    await Promise.all([once(pauses, 'begin'), points.remove('data', [id])])
+    pauses.emit('end')
+    await once(pauses, 'begin')
+    return snapshots().find((name) => !ids.includes(name))!
+  }
+
+  const detached = await beginRemoval(first)
+  const leftShare = statSync(tableOf(detached)).size / sizeBytes
+  t.true(leftShare > 0.8 && leftShare < 1, `${leftShare} of the file is left after one step`)
+  await points.load('data')
+  t.deepEqual(snapshots().sort(), [detached, second, third].sort())
+  t.deepEqual(
+    points.state('data')?.points.map(({ id }) => id),
+    [second, third],
+  )
+  isStepping = false
+  pauses.emit('end')
+  await points.reclaim('data')
+  t.deepEqual(snapshots().sort(), [second, third].sort())
+  const sizes = [tableOf(second), tableOf(third), path('table')].map((file) => statSync(file).size)
+  t.deepEqual(sizes, [sizeBytes, sizeBytes, sizeBytes], 'the other copies of the file are whole')
+
+  await beginRemoval(second)
+  await points.remove('data', [third])
+  t.deepEqual(snapshots(), [], 'the deletion of the last point does not wait for the emptying')
+  await points.reclaim('data')
+})

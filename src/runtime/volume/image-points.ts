@@ -1,9 +1,10 @@
 // The restore points in one image (docs/internals/restore-points.md, "On disk").
 import { existsSync } from 'node:fs'
-import { lstat, mkdir, readdir, readFile, rm } from 'node:fs/promises'
+import { lstat, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type Clock, invalid, isObjectId, replaceFile } from '../../common/index.js'
 import { copyTree } from '../copy-tree.js'
+import { emptySnapshot } from './empty-snapshot.js'
 import type { PointRecord, PointState } from './points-contract.js'
 import { removeSubvolume, run } from './programs.js'
 import type { VolumeImage, WithWriters } from './volume-image.js'
@@ -27,10 +28,11 @@ export class ImagePoints {
     this.#live = dirname(image.data)
   }
 
-  /** Reads the state, and deletes the snapshots without a record, which a crash has left. */
-  async load(): Promise<PointState> {
+  /** Reads the state, and deletes the snapshots without a record, which a crash has left. It skips those that are being emptied. */
+  async load(emptiedIds: readonly string[] = []): Promise<PointState> {
     const points: PointRecord[] = []
     for (const id of await this.#ids()) {
+      if (emptiedIds.includes(id)) continue
       const record = await readIfExists(`${this.#path(id)}.json`)
       if (record === '') await removeSubvolume(this.#path(id))
       else points.push(JSON.parse(record) as PointRecord)
@@ -66,6 +68,17 @@ export class ImagePoints {
     const paths = ids.map((id) => this.#path(id)).filter((path) => existsSync(path))
     if (paths.length > 0) await run('btrfs', 'subvolume', 'delete', '--commit-after', ...paths)
     for (const path of paths) await rm(`${path}.json`, { force: true })
+  }
+
+  /** Removes a point but keeps its snapshot, under an id that nothing refers to. */
+  async detach(id: string, newId: string): Promise<void> {
+    await rm(`${this.#path(id)}.json`, { force: true })
+    await rename(this.#path(id), this.#path(newId))
+  }
+
+  /** Truncates the fragmented files of a detached snapshot. */
+  empty(id: string, options: Parameters<typeof emptySnapshot>[2]): Promise<void> {
+    return emptySnapshot(this.image, this.#path(id), options)
   }
 
   async removeAll(): Promise<void> {

@@ -1,11 +1,12 @@
 import { access, realpath, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Clock, conflict, KeyedMutex, notFound, withAnySignal } from '../../common/index.js'
+import { type Clock, conflict, KeyedMutex, newObjectId, notFound, withAnySignal } from '../../common/index.js'
 import { volumeLoopDevices } from '../../common/mount-table.js'
 import { shortPointId } from '../../common/rules/restore-points.js'
 import type { VolumeRecord } from '../contract.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import { allocationDirectory, readUnwrittenBytes } from './allocation.js'
+import { isWorthEmptying } from './empty-snapshot.js'
 import type { FileOperations } from './file-operations.js'
 import { ImagePoints } from './image-points.js'
 import type { NewPoint, PointSpace, PointState, VolumePoints } from './points-contract.js'
@@ -29,10 +30,25 @@ interface LoadedCopy {
   readonly allocation: string | null
 }
 
+/** The snapshots of deleted points that are being emptied. */
+interface Deletion {
+  readonly name: string
+  /** The snapshots that are left. The next change of the volume's points deletes one that is taken out of this set. */
+  readonly ids: Set<string>
+  readonly abort: AbortController
+  readonly done: Promise<unknown>
+}
+
+/** After this long, in ms, the kernel frees what is left of a deleted point. The next one may be due by then. */
+const EMPTYING_MS_MAX = 5 * 60_000
+
 /** The restore points of this host's sized volumes. */
 export class LocalVolumePoints implements VolumePoints {
   readonly #loaded = new Map<string, LoadedCopy>()
   readonly #readers = new Set<{ readonly name: string; readonly id: string; readonly abort: AbortController }>()
+  readonly #deletions = new Set<Deletion>()
+  /** One snapshot of a volume is emptied at a time. */
+  readonly #emptyingLocks = new KeyedMutex()
   /** Deletions take only this lock, so that they do not wait for a standby's snapshot. */
   readonly #pointLocks = new KeyedMutex()
 
@@ -72,16 +88,57 @@ export class LocalVolumePoints implements VolumePoints {
   }
 
   remove(name: string, ids: readonly string[]): Promise<void> {
-    return this.#change(name, (points) => {
-      for (const reader of this.#readers)
-        if (reader.name === name && ids.includes(reader.id))
-          reader.abort.abort(conflict('copyGone', `restore point ${shortPointId(reader.id)} is being deleted`))
-      return points.remove(ids)
+    return this.#change(name, async (points) => {
+      const readers = [...this.#readers].filter((reader) => reader.name === name && ids.includes(reader.id))
+      for (const { id, abort } of readers)
+        abort.abort(conflict('copyGone', `restore point ${shortPointId(id)} is being deleted`))
+      // A volume loses all its points when it is about to be full, so nothing may delay their space.
+      const isAll = this.state(name)?.points.every(({ id }) => ids.includes(id)) ?? true
+      for (const deletion of isAll ? this.#deletionsOf(name) : []) {
+        deletion.abort.abort()
+        deletion.ids.clear()
+      }
+      // A reader that has yet to notice its cancellation must not get truncated files.
+      if (isAll || readers.length > 0 || !isWorthEmptying(await points.image.allocation())) return points.remove(ids)
+      const newIds = new Map(ids.filter((id) => this.#has(name, id)).map((id) => [id, newObjectId()]))
+      for (const [id, newId] of newIds) await points.detach(id, newId)
+      this.#beginEmptying(name, new Set(newIds.values()))
     })
   }
 
-  reclaim(name: string): Promise<void> {
-    return this.#of(name).reclaim()
+  /** Empties and deletes detached snapshots in the background. */
+  #beginEmptying(name: string, ids: Set<string>): void {
+    const { clock, locks, operations } = this.modules
+    const [abort, deadlineMs] = [new AbortController(), clock.monotonic() + EMPTYING_MS_MAX]
+    const empty = async (signal: AbortSignal): Promise<void> => {
+      // A standby's snapshot may have opened the point before it was detached.
+      await locks.run(name, async () => {})
+      for (const id of ids) {
+        // After a failure, such as a lack of space, the kernel frees what is left.
+        await this.#of(name)
+          .empty(id, { clock, deadlineMs, signal })
+          .catch(() => {})
+        await this.#change(name, async () => void ids.delete(id))
+      }
+    }
+    const done = operations
+      .run({ copy: name }, (cancelled) =>
+        this.#emptyingLocks.run(name, () => withAnySignal([cancelled, abort.signal], empty)),
+      )
+      // The next change of the volume's points deletes the snapshots that are left.
+      .catch(() => {})
+      .finally(() => this.#deletions.delete(deletion))
+    const deletion = { name, ids, abort, done }
+    this.#deletions.add(deletion)
+  }
+
+  #deletionsOf(name: string): Deletion[] {
+    return [...this.#deletions].filter((deletion) => deletion.name === name)
+  }
+
+  async reclaim(name: string): Promise<void> {
+    await Promise.all(this.#deletionsOf(name).map(({ done }) => done))
+    await this.#of(name).reclaim()
   }
 
   async space(name: string): Promise<PointSpace> {
@@ -156,7 +213,8 @@ export class LocalVolumePoints implements VolumePoints {
       try {
         await change(points)
       } finally {
-        this.#loaded.set(name, { copyId, allocation, state: await points.load() })
+        const emptiedIds = this.#deletionsOf(name).flatMap(({ ids }) => [...ids])
+        this.#loaded.set(name, { copyId, allocation, state: await points.load(emptiedIds) })
       }
     })
   }
