@@ -6,6 +6,7 @@ import { POINT_USAGE_PERCENT_MAX } from '../../build/src/common/rules/restore-po
 import { isMetadataFull } from '../../build/src/runtime/volume/allocation.js'
 import { Balancer } from '../../build/src/runtime/volume/balancer.js'
 import { FileOperations } from '../../build/src/runtime/volume/file-operations.js'
+import { ImagePoints } from '../../build/src/runtime/volume/image-points.js'
 import { ImageSnapshots } from '../../build/src/runtime/volume/image-snapshots.js'
 import { LocalVolumePoints } from '../../build/src/runtime/volume/points.js'
 import { startProgram } from '../../build/src/runtime/volume/programs.js'
@@ -59,6 +60,7 @@ export class Protection {
     timeline.trace(this.#points, 'take', 'new restore point')
     timeline.trace(this.#points, 'remove', 'deletion of restore points')
     timeline.trace(this.#points, 'reclaim', 'deletion of restore points')
+    timeline.trace(ImagePoints.prototype, 'empty', 'emptying of a restore point')
     timeline.trace(home, 'balance', 'balance')
     timeline.trace(standby, 'balance', "the standby's balance")
   }

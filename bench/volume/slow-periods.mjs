@@ -19,12 +19,12 @@ export class Timeline {
 
   /** Records each call of an asynchronous method as an event. */
   trace(object, method, name) {
-    const original = object[method].bind(object)
-    object[method] = async (...args) => {
+    const [original, events] = [object[method], this.#events]
+    object[method] = async function (...args) {
       const event = { name, beginMs: Date.now(), endMs: Infinity }
-      this.#events.push(event)
+      events.push(event)
       try {
-        return await original(...args)
+        return await original.apply(this, args)
       } finally {
         event.endMs = Date.now()
       }

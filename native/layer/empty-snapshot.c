@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 /* How many extents one commit frees. */
-static int STEP_EXTENTS = 4000;
+enum { STEP_EXTENTS = 2048 };
 /* The kernel frees fewer changed extents than these quickly enough by itself, in a snapshot and in one file. */
 enum { SNAPSHOT_EXTENTS_MIN = 32768, FILE_EXTENTS_MIN = 128 };
 enum { SEARCH_BYTES = 256 * 1024 };
@@ -157,7 +157,6 @@ static bool empty_file(int snapshot, uint64_t inode, int *freed)
 /* Its first step changes no file. It makes the caller's changes durable, so that the snapshot is never used again. */
 int command_empty_snapshot(const char *live_path, const char *snapshot_path)
 {
-	if (getenv("STEP")) STEP_EXTENTS = atoi(getenv("STEP"));
 	struct btrfs_ioctl_get_subvol_info_args info = { 0 };
 	int live = open(live_path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	int snapshot = open(snapshot_path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);

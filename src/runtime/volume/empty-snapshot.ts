@@ -9,6 +9,8 @@ import type { VolumeImage } from './volume-image.js'
 const METADATA_BYTES_MIN = 8 * 1024 ** 2
 /** From this usage on, in percent, the application needs the space at once. */
 const USAGE_PERCENT_MAX = 85
+/** After each step, the application has the file system to itself for this share of the step's duration. */
+const PAUSE_SHARE = 0.5
 const PAUSE_MS_MAX = 1000
 
 /** Whether a volume's snapshots are emptied before they are deleted. Pure. */
@@ -37,11 +39,8 @@ export async function emptySnapshot(
   try {
     let stepBeganMs = Number.POSITIVE_INFINITY
     for await (const _ of createInterface({ input: emptier.stdout })) {
-      // The application has the file system to itself for as long as the step has taken.
-      await clock.sleep(
-        Math.min(PAUSE_MS_MAX, Math.max(0, clock.monotonic() - stepBeganMs) * Number(process.env.DUTY ?? 1)),
-        signal,
-      )
+      const stepMs = Math.max(0, clock.monotonic() - stepBeganMs)
+      await clock.sleep(Math.min(PAUSE_MS_MAX, PAUSE_SHARE * stepMs), signal)
       if (!(await isWanted())) break
       stepBeganMs = clock.monotonic()
       emptier.stdin.write('\n')
