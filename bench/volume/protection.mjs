@@ -5,6 +5,8 @@ import { KeyedMutex, newObjectId, nullLogger, systemClock, volumeUsedPercent } f
 import { POINT_USAGE_PERCENT_MAX } from '../../build/src/common/rules/restore-points.js'
 import { isMetadataFull } from '../../build/src/runtime/volume/allocation.js'
 import { Balancer } from '../../build/src/runtime/volume/balancer.js'
+import { FileOperations } from '../../build/src/runtime/volume/file-operations.js'
+import { ImagePoints } from '../../build/src/runtime/volume/image-points.js'
 import { ImageSnapshots } from '../../build/src/runtime/volume/image-snapshots.js'
 import { LocalVolumePoints } from '../../build/src/runtime/volume/points.js'
 import { startProgram } from '../../build/src/runtime/volume/programs.js'
@@ -38,7 +40,8 @@ export class Protection {
     const clock = { ...systemClock, now: this.nowMs, monotonic: () => this.timeFactor * performance.now() }
     const records = new Map([[this.#name, {}]])
     const writersOf = () => withWriters
-    const points = new LocalVolumePoints({ clock, root, tool: home.tool, locks: this.#locks, records, writersOf })
+    const [locks, operations] = [this.#locks, new FileOperations(() => [])]
+    const points = new LocalVolumePoints({ clock, root, tool: home.tool, locks, records, operations, writersOf })
     const reclaim = points.reclaim.bind(points)
     points.reclaim = (name) => (this.#reclaimed = reclaim(name))
     this.#points = points
@@ -57,6 +60,7 @@ export class Protection {
     timeline.trace(this.#points, 'take', 'new restore point')
     timeline.trace(this.#points, 'remove', 'deletion of restore points')
     timeline.trace(this.#points, 'reclaim', 'deletion of restore points')
+    timeline.trace(ImagePoints.prototype, 'empty', 'emptying of a restore point')
     timeline.trace(home, 'balance', 'balance')
     timeline.trace(standby, 'balance', "the standby's balance")
   }
@@ -160,6 +164,7 @@ export class Protection {
     this.#monitor.stop()
     await this.#points.load(this.#name)
     await this.#reclaimed
+    await this.#points.reclaim(this.#name)
   }
 
   async *#sendWithoutData(id, parentId) {
