@@ -1,4 +1,4 @@
-// Describes how a backup is described by the tags of its snapshot. Pure.
+// The tags of a snapshot that describe its backup. Pure.
 import { BackupDump, BackupSnapshot } from '#proto'
 import { parseTime } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'
