@@ -25,7 +25,11 @@ export interface Bundle extends TestFile {
   readonly hash: string
 }
 
-export async function buildBundles(dir: string): Promise<{ mutants: Mutant[]; bundles: Bundle[] }> {
+/** `isChosen` gets the path of each compiled test file. */
+export async function buildBundles(
+  dir: string,
+  isChosen: (file: string) => boolean,
+): Promise<{ mutants: Mutant[]; bundles: Bundle[] }> {
   const modules: Map<string, string> = await transpile(dir, hashOfPath('tsconfig.base.json'))
   const tsconfigRaw = readFileSync('tsconfig.base.json', 'utf8')
   const mutants: Mutant[] = []
@@ -41,6 +45,7 @@ export async function buildBundles(dir: string): Promise<{ mutants: Mutant[]; bu
   const files = [...modules.keys()].filter(
     (file) =>
       file.endsWith('.test.js') &&
+      isChosen(file) &&
       !UNRELATED.test(file) &&
       [...graph.usedBy(file)].some((path) => MUTATED.test(path)) &&
       !isSystemTest(join(dir, file)),

@@ -1,10 +1,11 @@
-// npm run soak -- mutation [COUNT | MUTANT…] [--seed N] [--budget SECONDS] [--incremental] [--short]
+// npm run soak -- mutation [COUNT | MUTANT…] [--seed N] [--budget SECONDS] [--incremental] [--short] [--tests PREFIX]…
 // Lists the mutants that no test notices (docs/internals/mutation-tests.md).
 
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { parseArgs } from 'node:util'
 import { isInShortRun } from '../runner/sizes.js'
+import { testName } from '../runner/times.js'
 import { soakSeed } from '../support/seed.js'
 import { type Bundle, buildBundles } from './bundles.js'
 import { type Mutant, sample } from './mutants.js'
@@ -19,6 +20,7 @@ const { values, positionals } = parseArgs({
     budget: { type: 'string', default: '20' },
     incremental: { type: 'boolean' },
     short: { type: 'boolean' },
+    tests: { type: 'string', multiple: true, default: [''] },
   },
   allowPositionals: true,
 })
@@ -26,8 +28,13 @@ const budgetMs = Number(values.budget) * 1000
 if (!(budgetMs > 0)) fail(`invalid budget "${values.budget}": give the seconds of CPU time for each mutant`)
 const isSample = /^([1-9]\d*)?$/.test(positionals.join(' '))
 
-const { mutants, bundles: allBundles } = await buildBundles(DIR)
-const bundles = allBundles.filter(({ name }) => !values.short || isInShortRun(`build/test/${name}.test.js`))
+const { mutants, bundles } = await buildBundles(
+  DIR,
+  (file) => values.tests.some((prefix) => testName(file).startsWith(prefix)) && (!values.short || isInShortRun(file)),
+)
+const unmatched = values.tests.find((prefix) => !bundles.some(({ name }) => name.startsWith(prefix)))
+if (unmatched)
+  fail(`no test file of this run begins with "${unmatched}": give a path below test/, such as manager/copies`)
 const chosen = isSample
   ? sample(mutants, soakSeed(values.seed), Number(positionals[0] ?? 100))
   : positionals.flatMap(mutantsNamed)
