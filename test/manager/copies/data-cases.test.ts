@@ -3,8 +3,11 @@ import * as proto from '#proto'
 import { PhaseState, ProjectCopyState } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { planData } from '../../../src/manager/copies/data-plan.js'
+import { advanceRemoval } from '../../../src/manager/deployments/copy-removal.js'
 import { beginCopyRemoval, copyOf, dataOfStack, discardPartialCopy } from '../../../src/manager/projects/copy-record.js'
-import { copyRecord, DATA, data, GROUP, member, SHOP, UNSIZED } from '../support/project.js'
+import type { Transaction } from '../../../src/manager/store/index.js'
+import { type NodeCall, runStep } from '../support/leader-step.js'
+import { copyRecord, DATA, data, GROUP, member, network, SHOP, UNSIZED } from '../support/project.js'
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import * as s from '../support/state.js'
 import { all, type Change, GIB, mount } from '../support/state.js'
@@ -177,7 +180,7 @@ const ended = (state: PhaseState, moveId: string): Change =>
       }),
     }),
   )
-const { PROJECT_COPY_READY, PROJECT_COPY_CLEARING, PROJECT_COPY_REMOVING } = ProjectCopyState
+const { PROJECT_COPY_EMPTY, PROJECT_COPY_READY, PROJECT_COPY_CLEARING, PROJECT_COPY_REMOVING } = ProjectCopyState
 testTable(
   'a deployment that ends discards only data that it has copied in part',
   [copyRecord('test', { state: PROJECT_COPY_READY })],
@@ -194,5 +197,90 @@ testTable(
       ended(PhaseState.PHASE_FAILED, 'move'),
       copyRecord('test', { state: PROJECT_COPY_REMOVING }),
     ],
+  },
+)
+
+/** Runs the next step of the removal of the copy "test", and returns what it has changed. */
+async function nextRemoval(tx: Transaction): Promise<string[]> {
+  const events: string[] = []
+  const answer = ({ nodeId, path }: NodeCall): object => {
+    events.push(`${nodeId}: ${path}`)
+    return nodeId === 'w3' ? { error: 'a container uses it' } : {}
+  }
+  const before = tx.list('volume')
+  await runStep(tx, { events, answer }, ({ modules, signal }) => advanceRemoval(modules, 'test', signal))
+  for (const { id, move } of before)
+    if (!tx.get('volume', id)) events.push(`remove volume ${id}`)
+    else if (move && !tx.get('volume', id)!.move) events.push(`cancel the move of ${id}`)
+  for (const { id, state } of tx.list('deployment'))
+    if (state === proto.DeploymentState.DEPLOYMENT_CANCELLED) events.push(`cancel deployment ${id}`)
+  if (!copyOf(tx, 'test')) events.push('remove the record')
+  else if (copyOf(tx, 'test')!.state === PROJECT_COPY_EMPTY) events.push('the copy is empty')
+  return events
+}
+
+const TEST_GROUP = all(
+  s.group('test_data.group', 'w2', ['test_db', 'test_files']),
+  ...['test_data.group', 'test_db', 'test_files'].map((name) => s.labelled(name, { [STACK_LABEL]: 'test' })),
+)
+const DELETE_GROUP = ['test_db', 'test_files'].map((name) => `w2: volumes/remove?stack=test&name=${name}`)
+const CLEARING = copyRecord('test', { state: PROJECT_COPY_CLEARING, nodeId: 'w2' })
+const deploying = (stack: string): Change =>
+  s.put(
+    'deployment',
+    proto.Deployment.create({ id: stack, stack, isCurrent: true, state: proto.DeploymentState.DEPLOYMENT_RUNNING }),
+  )
+/** The removed service test_db has an ended task, and this one on w1. */
+const lastTask = (fields: Partial<proto.Task>): Change =>
+  all(
+    member('test_db', [mount('test_db')]),
+    s.task('test_db.1', 'w2', s.ENDED),
+    s.task('test_db.2', 'w1', fields),
+    s.serviceFields('test_db', { pendingDelete: true }),
+  )
+const TRANSFER = s.reports('w2', { volumeTransfers: [proto.VolumeTransfer.create({ copyId: `${GROUP}-moved` })] })
+const END = ['remove network test_default', 'remove the record']
+
+testTable(
+  'a copy stays sealed until its tasks and its data are gone, and its source loses nothing',
+  [
+    all(...SHOP, s.task('shop_db.1', 'w1'), deploying('shop'), network('test_default')),
+    copyRecord('test', { state: PROJECT_COPY_REMOVING, nodeId: 'w2' }),
+  ],
+  nextRemoval,
+  {
+    'its deployment ends first': [['cancel deployment test'], deploying('test'), member('test_web')],
+    'then its services go': [
+      ['remove service test_db', 'remove service test_web'],
+      all(TEST_GROUP, member('test_db'), member('test_web')),
+    ],
+    'then a move ends': [['cancel the move of test_data.group'], TEST_GROUP, s.moving('test_data.group', 'w1')],
+    'the second replica still runs': [[], TEST_GROUP, lastTask(s.STOPPING)],
+    'it has ended': [DELETE_GROUP, TEST_GROUP, lastTask(s.ENDED)],
+    'its node is down': [DELETE_GROUP, TEST_GROUP, lastTask(s.STOPPING), s.down('w1')],
+    'another stack mounts a member of its group': [
+      /^refused: service blog_web mounts volume test_data.group/,
+      all(TEST_GROUP, member('blog_web', [mount('test_files')])),
+    ],
+    'it mounts one that only a node has': [
+      /^refused: service blog_web mounts volume test_cache/,
+      all(s.copy('w1', 'test_cache', { stack: 'test' }), member('blog_web', [mount('test_cache')])),
+    ],
+    'a retired copy goes by its id': [
+      ['w1: volume-copies/remove?id=former', 'w2: volumes/remove?stack=test&name=test_db'],
+      s.copy('w1', 'test_db', { id: 'former', stack: 'test', state: proto.CopyState.COPY_RETIRED }),
+      s.copy('w2', 'test_db', { stack: 'test' }),
+    ],
+    'a node refuses': [/^refused: failed to remove volume test_db on w3/, s.copy('w3', 'test_db', { stack: 'test' })],
+    'a node with its data is down': [/^refused: w1 has data/, s.copy('w1', 'test_db', { stack: 'test' }), s.down('w1')],
+    'the node of its transfer is down': [/^refused: w2 has data/, s.down('w2')],
+    'the nodes have deleted the data': [
+      ['test_data.group', 'test_db', 'test_files'].map((name) => `remove volume ${name}`),
+      all(TEST_GROUP, s.emptyDisk('w2')),
+    ],
+    'its transfer has not ended': [[], TRANSFER],
+    "that transfer is another volume's move": [END, TRANSFER, s.moving(GROUP, 'w2')],
+    'nothing else is left': [END],
+    'new data leaves its deployment and its network': [['the copy is empty'], CLEARING, deploying('test')],
   },
 )

@@ -19,6 +19,7 @@ import { removalsOf } from '../../../src/manager/projects/removals.js'
 import { createStore, type Transaction } from '../../../src/manager/store/index.js'
 import { serviceSpec } from '../support/service-spec.js'
 import * as s from '../support/state.js'
+import { EMPTY_CHECKOUT } from './plan-input.js'
 
 const { all, GIB, mount } = s
 const GROUP = { 'shoal.group': 'data', 'com.docker.stack.namespace': 'p' }
@@ -29,19 +30,6 @@ const bind = (source: string, target = '/x') => mount(source, {}, { type: MountT
 const pinnedTo = (host: string) => ({
   task: { placement: { ...s.onlyOn(host).task!.placement!, constraints: [`node.hostname==${host}`] } },
 })
-
-const CHECKOUT: CheckoutJson = {
-  ...{
-    Directory: '/p',
-    NodeID: 'm1',
-    IsLocal: false,
-    AddManagerCommand: 'shoal node add',
-    NamesFiles: false,
-    Data: '',
-  },
-  ...{ MissingFiles: [], KeptFiles: [], UnsetVariables: [], AllowMissing: [], TakeOver: [], AcceptedRemovals: [] },
-  ...{ VolumeLabels: {}, Services: [], Volumes: [], Sources: [], Files: [], HostPaths: [], Imports: [] },
-}
 
 function state(hosts: string, ...changes: s.Change[]): Transaction {
   const tx = createStore({ clock: systemClock }).dryRun()
@@ -83,7 +71,7 @@ function wholePlan(
     view,
     request: DeployRequest.create({ stack: 'p', services }),
     manifest: ProjectManifest.create({ files: ['compose.yaml'], ...manifest }),
-    checkout: { ...CHECKOUT, ...checkout },
+    checkout: { ...EMPTY_CHECKOUT, ...checkout },
     record: record ? ProjectRecord.create({ manifest: ProjectManifest.create(), ...record }) : null,
     facts: {
       composeHosts: [],
