@@ -2,15 +2,15 @@
 import { CopyState, DeploymentState, ProjectCopyState } from '#proto'
 import { conflict, isKind, ShoalError } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
-import { holdsNode, hostnameOf, isLostNode, millis, stackOf } from '../objects/index.js'
+import { hostnameOf, isLostNode, millis, stackOf } from '../objects/index.js'
 import { copyOf, dataOfStack, lostNodeOf, lostNodeText, updateCopy } from '../projects/copy-record.js'
 import { askNode, type NodeModules } from '../projects/nodes.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import { updateWithSpecs } from '../stacks/revision-specs.js'
 import { specsOf } from '../stacks/revisions.js'
-import { nameOf, runningDeployment, servicesOf, writeEach } from '../stacks/steps.js'
+import { nameOf, runningDeployment, writeEach } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { type NodeCopy, VolumeIndex, volumeName } from '../volume-model/index.js'
+import { type NodeCopy, stopWriters, VolumeIndex, volumeName } from '../volume-model/index.js'
 import { cancelMove } from '../volumes/commands.js'
 import { interrupt } from './end.js'
 
@@ -47,12 +47,12 @@ async function removeNext(modules: Modules, stack: string, signal: AbortSignal):
     return updateWithSpecs(store, specsOf(view, stack), (tx) => {
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_CANCELLED, 'the removal of the copy', null)
     })
-  const services = servicesOf(view, stack)
+  const services = view.list('service').filter(({ spec, pendingDelete }) => stackOf(spec) === stack && !pendingDelete)
   if (services.length > 0) return writeEach(store, services, (tx, service) => writer.removeService(tx, service, null))
   const { volumes, copies } = dataOfStack(view, stack)
   const moving = volumes.find(({ move, queuedMove }) => move ?? queuedMove)
   if (moving) return store.update((tx) => cancelMove(tx, volumeName(moving), millis(tx.now)))
-  if (hasTasks(view, stack)) return
+  if (stopWriters(view, [{ stops: { stack } }]).running.length > 0) return
   requireUnused(view, [...volumes.map(volumeName), ...copies.map(({ copy }) => copy.name)])
   const reachable = copies.filter(({ node }) => !isLostNode(node))
   for (const found of reachable) await deleteCopy(modules, stack, found, signal)
@@ -73,20 +73,11 @@ async function removeNext(modules: Modules, stack: string, signal: AbortSignal):
   await store.update((tx) => finish(tx, stack, isRemoval))
 }
 
-/** Tasks on a node that is down cannot report their end. */
-const hasTasks = (view: ReadView, stack: string): boolean =>
-  view
-    .list('service')
-    .filter(({ spec }) => stackOf(spec) === stack)
-    .flatMap(({ id }) => view.tasksOfService(id))
-    .some((task) => holdsNode(task) && !isLostNode(view.get('node', task.nodeId)))
-
 function requireUnused(view: ReadView, names: readonly string[]): void {
   const index = new VolumeIndex(view)
   for (const name of names)
     for (const { service } of index.services(name))
-      if (!service.pendingDelete)
-        throw conflict('volumeInUse', `service ${nameOf(service.spec)} mounts volume ${name}: remove that mount`)
+      throw conflict('volumeInUse', `service ${nameOf(service.spec)} mounts volume ${name}: remove that mount`)
 }
 
 /** A group goes with its last member. */

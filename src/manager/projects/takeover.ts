@@ -3,12 +3,12 @@
 import {
   type Deployment,
   PhaseState,
+  type Service,
   type Takeover,
   type TakeoverContainer,
   type TakeoverCopy,
   type TakeoverHost,
   TakeoverState,
-  TaskState,
 } from '#proto'
 import type { ComposeResources } from '../../common/api/compose-host.js'
 import type { PhaseName } from '../../common/api/project-plan.js'
@@ -16,11 +16,12 @@ import { conflict, ShoalError } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import type { SourceContents, VersionInfo } from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
-import { isLostNode, isTerminal, stackOf, stateOf } from '../objects/index.js'
+import { isLostNode, stackOf } from '../objects/index.js'
 import { auditedUpdate } from '../stacks/audit.js'
 import type { DeploymentModules } from '../stacks/contract.js'
-import { nameOf, servicesOf } from '../stacks/steps.js'
+import { nameOf } from '../stacks/steps.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { stopWriters } from '../volume-model/index.js'
 import { locateSourceForPhase } from '../volumes/locate-source.js'
 import { askNode, composePath, type NodeModules, type NodeRequest, sourcePath } from './nodes.js'
 import { isOpen, phaseNamed, withPhase } from './phases.js'
@@ -151,12 +152,13 @@ export class TakeoverAttempt {
     await this.#end('undo', PHASE_SUCCEEDED, `The takeover was undone, and the containers of ${this.stack} ${state}.`)
   }
 
-  /** Removes the services and networks. Their tasks must have ended, since they write to the containers' named volumes. */
+  /** Removes the services and networks. It waits for their tasks and one-off tasks, which write to the containers' named volumes. */
   async #removeStack(): Promise<void> {
     const { store, clock, writer } = this.modules
     const { stack } = this
     const author = this.#deployment(store.view()) ?? { stack, author: '', client: null }
-    for (const { id, spec } of servicesOf(store.view(), stack).filter((service) => isOfProject(service.spec?.task)))
+    const isOwn = ({ spec }: Service): boolean => stackOf(spec) === stack && isOfProject(spec?.task)
+    for (const { id, spec } of store.view().list('service').filter(isOwn))
       await auditedUpdate(this.modules, author, (tx) => {
         const service = tx.get('service', id)
         if (!service || service.pendingDelete) return []
@@ -164,11 +166,9 @@ export class TakeoverAttempt {
         return [{ action: 'service remove', object: nameOf(spec) }]
       })
     const hasTasks = (view: ReadView): boolean =>
-      view
-        .list('service')
-        .filter(({ spec, pendingDelete }) => pendingDelete && stackOf(spec) === stack)
-        .flatMap(({ id }) => view.tasksOfService(id))
-        .some((t) => stateOf(t) >= TaskState.TASK_ASSIGNED && !isTerminal(t) && !isLostNode(view.get('node', t.nodeId)))
+      stopWriters(view, [{ stops: { stack } }]).running.some(
+        ({ oneOff, serviceId }) => view.get('service', oneOff?.serviceId ?? serviceId)?.pendingDelete ?? true,
+      )
     while (hasTasks(store.view())) await clock.sleep(POLL_MS, this.signal)
     for (const { id, spec, pendingDelete } of store.view().list('network'))
       if (stackOf(spec) === stack && !pendingDelete) await writer.remove('network', id, null)
