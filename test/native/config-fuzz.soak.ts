@@ -23,7 +23,7 @@ import {
 } from './helpers.js'
 
 const [rounds = 2000, first = soakSeed()] = process.argv.slice(2).map(Number)
-const runtime = join(nativeDirectory, process.env['SHOAL_TEST_RUNTIME'] ?? 'shoal-runtime-san')
+const runtime = join(nativeDirectory, process.env.SHOAL_TEST_RUNTIME ?? 'shoal-runtime-san')
 if (!canRunContainers) throw new Error('config-fuzz needs root and busybox')
 execFileSync('make', ['-s', '-C', 'native', 'sanitized'], { stdio: 'inherit' })
 
@@ -93,9 +93,9 @@ try {
     mkdirSync(dir)
     const config = makeConfig(['/bin/true'])
     generated(seed)(config, dir)
-    delete config['hooks']
-    config['root'].path = image
-    config['linux'].cgroupsPath = `/native-${id}`
+    delete config.hooks
+    config.root.path = image
+    config.linux.cgroupsPath = `/native-${id}`
     mutate(config, random(seed + 7919))
     writeFileSync(join(dir, 'config.json'), JSON.stringify(config))
     const call = (...args: string[]): ReturnType<typeof exec> =>

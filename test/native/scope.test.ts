@@ -23,9 +23,9 @@ function scope(t: ExecutionContext, cgroupsPath: string, resources: Json = {}): 
   const id = `s${process.pid}x${count}`
   mkdirSync(dir)
   const config = makeConfig(['/bin/sleep', '1000'])
-  config['root'].path = kit.image
-  config['linux'].cgroupsPath = cgroupsPath.replace('ID', id)
-  config['linux'].resources = resources
+  config.root.path = kit.image
+  config.linux.cgroupsPath = cgroupsPath.replace('ID', id)
+  config.linux.resources = resources
   writeFileSync(join(dir, 'config.json'), JSON.stringify(config))
   const manager = Manager.start(join(dir, 'manager'))
   const command = [bin('shoal-runtime'), '--root', kit.state, '--systemd-cgroup']

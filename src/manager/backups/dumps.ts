@@ -35,7 +35,7 @@ export function dumpCommands(view: ReadView, group: string): Map<string, string[
   // A deployer may be granted another stack's volume, but cannot give that mount the group's label.
   const services = memberNames(view, volume)
     .flatMap((member) => index.services(member).flatMap(({ service, use }) => (use.group ? service : [])))
-    .filter((service) => commandText(service) !== '' && !service.pendingDelete && !isJob(service))
+    .filter((service) => !isJob(service))
   const entries = services.map((s) => [s.spec!.annotations!.name, commandOf(commandText(s))] as const)
   return new Map(entries.filter(([, command]) => command.length > 0).sort(([a], [b]) => (a < b ? -1 : 1)))
 }

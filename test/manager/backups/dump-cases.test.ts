@@ -1,6 +1,12 @@
 // Which services add a dump to a group's backup, and which failed dumps are reported.
-import { DumpFailure } from '#proto'
-import { checkDumpLabel, currentDumpFailures, dumpCommands } from '../../../src/manager/backups/dumps.js'
+import { DumpFailure, Schedule } from '#proto'
+import {
+  checkDumpLabel,
+  currentDumpFailures,
+  dumpCommands,
+  dumpProblems,
+  dumpWarnings,
+} from '../../../src/manager/backups/dumps.js'
 import { DATA, dataMount, GROUP, member, SHOP } from '../support/project.js'
 import type { ServiceOptions } from '../support/service-spec.js'
 import * as s from '../support/state.js'
@@ -31,6 +37,7 @@ testTable(
 
 testTable('a dump that could never be made is refused', DUMPED, (tx) => checkDumpLabel(tx.get('service', 'shop_db')!), {
   'its second volume is in a group': [undefined, dumped('shop_db', [mount('cache'), dataMount()])],
+  'it has no dump': [undefined, member('shop_db', [], s.JOB)],
   'no volume is in a group': [/^refused: .*mounts no volume with shoal.group/, dumped('shop_db', [mount('cache')])],
   'a job': [/^refused: .*a job has no task/, dumped('shop_db', [dataMount()], s.JOB)],
   'no command': [
@@ -53,5 +60,38 @@ testTable(
       failed('shop_db', 'shop_search'),
       member('shop_db', [dataMount()]),
     ],
+  },
+)
+
+testTable(
+  'a dump that no schedule makes gets a warning',
+  DUMPED,
+  (tx) => dumpWarnings(tx.get('service', 'shop_db')!).join(),
+  {
+    'no schedule': [/^its volumes have no backup schedule/],
+    'the second mount has one': [
+      '',
+      dumped('shop_db', [mount('shop_index', DATA), dataMount({ ...DATA, 'shoal.backup': '@daily' })]),
+    ],
+    'no dump': ['', member('shop_db', [dataMount()])],
+  },
+)
+
+const DAYS_AGO = s.backedUp(GROUP, {
+  ended: s.minutesAgo(2 * 24 * 60),
+  dumpFailures: [DumpFailure.create({ service: 'shop_db', error: 'status 1' })],
+})
+testTable(
+  'a failed dump stays a problem while a schedule should have replaced it',
+  DUMPED,
+  (tx) => dumpProblems(tx, s.NOW).map(({ kind, subject }) => `${kind} ${subject.name}`),
+  {
+    'it has just failed': [[`dump_failed ${GROUP}`], failed('shop_db')],
+    'two days ago, with a schedule': [
+      [`dump_failed ${GROUP}`],
+      DAYS_AGO,
+      s.job(GROUP, { schedule: Schedule.create() }),
+    ],
+    'two days ago, by hand': [[], DAYS_AGO],
   },
 )

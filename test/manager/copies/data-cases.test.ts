@@ -4,10 +4,29 @@ import { PhaseState, ProjectCopyState } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { planData } from '../../../src/manager/copies/data-plan.js'
 import { advanceRemoval } from '../../../src/manager/deployments/copy-removal.js'
-import { beginCopyRemoval, copyOf, dataOfStack, discardPartialCopy } from '../../../src/manager/projects/copy-record.js'
-import type { Transaction } from '../../../src/manager/store/index.js'
+import {
+  beginCopyRemoval,
+  copyNamesOf,
+  copyOf,
+  dataOfStack,
+  discardPartialCopy,
+  hostnamesForCopy,
+  recordCopyName,
+} from '../../../src/manager/projects/copy-record.js'
+import type { Store, Transaction } from '../../../src/manager/store/index.js'
 import { type NodeCall, runStep } from '../support/leader-step.js'
-import { copyRecord, DATA, data, GROUP, member, network, SHOP, UNSIZED } from '../support/project.js'
+import {
+  copyRecord,
+  DATA,
+  data,
+  GROUP,
+  member,
+  network,
+  oneOffService,
+  oneOffTask,
+  SHOP,
+  UNSIZED,
+} from '../support/project.js'
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import * as s from '../support/state.js'
 import { all, type Change, GIB, mount } from '../support/state.js'
@@ -68,6 +87,24 @@ testPlan(
       /^no restore point has all of/,
       s.home('shop_files', 'w1'),
       s.labelled('shop_files', { [STACK_LABEL]: 'shop' }),
+    ],
+    'the source has a volume that the copy does not mount': [
+      'w1',
+      s.home('shop_logs', 'w1'),
+      s.labelled('shop_logs', { [STACK_LABEL]: 'shop' }),
+    ],
+    'the second service has a volume without data': ['w1', s.labelled('shop_files', { [STACK_LABEL]: 'shop' })],
+    'only a node has that name, from the earlier copy': ['w1', s.copy('w3', 'test_db', { stack: 'test' })],
+    'a member of the source has a name of the copy': [
+      TAKEN('test_db'),
+      s.currentCopy('w1', GROUP, { members: ['shop_db', 'test_db'], ...s.sized() }),
+      s.volume('test_db', { group: GROUP }),
+      s.labelled('test_db', { [STACK_LABEL]: 'test' }),
+    ],
+    'the earlier copy frees the space on its node': [
+      'w3',
+      ...NODES.map((id) => space(id, 0.1)),
+      s.copy('w3', 'test_data.group', { stack: 'test', ...s.sized({ sizeBytes: 20 * GIB }) }),
     ],
     "another stack has the group's name": [
       TAKEN('test_data.group'),
@@ -133,6 +170,103 @@ testPlan(
   },
 )
 
+const reserving = (cpus: number): ServiceOptions => ({
+  task: {
+    resources: proto.ResourceRequirements.create({ reservations: proto.Resources.create({ nanoCpus: cpus * 1e9 }) }),
+  },
+})
+const cpus = (id: string, count: number): Change =>
+  s.reports(id, { resources: proto.Resources.create({ memoryBytes: 4 * GIB, nanoCpus: count * 1e9 }) })
+testPlan(
+  'a copy does not reserve the CPUs that a failover needs',
+  { db: reserving(2) },
+  Object.fromEntries(
+    Object.entries({
+      "the standby's node has enough for both": ['w2', 5],
+      'it has enough for only one': ['w1', 4],
+      'it has too few for the failover anyway': ['w2', 2],
+    } as const).map(([title, [expected, count]]): [string, Cases[string]] => [
+      title,
+      [expected, STANDBY, member('shop_db', [mount('shop_db', DATA)], reserving(3)), cpus('w1', 8), cpus('w2', count)],
+    ]),
+  ),
+)
+
+/** Tests which data the copy "test" gets if its only service mounts this volume. */
+const testData = (title: string, volume: string, point: string, cases: Cases): void =>
+  testTable(
+    title,
+    [...SHOP, ...ROOM],
+    (tx) => {
+      const request = proto.DeployRequest.create({
+        stack: 'test',
+        services: [proto.DeployedService.create({ spec: serviceSpec('test_db', { volumes: [volume], replicas: 2 }) })],
+        project: proto.ProjectRequest.create({ copy: proto.CopyRequest.create({ source: 'shop', point }) }),
+      })
+      const { planned, obstacles } = planData(tx, request, new Map())
+      const group = planned.labels['shoal.group'] ? `the members ${Object.keys(planned.members)} of ` : ''
+      const from = planned.isNewPoint ? 'a new point' : `the point ${planned.pointId}`
+      return obstacles.join('\n') || (planned.volume ? `${group}${planned.volume} from ${from}` : 'no data')
+    },
+    cases,
+  )
+const plainVolume = (name: string): Change =>
+  all(s.home(name, 'w1'), s.currentCopy('w1', name, s.sized()), s.labelled(name, { [STACK_LABEL]: 'shop' }))
+const POINTS = s.reports('w1', {
+  restorePoints: [
+    proto.RestorePointReport.create({
+      copyId: `${GROUP}-copy`,
+      points: ['aa11', 'bb22'].map((id) => proto.RestorePoint.create({ id, members: ['shop_db', 'shop_former'] })),
+    }),
+  ],
+})
+testData('a copy gets the present data by default', 'test_db', '', {
+  'a group with points': [`the members shop_db of ${GROUP} from a new point`, POINTS],
+})
+testData('--point gives it the data and the members of that time', 'test_db', 'aa', {
+  'the point exists': [`the members shop_db,shop_former of ${GROUP} from the point aa11`, POINTS],
+  'it has expired': [/^refused: .*has no restore point "aa"/],
+})
+testData('a copy gets a volume outside a group', 'test_files', '', {
+  'the source has it': ['shop_files from a new point', plainVolume('shop_files')],
+  'it does not': ['no data'],
+})
+testData('--point is not ignored', 'test_files', 'aa', { 'no data is copied': [/^--point aa: the services mount no/] })
+testData("a copy does not get only one replica's data", 'test_{{.Task.Slot}}', '', {
+  'the first has a volume': [/^no restore point has all of/, plainVolume('shop_1')],
+})
+
+testTable(
+  "a project's record remembers the names of users' copies, also of a copy's copy",
+  [
+    ...SHOP,
+    copyRecord('test'),
+    copyRecord('rehearsal', { ownerDeploymentId: 'd' }),
+    copyRecord('x', { source: 'blog' }),
+  ],
+  (tx) => {
+    const before = copyNamesOf(tx, 'shop')
+    for (const [name, fields] of [
+      ['second', { source: 'test' }],
+      ['second', { source: 'test' }],
+      ['own', { source: 'shop', ownerDeploymentId: 'd' }],
+    ] as const)
+      recordCopyName(tx, name, proto.ProjectCopy.create(fields))
+    return { present: before, recorded: tx.get('projectRecord', 'shop')!.copyNames }
+  },
+  {
+    'all managers know the field': [{ present: ['test'], recorded: ['second'] }],
+    'one would drop it': [{ present: ['test'], recorded: [] }, s.lacks('m1', 'project-releases')],
+  },
+)
+
+testTable(
+  "a copy's service keeps the host name under which its source has stored data",
+  [...SHOP, s.serviceFields('shop_db', { hostname: '0123456789ab' })],
+  (tx) => hostnamesForCopy(tx, { source: 'shop', stack: 'test' }).test_db,
+  { 'it has one': ['0123456789ab'], 'a manager would drop it': [undefined, s.lacks('m1', 'project-releases')] },
+)
+
 testTable(
   "the removal of a copy deletes only the copy's data",
   [...SHOP, s.home('test_db', 'w2'), s.labelled('test_db', { [STACK_LABEL]: 'test' })],
@@ -176,7 +310,7 @@ const ended = (state: PhaseState, moveId: string): Change =>
       stack: 'test',
       project: proto.ProjectDeployment.create({
         copy: proto.PlannedCopy.create({ moveId }),
-        phases: [proto.DeploymentPhase.create({ name: 'copy', state })],
+        phases: [{ name: 'services' }, { name: 'copy', state }].map((phase) => proto.DeploymentPhase.create(phase)),
       }),
     }),
   )
@@ -254,10 +388,12 @@ testTable(
       ['remove service test_db', 'remove service test_web'],
       all(TEST_GROUP, member('test_db'), member('test_web')),
     ],
+    'so does a one-off service': [['remove service test_tool'], TEST_GROUP, oneOffService('test_tool')],
     'then a move ends': [['cancel the move of test_data.group'], TEST_GROUP, s.moving('test_data.group', 'w1')],
     'the second replica still runs': [[], TEST_GROUP, lastTask(s.STOPPING)],
     'it has ended': [DELETE_GROUP, TEST_GROUP, lastTask(s.ENDED)],
     'its node is down': [DELETE_GROUP, TEST_GROUP, lastTask(s.STOPPING), s.down('w1')],
+    'a one-off container still runs': [[], TEST_GROUP, lastTask(s.ENDED), oneOffTask('test_db', 'w2')],
     'another stack mounts a member of its group': [
       /^refused: service blog_web mounts volume test_data.group/,
       all(TEST_GROUP, member('blog_web', [mount('test_files')])),
@@ -283,4 +419,30 @@ testTable(
     'nothing else is left': [END],
     'new data leaves its deployment and its network': [['the copy is empty'], CLEARING, deploying('test')],
   },
+)
+
+testTable(
+  'the record of a copy says what keeps its removal from going on',
+  [copyRecord('test', { state: PROJECT_COPY_REMOVING, error: 'earlier' }), s.copy('w1', 'test_db', { stack: 'test' })],
+  async (tx) => {
+    await nextRemoval(tx).catch(() => {})
+    return copyOf(tx, 'test')!.error
+  },
+  { nothing: [''], 'a node is down': [/^w1 has data of it, and is down/, s.down('w1')] },
+)
+
+testTable(
+  'a removal that is asked for while a copy is cleared neither ends early nor is forgotten',
+  [CLEARING, network('test_default')],
+  async (tx) => {
+    await runStep(tx, { events: [], answer: null }, ({ modules, signal }) => {
+      const update: Store['update'] = async (write) => {
+        beginCopyRemoval(tx, 'test', null)
+        return write(tx)
+      }
+      return advanceRemoval({ ...modules, store: { ...modules.store, update } }, 'test', signal)
+    })
+    return copyOf(tx, 'test')?.state
+  },
+  { 'before the last write': [PROJECT_COPY_REMOVING] },
 )

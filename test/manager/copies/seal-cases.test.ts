@@ -1,14 +1,26 @@
 // Each condition of the seal, and what the leader removes from a service to meet it (docs/reference/copies.md, "The seal").
 import * as proto from '#proto'
 import { type Mount, MountType, ProjectCopyState } from '#proto'
+import type { PlanJson } from '../../../src/common/api/project-plan.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
-import { checkCopy, checkCopyTarget } from '../../../src/manager/copies/plan.js'
+import { checkCopy, checkCopyTarget, recordCopy, withCopy } from '../../../src/manager/copies/plan.js'
 import { admitToCopy, sealViolations } from '../../../src/manager/copies/seal.js'
 import { sealedRequest } from '../../../src/manager/copies/sealed-request.js'
 import { copyOf } from '../../../src/manager/projects/copy-record.js'
 import { servicesOf } from '../../../src/manager/stacks/steps.js'
 import type { Transaction } from '../../../src/manager/store/index.js'
-import { bind, copyRecord, DATA, dataMount, member, network, SHOP, SOCKET, withHost } from '../support/project.js'
+import {
+  bind,
+  copyRecord,
+  DATA,
+  dataMount,
+  GROUP,
+  member,
+  network,
+  SHOP,
+  SOCKET,
+  withHost,
+} from '../support/project.js'
 import { annotations, type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import * as s from '../support/state.js'
 import { all, type Change, mount, put } from '../support/state.js'
@@ -344,15 +356,19 @@ testTable('a deploy of a copy is checked against its seal', STAGING, (tx) => che
   'without data': [/^refused: .*without its data/, ready({ state: PROJECT_COPY_EMPTY })],
 })
 
-/** Makes the copy "test" of shop, and returns what the seal still refuses in it. */
-function leftUnsealed(tx: Transaction): string {
-  const request = sealedRequest(tx, {
+/** The leader's request for the copy "test" of shop. */
+const sealedShop = (tx: Transaction): proto.DeployRequest =>
+  sealedRequest(tx, {
     id: 'd',
     source: 'shop',
     stack: 'test',
     services: requestOf(tx, 'shop').services,
     ownerDeploymentId: 'owner',
   })
+
+/** Returns the services of that copy, and what the seal still refuses in it. */
+function leftUnsealed(tx: Transaction): string {
+  const request = sealedShop(tx)
   const names = request.services.map(({ spec }) => spec!.annotations!.name)
   return [names.join(' '), ...sealViolations(tx, request, proto.ProjectCopy.create())].join('\n')
 }
@@ -396,3 +412,117 @@ testTable("the leader's own copy meets the seal, or keeps what the seal refuses"
   "the node's root": [/\nservice test_web: it mounts \/ of its node/, member('shop_web', [bind('/')])],
   "the node's network": [/\nservice test_web: network host is outside/, member('shop_web', [], { networks: ['host'] })],
 })
+
+/** Tests the specification that the leader's copy "test" gives the service shop_web. */
+const testSealed = (title: string, read: (spec: proto.ServiceSpec) => unknown, cases: Cases): void =>
+  testTable(title, SHOP, (tx) => read(sealedShop(tx).services[1]!.spec!), cases)
+const OF_SHOP = { [STACK_LABEL]: 'shop' }
+testSealed(
+  "the leader's copy renames only its source's volumes, and makes only harmless paths read-only",
+  ({ task }) => task!.container!.mounts.map(({ source, readonly }) => (readonly ? `${source}:ro` : source)),
+  {
+    'two volumes': [['test_db', 'test_files'], member('shop_web', [dataMount(), mount('shop_files', OF_SHOP)])],
+    'a name that contains the service': [
+      ['{{.Service.Name}}-data'],
+      member('shop_web', [mount('{{.Service.Name}}-data', OF_SHOP)]),
+    ],
+    'two writable paths': [
+      ['/etc/localtime:ro', '/srv/data'],
+      member('shop_web', [bind('/etc/localtime', { readonly: false }), bind('/srv/data', { readonly: false })]),
+    ],
+  },
+)
+testSealed(
+  "the leader's copy places its services beside each other, not beside production's",
+  ({ annotations }) => annotations!.labels['shoal.placement.with'],
+  {
+    'a service of its source, and another': [
+      'test_db,proxy',
+      member('shop_web', [], { labels: { 'shoal.placement.with': 'shop_db,proxy' } }),
+    ],
+  },
+)
+testSealed(
+  "the leader's copy names its source's secrets in full, since the copy has another prefix",
+  ({ task }) => task!.container!.labels['shoal.secret-env'],
+  {
+    'a variable from a secret': [
+      'TOKEN=shop_token',
+      member('shop_web', [], {
+        container: {
+          labels: { ...OF_SHOP, 'shoal.secret-env': 'TOKEN=token' },
+          secrets: [proto.SecretReference.create({ secretId: 'id', secretName: 'shop_token' })],
+        },
+      }),
+    ],
+    none: [undefined],
+  },
+)
+testSealed("the leader's copy gives no network to a service without one", ({ task }) => task!.networks[0]!.target, {
+  none: ['none', member('shop_web', [], { networks: ['none'] })],
+})
+testTable(
+  "the networks of the leader's copy keep only the options of overlay networks",
+  SHOP,
+  (tx) => sealedShop(tx).networks.map((spec) => [spec.annotations!.name, spec.driverConfig!.options]),
+  {
+    encrypted: [
+      [['test_default', { encrypted: '' }]],
+      network('shop_default', { driverConfig: { name: 'overlay', options: { encrypted: '' } } }),
+    ],
+    macvlan: [
+      [['test_default', {}]],
+      network('shop_default', { driverConfig: { name: 'macvlan', options: { parent: 'eth0' } } }),
+    ],
+  },
+)
+
+const deploysCopy = (title: string, fields: Partial<proto.DeployRequest>, cases: Cases): void =>
+  testTable(
+    title,
+    STAGING,
+    (tx) => {
+      const request = requestOf(tx, 'staging', fields)
+      checkCopy(tx, request)
+      recordCopy(tx, request)
+      const { isOpen, state } = copyOf(tx, 'staging')!
+      return `${isOpen ? 'open' : 'sealed'}, ${state === PROJECT_COPY_READY ? 'with' : 'without'} data`
+    },
+    cases,
+  )
+deploysCopy('a deploy opens a copy only with --open', {}, { 'without it': ['sealed, with data'] })
+deploysCopy('--open applies to the networks of its own deploy', copying('', { opens: true }), {
+  'one is not internal': ['open, with data', network('staging_default')],
+})
+deploysCopy('a copy does not count as having its data when its deploy is accepted', copying('shop'), {
+  'it is empty': ['sealed, without data', ready({ state: PROJECT_COPY_EMPTY })],
+})
+
+testTable(
+  '--copy-of meets the seal, and replaces an earlier copy only after a confirmation',
+  [...STAGING, ...['m1', 'w1', 'w2', 'w3'].map((id) => s.reports(id, { volumeFreeBytes: 100 * s.GIB }))],
+  (tx) => {
+    const request = requestOf(tx, 'staging', copying('shop'))
+    for (const { id } of copyOf(tx, 'staging') ? [] : servicesOf(tx, 'staging')) tx.remove('service', id)
+    const plan = { json: { Warnings: [] } as unknown as PlanJson, deployment: null, takeover: null }
+    const { json, deployment } = withCopy(tx, request, plan, new Map())
+    return [
+      `copy ${deployment!.copy!.volume}`,
+      ...json.Copy!.EmptyVolumes.map((name) => `${name} starts empty`),
+      ...json.Removals.map(({ ID }) => `confirm the removal of ${ID}`),
+    ]
+  },
+  {
+    'the first copy': [[`copy ${GROUP}`, 'staging_files starts empty'], s.remove('projectRecord', 'staging')],
+    'a later one': [[`copy ${GROUP}`, 'staging_files starts empty', 'confirm the removal of data/staging']],
+    "it would mount its node's root": [/^refused: cannot make staging a sealed copy.*mounts \//s, mounting(bind('/'))],
+    'new data is not open, although the earlier copy was': [
+      /^refused: .*must be an internal/s,
+      all(ready({ isOpen: true }), network('staging_default')),
+    ],
+    "a node with the earlier copy's data is down": [
+      /^refused: .*the present copy cannot be removed: w3 has data/s,
+      all(s.copy('w3', 'staging_db', { stack: 'staging' }), s.down('w3')),
+    ],
+  },
+)

@@ -2,7 +2,13 @@
 import test from 'ava'
 import * as proto from '#proto'
 import { StepAction } from '#proto'
-import type { CheckoutFiles, CheckoutPart, CheckoutSource, HostPathJson } from '../../../src/common/api/project-plan.js'
+import type {
+  CheckoutFiles,
+  CheckoutFollowed,
+  CheckoutPart,
+  CheckoutSource,
+  HostPathJson,
+} from '../../../src/common/api/project-plan.js'
 import { conflict } from '../../../src/common/index.js'
 import type { PartState } from '../../../src/common/rules/source-files.js'
 import type { SourceContents } from '../../../src/common/rules/volume-source.js'
@@ -39,10 +45,28 @@ const EDITED = { Fingerprint: 'later', Digest: 'edited' }
 /** A large path is not read. */
 const LARGE = { SizeBytes: 1e9, Digest: '' }
 
+function withoutDigest(state: SourceContents['State']): SourceContents {
+  const large = contents(state, LARGE.SizeBytes)
+  return { ...large, Version: { ...large.Version!, Digest: '' } }
+}
+
 const DECISIONS: readonly [string, Partial<CheckoutSource>, SourceContents | null, string, 'empty'?][] = [
   ['a new volume', LARGE, null, 'copy'],
   ['a new directory with --data empty', {}, null, 'empty', 'empty'],
   ['a new small file with --data empty', { FileName: 'f' }, null, 'copy', 'empty'],
+  ['a volume that was never filled', {}, contents('empty'), 'copy'],
+  ['a new volume for a missing path', { Exists: false }, null, 'keep'],
+  ['a new large file with --data empty', { FileName: 'f', ...LARGE }, null, 'empty', 'empty'],
+  ['a path that has become large with --data empty', { ...EDITED, ...LARGE }, contents('unchanged'), 'keep', 'empty'],
+  ['a path that was large with --data empty', { ...EDITED, ...LARGE }, contents('unchanged', 1e9), 'update', 'empty'],
+  ['an edit with --data empty', EDITED, contents('unchanged'), 'update', 'empty'],
+  ['an edit that keeps the time of the file', { Digest: 'edited' }, contents('unchanged'), 'update'],
+  ['a large source with a new size', LARGE, contents('unchanged'), 'update'],
+  ['placeholders gone', EDITED, contents('unchanged', 5000, ['f', 'g/.gitkeep', 'h/.gitkeep']), 'update'],
+  ['data and a large unchanged source', LARGE, contents('data', 1e9), 'keep'],
+  ['a large edit, with no digest on either side', { ...EDITED, ...LARGE }, withoutDigest('unchanged'), 'update'],
+  ['data and such an edit', { ...EDITED, ...LARGE }, withoutDigest('data'), 'warn'],
+  ['data and only a placeholder', { ...EDITED, FileCount: 0 }, contents('data'), 'keep'],
   ['the same files in another clone', { Origin: 'ci', Fingerprint: 'later' }, contents('unchanged'), 'keep'],
   ['an edit in another clone', { ...EDITED, Origin: 'ci' }, contents('unchanged'), 'update'],
   ['a new mode', { Permissions: 'executable' }, contents('unchanged'), 'update'],
@@ -92,17 +116,28 @@ function plannedSource(tx: Transaction): string {
   const { plan, upload } = planSource(context, { local: context.checkout.Sources[0]!, from, steps: stepsOf(tx) })
   return [
     plan.Parts?.map(({ Action, Name }) => `${Action} ${Name}`).join(' and ') ?? `${plan.Action} ${plan.Version}`,
+    ...(upload && ['keep', 'take_over'].includes(plan.Action) ? ['upload nevertheless'] : []),
     ...(upload?.NeedsConfirmation ? ['confirm the upload'] : []),
     ...context.removals.map(({ ID }) => `confirm the removal of ${ID}`),
     ...context.warnings.map(({ Code }) => Code),
   ].join(', ')
 }
 
+/** A path of x-shoal.follow_paths below ./up, which is as it was sent. */
+const followed = (Name: string, fields: Partial<CheckoutFollowed> = {}): CheckoutFollowed => ({
+  ...{ Name, Path: `./up/${Name}`, Exists: true, FileName: '', SizeBytes: 5, FileCount: 1, SentBytes: 5, SentCount: 1 },
+  ...fields,
+})
 const HAS_DATA = stored('shop_up', contents('data'))
 const IS_UNCHANGED = stored('shop_up', contents('unchanged'))
 const UNREADABLE = local({ Error: 'permission denied' })
 const HUGE = local({ ...EDITED, ...LARGE, DiskBytes: 1e9 })
-const MOSTLY_GONE = all(local(EDITED), stored('shop_up', contents('unchanged', 5000, ['f', 'g', 'h'])))
+const LARGER = contents('unchanged', 5000, ['f', 'g', 'h'])
+const MOSTLY_GONE = all(local(EDITED), stored('shop_up', LARGER))
+const ALLOWS_MISSING = checkout({ AllowMissing: ['./up'] })
+/** The volume has the single file "up". */
+const storedFile = (state: SourceContents['State']): Change =>
+  stored('shop_up', { ...contents(state), Version: { ...contents(state).Version!, FileName: 'up' } })
 const sentBy = (...origins: string[]): Change => lastDeployed({ source: 'shop_up', origins })
 
 testTable('a local path replaces data only after a confirmation', [local(), stored('shop_up', null)], plannedSource, {
@@ -112,6 +147,7 @@ testTable('a local path replaces data only after a confirmation', [local(), stor
   'a path that was large before': ['update new', HUGE, stored('shop_up', contents('unchanged', 1e9))],
   'the volume has data': ['keep old', HAS_DATA],
   'its services ask for another version': ['keep wanted', stored('shop_up', contents('data'), 'wanted')],
+  'unchanged files keep their version': ['keep old', stored('shop_up', contents('unchanged'), 'wanted')],
   'both sides have changed': ['keep old, path_conflict', HAS_DATA, local(EDITED)],
   '--replace of data': ['replace new, confirm the removal of data/shop_up/all', HAS_DATA, local({ Replaces: true })],
   '--replace with --data empty': [
@@ -130,8 +166,28 @@ testTable('a local path replaces data only after a confirmation', [local(), stor
     all(MOSTLY_GONE, sentBy('b'), checkout({ Origin: 'b', FullyTrackedPaths: ['./up'] })),
   ],
   'without a record, the volume names the sender': ['update new', MOSTLY_GONE, checkout({ Origin: 'b' })],
+  'it has sent only a followed path': [
+    'keep old, path_kept',
+    all(MOSTLY_GONE, checkout({ Origin: 'b' }), local({ Followed: [followed('conf')] })),
+  ],
+  'neither names an origin': [
+    'keep old, path_kept',
+    all(checkout({ Origin: 'b' }), local({ ...EDITED, Origin: '' })),
+    stored('shop_up', { ...LARGER, Version: { ...LARGER.Version!, Origin: '' } }),
+  ],
   'it names another': ['keep old, path_kept', MOSTLY_GONE, checkout({ Origin: 'b' }), local({ Origin: 'ci' })],
-  '--allow-missing': ['update new', MOSTLY_GONE, checkout({ AllowMissing: ['./up'] })],
+  '--allow-missing': ['update new', MOSTLY_GONE, ALLOWS_MISSING],
+  '--allow-missing of a missing directory': ['update new', IS_UNCHANGED, ALLOWS_MISSING, local({ Exists: false })],
+  '--allow-missing of a file that exists': [
+    'update new',
+    storedFile('unchanged'),
+    ALLOWS_MISSING,
+    local({ ...EDITED, FileName: 'up' }),
+  ],
+  '--allow-missing of a missing file, which could not be mounted': [
+    'keep old',
+    all(storedFile('unchanged'), ALLOWS_MISSING, local({ Exists: false })),
+  ],
   'a change would be withheld': [
     /^refused: .*lacks most of the bytes/,
     MOSTLY_GONE,
@@ -165,7 +221,108 @@ testTable(
       'send a, path_conflict',
       local({ Parts: [part('a', 'follow'), part('b', 'changed')] }),
     ],
+    'the volume has no data': ['send a and send b', IS_UNCHANGED, atB({ Digest: 'other' })],
+    'it has none, and the second is a directory': ['send a and send b', IS_UNCHANGED, atB({ Type: 'directory' })],
+    'it has none, and another file has changed too': [
+      'update new',
+      all(IS_UNCHANGED, local({ Parts: [part('a', 'follow'), part('b', 'changed')] })),
+    ],
+    'it has none, and the home does not know the files': ['update new', IS_UNCHANGED, local({ HasFileList: false })],
+    '--replace names the whole path': [
+      'replace new, confirm the removal of data/shop_up/all',
+      local({ Replaces: true }),
+    ],
+    'the volume is new': ['copy new', stored('shop_up', null)],
+    'the volume has a file, and the checkout a directory': [
+      'keep old, path_conflict',
+      storedFile('data'),
+      local({ HasFileList: false }),
+    ],
+    'without a list of the sent files, one that the volume has already is not sent': [
+      'send a',
+      atB({ Digest: 'edited' }),
+      local({ HasFileList: false, Parts: [part('a', 'follow'), { ...part('b', 'follow'), SentDigest: '' }] }),
+    ],
+    'without that list, a new file is sent': [
+      'send b',
+      atB({ Type: 'missing', Digest: '' }),
+      local({ HasFileList: false, Parts: [{ ...part('b', 'follow'), SentDigest: '' }] }),
+    ],
+    'nothing has changed': ['keep old', IS_UNCHANGED, local({ ...SENT, Parts: [part('b', 'replace')] })],
+    '--data empty without --replace empties nothing': [
+      'keep old',
+      all(checkout({ Data: 'empty' }), IS_UNCHANGED, local({ ...SENT, Parts: [part('a', 'follow')] })),
+    ],
+    'a followed file was deleted': ['remove a', local({ Parts: [{ ...part('a', 'follow'), IsRemoved: true }] })],
+    'its followed directory is missing here': [
+      'send b',
+      local({
+        Parts: [{ ...part('conf/a', 'follow'), IsRemoved: true }, part('b', 'follow')],
+        Followed: [followed('b'), followed('conf', { Exists: false })],
+      }),
+    ],
+    '--allow-missing names that directory': [
+      'remove conf/a',
+      checkout({ AllowMissing: ['./up/conf'] }),
+      local({
+        Parts: [{ ...part('conf/a', 'follow'), IsRemoved: true }],
+        Followed: [followed('conf', { Exists: false })],
+      }),
+    ],
+    'the whole path is followed, and has only placeholders here': [
+      'keep old, path_kept',
+      local({ Parts: [{ ...part('a', 'follow'), IsRemoved: true }], Followed: [followed('', { FileCount: 0 })] }),
+    ],
+    'a directory includes its files': ['send b', local({ Parts: [part('b', 'replace'), part('b/x', 'follow')] })],
+    '--data empty of a directory without files': [
+      'send a and empty_directory b',
+      all(checkout({ Data: 'empty' }), atB({ Type: 'directory', SizeBytes: 0 })),
+    ],
+    '--data empty of a part of an unchanged path': [
+      'empty_file b',
+      all(checkout({ Data: 'empty' }), IS_UNCHANGED, local({ ...SENT, Parts: [part('b', 'replace')] })),
+    ],
+    '--data empty of a misspelt part': [
+      /^refused: cannot empty .\/up\/b/,
+      all(checkout({ Data: 'empty' }), atB({ Type: 'missing' })),
+    ],
     'the home is too old to replace parts': [/^refused: cannot replace only/, facts({ parts: new Map() })],
+  },
+)
+
+testTable(
+  "the warning about a conflict does not propose to replace a database's file",
+  [HAS_DATA, local({ ...EDITED, HasFileList: true, Parts: [part('a', 'changed'), part('b', 'changed')] })],
+  (tx) => {
+    plannedSource(tx)
+    return contextOf(tx).warnings.flatMap(({ Message }) => Message.match(/(?<=--replace )[^ "]+/g) ?? [])
+  },
+  {
+    'both are text': [['./up/a', './up/b'], atB({})],
+    'the second is not': [['./up/a'], atB({ Type: 'other' })],
+    'the cluster has the change of the second': [['./up/a'], atB({ Digest: 'edited' })],
+  },
+)
+
+testTable(
+  "only a checkout that has all of a path's files may later delete them",
+  [
+    all(local(), IS_UNCHANGED, checkout({ Origin: 'b' }), member('shop_web')),
+    lastDeployed({ source: 'shop_up', version: 'old', digest: 'sent modes', origins: ['a'] }),
+  ],
+  (tx) =>
+    planSource(contextOf(tx), { local: contextOf(tx).checkout.Sources[0]!, from: undefined, steps: [] }).stored.origins,
+  {
+    'it has the same files': [['a', 'b']],
+    'it sends a new version': [['b'], local(EDITED)],
+    'it lacks the path': [['a'], local({ Exists: false })],
+    'it lacks a file': [['a'], HAS_DATA, local({ MissingFile: 'f' })],
+    'it lacks the second of two changed files': [
+      ['a'],
+      all(HAS_DATA, local({ Parts: [part('a', 'changed'), { ...part('b', 'changed'), IsRemoved: true }] })),
+    ],
+    'it has only changed files': [['a', 'b'], HAS_DATA, local({ Parts: [part('a', 'changed')] })],
+    'the home cannot compare the files': [['a'], homeDown('shop_up')],
   },
 )
 
@@ -182,6 +339,7 @@ testTable(
     'it is unchanged': [KEPT],
     'it is missing here': [KEPT, local({ ...EDITED, Exists: false })],
     'it is unreadable': [KEPT, local(EDITED), UNREADABLE],
+    'a followed file is listed': [KEPT, local({ Parts: [part('a', 'follow')] })],
     'it has changed': [HOME_DOWN, local(EDITED)],
     '--replace names it': [HOME_DOWN, local({ Replaces: true })],
     '--replace names a part': [HOME_DOWN, local({ Parts: [part('a', 'follow'), part('b', 'replace')] })],
@@ -191,12 +349,12 @@ testTable(
   },
 )
 
-/** A container of `compose up` on w1 mounts this directory in place of the volume shop_up. */
-const takenOver = (directory: string): Change =>
+/** A container of `compose up` on w1 mounts this directory in place of the volume. */
+const takenOver = (directory: string, volume = 'shop_up'): Change =>
   all(
     checkout({
-      Services: [{ Name: 'app', Constraints: [], Mounts: [{ Source: 'shop_up', Target: '/up', Subpath: '' }] }],
-      Volumes: [{ Name: 'shop_up', Group: GROUP }],
+      Services: [{ Name: 'app', Constraints: [], Mounts: [{ Source: volume, Target: '/up', Subpath: '' }] }],
+      Volumes: [{ Name: volume, Group: GROUP }],
     }),
     composeHosts(composeHost('w1', { Containers: [container('app', [hostMount(directory, '/up')])] })),
   )
@@ -207,6 +365,7 @@ testTable(
   plannedSource,
   {
     'the takeover copies it': ['take_over new'],
+    'a followed file has changed': ['take_over new', local({ Parts: [part('a', 'follow')] })],
     'an earlier plan has uploaded the local path': [WRITTEN_MEANWHILE, local({ IsSent: true })],
     'an earlier plan has kept another version': [
       WRITTEN_MEANWHILE,
@@ -216,16 +375,19 @@ testTable(
   },
 )
 
-/** Tests the read-only path ./conf. The cluster has its versions v1 and v2, and the last deploy has sent v2. */
+/** The read-only path ./conf. The cluster has its versions v1 and v2. */
+const CONF: CheckoutFiles = {
+  ...{ Path: './conf', Repository: 'conf', Exists: true, FileName: '', SizeBytes: 5, FileCount: 1 },
+  ...{ StoredVersions: ['v1', 'v2'], SameVersions: [] },
+}
+
+/** Tests that path after a deploy that has sent v2. */
 function testFiles(title: string, fields: Partial<CheckoutFiles>, cases: Cases): void {
-  const files: CheckoutFiles = {
-    ...{ Path: './conf', Repository: 'conf', Exists: true, FileName: '', SizeBytes: 5, FileCount: 1 },
-    ...{ StoredVersions: ['v1', 'v2'], SameVersions: [], ...fields },
-  }
+  const files = { ...CONF, ...fields }
   const sent = { source: 'conf', version: 'v2', digest: 'v2', fileCount: 3, sizeBytes: 5000, origins: ['laptop'] }
   const decide = (tx: Transaction): string => {
-    const { Action, Version } = planFiles(contextOf(tx), files).plan
-    return `${Action} ${Version || 'the local path'}`
+    const { plan, upload } = planFiles(contextOf(tx), files)
+    return `${plan.Action} ${upload ? 'the local path' : plan.Version}`
   }
   testTable(title, [lastDeployed(sent)], decide, cases)
 }
@@ -241,11 +403,26 @@ testFiles(
   },
 )
 testFiles(
+  'a read-only path with the deployed contents keeps its version',
+  { SameVersions: ['v1', 'v2'], FileCount: 3, SizeBytes: 5000 },
+  { 'two versions have them': ['keep v2'] },
+)
+testFiles(
   'only its sender can delete most of a read-only path',
   {},
   {
     'the sender': ['copy the local path', checkout({ Origin: 'laptop' })],
     another: ['keep v2', checkout({ Origin: 'ci' })],
+  },
+)
+
+testTable(
+  'a new version of a read-only path has only its own sender',
+  [checkout({ Origin: 'b' })],
+  (tx) => planFiles(contextOf(tx), { ...CONF, SameVersions: ['v2'] }).stored.origins,
+  {
+    'the version is the same': [['a', 'b'], lastDeployed({ source: 'conf', version: 'v2', origins: ['a'] })],
+    'it is new': [['b'], lastDeployed({ source: 'conf', version: 'v1', origins: ['a'] })],
   },
 )
 
@@ -260,6 +437,11 @@ const BOTH_ON_HOST = all(member('shop_app', ON_HOST), member('shop_cron', [bind(
 const WAS_ON_HOST = lastDeployed({ path: '/srv/up', kind: 'host' })
 const COPIED = 'copy 5B from w2, whose own files stay as they are'
 const REPLACED = `${COPIED}, and keep the volume's earlier files as a retired copy`
+const OVER_QUOTA = all(
+  s.put('stackQuota', proto.StackQuota.create({ id: 'shop', limits: proto.QuotaLimits.create({ volumeBytes: 1 }) })),
+  member('shop_web', [mount('shop_cache', { 'shoal.size': '1G' })]),
+  s.copy('w1', 'shop_cache', { id: 'former', stack: 'shop', state: proto.CopyState.COPY_RETIRED }),
+)
 const GONE = /^refused: w2 no longer has \/srv\/up/
 
 testTable(
@@ -290,6 +472,7 @@ testTable(
       all(HAS_DATA, member('shop_app', ON_HOST), member('shop_job', IMPORTED, s.JOB)),
     ],
     'a job is its only user': ["no import: keep the volume's data", member('shop_job', IMPORTED, s.JOB)],
+    'no service mounts it any more': ['no import: keep the data on w1', HAS_DATA, member('shop_web')],
     'the stack was removed after the import': ['no import: keep the data on w1', HAS_DATA],
     'it was removed after a rollback': [REPLACED, HAS_DATA, WAS_ON_HOST],
     'it had only another path on the host': [
@@ -301,6 +484,8 @@ testTable(
       all(HAS_DATA, lastDeployed({ path: '/srv/up', kind: 'volume' })),
     ],
     'a takeover copies it': ['no import: copy w1:/srv/up', takenOver('/srv/up')],
+    'a takeover copies another volume': [COPIED, takenOver('/srv/cache', 'shop_cache'), stored('shop_cache', null)],
+    'a sealed copy keeps the data of its source': ['no import: keep the data on w1', copyRecord('shop'), HAS_DATA],
     'a sealed copy gets nothing of a host': ['no import: starts empty', copyRecord('shop')],
     'nor does a new one': [
       'no import: starts empty',
@@ -314,10 +499,39 @@ testTable(
       /^refused: .*too much for a shoal.size/,
       all(hostHas('directory', 2 * s.GIB), checkout({ VolumeLabels: { 'shoal.size': '1G' } })),
     ],
+    "a deployer's quota has no room for another retired copy": [
+      /^refused: .*shoal volume prune --retired/,
+      all(AS_DEPLOYER, HAS_DATA, WAS_ON_HOST, OVER_QUOTA),
+    ],
+    'the first import needs none': [COPIED, AS_DEPLOYER, OVER_QUOTA],
     "the volume's home is down": [HOME_DOWN, homeDown('shop_up')],
     "the path's node is down": [
       'refused: w2 is down',
       facts({ hostPaths: new Map([['/srv/up', conflict('nodeDown', 'w2 is down')]]) }),
+    ],
+  },
+)
+
+testTable(
+  'an imported file is mounted as a file',
+  [stored('shop_up', null), hostHas('directory')],
+  (tx) => {
+    const newVersion = (): string => 'new'
+    const takeover = planTakeover(contextOf(tx), newVersion)
+    return planImport(contextOf(tx), IMPORT, { steps: [], takeover, newVersion }).plan.FileName || 'a directory'
+  },
+  {
+    'the host has a directory': ['a directory'],
+    'it has a file': ['up', hostHas('file')],
+    'a directory has been imported': ['a directory', member('shop_app', IMPORTED)],
+    'a file has': ['up', member('shop_app', [mount('shop_cache'), mount('shop_up', { 'shoal.host-path': '/srv/up' })])],
+    'a restored volume has only that file': [
+      'up',
+      stored('shop_up', { ...contents('data'), Version: null, OnlyFile: 'up' }),
+    ],
+    'it has only another file': [
+      'a directory',
+      stored('shop_up', { ...contents('data'), Version: null, OnlyFile: 'x' }),
     ],
   },
 )
@@ -381,7 +595,10 @@ testTable(
 )
 
 /** A deployment in its phase "import". Each of its two paths on w1 is mounted by one service. */
-const importing = (state = proto.DeploymentState.DEPLOYMENT_RUNNING, startedMinutesAgo = 0): Change =>
+const importing = (
+  state: proto.DeploymentState = proto.DeploymentState.DEPLOYMENT_RUNNING,
+  startedMinutesAgo = 0,
+): Change =>
   s.put('deployment', proto.Deployment.create({ id: 'deployment', stack: 'shop' }), () => ({
     state,
     project: proto.ProjectDeployment.create({
@@ -396,16 +613,24 @@ const importing = (state = proto.DeploymentState.DEPLOYMENT_RUNNING, startedMinu
   }))
 
 /** Tests the phase "import". The home has the new version of the `installed` volumes, and of those that it has copied. */
-const testImportPhase = (title: string, home: { installed?: string[]; breaksOff?: boolean }, cases: Cases): void =>
+const testImportPhase = (
+  title: string,
+  home: { installed?: string[]; breaksOff?: boolean; error?: string },
+  cases: Cases,
+): void =>
   testTable(
     title,
     [importing(), s.group(GROUP, 'w1', ['shop_app', 'shop_cron']), member('shop_app'), member('shop_cron')],
     async (tx) => {
       const events: string[] = []
       const filled = new Set(home.installed)
-      const answer = ({ path, body }: NodeCall): object => {
+      const answer = ({ nodeId, path, body }: NodeCall): object => {
+        if (path.startsWith('host-path/archive'))
+          return { archive: decodeURIComponent(`${nodeId}:${path.split('=')[1]}`) }
         const volume = path.split('/')[1]!
-        if (body) events.push(`copy ${body.HostPath} to ${volume}`)
+        if (body?.archive) events.push(`send ${body.archive} to ${nodeId}`)
+        else if (body) events.push(`copy ${body.IsReceived ? 'that' : body.HostPath} to ${volume}`)
+        if (body && home.error) return { error: home.error }
         if (body && !home.breaksOff) filled.add(volume)
         return { Version: { ID: filled.has(volume) ? 'new' : 'old' } }
       }
@@ -434,6 +659,10 @@ testImportPhase(
       /^refused: .*the deployment has ended/,
       importing(proto.DeploymentState.DEPLOYMENT_CANCELLED),
     ],
+    'the home is another node, whose own paths are not read': [
+      ['send w1:/srv/app to w2', 'copy that to shop_app', 'send w1:/srv/cron to w2', 'copy that to shop_cron'],
+      s.group(GROUP, 'w2', ['shop_app', 'shop_cron']),
+    ],
     "the path's node is down": [/^refused: .*: w1 is down/, s.down('w1')],
   },
 )
@@ -442,4 +671,9 @@ testImportPhase(
   'a response without an error does not prove an import',
   { breaksOff: true },
   { 'the version is missing': [[COPY_APP, 'repeat, since the connection ended before the copy']] },
+)
+testImportPhase(
+  "a node's error fails an import",
+  { error: 'no space left' },
+  { 'the first path': [/^refused: failed to import \/srv\/app from w1: no space left\nNo service was changed/] },
 )

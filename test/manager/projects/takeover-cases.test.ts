@@ -6,11 +6,12 @@ import type { ComposeContainer, ComposeMount } from '../../../src/common/api/com
 import type { VersionInfo } from '../../../src/common/rules/volume-source.js'
 import { LABEL } from '../../../src/compose/labels.js'
 import { checkPartialTakeover } from '../../../src/manager/projects/partial.js'
+import { phaseNamed, withPhase } from '../../../src/manager/projects/phases.js'
 import { TakeoverAttempt } from '../../../src/manager/projects/takeover.js'
 import { planTakeover, startOrder } from '../../../src/manager/projects/takeover-plan.js'
 import type { Transaction } from '../../../src/manager/store/index.js'
 import { type NodeCall, runStep } from '../support/leader-step.js'
-import { GROUP, member, network, record } from '../support/project.js'
+import { GROUP, member, network, oneOffService, oneOffTask, record } from '../support/project.js'
 import * as s from '../support/state.js'
 import { all, type Change } from '../support/state.js'
 import { type Cases, testTable } from '../support/table.js'
@@ -183,6 +184,16 @@ testTable(
     "the containers' one is empty": ['the home stays', s.home('shop_db', 'w2'), dbMounts({ IsEmpty: true })],
     "the containers' one is read-only": ['the home stays', s.home('shop_db', 'w2'), dbMounts({ IsWritable: false })],
     'a copy would go to a group on another node': [/^refused: .*shoal volume move shop_up w1/, ELSEWHERE],
+    'a volume outside the group may stay there': [
+      'w1',
+      checkout({
+        Volumes: [
+          { Name: 'shop_up', Group: GROUP },
+          { Name: 'shop_cache', Group: '' },
+        ],
+      }),
+      s.home('shop_cache', 'w2'),
+    ],
     'nothing is copied into that group': ['the home stays', ELSEWHERE, appMounts()],
   },
 )
@@ -206,14 +217,25 @@ testTable(
   {
     'one host has containers': [['take over w1']],
     'no host has any': [[], composeHosts(composeHost('w1'))],
-    'two have': [/^refused: project shop has containers on w1 and w2/, composeHosts(onW1(), stoppedOn('w2'))],
+    'two have': [
+      /^refused: project shop has containers on w1 and w2: run "shoal compose -p shop down" /,
+      composeHosts(onW1(), stoppedOn('w2')),
+    ],
     'another has only a network': [
       ['take over w1', 'take over w2'],
-      composeHosts(composeHost('w2', { Networks: [defaultNetwork()] }), onW1()),
+      composeHosts(composeHost('w2', { Networks: [defaultNetwork()] }), { ...onW1(), Networks: [defaultNetwork()] }),
     ],
     'another project uses that network': [
       /^refused: .* on w2: container blog also uses its network/,
       composeHosts(onW1(), composeHost('w2', { Networks: [defaultNetwork(), defaultNetwork('blog')] })),
+    ],
+    'the command to remove them includes a container of another file': [
+      /^refused: .*"shoal compose -p shop down --remove-orphans"/,
+      composeHosts(onW1(), stoppedOn('w2', container('cron'))),
+    ],
+    'and a one-off container': [
+      /^refused: .*"shoal compose -p shop down --remove-orphans"/,
+      composeHosts(onW1(), stoppedOn('w2', container('app', [], ONE_OFF))),
     ],
     'the user is a deployer': [/^refused: .*only an admin may/, AS_DEPLOYER],
     '--data empty': [/^refused: .*a takeover keeps the data/, checkout({ Data: 'empty' })],
@@ -233,17 +255,50 @@ testTable(
     ],
     '--no-start with stopped containers': [['take over w1'], partial({ noStart: true }), composeHosts(stoppedOn('w1'))],
     'beside a stack, stopped containers are removed': [['clean up w1'], DEPLOYED, composeHosts(stoppedOn('w1'))],
-    'but not by a deployer': [[], DEPLOYED, composeHosts(stoppedOn('w1')), AS_DEPLOYER],
-    'nor on a host where one of them runs': [
+    'beside a stack, no host has any': [[], DEPLOYED, composeHosts(composeHost('w1'))],
+    'a deployer does not remove them': [[], DEPLOYED, composeHosts(stoppedOn('w1')), AS_DEPLOYER],
+    'they stay on a host where one of them runs': [
       ['clean up w1', 'compose_containers'],
       DEPLOYED,
       composeHosts(stoppedOn('w1'), stoppedOn('w2', container('app'))),
     ],
-    'nor with their network, which a takeover would have removed': [
+    'they stay with their network, which a takeover would have removed': [
       ['compose_containers'],
       DEPLOYED,
       composeHosts({ ...stoppedOn('w1'), Networks: [defaultNetwork()] }),
     ],
+  },
+)
+
+const named = (service: string, Hostname: string, fields: Partial<ComposeContainer> = {}): ComposeContainer =>
+  container(service, [], { Hostname, ...fields })
+const [FIRST, SECOND] = ['0123456789ab', 'ba9876543210']
+testTable(
+  'a service keeps the generated host name of its only container, under which it may have stored data',
+  PROJECT,
+  (tx) => planTakeover(contextOf(tx), () => 'new').plan!.ContainerHostnames,
+  {
+    'one container': [{ app: FIRST }, containers(named('app', FIRST))],
+    'a one-off container beside it': [
+      { app: FIRST },
+      containers(named('app', FIRST), named('app', SECOND, { ...ONE_OFF, ...STOPPED })),
+    ],
+    'two replicas': [{}, containers(named('app', FIRST), named('app', SECOND))],
+    'a name from the Compose file': [{}, containers(named('app', 'shop'))],
+  },
+)
+
+testTable(
+  'a copy records its file name, and follows only its own local path',
+  PROJECT,
+  (tx) =>
+    planTakeover(contextOf(tx), () => 'new').stored!.copies.map(({ info }) => {
+      const { FileName, Digest } = JSON.parse(info) as Partial<VersionInfo>
+      return `${FileName ? `the file ${FileName}` : 'a directory'}${Digest ? ' that follows ./up' : ''}`
+    }),
+  {
+    'a directory and an anonymous volume': [['a directory that follows ./up', 'a directory'], appMounts(UP, ANONYMOUS)],
+    'a file': [['the file up that follows ./up'], appMounts({ ...UP, Kind: 'file' })],
   },
 )
 
@@ -279,12 +334,18 @@ interface NodeBehaviour {
   readonly installed?: readonly string[]
   /** The responses to requests that change something, in place of a success. */
   readonly failure?: object
+  /** Whether the connections to it fail. */
+  readonly isSilent?: boolean
   /** A change of the store during the first such request. */
   readonly meanwhile?: Change
 }
 
 /** Tests one attempt. The result has the changes on the node and in the store, and then the takeover's state or failure. */
-const testAttempt = (title: string, { installed = [], failure, meanwhile }: NodeBehaviour, cases: Cases): void =>
+const testAttempt = (
+  title: string,
+  { installed = [], failure, isSilent, meanwhile }: NodeBehaviour,
+  cases: Cases,
+): void =>
   testTable(
     title,
     [DEPLOYMENT, s.group(GROUP, 'w1', ['shop_up', 'shop_cache']), appMounts(UP, { ...ANONYMOUS, IsEmpty: true })],
@@ -303,7 +364,7 @@ const testAttempt = (title: string, { installed = [], failure, meanwhile }: Node
         return {}
       }
       const present = () => tx.get('projectRecord', 'shop')!.takeover
-      const hasSlept = await runStep(tx, { events, answer }, ({ modules, signal }) =>
+      const hasSlept = await runStep(tx, { events, answer: isSilent ? null : answer }, ({ modules, signal }) =>
         new TakeoverAttempt(modules, 'shop', present()!, signal).run().catch((error: Error) => {
           if (signal.aborted) throw error
           events.push(`repeat, since ${error.message}`)
@@ -350,15 +411,35 @@ testAttempt(
       takeover(TAKEOVER_COPYING),
       s.group(GROUP, 'w2', ['shop_up', 'shop_cache']),
     ],
-    'the cleanup': [['remove db,app,cron', 'ended'], takeover(TAKEOVER_REMOVING)],
+    'the cleanup': [
+      ['remove db,app,cron', 'ended'],
+      takeover(TAKEOVER_REMOVING),
+      record('shop', { staleVersions: ['earlier'] }),
+    ],
     'the undo': [[...REMOVE_SERVICES, 'remove network shop_default', ...STARTS, 'ended'], UNDO, STACK],
     'a replica of the second service still runs': [
       [...REMOVE_SERVICES, 'wait'],
       all(UNDO, STACK, s.task('shop_web.1', 'w1', s.ENDED), s.task('shop_web.2', 'w1', s.STOPPING)),
     ],
-    'its node is down': [
+    'a one-off container still runs': [[...REMOVE_SERVICES, 'wait'], UNDO, STACK, oneOffTask('shop_db', 'w1')],
+    'it has outlived its service': [
+      ['wait'],
+      UNDO,
+      member('shop_db'),
+      oneOffTask('shop_db', 'w1'),
+      s.remove('service', 'shop_db'),
+    ],
+    'its service is not deployed': [
+      ['remove service shop_tool', 'wait'],
+      all(UNDO, oneOffService('shop_tool'), oneOffTask('shop_tool', 'w1')),
+    ],
+    'the node of a task is down': [
       [...REMOVE_SERVICES, 'remove network shop_default', ...STARTS, 'ended'],
       all(UNDO, STACK, s.task('shop_web.1', 'w1', s.ENDED), s.task('shop_web.2', 'w2'), s.down('w2')),
+    ],
+    "another stack's removed service still has a task": [
+      [...STARTS, 'ended'],
+      all(UNDO, member('blog_web'), s.task('blog_web.1', 'w1'), s.serviceFields('blog_web', { pendingDelete: true })),
     ],
     'another stack, and a service that is not of the project, stay': [
       [...STARTS, 'ended'],
@@ -398,6 +479,23 @@ testAttempt(
   },
 )
 testAttempt(
+  'a host that is down fails a takeover, but an undo waits for it',
+  { isSilent: true },
+  {
+    'the stop, while it is up': [
+      ['repeat, since the node did not answer', 'TAKEOVER_STOPPING'],
+      takeover(TAKEOVER_STOPPING),
+    ],
+    'the stop, while it is down': [
+      ['the takeover on w1 failed: w1 is down'],
+      takeover(TAKEOVER_STOPPING),
+      s.down('w1'),
+    ],
+    'the undo, while it is down': [['repeat, since the node did not answer', 'TAKEOVER_UNDOING'], UNDO, s.down('w1')],
+    'the undo, after it has left': [/^failed to start the containers again: w1 is down/, UNDO, s.remove('node', 'w1')],
+  },
+)
+testAttempt(
   'an attempt does not overwrite an undo that has begun',
   { meanwhile: UNDO },
   { 'in the stop': [[...STOPS, 'TAKEOVER_UNDOING'], takeover(TAKEOVER_STOPPING)] },
@@ -406,4 +504,44 @@ testAttempt(
   'an attempt does not advance the takeover of a later deployment',
   { meanwhile: takeover(TAKEOVER_STOPPING, [], 'later') },
   { 'in the stop': [[...STOPS, 'TAKEOVER_STOPPING'], takeover(TAKEOVER_STOPPING)] },
+)
+
+const REPLACED = copyOfMount('up', { isDone: true, info: '{"Replaces":true}' })
+const TASKS_MAY_HAVE_RUN: Change = (tx) =>
+  tx.update(
+    'deployment',
+    withPhase(tx.get('deployment', 'deployment')!, 'takeover', { state: PhaseState.PHASE_SUCCEEDED }),
+  )
+testTable(
+  'an undo says where the data is that the containers do not get',
+  [DEPLOYMENT],
+  async (tx) => {
+    await runStep(tx, { events: [], answer: () => ({}) }, ({ modules, signal }) =>
+      new TakeoverAttempt(modules, 'shop', tx.get('projectRecord', 'shop')!.takeover!, signal).run(),
+    )
+    return phaseNamed(tx.get('deployment', 'deployment')!, 'undo')!.message.match(/shoal volume cp .*:\//g) ?? []
+  },
+  {
+    'no task has run': [[], takeover(TAKEOVER_UNDOING, [copyOfMount('up', { isDone: true })])],
+    'tasks may have written to both volumes': [
+      ['shoal volume cp shop_up:/', 'shoal volume cp shop_cache:/'],
+      all(takeover(TAKEOVER_UNDOING), TASKS_MAY_HAVE_RUN),
+    ],
+    'a copy has replaced data': [['shoal volume cp --retired shop_up:/'], takeover(TAKEOVER_UNDOING, [REPLACED])],
+    'that copy was not made': [[], takeover(TAKEOVER_UNDOING, [{ ...REPLACED, isDone: false }])],
+  },
+)
+
+testTable(
+  'the record marks only the copies that the node has completed',
+  [DEPLOYMENT, s.group(GROUP, 'w1', ['shop_up', 'shop_cache']), takeover(TAKEOVER_COPYING)],
+  async (tx) => {
+    const answer = ({ path }: NodeCall): object =>
+      path.includes('shop_up') ? { Version: { ID: 'new' } } : { error: 'no space left' }
+    await runStep(tx, { events: [], answer }, ({ modules, signal }) =>
+      new TakeoverAttempt(modules, 'shop', tx.get('projectRecord', 'shop')!.takeover!, signal).run(),
+    )
+    return tx.get('projectRecord', 'shop')!.takeover!.copies.flatMap(({ volume, isDone }) => (isDone ? volume : []))
+  },
+  { 'the second fails': [['shop_up']] },
 )

@@ -1,12 +1,15 @@
 // Each condition that a cutover waits for, with two gateways, two domains, two replicas and two volumes (docs/internals/rehearsals.md).
 import * as proto from '#proto'
-import { CutoverState, PhaseState } from '#proto'
+import { CutoverState, PhaseState, StepAction, StepState } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
+import { NO_VERSION } from '../../../src/common/rules/source-label.js'
 import { closeRoutes, routeFor } from '../../../src/manager/gateway/closures.js'
-import { advanceCutover, beginCutover } from '../../../src/manager/rehearsals/cutover.js'
-import { requireNoCutover } from '../../../src/manager/rehearsals/cutover-restore.js'
+import { advanceCutover, beginCutover, stepsToRepeat } from '../../../src/manager/rehearsals/cutover.js'
+import { beginRestore, isRestorable, requireNoCutover } from '../../../src/manager/rehearsals/cutover-restore.js'
+import { withRehearsal } from '../../../src/manager/rehearsals/rehearsal-result.js'
 import type { Transaction } from '../../../src/manager/store/index.js'
-import { domain, gateways, member, network } from '../support/project.js'
+import { bind, domain, gateways, member, network } from '../support/project.js'
+import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import * as s from '../support/state.js'
 import { all, type Change, minutesAgo, mount, put } from '../support/state.js'
 import { type Cases, newId, testTable } from '../support/table.js'
@@ -93,6 +96,53 @@ testTable(
   },
 )
 
+/** The deployment gets this step as its next one. */
+const withStep =
+  (name: string, action: StepAction, state: StepState, options: ServiceOptions = {}): Change =>
+  (tx) => {
+    const deployment = deploymentOf(tx)
+    const spec = action === StepAction.STEP_REMOVE ? null : serviceSpec(name, { networks: ['none'], ...options })
+    tx.create(
+      'deploymentStep',
+      proto.DeploymentStep.create({ id: `d/${deployment.stepCount}`, name, action, state, spec }),
+    )
+    tx.update('deployment', { ...deployment, stepCount: deployment.stepCount + 1 })
+  }
+const adding = (...mounts: proto.Mount[]): Change =>
+  withStep('shop_new', StepAction.STEP_CREATE, StepState.STEP_PENDING, { container: { mounts } })
+const LOGS = all(s.home('logs', 'w1'), s.currentCopy('w1', 'logs', s.sized()), s.labelled('logs', LABELS))
+const NFS = { volumeDriver: { name: 'local', options: { type: 'nfs', device: ':/media' } } }
+testTable(
+  'a cutover restores each volume of its stack that either revision writes, and names the others',
+  [...SHOP, cutover(CutoverState.CUTOVER_RELEASED, {}, 'stop')],
+  (tx) => {
+    beginCutover(tx, deploymentOf(tx), 'point')
+    const { volumes, unrestoredVolumes } = deploymentOf(tx).project!.rehearsal!.cutover!
+    return [...volumes.map(({ name }) => name), ...unrestoredVolumes.map((name) => `not ${name}`)].join(', ')
+  },
+  {
+    'no service mounts a third': ['db, files', LOGS],
+    'the new revision only reads it': ['db, files', LOGS, adding(s.readOnly('logs'))],
+    'it writes it': ['db, files, logs', LOGS, adding(mount('logs'))],
+    'that volume has no data yet': ['db, files, not logs', s.labelled('logs', LABELS), adding(mount('logs'))],
+    'it writes a volume on NFS': ['db, files, not media', adding(mount('media', {}, NFS))],
+    'it only reads that, and writes a path': [
+      'db, files',
+      adding(mount('media', {}, { ...NFS, readonly: true }), bind('/run/app', { readonly: false })),
+    ],
+    'a manager would drop the names': ['db, files', adding(mount('media', {}, NFS)), s.lacks('m1', 'operation-scopes')],
+    'a stack without a domain needs no gateway': ['db, files', member('shop_web', [mount('files')]), s.down('w3')],
+    'the new revision is on an unknown network': [
+      /^refused: .*shop_new is on the network lan/,
+      withStep('shop_new', StepAction.STEP_CREATE, StepState.STEP_PENDING, { networks: ['lan'] }),
+    ],
+    "another stack's service on the data is stopped": [
+      'db, files',
+      all(s.service('blog_web', [mount('files')]), s.stopped('blog_web')),
+    ],
+  },
+)
+
 const CLOSED = { closureIds: ['d'] }
 const DRAINED = { ...CLOSED, drainedHoldIds: ['d'] }
 const closingSince = (seconds: number): Change =>
@@ -115,9 +165,28 @@ testTable('no task stops before each gateway has closed the routes', [...SHOP, c
     gateways(DRAINED),
     s.reports('w1', { gateway: proto.GatewayStatus.create() }),
   ],
+  'both have confirmed after the timeout': ['stopping', gateways(DRAINED), closingSince(31)],
+  "only another stack's routes are closed": [
+    'stopping',
+    s.remove('domain', 'a.example'),
+    domain('b.example', { serviceId: 'blog_web', closure: { id: 'other', holdLimitMs: 0 } }),
+  ],
   'the second still has a request': ['closing', gateways(DRAINED, CLOSED)],
   'that request takes long': ['stopping', gateways(DRAINED, CLOSED), closingSince(11)],
 })
+
+testTable(
+  'the routes open again after the cutover',
+  [...SHOP, closingSince(0), closeRoutes],
+  (tx) => {
+    closeRoutes(tx)
+    return closures(tx)
+  },
+  {
+    'it is released': [[], cutover(CutoverState.CUTOVER_RELEASED)],
+    "a route's service was removed": [[], s.remove('service', 'shop_web')],
+  },
+)
 
 testTable(
   'a gateway that would ignore the closure gets a route without tasks',
@@ -184,6 +253,18 @@ testTable(
   },
 )
 
+const revision = (number: number): Change =>
+  put('stackRevision', proto.StackRevision.create({ id: `revision-${number}`, stack: 'shop', number }))
+testTable(
+  'a restore point names the revision that has written its data, and the members of its group',
+  [...SHOP, ...ENDED, stopping(), revision(1), revision(2), s.group('files', 'w2', ['a', 'b'])],
+  (tx) => {
+    advanceCutover(tx, { ...deploymentOf(tx), baseRevision: 2 }, newId)
+    return VOLUMES.flatMap((name) => tx.get('volume', name)!.pointRequests).map((r) => [r.revisionId, ...r.members])
+  },
+  { 'a volume and a group': [[['revision-2'], ['revision-2', 'a', 'b']]] },
+)
+
 const points = (name: Name, ...ids: string[]): Change =>
   s.reports(HOMES[name], {
     restorePoints: [
@@ -204,6 +285,16 @@ testTable(
       'taking_point',
       points('files'),
       s.volume('files', { pointRequests: [proto.RestorePointRequest.create({ id: 'point' })] }),
+    ],
+    'it is taking only another one': [
+      /^taking_point: volume files got no restore point/,
+      points('files'),
+      s.volume('files', { pointRequests: [proto.RestorePointRequest.create({ id: 'other' })] }),
+    ],
+    'a repeated update cannot be undone, so it needs none': [
+      'updating',
+      points('files'),
+      cutover(CutoverState.CUTOVER_TAKING_POINT, { isRepeated: true }),
     ],
     'the second has only another one': [/^taking_point: volume files got no restore point/, points('files', 'earlier')],
   },
@@ -253,6 +344,75 @@ testTable('the routes open only when no failover could bring back the earlier da
   'the second volume has failed over': [/^stopping: it had failed over/, failedOver('files')],
 })
 
+const { STEP_KEEP, STEP_CREATE, STEP_REMOVE } = StepAction
+const STEPS = all(
+  withStep('shop_db', STEP_KEEP, StepState.STEP_APPLIED),
+  withStep('shop_check', STEP_KEEP, StepState.STEP_APPLIED, s.JOB),
+  withStep('shop_migrate', STEP_CREATE, StepState.STEP_APPLIED, s.JOB),
+  withStep('shop_web', STEP_CREATE, StepState.STEP_APPLIED),
+  withStep('shop_former', STEP_REMOVE, StepState.STEP_APPLIED),
+  withStep('shop_reset', STEP_CREATE, StepState.STEP_PENDING),
+)
+testTable(
+  'after a failover, the migration runs again before the routes open',
+  SHOP,
+  (tx) => [
+    ...stepsToRepeat(tx, deploymentOf(tx)).map(
+      ({ name, action, isForced }) =>
+        `${isForced ? 'run' : action === StepAction.STEP_UPDATE ? 'update' : 'keep'} ${name}`,
+    ),
+    advance(tx),
+  ],
+  {
+    'the second volume has failed over': [
+      ['keep shop_db', 'keep shop_check', 'run shop_migrate', 'update shop_web', 'syncing'],
+      all(syncing(), STEPS, failedOver('files')),
+    ],
+    'none has': [['released'], syncing(), STEPS],
+    'the checks have not passed yet': [['updating'], updating('release'), STEPS, failedOver('files')],
+  },
+)
+
+testTable(
+  'a failure restores the data only until the checks have passed',
+  SHOP,
+  (tx) => isRestorable(deploymentOf(tx)),
+  {
+    'before the point': [false, stopping()],
+    'during the update': [true, updating('services')],
+    'after the checks': [false, syncing()],
+  },
+)
+
+const withNewFiles = (name: Name, previousVersion: string): Change =>
+  all(s.volume(name, { source: proto.VolumeSource.create({ version: 'new' }) }), (tx) => {
+    const path = proto.DeploymentPath.create({ volume: name, version: 'new', previousVersion })
+    tx.update('deployment', { ...deploymentOf(tx), paths: [...deploymentOf(tx).paths, path] })
+  })
+testTable(
+  "an undo takes back the project's new files, and blames the revision only if no home has failed",
+  [...SHOP, updating('services')],
+  (tx) => {
+    const { project } = beginRestore(tx, deploymentOf(tx), { error: 'status 1', isInterrupted: false })
+    return [
+      project!.rehearsal!.isInterrupted ? 'interrupted' : 'the revision has failed',
+      ...tx.list('volume').flatMap(({ id, source }) => (source ? `${id} gets the version ${source.version}` : [])),
+    ]
+  },
+  {
+    'an earlier failure of the cluster is remembered': [
+      ['interrupted'],
+      (tx) => tx.update('deployment', withRehearsal(deploymentOf(tx), { isInterrupted: true })),
+    ],
+    'both homes work': [['the revision has failed']],
+    'the second is down': [['interrupted'], s.down('w2')],
+    'both volumes have got new files': [
+      ['the revision has failed', 'db gets the version old', `files gets the version ${NO_VERSION}`],
+      all(withNewFiles('db', 'old'), withNewFiles('files', '')),
+    ],
+  },
+)
+
 const restoring = (fields: Partial<proto.Cutover> = {}): Change => cutover(CutoverState.CUTOVER_RESTORING, fields)
 const restored = (name: Name, { id = 'point', isApplied = true, error = '' } = {}): Change =>
   s.volume(name, {
@@ -296,6 +456,10 @@ testTable(
     'its home is down': ['restoring', restored('db'), s.down('w2')],
     'its standby has taken over with the earlier data': ['rolling_back', restored('db'), failedOver('files')],
     'it was replaced': ['rolling_back: volume files was replaced during the deploy', restored('db'), replaced('files')],
+    'it was replaced, and its home is down': [
+      'rolling_back: volume files was replaced during the deploy',
+      all(restored('db'), replaced('files'), s.down('w2')),
+    ],
     'it has lost its point, so neither is restored': [
       /^rolling_back: volume files has lost its restore point: see `shoal timeline`$/,
       points('files', 'earlier'),
@@ -303,13 +467,14 @@ testTable(
   },
 )
 
-const REFUSED = /^refused: a rehearsed deploy is updating stack shop/
+const UNDO = /^refused: a rehearsed deploy is updating stack shop.*undo it with `shoal stack cancel shop`/
+const FORCE = /^refused: a rehearsed deploy is updating stack shop.*`shoal stack cancel --force shop`/
 const supersedes: Cases = {
   'before the point': [undefined, stopping()],
   'while the point is taken': [undefined, cutover(CutoverState.CUTOVER_TAKING_POINT)],
-  'during the update': [REFUSED, updating('services')],
-  'during the restore': [REFUSED, restoring()],
-  'before a repeated update': [REFUSED, stopping({ isRepeated: true })],
+  'during the update': [UNDO, updating('services')],
+  'during the restore': [FORCE, restoring()],
+  'before a repeated update': [FORCE, stopping({ isRepeated: true })],
   'after the release': [undefined, cutover(CutoverState.CUTOVER_RELEASED)],
 }
 testTable(

@@ -61,6 +61,20 @@ testTable(
       [FOR_SOCKET],
       agent([SOCKET, mount('shop_cache', { ...OWN, 'shoal.home': 'none' }), mount('')]),
     ],
+    'it writes only to memory': [
+      [FOR_SOCKET],
+      agent([
+        SOCKET,
+        mount('shop_tmp', OWN, { volumeDriver: { name: 'local', options: { type: 'tmpfs', device: 'tmpfs' } } }),
+        mount('tmpfs', {}, { type: proto.MountType.TMPFS }),
+        mount('files', {}, { type: proto.MountType.IMAGE }),
+      ]),
+    ],
+    'an anonymous volume can be sealed': [[], agent([mount('')])],
+    'it reads a volume of the project on NFS': [
+      ['shop_agent mounts the volume shop_media, which is external or has a driver'],
+      agent([mount('shop_media', OWN, { readonly: true, volumeDriver: { name: 'local', options: { type: 'nfs' } } })]),
+    ],
     'its second volume is writable': [[], agent([SOCKET, s.readOnly('shop_files', OWN), dataMount()])],
     'it writes an external volume': [[], agent([mount('media')])],
     'it writes a path of its node': [[], agent([bind('/srv/uploads', { readonly: false })])],
@@ -149,6 +163,11 @@ const OBSTACLES: Cases = {
     /^shop_web writes to \/srv\/a, [^\n]*--import \/srv\/a`[^\n]*\nshop_web writes to \/srv\/b, [^\n]*$/,
     member('shop_web', [bind('/srv/a', WRITABLE), bind('/srv/b', WRITABLE)]),
   ],
+  'a writer that reads the time zone': ['', member('shop_db', [dataMount(), bind('/etc/localtime')])],
+  'a scheduled job that writes data with a socket': [
+    '',
+    agent([dataMount(), SOCKET], { labels: { 'shoal.schedule': '@daily' } }),
+  ],
   'a global service cannot import': [
     /data: mount it read-only, or use a named volume$/,
     member('shop_web', [bind('/srv/a', WRITABLE)], s.GLOBAL),
@@ -209,6 +228,17 @@ testTable(
   {
     ...OBSTACLES,
     'the labels are not applied yet': ['', data(UNSIZED), member('shop_db', [dataMount()])],
+    'restore points without a size': [/has no restore points/, data({ ...UNSIZED, 'shoal.restore-points': '1d' })],
+    'the deploy takes the restore points away': [
+      /has no restore points/,
+      member('shop_db', [dataMount({ ...UNSIZED, 'shoal.size': '1G' })]),
+    ],
+    'data that is only read needs none': [
+      '',
+      data(UNSIZED),
+      member('shop_db', [dataMount(UNSIZED, { readonly: true })]),
+    ],
+    'a cache needs none': ['', member('shop_web', [mount('shop_cache', { ...OWN, 'shoal.home': 'none' })])],
     'the volume keeps its labels': ['', member('shop_db', [dataMount(UNSIZED)])],
     'the volume is full': ['', FULL],
   },

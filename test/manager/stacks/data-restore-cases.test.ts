@@ -32,10 +32,18 @@ function decide(tx: Transaction): string {
   const plan = planDataRestore(tx, tx.get('deployment', 'd')!, tx.now)
   if (plan.type === 'fail') return `fail: ${plan.error}`
   if (plan.type !== 'write') return plan.type === 'wait' ? 'wait' : 'update the services'
+  const { move } = tx.get('volume', 'db')!
   for (const write of plan.writes) write(tx)
+  if (move && !tx.get('volume', 'db')!.move) return 'cancel the restore'
   return tx.get('deployment', 'd')!.dataRestore!.isComplete ? 'start the services' : 'wait'
 }
 
+const TIMED_OUT: Change = (tx) => {
+  const deployment = tx.get('deployment', 'd')!
+  tx.remove('deployment', 'd')
+  s.earlier(2, put('deployment', { ...deployment, options: proto.DeploymentOptions.create({ timeoutMs: 60_000 }) }))(tx)
+}
+const UNCOMMITTED = s.all(rollback(null), s.moving('db', 'w1', { id: 'restore' }))
 const STARTING = s.task('shop_db.2', 'w1', s.inState(proto.TaskState.TASK_STARTING))
 testTable('the earlier revision starts only on the data of each restored volume', RESTORED, decide, {
   'both are restored': ['start the services'],
@@ -45,13 +53,35 @@ testTable('the earlier revision starts only on the data of each restored volume'
     rollback(null),
     restore('files', { error: 'EIO' }),
   ],
+  'its data is still being read': ['wait', UNCOMMITTED],
+  'that takes longer than the timeout': ['cancel the restore', UNCOMMITTED, TIMED_OUT],
+  'another move is not cancelled for that': ['wait', rollback(null), s.moving('db', 'w2'), TIMED_OUT],
   'it is committed': ['update the services', step(StepState.STEP_PENDING)],
   'the home has yet to confirm the second': ['wait', restore('files', {})],
+  'it has not confirmed within the timeout': [
+    'fail: timeout: volume files is still being restored',
+    restore('files', {}),
+    TIMED_OUT,
+  ],
+  'a replica of the later revision still runs': [
+    'wait',
+    s.task('shop_web.2', 'w1'),
+    s.service('shop_web', [mount('db')], { image: 'app:0' }),
+  ],
   'the second has failed': ['fail: volume files: EIO', restore('files', { error: 'EIO' })],
   'the second has had another restore': [
     /^fail: volume files: the volume was changed/,
     restore('files', { id: 'other', isApplied: true }),
   ],
   'the second replica of the database starts': ['wait', s.task('shop_db.1', 'w1'), STARTING],
+  'both replicas run, and an earlier task has ended': [
+    'start the services',
+    s.all(s.task('shop_db.1', 'w1'), s.task('shop_db.2', 'w1'), s.task('shop_db.2.earlier', 'w1', s.ENDED)),
+  ],
+  'a held task of a changed service is not awaited': [
+    'start the services',
+    s.task('shop_web.1', 'w1', s.inState(proto.TaskState.TASK_PENDING)),
+  ],
+  'nor is that of a job': ['start the services', s.service('shop_db', [mount('files')], s.JOB), STARTING],
   'that takes long': ['start the services', STARTING, rollback(minutesAgo(1))],
 })

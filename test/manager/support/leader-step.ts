@@ -1,7 +1,7 @@
 // Runs one step of the leader's work on the state of a table's row, with nodes that answer from memory.
 import { createServer } from 'node:http'
 import { Duplex, PassThrough } from 'node:stream'
-import { json } from 'node:stream/consumers'
+import { text } from 'node:stream/consumers'
 import { nullLogger } from '../../../src/common/log.js'
 import type { NodeModules } from '../../../src/manager/projects/nodes.js'
 import type { DeploymentModules, StackWriter } from '../../../src/manager/stacks/contract.js'
@@ -13,7 +13,7 @@ export interface NodeCall {
   readonly nodeId: string
   /** The path below /shoal/node/, with its query. */
   readonly path: string
-  /** The body of a POST; null for a GET. */
+  /** Null for a GET. */
   readonly body: Record<string, unknown> | null
 }
 
@@ -24,11 +24,11 @@ interface Step {
 
 /**
  * Runs `step` until it ends or first sleeps. The services and resources that it removes are added to `events`.
- * `answer` returns a node's response. Returns whether the step has slept.
+ * `answer` returns a node's response; if it is null, no node can be reached. Returns whether the step has slept.
  */
 export async function runStep(
   tx: Transaction,
-  { events, answer }: { readonly events: string[]; readonly answer: (call: NodeCall) => object },
+  { events, answer }: { readonly events: string[]; readonly answer: ((call: NodeCall) => object) | null },
   step: (step: Step) => Promise<void>,
 ): Promise<boolean> {
   const abort = new AbortController()
@@ -41,7 +41,10 @@ export async function runStep(
     view: () => tx,
     now: () => tx.now,
     update: async (write) => write(tx),
-    batch: async (writes) => writes.map((write) => void write(tx) ?? null),
+    batch: async (writes) => {
+      for (const write of writes) write(tx)
+      return writes.map(() => null)
+    },
   }
   const writer: Pick<StackWriter, 'removeService' | 'remove'> = {
     removeService: (_, service) => {
@@ -51,9 +54,11 @@ export async function runStep(
     remove: async (kind, id) => void events.push(`remove ${kind} ${id}`),
   }
   const connectToNode = async (nodeId: string): Promise<Duplex> => {
+    if (!answer) throw new Error('the node did not answer')
     const [up, down] = [new PassThrough(), new PassThrough()]
     const server = createServer(async (request, response) => {
-      const body = request.method === 'POST' ? ((await json(request)) as NodeCall['body']) : null
+      const sent = await text(request)
+      const body = request.method === 'GET' ? null : (JSON.parse(sent) as NodeCall['body'])
       response.end(JSON.stringify(answer({ nodeId, path: request.url!.replace('/shoal/node/', ''), body })))
     })
     server.emit('connection', Duplex.from({ readable: up, writable: down }))

@@ -14,6 +14,8 @@ import {
   ProjectCopy,
   ProjectManifest,
   ProjectRecord,
+  Task,
+  TaskState,
 } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { annotations, type ServiceOptions } from './service-spec.js'
@@ -87,3 +89,16 @@ export const gateways = (first: Partial<GatewayStatus> = {}, second: Partial<Gat
 
 export const domain = (id: string, ...routes: Partial<DomainRoute>[]): Change =>
   put('domain', Domain.create({ id }), () => ({ routes: routes.map((route) => DomainRoute.create(route)) }))
+
+/** A service without replicas, which `compose run` has created for one container. */
+export const oneOffService = (name: string): Change =>
+  member(name, [], { replicas: 0, labels: { 'com.docker.compose.oneoff': 'True' } })
+
+/** A running container of `compose run` for this service. */
+export const oneOffTask =
+  (serviceId: string, nodeId: string): Change =>
+  (tx) => {
+    const { spec } = tx.get('service', serviceId)!
+    const fields = { oneOff: { serviceId, consoleSize: [] }, spec: spec!.task, serviceAnnotations: spec!.annotations }
+    tx.create('task', Task.create({ id: `${serviceId}.run`, nodeId, ...fields, ...s.inState(TaskState.TASK_RUNNING) }))
+  }

@@ -77,7 +77,7 @@ testOn('m1', 'a file beside data is replaced or followed by itself, and comes ba
   t.regex(output, /^Remove what a container has written to .\/data\/app.ini \(10B\)/m)
   const paths = ['app.ini', 'dags/a.py', 'dags/b.py', 'dags/cache', 'rows'].map((name) => `/data/${name}`)
   t.is(read(sim, ...paths), 'two,A,,cache,rows')
-  await project.succeed(/shoal (volume cp --retired \S+\.former:\/) DIRECTORY/.exec(output)![1] + ' former')
+  await project.succeed(`${/shoal (volume cp --retired \S+\.former:\/) DIRECTORY/.exec(output)![1]} former`)
   t.is(readFileSync(`${project.directory}/former/app.ini`, 'utf8'), 'one secret')
 
   const { id } = task(sim)
