@@ -6,7 +6,10 @@ import type { ApiModules } from './contract.js'
 
 type Options = Omit<Parameters<ApiModules['engine']['images']['describe']>[1], 'platform'>
 
-/** Returns null if the registry does not have the reference. @throws if it does not answer, or refuses the login */
+/**
+ * Describes a registry's image for one architecture. Returns null if the registry does not have the reference. @throws
+ * if it does not answer, or refuses the login
+ */
 export async function describePlatformImage(
   { engine }: Pick<ApiModules, 'engine'>,
   { reference, architecture }: Record<'reference' | 'architecture', string>,
@@ -17,7 +20,7 @@ export async function describePlatformImage(
   const platform = { os: 'linux', architecture: variant ? 'arm' : architecture, ...(variant && { variant }) }
   try {
     const { id, config } = await engine.images.describe(reference, { ...options, platform })
-    // Only an index is chosen by platform.
+    // The platform selects only among the images of an index, so the result has to be checked.
     if (!runsOn(config, platform)) return { architecture, id: '', createdMs: 0 }
     return { architecture, id, createdMs: Math.max(0, Date.parse(config.created ?? '') || 0) }
   } catch (caught) {

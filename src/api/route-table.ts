@@ -52,18 +52,21 @@ import {
 } from './audit/rule.js'
 import { list, type Query } from './query.js'
 
-/** Admins pass without any of the checks and filters. */
+/** The rule that says who may call a route. Admins pass without any of the checks and filters. */
 export interface RouteRule {
   readonly role: UserRole
   /** Finds the object that the request names, and checks its stack. */
   readonly target?: Target
-  /** Applied to a JSON response, or by the handler to each line of a stream. */
+  /** The filter for a JSON response, which a handler applies to each line of a stream. */
   readonly filter?: Filter
-  /** For a route with neither: `cluster` if it concerns no stack, or else the component that checks the stack. */
+  /** Who checks the stack of a route without a target and a filter. It is `cluster` if the route concerns no stack. */
   readonly owner?: 'cluster' | 'handler' | 'manager'
-  /** Changes and downloads of data have one. Null for another request than GET or HEAD that changes nothing of interest. */
+  /**
+   * The rule for the audit log, which changes and downloads of data have. It is null for a request other than GET or
+   * HEAD that changes nothing of interest.
+   */
   readonly audit?: AuditRule | null
-  /** For a path that is registered with a final "*", which includes the verb. */
+  /** The audit rules by verb, for a path that is registered with a final "*" that includes the verb. */
   readonly auditByVerb?: Readonly<Record<string, AuditRule>>
 }
 
@@ -72,18 +75,18 @@ type Rules = Readonly<Record<string, Omit<RouteRule, 'role'>>>
 const service = objectInPath('service')
 
 const FOR_VIEWERS: Rules = {
-  // The same for all stacks.
+  // These responses are the same for all stacks.
   'GET /_ping': { owner: 'cluster' },
   'HEAD /_ping': { owner: 'cluster' },
   'GET /version': { owner: 'cluster' },
-  // It has the options of the swarm's default log driver and external CAs.
+  // The response of /info has the options of the swarm's default log driver and external CAs.
   'GET /info': { filter: redact },
   'GET /nodes': { owner: 'cluster' },
   'GET /nodes/:id': { owner: 'cluster' },
   'GET /shoal/whoami': { owner: 'cluster' },
   'GET /shoal/gateway': { filter: filters.gateway },
 
-  // Their handlers filter by `request.scope`, before the objects are converted.
+  // The handlers of these routes filter by `request.scope`, before the objects are converted.
   'GET /events': { owner: 'handler' },
   'GET /tasks': { owner: 'handler' },
   'GET /shoal/timeline': { owner: 'handler' },
@@ -518,7 +521,7 @@ const withRole = (role: UserRole, rules: Rules): [string, RouteRule][] =>
 
 export const ADMIN_RULE: RouteRule = { role: UserRole.ADMIN }
 
-/** By "METHOD PATH", with the path as it was registered. */
+/** The rule of each route by "METHOD PATH", with the path as it was registered. */
 export const ROUTE_TABLE: ReadonlyMap<string, RouteRule> = new Map([
   ...withRole(UserRole.VIEWER, FOR_VIEWERS),
   ...withRole(UserRole.DEPLOYER, FOR_DEPLOYERS),

@@ -7,6 +7,7 @@ import type { Clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
 import { parseIp } from '../common/ip.js'
 import { mountTable, volumeLoopDevices } from '../common/mount-table.js'
+import { isWithin } from '../common/rules/mount-paths.js'
 import { nativeProgram } from '../overlay/native.js'
 import { native } from './native.js'
 
@@ -34,11 +35,7 @@ const NSFS_MAGIC = 0x6e736673
 export const hasNetns = (name: string): boolean =>
   existsSync(netnsPath(name)) && statfsSync(netnsPath(name)).type === NSFS_MAGIC
 
-/** Whether `path` is `dir` or lies below it. */
-export const isWithin = (path: string, dir: string): boolean =>
-  dir === '/' || path === dir || path.startsWith(`${dir}/`)
-
-/** All mount points of this process's mount namespace. */
+/** Returns all mount points of this process's mount namespace. */
 export const mountPoints = (): string[] => mountTable().map(({ target }) => target)
 
 /** The mounts whose target is at or below `prefix`, the deepest first. */
@@ -189,7 +186,7 @@ export function signalAll(pids: readonly number[], signal: NodeJS.Signals): void
     try {
       process.kill(pid, signal)
     } catch {
-      // It has exited already.
+      // The process has exited already.
     }
   }
 }
@@ -206,7 +203,7 @@ function thaw(cgroup: string): void {
           if (existsSync(join(dir, file))) writeFileSync(join(dir, file), value)
         }
       } catch {
-        // As above; a root group has no such file.
+        // The cgroup may be gone already, and a root group has no such file.
       }
     }
     if (existsSync(join(root, cgroup))) walk(join(root, cgroup))
@@ -243,8 +240,8 @@ export function removeCommonCgroup(): void {
 }
 
 /**
- * Field 22 of /proc/PID/stat, by which a process differs from a later one with the same pid. Null if there is no such
- * process.
+ * Returns field 22 of /proc/PID/stat, by which a process differs from a later one with the same pid, or null if there
+ * is no such process.
  */
 export function startTicks(pid: number): number | null {
   try {

@@ -15,16 +15,19 @@ export interface IpamPool {
 /** A network of this host only (bridge, host, none, macvlan, a plugin's), as the Engine API describes it. */
 export interface LocalNetworkSpec {
   readonly name: string
-  /** bridge, macvlan, or the name of a plugin that is a NetworkDriver. host and none exist from the start. */
+  /**
+   * The driver: bridge, macvlan, or the name of a plugin that is a NetworkDriver. The networks host and none exist from
+   * the start.
+   */
   readonly driver: string
   readonly internal: boolean
   readonly attachable: boolean
   /** Whether endpoints get an IPv6 address too. Without it, IPv6 pools are left out. */
   readonly ipv6: boolean
-  /** The network has no IPv4 subnet, and its endpoints no IPv4 address. */
+  /** Whether the network has no IPv4 subnet, and its endpoints no IPv4 address. */
   readonly isIpv4Disabled?: boolean | undefined
   readonly ipam: {
-    /** "default", "null" (no addresses), or the name of a plugin that is an IpamDriver. */
+    /** The IPAM driver: "default", "null" (no addresses), or the name of a plugin that is an IpamDriver. */
     readonly driver: string
     readonly options: Readonly<Record<string, string>>
     readonly pools: readonly IpamPool[]
@@ -42,17 +45,17 @@ export interface LocalNetworkSpec {
 
 /** A network as it is recorded. */
 export interface NetworkRecord extends LocalNetworkSpec {
-  /** 64 hexadecimal digits (local) or 25 characters of base 36 (swarm). */
+  /** The id, which has 64 hexadecimal digits (local) or 25 characters of base 36 (swarm). */
   readonly id: string
   readonly scope: 'local' | 'swarm'
   readonly createdMs: number
   readonly ingress: boolean
-  /** It connects gateways to tasks, and has no names. */
+  /** Whether this is the network that connects gateways to tasks. It has no names. */
   readonly isGateway?: boolean
   /** The VXLAN ids and the like of networks of the cluster. */
   readonly driverState: Readonly<Record<string, string>>
   /**
-   * True for a cluster network that may have been removed meanwhile, since this node gets no updates for it: it has no
+   * Whether this cluster network may have been removed meanwhile, since this node gets no updates for it: it has no
    * task or container here yet, or only ones that are leaving.
    */
   readonly isUnsure?: boolean
@@ -103,9 +106,12 @@ export interface JoinRequest {
 export interface PortPublication {
   readonly containerPort: number
   readonly protocol: 'tcp' | 'udp' | 'sctp'
-  /** Empty for all addresses of the host, of both families. That gives two publications with the same port number. */
+  /**
+   * The host's address. Empty means all addresses of both families, which gives two publications with the same port
+   * number.
+   */
   readonly hostIp: string
-  /** 0 for any port of 32768-60999. */
+  /** The host's port, or 0 for any port of 32768-60999. */
   readonly hostPort: number
   /** The last port, if it is a range. */
   readonly hostPortEnd?: number
@@ -120,7 +126,7 @@ export interface SandboxLink {
 
 /** A container's networking as the engine asks for it. */
 export interface SandboxSpec {
-  /** Container id. */
+  /** The container's id. */
   readonly id: string
   /** The container's name, by which it is found on every user-defined network that it joins. */
   readonly name: string
@@ -129,8 +135,8 @@ export interface SandboxSpec {
   /** The container's stack. A name that several stacks use resolves to this stack's service. */
   readonly stack?: string | undefined
   /**
-   * "private": a namespace of its own. "host": the host's. "none": its own with only lo. "container:<sandbox id>": that
-   * of another container.
+   * The network namespace: "private" is one of its own, "host" is the host's, and "none" is its own with only lo. With
+   * `shareWith` it is that of another container.
    */
   readonly mode: 'private' | 'host' | 'none' | { readonly shareWith: string }
   readonly dns: {
@@ -148,7 +154,7 @@ export interface SandboxSpec {
 /** The service that a container runs for. It comes from the task, since an image can set a container's labels. */
 export interface SandboxOwner {
   readonly serviceId: string
-  /** "" for a service outside any stack. */
+  /** The service's stack, or "" for a service outside any stack. */
   readonly stack: string
   /** The container accepts no new connections from the host or the routing mesh. Other containers still reach it. */
   readonly arePortsClosed?: boolean
@@ -157,9 +163,9 @@ export interface SandboxOwner {
 /** The connections that a container of a service has, or has had lately. */
 export interface ServiceConnections {
   readonly serviceId: string
-  /** It has connected to the outside, other than for DNS or NTP. */
+  /** Whether the container has connected to the outside, other than for DNS or NTP. */
   readonly hasOutbound: boolean
-  /** Another container has connected to it. */
+  /** Whether another container has connected to this one. */
   readonly hasInbound: boolean
 }
 
@@ -189,7 +195,7 @@ export interface InterfaceStats {
 /** Whether another node has answered a probe of the data path. */
 export interface PeerProbe {
   readonly nodeId: string
-  /** Through the WireGuard tunnels; else by plain VXLAN. */
+  /** Whether the probe goes through the WireGuard tunnels instead of plain VXLAN. */
   readonly isTunnel: boolean
   readonly isReachable: boolean
 }
@@ -219,7 +225,10 @@ export interface NetworkProblem {
   readonly network: string
   /** The host name of the node at the other end; "" if the problem concerns only this node. */
   readonly peer: string
-  /** That node's id, if it is unreachable: host names are not unique. Nodes of earlier versions do not send it. */
+  /**
+   * The peer's node id, if the peer is unreachable, since host names are not unique. Nodes of earlier versions do not
+   * send it.
+   */
   readonly peerId?: string
   readonly cause: string
   /** What the operator can do about it. */
@@ -227,15 +236,18 @@ export interface NetworkProblem {
 }
 
 /**
- * All networking of one host. A sandbox is the networking of one container. Local networks and sandboxes are durable:
- * after a restart of the daemon the same sandboxes are found again (live ones untouched, dead ones of `keep`
- * forgotten). Plugin allocations are recorded, so that they are always released (plugins/pending-releases.ts).
- * Errors: conflict `networkNameInUse`, forbidden `networkInUse` | `predefinedNetwork`, conflict `portInUse` naming
- * address, port and protocol, invalid `subnetOverlap`, unavailable `noFreeAddress` naming the network, notFound
- * `noSuchPlugin`, and what plugins say (`pluginFailed`, `pluginUnreachable`, `pluginTimeout`).
+ * The service for all networking of one host. A sandbox is the networking of one container. Local networks and
+ * sandboxes are durable: after a restart of the daemon the same sandboxes are found again (live ones untouched, dead
+ * ones of `keep` forgotten). Plugin allocations are recorded, so that they are always released
+ * (plugins/pending-releases.ts). Errors: conflict `networkNameInUse`, forbidden `networkInUse` | `predefinedNetwork`,
+ * conflict `portInUse` naming address, port and protocol, invalid `subnetOverlap`, unavailable `noFreeAddress` naming
+ * the network, notFound `noSuchPlugin`, and what plugins say (`pluginFailed`, `pluginUnreachable`, `pluginTimeout`).
  */
 export interface NetworkService {
-  /** `keep`: the ids of sandboxes whose containers still run. Everything else of ours is removed from the kernel. */
+  /**
+   * Starts the service. `keep` has the ids of the sandboxes whose containers still run. Everything else of ours is
+   * removed from the kernel.
+   */
   start(keep: ReadonlySet<string>): Promise<void>
   /** Leaves the sandboxes of running containers as they are. */
   stop(): Promise<void>
@@ -265,7 +277,10 @@ export interface NetworkService {
   fetchSwarmNetwork?(name: string): Promise<void>
   endpoints(networkId: string): readonly EndpointRecord[]
 
-  /** `users`: the path of the user namespace that a new network namespace belongs to; by default the daemon's. */
+  /**
+   * Creates a sandbox. `users` is the path of the user namespace that a new network namespace belongs to, by default
+   * the daemon's.
+   */
   createSandbox(spec: SandboxSpec, users?: string): Promise<Sandbox>
   sandbox(id: string): Sandbox | null
   /** Applies the cluster's network policy to a container: to its present sandbox, and to those of later starts. */
@@ -291,14 +306,19 @@ export interface NetworkService {
   rename(sandboxId: string, name: string): Promise<void>
 
   // -------- the cluster's side; state comes from managers and is kept on disk, so that it is served while none answers
-  /** This node has joined a cluster, or is in one again. `dataPathAddress`: the source of its VXLAN packets. */
+  /**
+   * Tells the service that this node has joined a cluster, or is in one again. `dataPathAddress` is the source of its
+   * VXLAN packets.
+   */
   clusterJoined(self: { readonly nodeId: string; readonly dataPathAddress: string }): Promise<void>
-  /** This node has left its cluster. All networks of the cluster are removed with their state. */
+  /**
+   * Tells the service that this node has left its cluster. All networks of the cluster are removed with their state.
+   */
   clusterLeft(): Promise<void>
   applyMembers(members: ClusterMembers): Promise<void>
   /** Replaces the cluster's network policy. Resolves when the kernel enforces it for running containers. */
   applyNetworkPolicy(policy: NetworkPolicy): Promise<void>
-  /** How many members the last list had, also if that was before a restart. */
+  /** Returns how many members the last list had, even if that was before a restart. */
   memberCount(): number
   /**
    * The public keys of this node's tunnels, for the other nodes. The tunnels carry encrypted networks. Empty if this
@@ -323,13 +343,15 @@ export interface NetworkService {
   pingFrom(netns: string, addresses: readonly string[]): Promise<ReadonlySet<string>>
   /** The interface, such as a VPN's, to which the host wrongly routes packets for its own containers; "" if none. */
   divertingInterface(): Promise<string>
-  /** Why this node cannot set up the devices, tunnels or firewall rules of overlay networks; "" if it can. */
+  /**
+   * Returns why this node cannot set up the devices, tunnels or firewall rules of overlay networks, or "" if it can.
+   */
   dataPathError(): string
   /** The ports of the routing mesh, such as "tcp/22", that something else on this host has bound. */
   unservedPorts(): readonly string[]
   /** The cluster's networks that overlap a route of this host, as of the last `hostRoutes`. */
   subnetConflicts(): readonly NetworkProblem[]
-  /** @throws notFound `noSuchPlugin` if the driver is neither built in nor a plugin of this host */
+  /** Checks that a network driver is built in or a plugin of this host. @throws notFound `noSuchPlugin` */
   requireDriver(driver: string): Promise<void>
   /** Applies a complete or incremental update. Resolves when the kernel has it. */
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>

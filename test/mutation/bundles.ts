@@ -10,7 +10,7 @@ import { TEST_PROCESS } from './test-runner.js'
 
 const MUTATED =
   /^build\/src\/manager\/((?:stacks|projects|copies|rehearsals|updates|deployments|orchestrator|availability|volumes|volume-model|backups|failover)\/.*|gateway\/(?:hold-[a-z]+|closures))\.js$/
-/** Slow tests that start a manager for another purpose. */
+/** Matches the slow tests that start a manager for another purpose. */
 const UNRELATED =
   /^build\/test\/(node|daemon|docs|migrate|dashboard|overlay|api\/(deployer|request-fields|access)|manager\/(access|agent|allocator|audit|autoscale|ca|dispatcher|gateway(?!\/hold)|keys|logs|membership|node-proxy|raft-join|store))\b/
 
@@ -19,9 +19,9 @@ const { hashOf, hashOfPath } = await import(resolve('scripts/hash.mjs'))
 const { transpile } = await import(resolve('scripts/transpile.mjs'))
 
 export interface Bundle extends TestFile {
-  /** Of the file and the modules in test/ that it loads. */
+  /** The hash of the file and of the modules in test/ that it loads. */
   readonly testHash: string
-  /** Of all modules that it loads. */
+  /** The hash of all modules that the file loads. */
   readonly hash: string
 }
 

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { nativeDirectory } from '../../src/runtime/index.js'
+import { nativeDirectory } from '../support/native-directory.js'
 import { canRunContainers } from '../support/root.js'
 import { soakSeed } from '../support/seed.js'
 import { random } from './bpf.js'

@@ -1,7 +1,7 @@
 // shoal-init as pid 1 of real containers.
 import { join } from 'node:path'
 import test from 'ava'
-import { nativeDirectory } from '../../src/runtime/index.js'
+import { nativeDirectory } from '../support/native-directory.js'
 import { canRunContainers } from '../support/root.js'
 import { exec, type Json, makeConfig, TestContainer } from './helpers.js'
 import { workplace } from './workplace.js'

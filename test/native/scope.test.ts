@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
-import { nativeDirectory } from '../../src/runtime/index.js'
+import { nativeDirectory } from '../support/native-directory.js'
 import { bin, type Json, makeConfig, type Output, traces } from './helpers.js'
 import { Manager } from './manager.js'
 import { run, runtimeKit } from './runtime-helpers.js'

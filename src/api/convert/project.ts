@@ -123,7 +123,7 @@ export const COPY = {
   IsDataOnly: 'boolean',
 } as const satisfies Record<keyof CopyRequestJson, Shape[string]>
 
-/** A record and a revision have to fit into one Raft entry together. */
+/** The maximum size of a manifest. A record and a revision have to fit into one Raft entry together. */
 const MANIFEST_BYTES_MAX = 256 * 1024
 
 type Fields = Readonly<Record<string, unknown>>
@@ -152,7 +152,10 @@ const fromJson = (json: object, shape: Shape, rename: (field: string) => string)
     }),
   )
 
-/** Both parts must have been checked against their shapes. @throws invalid */
+/**
+ * Converts the manifest and the checkout of a deploy request. Both parts must have been checked against their shapes.
+ * @throws invalid
+ */
 export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partial<CheckoutJson>): ProjectRequest {
   const fields = {
     ...fromJson({ ...json, Paths: [] }, MANIFEST, storedName),

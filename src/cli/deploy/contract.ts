@@ -9,7 +9,7 @@ export interface CopyFlags {
   readonly copyOf?: string | undefined
   readonly point?: string | undefined
   readonly open?: boolean | undefined
-  /** Each as SERVICE=ROUTES. */
+  /** The domains of the copy, each in the form SERVICE=ROUTES. */
   readonly domain?: readonly string[] | undefined
 }
 
@@ -17,32 +17,32 @@ export interface CopyFlags {
 export interface DataFlags extends CopyFlags {
   /** The services that the command names. Without any, it deploys all. */
   readonly services?: readonly string[]
-  /** False with `--no-start`. */
+  /** Whether to start the services. It is false with `--no-start`. */
   readonly start?: boolean
   /** Whether a new volume starts as a copy of its local path. If absent, a large copy needs a confirmation. */
   readonly data?: 'copy' | 'empty'
-  /** Local paths that replace the cluster's data, which is kept as a retired copy. */
+  /** The local paths that replace the cluster's data, which is kept as a retired copy. */
   readonly replace?: readonly string[]
   /** Paths and volumes whose data in the cluster a takeover may replace with that of the containers. */
   readonly takeOver?: readonly string[]
   /** Files and paths of the last deploy that this one does without. */
   readonly allowMissing?: readonly string[]
-  /** Removals need no confirmation. */
+  /** Whether removals are accepted without a confirmation. */
   readonly yes?: boolean
-  /** If it is absent, the project's setting decides. */
+  /** Whether to rehearse the deploy. If the flag is absent, the project's setting decides. */
   readonly rehearse?: boolean
   readonly json?: boolean
   readonly dryRun?: boolean
   readonly detach?: boolean
 }
 
-/** What every step of one deploy works with. */
+/** The context that all steps of one deploy share. */
 export interface DeployContext {
   readonly context: Context
   readonly api: Api
   readonly progress: Progress
   readonly flags: DataFlags
-  /** Aborted by Ctrl-C. */
+  /** A signal that Ctrl-C aborts. */
   readonly signal: AbortSignal
 }
 

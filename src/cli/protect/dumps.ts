@@ -24,7 +24,7 @@ export interface DumpProjects {
   readonly deployed: readonly string[]
 }
 
-/** @throws Exit for a flag whose dump could never be made */
+/** Returns the changes that the `--dump` flags ask for. @throws Exit for a flag whose dump could never be made */
 export function dumpChanges(projects: DumpProjects, flags: readonly string[] = []): DumpChanges {
   const { declared } = projects
   const all = { ...declared, services: allServices(declared) }
@@ -76,7 +76,10 @@ export function dumpChanges(projects: DumpProjects, flags: readonly string[] = [
   }
 }
 
-/** An image that is built on an official one is recognized by the directory of its data. */
+/**
+ * Returns the data store that a service runs, if it is a known one. An image that is built on an official one is
+ * recognized by the directory of its data.
+ */
 function storeOf({ image, volumes = [] }: Service): DataStore | undefined {
   // Bitnami's images have other variables.
   if (/(^|\/)bitnami\w*\//.test(image ?? '')) return undefined

@@ -5,6 +5,7 @@ import { relative } from 'node:path'
 import { readFileText } from '../../common/file-text.js'
 import { printable } from '../../common/printable.js'
 import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
+import type { Labels } from '../../common/rules/labels.js'
 import { requireSizeForData, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
@@ -19,7 +20,7 @@ import { loadDeployedProject, loadWithoutShoalFile, SHOAL_FILE, shoalFilePath } 
 import { misplacedSettings } from '../deploy/misplaced-settings.js'
 import { classifyProject } from '../deploy/mounts.js'
 import { EXTENSION } from '../deploy/path-settings.js'
-import { BACKUP_LABEL, type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
+import { BACKUP_LABEL, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
 import { withStorableFiles } from '../deploy/secrets-configs.js'
 import { writeOutputFile } from '../output-file.js'
 import { withSeccompProfiles } from '../stack/project.js'
@@ -147,12 +148,12 @@ const hasSettings = ({
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
 
-/** What the choice of the settings works with. */
+/** The context in which the settings are chosen. */
 interface ChoiceContext {
   readonly context: Context
   readonly declared: Project
   readonly classified: Classification
-  /** Null without a terminal. */
+  /** The prompt for questions, or null without a terminal. */
   readonly prompt: Prompt | null
 }
 
@@ -205,7 +206,7 @@ function routeEdits(project: Project, { routes }: Protection): LabelEdit[] {
   })
 }
 
-/** The edits of the labels that differ. The others keep their text, which may have variables. */
+/** Returns the edits of the labels that differ. The others keep their text, which may have variables. */
 function volumeEdits(project: Project, { labels }: Protection): LabelEdit[] {
   const current = protectionLabels(project)
   const changed = Object.keys({ ...current, ...labels }).filter((label) => labels[label] !== current[label])

@@ -33,13 +33,13 @@ interface PlanJson {
   /** The node that has the volume now, if it is down. */
   readonly DownNode: string
   readonly Warnings?: readonly string[]
-  /** A group's members come from several backups, so no one ID stands for the plan. */
+  /** Whether a group's members come from several backups, so that no one ID stands for the plan. */
   readonly Combined?: boolean
 }
 
 const PATH = '/shoal/backups/restore'
 
-/** `shoal volume restore`. */
+/** Registers `shoal volume restore`. */
 export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer): void {
   parent
     .command('restore')
@@ -87,7 +87,7 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       let query = { ...f, ...(into && { as: into, replace: true }), volume: source, at: await parseAt(f.at) }
       if (!f.force && !f.as) {
         const plan = await waitForTarget(cli, api.post<PlanJson>(PATH, { query: { ...query, dryRun: true } }))
-        // Scripts from before --from restore without --force.
+        // A plain restore asks only on a terminal, since scripts from before --from run it without --force.
         if (process.stdin.isTTY || plan.DownNode || (earlier && !into)) await confirmRestore(cli, volume, plan)
         const backup = plan.Combined ? {} : { at: undefined, snapshot: plan.Snapshot.ID }
         query = { ...query, ...backup, target: plan.Target, force: plan.DownNode !== '' }
@@ -124,7 +124,10 @@ async function restoreRetiredCopy(cli: Cli, name: string, copy: EarlierData, fla
   if (Home) await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
 }
 
-/** Unlike a prune, a restore that was declined is a failure: a script must not go on without its data. */
+/**
+ * Asks the user to confirm a restore. Unlike a prune, a restore that was declined is a failure: a script must not go on
+ * without its data.
+ */
 async function confirmRestore(cli: Cli, volume: string, plan: PlanJson): Promise<void> {
   const { Node, Snapshot, DownNode, Warnings = [] } = plan
   const time = rfc3339(Date.parse(Snapshot.CreatedAt))

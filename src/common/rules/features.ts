@@ -1,6 +1,6 @@
-/** Every build before 0.2.0 calls itself 0.1.0, whichever of these it has. */
+/** The features of 0.2.0. Every build before 0.2.0 calls itself 0.1.0, whichever of these it has. */
 const SINCE_0_2_0 = [
-  // One line for each, with what it stands for. A name is never removed or reused.
+  // Each feature has one line, which says what it stands for. A name is never removed or reused.
   'gateway', // the HTTPS gateway and its certificates
   'acme-eab', // external account binding at an ACME CA
   'gateway-route-options', // further labels of a domain's routes, such as access rules
@@ -147,7 +147,10 @@ export type FeatureName = (typeof RELEASES)[number][1][number]
  */
 export const FEATURES: readonly FeatureName[] = RELEASES.flatMap(([, features]) => features)
 
-/** For messages about what has no name in the list, because the other side's answer shows that it lacks it. */
+/**
+ * The version that messages name for a feature which is not in the list, because the other side's answer shows that it
+ * is missing.
+ */
 export const SHOAL_0_2_0 = 'Shoal 0.2.0 or later'
 
 /** Returns the release that added a feature, such as "0.2.0". */
@@ -156,5 +159,5 @@ export function releaseOf(feature: FeatureName): string {
   return version
 }
 
-/** For messages: "Shoal 0.2.0 or later". */
+/** Returns the version that a feature needs, as messages name it: "Shoal 0.2.0 or later". */
 export const versionNeededFor = (feature: FeatureName): string => `Shoal ${releaseOf(feature)} or later`

@@ -29,18 +29,18 @@ interface Annotated {
 
 const lower = (s: string): string => s.toLowerCase()
 
-/** `wanted` is `key` or `key=value`; `key=` means a label with an empty value. */
+/** Whether the labels match a filter. `wanted` is `key` or `key=value`; `key=` means a label with an empty value. */
 function hasLabel(labels: Readonly<Record<string, string>>, wanted: string): boolean {
   const eq = wanted.indexOf('=')
   const key = eq < 0 ? wanted : wanted.slice(0, eq)
   return Object.hasOwn(labels, key) && (eq < 0 || labels[key] === wanted.slice(eq + 1))
 }
 
-/** All named labels must be there. For other filters one of the values is enough (as in Docker). */
+/** Whether the labels match all label filters. For other filters one of the values is enough, as in Docker. */
 const labelled = (labels: Readonly<Record<string, string>> | undefined, values: readonly string[]): boolean =>
   values.every((v) => hasLabel(labels ?? {}, v))
 
-/** Names and ids are matched by prefix. */
+/** Whether a name or id matches one of the values, which are prefixes. */
 const begins = (text: string, values: readonly string[]): boolean =>
   values.some((v) => lower(text).startsWith(lower(v)))
 
@@ -193,7 +193,10 @@ export function listObjects<K extends Kind>(
   return filterInSteps(candidates(view, kind, filters), (o) => isShown(o) && tests.every((t) => t(o)))
 }
 
-/** Clients find a secret's id by a list with its name as filter. So NAME@N and NAME.vN are listed under that name. */
+/**
+ * Returns the versions that a filter names as NAME@N or NAME.vN. Clients find a secret's id by a list with its name as
+ * filter, so versions are listed under those names.
+ */
 function namedVersions(view: ReadView, kind: PayloadKind, filters: readonly ListFilter[]): Payload[] {
   const names = new Set(filters.flatMap((f) => (f.key === 'name' || f.key === 'names' ? f.values : [])))
   const isObject = (name: string): boolean => view.byName(kind, name)?.replaced === ''
@@ -202,7 +205,10 @@ function namedVersions(view: ReadView, kind: PayloadKind, filters: readonly List
   return [...found].flatMap(([name, version]) => (version && !isObject(name) ? renamedPayload(version, name, '') : []))
 }
 
-/** Tasks of one service or node are found without walking through all tasks. */
+/**
+ * Returns the objects that the filters may match. Tasks of one service or node are found without walking through all
+ * tasks.
+ */
 function candidates<K extends Kind>(view: ReadView, kind: K, filters: readonly ListFilter[]): Iterable<Tables[K]> {
   if (kind === 'task') {
     const service = filters.find((f) => f.key === 'service' && f.values.length === 1)?.values[0]

@@ -66,7 +66,7 @@ export interface HistoryModules
     ImageModules,
     PlannerModules,
     Pick<ApiModules, 'status' | 'selfId'> {
-  /** Resolves when this replica has everything that was committed before. */
+  /** Waits until this replica has applied everything that was committed before the call. */
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>
 }
 
@@ -133,7 +133,9 @@ export class StackHistory {
     }
   }
 
-  /** The oldest first. The last one has the stack's services as they are, apart from scaling. */
+  /**
+   * Returns a stack's revisions, oldest first. The last one has the stack's services as they are, apart from scaling.
+   */
   async revisions(stack: string): Promise<readonly StackRevision[]> {
     await this.checkpoint(StackCheckpointRequest.create({ stack, checkpoint: StackCheckpoint.CHECKPOINT_FLUSH }))
     return revisionsOf(await this.#view(), stack)
@@ -174,7 +176,7 @@ export class StackHistory {
     if (!exceeded && !request.project)
       return isDryRun ? this.#calls.read('DryRunDeploy', request) : this.#calls.call('Deploy', request)
     if (exceeded) requireManagers(view, 'large-stacks', `${exceeded}: a larger deployment`)
-    // Because of its id, the request can be repeated at the next leader as a read can.
+    // The request has an id, so it can be repeated at the next leader like a read.
     return link.read(
       () => this.#accept(request, isDryRun),
       (client, signal) => deployInParts(client, encoded, { isDryRun, clock, signal }),
@@ -220,7 +222,7 @@ export class StackHistory {
     await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '', isForced })
   }
 
-  /** Has the leader remove a sealed copy. Its record is the last object to go. */
+  /** Asks the leader to remove a sealed copy. The copy's record is removed last. */
   async removeCopy(stack: string, caller: Caller | null): Promise<void> {
     requireManagers(await this.#view(), PROJECT_COPIES, 'a sealed copy')
     await this.#calls.call('RemoveCopy', { stack, caller })
@@ -236,7 +238,7 @@ export class StackHistory {
     return dataRevisionOf(this.modules.store.view(), deployment)?.number
   }
 
-  /** The record of a project. @throws notFound for any other stack; conflict `managersTooOld` */
+  /** Returns the record of a project. @throws notFound for any other stack; conflict `managersTooOld` */
   async project(stack: string): Promise<ProjectRecord> {
     const view = await this.#view()
     requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
@@ -245,7 +247,7 @@ export class StackHistory {
     return { ...record, copyNames: copyNamesOf(view, stack) }
   }
 
-  /** The architectures by which the images of projects are compared. */
+  /** Returns the architectures by which the images of projects are compared. */
   architectures(): string[] {
     return clusterArchitectures(this.modules.store.view())
   }
@@ -263,7 +265,7 @@ export class StackHistory {
     }
   }
 
-  /** The oldest first. */
+  /** Returns a stack's deployments, oldest first. */
   async deployments(stack: string): Promise<readonly Deployment[]> {
     return (await this.#viewOfDeployments()).list('deployment').filter((d) => d.stack === stack)
   }
@@ -273,7 +275,9 @@ export class StackHistory {
     return runInSlices(deploymentStatus(view, stack, id, clusterMs(this.modules.store.now())), this.modules)
   }
 
-  /** @throws conflict if the managers cannot run deployments */
+  /**
+   * Returns a view of the store for a call about deployments. @throws conflict if the managers cannot run deployments
+   */
   async #viewOfDeployments(): Promise<ReadView> {
     const view = await this.#view()
     requireManagers(view, 'deployments', 'a deployment')

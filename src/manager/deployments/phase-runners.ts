@@ -25,7 +25,7 @@ export interface JobOptions {
   readonly mustComplete?: boolean
 }
 
-/** What the driver offers to the phases. */
+/** The services that the driver offers to the phases. */
 export interface RunContext {
   readonly modules: ProjectModules
   readonly steps: StepRunner
@@ -36,7 +36,10 @@ export interface RunContext {
 /** Goes on with a running phase. The driver calls it in each pass, so at least once a second, and waits for it. */
 type PhaseRunner = (context: RunContext, deployment: Deployment, phase: PhaseName) => Promise<void>
 
-/** A plan puts the phases that it needs into their order. A failure adds `restore` or `undo`. */
+/**
+ * The function that runs each phase. A plan puts the phases that it needs into their order. A failure adds `restore` or
+ * `undo`.
+ */
 export const PHASE_RUNNERS: Readonly<Record<PhaseName, PhaseRunner>> = {
   rehearse: inBackground(rehearse),
   copy: inTransaction(advanceCopy),
@@ -113,8 +116,10 @@ async function importPaths(modules: ProjectModules, deployment: Deployment, sign
     const report = (message: string): Promise<void> => store(PhaseState.PHASE_RUNNING, message)
     await importHostPaths(modules, { deployment, signal, report })
   } catch (caught) {
-    if (signal.aborted || isKind(caught, 'unavailable') || isKind(caught, 'internal')) throw caught
-    return store(PhaseState.PHASE_FAILED, ShoalError.from(caught).message)
+    // A lost connection is a plain Error, whose kind is internal.
+    const { kind, message } = ShoalError.from(caught)
+    if (signal.aborted || kind === 'unavailable' || kind === 'internal') throw caught
+    return store(PhaseState.PHASE_FAILED, message)
   }
   const copied = project!.imports.map(({ hostname, path, volume }) => `${hostname}:${path} to volume ${volume}`)
   await store(PhaseState.PHASE_SUCCEEDED, `Copied ${copied.join(', ')}`)

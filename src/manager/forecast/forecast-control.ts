@@ -12,12 +12,12 @@ import {
 } from '#proto'
 import { FORECAST, type Forecast } from '../../common/api/forecast.js'
 import { matchesAnyStack, runInSlices } from '../../common/index.js'
+import { digestIn } from '../../common/rules/backup-images.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { type DirectoryReports, findDirectories } from '../backups/target-directories.js'
 import type { ApiModules } from '../feature/index.js'
 import { SampleStore } from '../history/index.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'
-import { digestIn } from '../images/source-selector.js'
 import { LeaderCalls } from '../leader/index.js'
 import { lookUp, stackOf } from '../objects/index.js'
 import { type MeasuredMemory, readMeasuredMemory } from '../usage/index.js'
@@ -56,7 +56,10 @@ export class ForecastControl {
     )
   }
 
-  /** @throws notFound or invalid for a reference to a node; unavailable without a leader */
+  /**
+   * Computes the forecast for the failure of nodes. @throws notFound or invalid for a reference to a node; unavailable
+   * without a leader
+   */
   async get({ nodes, caller, signal, directories: known }: ForecastRequest): Promise<Forecast> {
     const { store, clock, link, readBarrier } = this.modules
     await link.read(readBarrier, () => readBarrier())

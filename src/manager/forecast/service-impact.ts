@@ -40,7 +40,7 @@ import { addressReasons, placementReason } from './placement-reasons.js'
 import { startAllowedMs } from './start-order.js'
 import { quorumReason } from './swarm-reasons.js'
 
-/** A service with a volume for each replica can have a reason for each. */
+/** The maximum number of reasons for a service. One with a volume for each replica can have a reason for each. */
 const REASONS_MAX = 10
 const DOWNTIME_STEP_S = 5
 
@@ -148,7 +148,8 @@ function* verdictOf(
 
   const replacements = new Map(run.replacementsOf(service.id).map((task) => [task.slot, task]))
   const [first] = replacements.values()
-  // These are the same for all replicas, and take a pass over the nodes or the tasks.
+  // The reasons about addresses are found once, since they are the same for all replicas and take a pass over the nodes
+  // or the tasks.
   const common = first ? addressReasons(run, first) : []
   const [reasons, replaced]: [Reason[], Task[]] = [[...common], []]
   for (const task of isGlobal(service) ? [] : displaced) {
@@ -220,7 +221,7 @@ function withoutReplacements(
   return { outcome: 'keeps serving', reasons: [] }
 }
 
-/** Why the slot of a lost task would not work again; empty if it would. */
+/** Returns why the slot of a lost task would not work again. The list is empty if it would. */
 function obstaclesTo(
   context: Context,
   { service, ready }: ServiceState,
@@ -254,7 +255,10 @@ function obstaclesTo(
   ]
 }
 
-/** A job has no clients. It needs an operator if its only run cannot finish, or if its next run cannot start. */
+/**
+ * Returns the verdict for a job. A job has no clients. It needs an operator if its only run cannot finish, or if its
+ * next run cannot start.
+ */
 function jobVerdict(
   context: Context,
   { service, volumes }: ServiceState,

@@ -24,17 +24,17 @@ export const serviceName = (service: Pick<Service, 'id' | 'spec'> | null): strin
 export const serviceIdOf = (route: DomainRoute): string => route.access?.serviceId ?? route.serviceId
 
 /**
- * All domains of the cluster, from the labels of its services. The API refuses conflicts, but an automatic rollback can
- * bring one back. Then the older service keeps the route.
+ * The table of all domains of the cluster, from the labels of its services. The API refuses conflicts, but an automatic
+ * rollback can bring one back. Then the older service keeps the route.
  */
 export class RoutingTable {
   readonly domains = new Map<string, DesiredDomain>()
-  /** By service id: why its labels do not apply, or only in part. */
+  /** Why a service's labels do not apply, or apply only in part, by service id. */
   readonly errors = new Map<string, string>()
-  /** By service id: why its routes have the default error page instead of its own. */
+  /** Why a service's routes have the default error page instead of its own, by service id. */
   readonly pageErrors = new Map<string, string>()
 
-  /** `exceptId`: a service to leave out, since it is about to be updated. */
+  /** `exceptId` names a service to leave out, since it is about to be updated. */
   constructor(
     private readonly view: ReadView,
     exceptId = '',
@@ -69,7 +69,10 @@ export class RoutingTable {
     return conflicts.find((c) => c !== null) ?? (target.access?.error || null)
   }
 
-  /** What all routes of the service have in common. Without its password file they stay in the table, but closed. */
+  /**
+   * Returns what all routes of the service have in common. Without its password file they stay in the table, but
+   * closed.
+   */
   #targetOf({ id, spec }: Pick<Service, 'id' | 'spec'>, labels: DomainLabels): DomainRoute {
     const page = labels.errorPageConfig ? findFile(this.view, spec, 'config', labels.errorPageConfig) : null
     const users = labels.authSecret ? findFile(this.view, spec, 'secret', labels.authSecret) : null
@@ -104,7 +107,7 @@ export class RoutingTable {
     return `domain ${route} is already in use by service ${owner}: choose another name or path, or remove it there first, which takes the domain away from that service`
   }
 
-  /** Where the service's labels say that the name's certificate comes from. */
+  /** Returns the source of a name's certificate, according to the service's labels. */
   tlsOf({ spec }: Pick<Service, 'spec'>, { tls }: DomainLabels, name: string): string {
     if (tls === '') return defaultTls(this.settings, name)
     const secret = secretOf(tls)
@@ -112,7 +115,10 @@ export class RoutingTable {
   }
 }
 
-/** `stack deploy` stores a certificate for other domains as NAME.v2, and updates its services one after another. */
+/**
+ * Removes the version from a certificate's name. `stack deploy` stores a certificate for other domains as NAME.v2, and
+ * updates its services one after another.
+ */
 const withoutVersion = (tls: string): string => tls.replace(/\.v\d+$/, '')
 
 function wildcardError(name: string, tls: string, settings: GatewaySpec | null): string | null {

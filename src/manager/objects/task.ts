@@ -12,7 +12,7 @@ export const isWanted = (task: Task): boolean => task.desiredState < TaskState.T
 export const isOfEarlierRun = (task: Task, service: Service): boolean =>
   (task.jobIteration?.index ?? 0) !== (service.jobStatus?.jobIteration ?? 0)
 
-/** The observed state. A task without a status is new. */
+/** Returns the observed state. A task without a status is new. */
 export const stateOf = (task: Task): TaskState => task.status?.state ?? TaskState.TASK_NEW
 
 /** Whether the task occupies its node: it was assigned, and is not known to have ended. */
@@ -26,10 +26,10 @@ export const hasUnfinishedMove = (task: Task): boolean =>
 /** Whether the task runs beside the successor that a move has created. The move decides which of them stays. */
 export const isMoving = (task: Task): boolean => task.move?.state === TaskMoveState.TASK_MOVE_STARTED && isWanted(task)
 
-/** When the last status was applied, in ms of cluster time. */
+/** Returns the time at which the task's last status was applied, in ms of cluster time. */
 export const statusMs = (task: Task): number => clusterMs(task.status?.appliedAt ?? task.status?.timestamp)
 
-/** When the task was created, in ms of cluster time. */
+/** Returns the time at which the task was created, in ms of cluster time. */
 export const createdMs = (task: Task): number => clusterMs(task.meta?.createdAt)
 /**
  * Sorts tasks by creation. On a tie, the one with the higher desired state is older; then the id decides, so that every
@@ -47,14 +47,17 @@ export const hasFullDisk = (node: Node): boolean => node.description?.disk?.isFu
 /** Whether tasks have to leave the node. */
 export const isInvalidNode = (node: Node | null): boolean => isLostNode(node) || isDrained(node)
 
-/** The networks that the specification attaches tasks to. The list of the service itself is their old place. */
+/**
+ * Returns the networks that the specification attaches tasks to. Older clients list them in the service instead of its
+ * task.
+ */
 export const networksOf = (spec: ServiceSpec | null): readonly NetworkAttachmentConfig[] =>
   spec?.task?.networks.length ? spec.task.networks : (spec?.networks ?? [])
 
 /** The status of a task that is allocated and waits for a node. */
 export const PENDING_STATUS = { state: TaskState.TASK_PENDING, message: 'pending task scheduling' } as const
 
-/** Those of the ports that the routing mesh publishes. */
+/** Returns the ports that the routing mesh publishes. */
 export const ingressPortsOf = (ports: readonly PortConfig[] | undefined): readonly PortConfig[] =>
   (ports ?? []).filter((p) => p.publishMode === PublishMode.INGRESS)
 
@@ -73,7 +76,9 @@ export const isGlobal = (service: Service): boolean =>
 export const isHalted = ({ halt }: Service, place: string): boolean =>
   halt !== null && (halt.all || halt.places.includes(place))
 
-/** Predefined networks of every engine. They are attached by name, and the cluster allocates no addresses for them. */
+/**
+ * The predefined networks of every engine. They are attached by name, and the cluster allocates no addresses for them.
+ */
 const NODE_LOCAL = new Set(['host', 'bridge', 'none'])
 /** Whether the name or driver means such a network. */
 export const isNodeLocalNetwork = (nameOrDriver: string): boolean => NODE_LOCAL.has(nameOrDriver)

@@ -1,10 +1,10 @@
-// What the phases of a deployment get from the leader's loop, and what they return to it.
+// Describes what the phases of a deployment get from the leader's loop, and what they return to it.
 import type { Caller, Deployment, DeploymentPhase, DeployRequest, ProjectDeployment } from '#proto'
 import type { ApiModules } from '../feature/index.js'
 import type { DeploymentModules } from '../stacks/contract.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
-/** What a phase may read and change. */
+/** The state that a phase may read and change. */
 export interface PhaseContext {
   readonly tx: Transaction
   readonly deployment: Deployment

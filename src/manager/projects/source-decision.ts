@@ -6,7 +6,9 @@ import { absenceOf } from './absence.js'
 export type Decision =
   /** The first copy, a later version, --replace, and --data empty. */
   | { readonly action: 'copy' | 'update' | 'replace' | 'empty' }
-  /** `absence` says what the local path lacks, and `conflict` why a local change is not sent. */
+  /**
+   * The cluster's data stays. `absence` says what the local path lacks, and `conflict` why a local change is not sent.
+   */
   | {
       readonly action: 'keep'
       readonly reason: 'missing' | 'unchanged' | 'data'
@@ -14,7 +16,10 @@ export type Decision =
       readonly conflict?: string
     }
 
-/** `contents` is null for a volume that does not exist. `isOwn` is as in `SentContents`. */
+/**
+ * Decides what a deploy does with a writable path, from its local and its deployed contents. `contents` is null for a
+ * volume that does not exist. `isOwn` is as in `SentContents`.
+ */
 export function decide(
   local: CheckoutSource,
   contents: SourceContents | null,

@@ -1,4 +1,4 @@
-// What the leader knows about the tags of a project's images (docs/internals/updates.md). Pure.
+// Tracks what the leader knows about the tags of a project's images (docs/internals/updates.md). Pure.
 import { ImageUpdates, type ProjectRecord, type ProjectRequest, SeenDigest, type ServiceSpec, TrackedTag } from '#proto'
 import type { ImageUpdateJson } from '../../common/api/status.js'
 import { rfc3339 } from '../../common/index.js'
@@ -22,7 +22,7 @@ export interface TagUse {
   readonly digest: string
 }
 
-/** Null for a project whose deploys follow the tags, and for a copy. */
+/** Returns a project's update settings, or null for a copy and for a project whose deploys follow the tags. */
 export function settingsOf({
   manifest,
   copy,
@@ -37,14 +37,16 @@ export function settingsOf({
 
 export const stateOf = ({ updates }: ProjectRecord): ImageUpdates => updates ?? ImageUpdates.create()
 
-/** Null if the file names a digest, or the service has none. */
+/**
+ * Returns the tag and digest of a service's image, or null if the Compose file names a digest or the service has none.
+ */
 export function tagUseOf(spec: ServiceSpec): TagUse | null {
   const [image = '', digest] = (spec.task?.container?.image ?? '').split('@')
   const isPinned = spec.annotations?.labels[DECLARED_IMAGE_LABEL]?.includes('@') ?? true
   return digest && !isPinned && stackOfImage(image) === null ? { service: nameOf(spec), image, digest } : null
 }
 
-/** The uses of tags in a project, without the images that its deploy has built. */
+/** Returns the uses of tags in a project, without the images that its deploy has built. */
 export function tagUses(view: ReadView, { id, manifest }: ProjectRecord): TagUse[] {
   const isBuilt = ({ image }: TagUse): boolean =>
     (manifest?.images ?? []).some(({ name }) => taggedName(name) === image)
@@ -61,7 +63,7 @@ export const isTracked = ({ tags }: ImageUpdates, { image, digest }: TagUse): bo
 
 /** The result of a check: the tag's digest, "" for an image that no registry has, or the error. */
 export type CheckResult = ({ readonly digest: string } | { readonly error: string }) & {
-  /** By digest, the images that the check has found. */
+  /** The images that the check has found, by digest. */
   readonly described?: ReadonlyMap<string, PlatformImage[]>
 }
 
@@ -115,9 +117,9 @@ export const isSameImage = (a: SeenDigest, b: SeenDigest, architectures: readonl
   a.digest === b.digest || haveSameImages(a.images, b.images, architectures)
 
 /**
- * The images that the tag has had since the service's, up to its present one. The oldest is first. One that is the same
- * for the cluster, was built earlier or lacks one of its architectures is left out. One that shares a changed image with a
- * skipped digest is skipped too, and each has the time at which its image was first seen.
+ * Returns the images that the tag has had since the service's, oldest first, up to its present one. An image is left
+ * out if it is the same for the cluster, was built earlier, or lacks one of the cluster's architectures. A digest that
+ * shares a changed image with a skipped one is skipped too. Each has the time at which its image was first seen.
  */
 export function newerDigests(
   { tags }: ImageUpdates,
@@ -196,7 +198,7 @@ export function withoutSetting(state: ImageUpdates): ImageUpdates | null {
   return tags.length > 0 ? ImageUpdates.create({ tags }) : null
 }
 
-/** For `shoal status`: the services whose tag has a newer image, or cannot be checked. */
+/** Lists the services whose tag has a newer image or cannot be checked, for `shoal status`. */
 export function listImageUpdates(view: ReadView): ImageUpdateJson[] {
   return view.list('projectRecord').flatMap((record) => {
     const state = stateOf(record)

@@ -1,5 +1,5 @@
-// What services count against a quota: the most that their specifications let them use, and the volumes that nodes
-// report (docs/reference/quotas.md).
+// Computes what services count against a quota: the most that their specifications let them use, and the volumes that
+// nodes report (docs/reference/quotas.md).
 import { CopyState, type Mount, type ServiceSpec, type VolumeCopy } from '#proto'
 import { isKind, STACK_LABEL } from '../../common/index.js'
 import { conversionStep } from '../../common/rules/conversion-remedy.js'
@@ -25,7 +25,10 @@ import type { VolumeUse } from '../volume-model/index.js'
 import { findVolume, isLocalVolume, sampleTask, wantedHomeUses } from '../volume-model/index.js'
 import { allowedNodes, isInStacks } from './nodes.js'
 
-/** The volumes of later slots are counted together, without expanding their names. */
+/**
+ * The number of slots whose volumes are counted by name. The volumes of later slots are counted together, without
+ * expanding their names.
+ */
 const NAMED_SLOTS_MAX = 1000
 const PROTECT_REMEDY = "give the project's data one with `shoal protect --size SIZE`, and deploy again"
 
@@ -147,7 +150,7 @@ function existingVolumes(
     return owner === null ? name.includes('_') && matchesStack(stacks, name) : matchesStack(stacks, owner)
   }
   const sizes = new Map<string, number>()
-  // By id, since a host that has joined again is listed twice.
+  // Retired copies are counted by id, since a host that has joined again is listed twice.
   const retired = new Map<string, number>()
   for (const [name, copies] of owners.index.allCopies)
     for (const { copy } of isOwn(name) ? copies : []) {

@@ -45,7 +45,7 @@ export class StackPolicyControl {
     return allowlistsOf(this.modules.store.view(), stack)
   }
 
-  /** @throws invalid `badGrant`; notFound `noSuchGrant`; conflict `managersTooOld` */
+  /** Changes the grants of a stack. @throws invalid `badGrant`; notFound `noSuchGrant`; conflict `managersTooOld` */
   async updateGrants(request: UpdateGrantsRequest, caller: Caller | null): Promise<void> {
     requireAdmin(caller, 'change the grants of a stack')
     await this.#calls.call('UpdateGrants', request)
@@ -80,7 +80,10 @@ export class StackPolicyControl {
     return (tag?.digest === digest && tag.project) || undefined
   }
 
-  /** Changes nothing. @throws forbidden, with every setting that the leader would refuse */
+  /**
+   * Checks a planned stack against the policy, and changes nothing. @throws forbidden, with every setting that the
+   * leader would refuse
+   */
   async check(planned: PlannedStack, caller: Caller | null): Promise<void> {
     if (!isRestricted(caller)) return
     await this.#catchUp()

@@ -117,6 +117,9 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
     return [PATH_INSTALLED, isReported || (isChanged && hasFormerFiles) ? `has ${files}${former}` : '']
   }
   if (state === SourceState.SOURCE_MISSING && !(isData && (isReturning || !isChanged))) {
+    // A deployment fails only for a version that it has asked for. A scheduled update, for example, brings no files.
+    if (!isChanged && !(isUndoing ? isProvisional : isReturning))
+      return [PATH_UNCHANGED, "keeps other files than the revision's, as after a restore or a failover"]
     const why = cause || `${host} does not have that version, as after a restore or a failover`
     return [PATH_FAILED, `has not got ${files}, and keeps the present ones: ${why}${former}`]
   }
@@ -126,7 +129,7 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
   return [PATH_UNCHANGED, `was changed by a container during the deploy, so the cluster keeps its own. ${remedy}`]
 }
 
-/** The path in the project, such as "./db". Without a service that mounts it, the volume. */
+/** Returns the path in the project, such as "./db". Without a service that mounts it, the volume. */
 function titleOf(view: ReadView, name: string): string {
   const mounts = view.servicesUsingVolumes([name]).flatMap(({ spec }) => spec?.task?.container?.mounts ?? [])
   const path = mounts.find(({ source }) => source === name)?.volumeLabels[PATH_LABEL]?.replace(/(?<=.)\/$/, '')

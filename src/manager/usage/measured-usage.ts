@@ -1,4 +1,4 @@
-// What a task of a service needs, by the stored samples of its largest task.
+// Computes what a task of a service needs, by the stored samples of its largest task.
 import type { Service } from '#proto'
 import { humanDuration } from '../../common/duration.js'
 import { binarySize } from '../../common/size.js'
@@ -7,20 +7,23 @@ import { seriesKey } from './series.js'
 
 const MIB = 2 ** 20
 const HOUR_MS = 3_600_000
-/** A proposal is based on the samples of this period, and needs at least an hour of them. */
+/** The period on whose samples a proposal is based. A proposal needs at least an hour of them. */
 export const PROPOSAL_PERIOD_MS = 7 * 24 * HOUR_MS
-/** A week of samples may lack this much, as after outages. */
+/** The time that a week of samples may lack, as after outages. */
 const GAPS_MAX_MS = 24 * HOUR_MS
-/** A proposal is this multiple of the measured peak, rounded up to a whole step. */
+/** The multiple of the measured peak that is proposed, rounded up to a whole step. */
 const MEMORY_MARGIN = 1.15
 const MEMORY_STEP_MIB = 16
 /** A task that lacks CPU time only gets slower, so its peaks are not reserved. */
 const CPU_PERCENTILE = 0.9
 const CPU_STEPS_PER_CORE = 20
-/** A reservation of up to this multiple of the proposal is left as it is. */
+/** The multiple of the proposal up to which a reservation is left as it is. */
 const EXCESS_FACTOR = 2
 
-/** By service id: the most memory that one task has used in the last hour, in bytes and without the page cache. */
+/**
+ * The most memory that one task of each service has used in the last hour, by service id, in bytes and without the page
+ * cache.
+ */
 export type MeasuredMemory = ReadonlyMap<string, number>
 
 export async function readMeasuredMemory(samples: SampleStore, nowMs: number): Promise<MeasuredMemory> {
@@ -28,7 +31,10 @@ export async function readMeasuredMemory(samples: SampleStore, nowMs: number): P
   return new Map([...maxima].map(([serviceId, [, memoryBytes = 0]]) => [serviceId, memoryBytes]))
 }
 
-/** By service id, for those with a week of samples: the most memory that one task has used in it, without the page cache. */
+/**
+ * Returns the most memory that one task has used in the last week, without the page cache, by the id of each service
+ * with a week of samples.
+ */
 export async function readWeeklyPeaks(samples: SampleStore, nowMs: number): Promise<MeasuredMemory> {
   const sinceMs = nowMs - PROPOSAL_PERIOD_MS
   const summaries = await samples.summaries(seriesKey('largestTask', ''), sinceMs)

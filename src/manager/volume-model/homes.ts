@@ -30,13 +30,13 @@ import { laterCopies } from './reported-copies.js'
 import { withoutStandby } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
 
-/** A volume without a home or generation. */
+/** Returns a volume without a home or generation. */
 export const newVolume = (id: string, name: string, labels: Readonly<Record<string, string>>): Volume =>
   Volume.create({ id, spec: VolumeSpec.create({ annotations: { name, labels: { ...labels } } }) })
 
 /**
- * The volume's next generation, which is above any that a node reports. `node` is null if the scheduler chooses it.
- * `replacement` is for a volume that may have a home already.
+ * Returns the volume's next generation, which is above any that a node reports. `node` is null if the scheduler chooses
+ * it. `replacement` is for a volume that may have a home already.
  */
 export function withNewCopy(
   index: VolumeIndex,
@@ -62,14 +62,17 @@ export function withNewCopy(
 }
 
 /**
- * The labels that services give the volume in their mounts, or else those of a volume that was created by hand, as far
- * as they are trusted. `home`: the node that is becoming its home.
+ * Returns the labels that services give the volume in their mounts, or else those of a volume that was created by hand,
+ * as far as they are trusted. `home` is the node that is becoming its home.
  */
 export function labelsOf(index: VolumeIndex, name: string, home?: Node): Record<string, string> {
   return mountLabels(index, name) ?? index.copyLabels(name, home)
 }
 
-/** Null if no service gives the volume labels. Where services disagree, the oldest wins. */
+/**
+ * Returns the labels that services give the volume in their mounts, or null if none does. Where services disagree, the
+ * oldest wins.
+ */
 export function mountLabels(index: VolumeIndex, name: string): Record<string, string> | null {
   const stored = volumeObject(index.view, name)
   if (stored && isGroup(stored)) return agreedLabels(index, stored)
@@ -86,10 +89,9 @@ export function saveVolume(tx: Transaction, volume: Volume): Volume {
 }
 
 /**
- * The volume of this name. If it has no home yet, the node that has its data becomes the home. Nothing is written.
- *
- * @throws notFound `volumeNotFound`; conflict `volumeAmbiguous` if several nodes have one; conflict `volumeWithoutHome`
- * if it cannot have a home
+ * Returns the volume of this name. If it has no home yet, the node that has its data becomes the home. Nothing is
+ * written. @throws notFound `volumeNotFound`; conflict `volumeAmbiguous` if several nodes have one; conflict
+ * `volumeWithoutHome` if it cannot have a home
  */
 export function volumeWithHome(view: ReadView, name: string, newId: () => string): Volume {
   const known = findVolume(view, name)
@@ -118,9 +120,8 @@ export const ambiguousMessage = (name: string, nodes: readonly Node[]): string =
 export const hostnames = (nodes: readonly Node[]): string => listOf(nodes.map(hostnameOf).sort())
 
 /**
- * With `chosen`, the operator has named the copy on that node, so other nodes' volumes do not matter.
- *
- * @throws conflict `volumeWithoutHome` or `managersTooOld`
+ * Checks that a volume may get a home. With `chosen`, the operator has named the copy on that node, so other nodes'
+ * volumes do not matter. @throws conflict `volumeWithoutHome` or `managersTooOld`
  */
 export function requireHomeAllowed(view: ReadView, index: VolumeIndex, name: string, chosen?: Node): void {
   requireManagers(view, VOLUME_HOMES, `a home for volume ${name}`)
@@ -132,7 +133,10 @@ export function requireHomeAllowed(view: ReadView, index: VolumeIndex, name: str
     throw conflict('volumeWithoutHome', `volume ${name} has the label ${HOME_LABEL}=none: remove the label first`)
 }
 
-/** @throws conflict `volumeWithoutHome` if the node's volume of this name has a plugin or driver options */
+/**
+ * Checks that the node's volume of this name has neither a plugin nor driver options. @throws conflict
+ * `volumeWithoutHome`
+ */
 export function requireNoExternalVolume(index: VolumeIndex, name: string, node: Node): void {
   if (!index.externalNodes(name).some(({ id }) => id === node.id)) return
   throw conflict(
@@ -141,7 +145,9 @@ export function requireNoExternalVolume(index: VolumeIndex, name: string, node: 
   )
 }
 
-/** @throws conflict `nodeDown` or `nodeTooOld` unless the node can make, send and receive copies now */
+/**
+ * Checks that the node can make, send and receive copies of volumes now. @throws conflict `nodeDown` or `nodeTooOld`
+ */
 export function requireVolumeNode(node: Node): void {
   const name = hostnameOf(node)
   if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${name} is down`, { node: node.id })
@@ -153,7 +159,10 @@ export function requireVolumeNode(node: Node): void {
     )
 }
 
-/** @throws conflict `volumeMoving` */
+/**
+ * Checks that no move or other operation that excludes a restore has claimed the volume. @throws conflict
+ * `volumeMoving`, `operationInProgress`
+ */
 export function requireNoMove(view: ReadView, volume: Volume): void {
   requireUnclaimed(view, 'restore', [`volume/${volumeName(volume)}`])
 }

@@ -1,4 +1,4 @@
-// What a deploy and `shoal status` say about the label shoal.size.
+// Describes what a deploy and `shoal status` say about the label shoal.size.
 
 import type { Node, Service, Task, VolumeCopy, VolumeSize } from '#proto'
 import {
@@ -50,7 +50,10 @@ const CRITICAL_PERCENT = 95
 /** How many slots' volumes a deploy checks. Problems cover the others. */
 const SLOTS_MAX = 100
 
-/** @throws invalid `badSpec`; conflict `sizeUnsupported`, `sizeBelowData`, `noSpace` */
+/**
+ * Checks the size labels of a service's mounts. @throws invalid `badSpec`; conflict `sizeUnsupported`, `sizeBelowData`,
+ * `noSpace`
+ */
 export function checkSizeLabels(
   view: ReadView,
   service: Service,
@@ -172,7 +175,10 @@ function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pendin
   }
 }
 
-/** Sized volumes that are nearly full, slow, not reserved or not mounted, and volumes that lack the size in their label. */
+/**
+ * Reports sized volumes that are nearly full, slow, not reserved or not mounted, and volumes that lack the size in
+ * their label.
+ */
 export const sizeProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
   const ofCopies = [...index.allCopies].flatMap(([name, copies]) => {
@@ -213,7 +219,7 @@ export const sizeProblems: ProblemRule = (view) => {
   return [...ofCopies.map(withOutages), ...ofLabels]
 }
 
-/** Also for a host without a cluster. */
+/** Returns the problems of a sized volume's file system. It also serves a host without a cluster. */
 export function fileSystemProblems(
   name: string,
   size: Pick<VolumeSize, 'sizeBytes' | 'usedBytes' | 'availableBytes' | 'mountError'> & Partial<VolumeSize>,

@@ -5,7 +5,10 @@ import type { Disk } from './disk.js'
 
 /** The key that encrypts a member's files. */
 export interface DataKey {
-  /** Rises by one with each new key. The directory of the files that it encrypts is named after it. */
+  /**
+   * The key's number, which rises by one with each new key. The directory of the files that it encrypts is named after
+   * it.
+   */
   readonly epoch: number
   readonly dek: Uint8Array
   /** The format of the member's directory, which is stored with the key. By default 1. */
@@ -75,8 +78,8 @@ const bodyOf = (text: string): string => text.slice(65, -1)
 export const isKeysFileValid = (text: string): boolean => text === `${checksum(bodyOf(text))} ${bodyOf(text)}\n`
 
 /**
- * Null if there is no file. The checksum tells a damaged file from a wrong key. @throws `damaged`, or unauthorized
- * `wrongUnlockKey`
+ * Loads the data key, or returns null if there is no file. The checksum tells a damaged file from a wrong key. @throws
+ * `damaged`, or unauthorized `wrongUnlockKey`
  */
 export async function loadDataKey(disk: Disk, path: string, kek: Uint8Array | null): Promise<DataKey | null> {
   const bytes = await disk.readFile(path)

@@ -1,4 +1,4 @@
-// How a backup is described by the tags of its snapshot. Pure.
+// Describes how a backup is described by the tags of its snapshot. Pure.
 import { BackupDump, BackupSnapshot } from '#proto'
 import { parseTime } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'
@@ -13,7 +13,10 @@ export interface SnapshotJson {
   readonly tags?: readonly string[]
 }
 
-/** restic also leaves a snapshot when files were unreadable or its input broke off. Only this tag makes it a backup. */
+/**
+ * The tag that makes a snapshot a backup. restic also leaves a snapshot when files were unreadable or its input broke
+ * off.
+ */
 export const COMPLETE = 'complete'
 export const INCOMPLETE = 'incomplete'
 export const PINNED = 'pinned'
@@ -108,7 +111,7 @@ export function tagsOf(backup: BackupSnapshot): string[] {
   ].filter((tag) => tag !== '')
 }
 
-/** Those that a user or a later version has added. */
+/** Returns the tags that a user or a later version has added. */
 export function unknownTags(snapshot: SnapshotJson): string[] {
   const known = tagsOf(snapshotOf(snapshot))
   return snapshot.tags?.filter((tag) => !known.includes(tag)) ?? []

@@ -11,10 +11,13 @@ import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HEADERS_MAX } from './options.js'
 import type { Host, ProxyState, Route } from './proxy-state.js'
 
-/** Paths are relative to the working directory, so that they are the same on the host and in the container. */
+/**
+ * The files of HAProxy. Their paths are relative to the working directory, so that they are the same on the host and in
+ * the container.
+ */
 export const CONFIG_FILE = 'haproxy.cfg'
 export const CERTIFICATE_LIST = 'certificates.list'
-/** Its one entry is changed only in the running process. */
+/** The map file with the gateway's health. Its one entry is changed only in the running process. */
 export const HEALTH_MAP = 'health.map'
 export const CERTIFICATES_DIR = 'certs'
 /** The directory in the container for HAProxy's sockets. */
@@ -36,14 +39,14 @@ const DEFAULT_ERROR_PAGE = `<!DOCTYPE html>
 `
 
 /**
- * Idle connections are closed before servers do so (2 s for Gunicorn), and do not hold up a task's drain. Before
- * HAProxy 3.0, a server that is added at runtime keeps none unless `pool-max-conn` is given. Few servers take WebSockets by
- * HTTP/2, and HAProxy cannot fall back from one version to the other.
+ * Returns the options of a route's servers. Idle connections are closed before servers do so (2 s for Gunicorn), and do
+ * not hold up a task's drain. Before HAProxy 3.0, a server that is added at runtime keeps none unless `pool-max-conn`
+ * is given. Few servers take WebSockets by HTTP/2, and HAProxy cannot fall back from one version to the other.
  */
 export const serverOptions = ({ isH2c, isH2cOnly }: Pick<Route, 'isH2c' | 'isH2cOnly'>): string =>
   `pool-purge-delay 1s pool-max-conn -1${isH2c ? ` proto h2 ws ${isH2cOnly ? 'h2' : 'h1'}` : ''}`
 
-/** Named by a hash, since a domain can be longer than a file name. */
+/** Returns the path of a certificate's file. It is named by a hash, since a domain can be longer than a file name. */
 export const certificateFile = (name: string): string =>
   `${CERTIFICATES_DIR}/${createHash('sha256').update(name).digest('hex').slice(0, 32)}.pem`
 
@@ -77,7 +80,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
   ])
 }
 
-/** Every byte that could be syntax is escaped. */
+/** Renders the rule for an error page. Every byte that could be syntax is escaped. */
 function errorPage(page: string): string {
   const escaped = Buffer.from(page)
     .toString('latin1')
@@ -129,7 +132,7 @@ defaults base
 ${errorPage(DEFAULT_ERROR_PAGE)}
 `
 
-/** For the daemon's checks. Access rules do not apply, since it has no password. */
+/** The frontend for the daemon's checks. Access rules do not apply, since the daemon has no password. */
 const CHECK_FRONTEND = `frontend checks from base
   bind ${SOCKETS_DIR}/${CHECK_SOCKET} mode 600
   http-request set-var(txn.backend) req.hdr(${CHECK_BACKEND_HEADER})
@@ -164,7 +167,8 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     `acl partial str(health),map_str(${HEALTH_MAP}) -m str partial`,
     `http-request return status 503 content-type text/plain string "unreachable ${settings.healthId}\\n" if health unreachable || health partial { query -m str strict strict=1 strict=true }`,
     `http-request return status ${settings.isDraining ? 503 : 200} content-type text/plain string "${settings.isDraining ? 'draining' : 'ok'} ${settings.healthId}\\n" if health`,
-    // Also for unknown names: the CA may ask before this gateway has received a new domain.
+    // Challenges are answered for unknown names too, since the CA may ask before this gateway has received a new
+    // domain.
     `http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].${settings.accountThumbprint}" if { path_beg ${CHALLENGE_PATH} } { path_reg '^${CHALLENGE_PATH}[A-Za-z0-9_-]+$' } !{ var(txn.mode) -m str http https }`,
     `http-request set-var(txn.domain) 'var(txn.host),regsub("^[a-z0-9_-]+[.]",*.)' unless known`,
     'http-request set-var(txn.mode) var(txn.domain),map_str(hosts.map) unless known',

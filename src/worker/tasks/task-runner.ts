@@ -34,10 +34,10 @@ export interface RunnerModules {
   readonly controller: (task: Task) => TaskController
   readonly hasDependencies: (task: Task) => boolean
   readonly bootId: () => string
-  /** Resolves when the record is written. */
+  /** Writes the task's record. */
   readonly save: (task: Task) => Promise<void>
   readonly forget: (taskId: string) => Promise<void>
-  /** Called after the status is written. */
+  /** A callback that follows each write of the status. */
   readonly onStatus: (taskId: string, status: TaskStatus) => void
 }
 
@@ -97,7 +97,10 @@ export class TaskRunner {
     )
   }
 
-  /** May run beside the other calls. A task that has not had a container yet has no lines, and has lost none. */
+  /**
+   * Streams the task's log, and may run beside the other calls. A task that has not had a container yet has no lines,
+   * and has lost none.
+   */
   async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogLine> {
     const hasHadContainer = Boolean(this.#task.status?.container?.containerId)
     try {
@@ -159,7 +162,7 @@ export class TaskRunner {
     this.kick()
   }
 
-  /** Call it when the daemon stops. Leaves the container as it is, and resolves when no call is running. */
+  /** Leaves the container as it is, and waits until no call is running. Call it when the daemon stops. */
   async release(): Promise<void> {
     this.#isReleased = true
     this.#reportTimer?.cancel()
@@ -169,7 +172,7 @@ export class TaskRunner {
     await this.#running
   }
 
-  /** Resolves when nothing is being done for the task. */
+  /** Waits until nothing is being done for the task. */
   async idle(): Promise<void> {
     while (this.#running !== null) await this.#running
   }
@@ -238,8 +241,8 @@ export class TaskRunner {
   }
 
   /**
-   * Clients look up the container of a STARTING task, so that state is reported once it runs and awaits its health
-   * check.
+   * Starts the task. Clients look up the container of a STARTING task, so that state is reported once the container
+   * runs and awaits its health check.
    */
   async #start(): Promise<void> {
     await this.#transition(TaskState.TASK_STARTING)
@@ -281,7 +284,10 @@ export class TaskRunner {
     }
   }
 
-  /** After an error the ports count as open, so that the task is not kept from its requests. */
+  /**
+   * Returns the ports on which the task listens. After an error the result is null and the ports count as open, so that
+   * the task is not kept from its requests.
+   */
   async #readPorts(): Promise<readonly number[] | null> {
     return (await this.controller.listeningPorts?.().catch(() => null)) ?? null
   }
@@ -324,7 +330,10 @@ export class TaskRunner {
     })
   }
 
-  /** A task has to be ready throughout its monitor period. A backup's pause does not interrupt that. */
+  /**
+   * Records a change of the task's readiness. A task has to be ready throughout its monitor period. A backup's pause
+   * does not interrupt that.
+   */
   readonly #setReadiness: ReadinessListener = (readiness, err) => {
     if (readiness === this.#task.status?.readiness || this.observed > TaskState.TASK_RUNNING || this.#isReleased) return
     this.#reportHealth({ readiness, err })
@@ -334,7 +343,10 @@ export class TaskRunner {
     } else if (this.observed === TaskState.TASK_RUNNING) this.#startMonitor()
   }
 
-  /** The report does not wait for the disk: the managers keep `isStable`, and readiness is determined again. */
+  /**
+   * Reports a change of the task's health without waiting for the disk. The managers keep `isStable`, and readiness is
+   * determined again after a restart.
+   */
   #reportHealth(change: Partial<Pick<TaskStatus, 'isStable' | 'readiness' | 'err' | 'listening'>>): void {
     const { logger, save } = this.modules
     this.#task = { ...this.#task, status: { ...this.#task.status!, ...change } }
@@ -407,7 +419,10 @@ export class TaskRunner {
     await this.#transition(TaskState.TASK_SHUTDOWN, seen)
   }
 
-  /** Only the daemon's stop ends the wait early: a task that is removed meanwhile still finishes its requests. */
+  /**
+   * Waits until the task's requests have finished. Only the daemon's stop ends the wait early: a task that is removed
+   * meanwhile still finishes its requests.
+   */
   async #drain(): Promise<void> {
     // Gateways have to learn of the stop first. After a handover the task has waited for that already.
     if (this.#task.replace !== UpdateOrder.START_FIRST) await this.#pause(HANDOVER_MS)
@@ -466,8 +481,8 @@ export class TaskRunner {
   }
 
   /**
-   * States before STARTING are not persisted, since their steps are idempotent. Transient states are reported only if a
-   * task is slow, since each report is a Raft write.
+   * Changes the task's state. States before STARTING are not persisted, since their steps are idempotent. Transient
+   * states are reported only if a task is slow, since each report is a Raft write.
    */
   async #transition(state: TaskState, change: StatusChange = {}): Promise<void> {
     const next = withState(this.#task, state, change, this.modules.clock.now())
@@ -503,7 +518,7 @@ export class TaskRunner {
   }
 }
 
-/** What the container is made of is unchanged; desired state, status and version are not. */
+/** Whether two versions of a task give the same container. Their desired state, status and version may differ. */
 function sameForContainer(a: Task, b: Task): boolean {
   const bare = (t: Task): Uint8Array =>
     Task.encode({

@@ -42,7 +42,7 @@ import {
 } from './plan-input.js'
 
 const EDITED = { Fingerprint: 'later', Digest: 'edited' }
-/** A large path is not read. */
+/** A path that is too large to be read. */
 const LARGE = { SizeBytes: 1e9, Digest: '' }
 
 function withoutDigest(state: SourceContents['State']): SourceContents {

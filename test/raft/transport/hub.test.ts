@@ -36,7 +36,7 @@ import { until } from '../../support/until.js'
 import { makeMessage } from '../core/make-message.js'
 import { TestCa } from '../node/certificates.js'
 
-/** One end: a server, its hub, and an inbox that remembers. */
+/** One end of a connection: a server, its hub, and the messages that it has received. */
 class End {
   hub!: RaftHub
   server!: GrpcServer
@@ -59,7 +59,7 @@ class End {
     public identity: TlsIdentity,
   ) {}
 
-  /** `announced`: the address that it advertises, for the port that it listens on. */
+  /** Opens this end. `announced` returns the address that it advertises for the port that it listens on. */
   async open(announced = async (port: number): Promise<string> => `127.0.0.1:${port}`): Promise<this> {
     this.hub = createRaftHub({ identity: () => this.identity, clock: systemClock, rng: systemRng, logger: nullLogger })
     this.server = await listenGrpc({

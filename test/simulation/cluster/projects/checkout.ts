@@ -47,7 +47,7 @@ export class Checkout {
   /** The versions of compose.yaml, the oldest first. */
   #projects: Project[] = []
 
-  /** @param name LAPTOP/DIRECTORY */
+  /** `name` has the form LAPTOP/DIRECTORY. */
   constructor(
     readonly name: string,
     readonly laptop: Laptop,
@@ -96,7 +96,7 @@ export class Checkout {
     return readdirSync(join(this.directory, path)).flatMap((name) => this.files(`${path}/${name}`))
   }
 
-  /** VERSION in .env. */
+  /** The value of VERSION in .env. */
   get version(): string {
     return /^VERSION=(.*)$/m.exec(this.read('./.env'))?.[1] ?? ''
   }

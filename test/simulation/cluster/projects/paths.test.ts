@@ -114,6 +114,21 @@ testOn(
   },
 )
 
+testOn('m1 w1', 'an import is repeated after its connection to the host has broken', async (t, sim) => {
+  const project = checkout(sim, { app: { mounts: ['/srv/db:/db'], more: on('w1') } })
+  await project.succeed('deploy')
+  task(sim).files.write('/db/a', 'a')
+  await project.succeed('protect --import /srv/db')
+  const host = sim.host('w1')!
+  const { sources } = host.daemon!.engine.volumes
+  const original = sources.import.bind(sources)
+  // The first response ends without an error and without a copy. The daemon ends during the second.
+  const failures = [async () => {}, () => host.killDaemon(1000)]
+  sources.import = (...args) => failures.shift()?.() ?? original(...args)
+  t.regex(await project.succeed('deploy'), /Copied w1:\/srv\/db/)
+  t.deepEqual([failures.length, read(sim, '/db/a')], [0, 'a'])
+})
+
 testOn(
   'm1 m2 m3',
   'an absolute path joins a group on another host, with one stop and under a new leader',
