@@ -12,10 +12,10 @@ export interface RunFollower {
   readonly onProgress: (message: ProgressMessage) => void
   readonly signal: AbortSignal
   /**
-   * Whether to skip the backup of the swarm's state. Deployers do, since it waits for other stacks' volumes and its
-   * messages name them.
+   * Whether to report nothing of the backup of the swarm's state, as for deployers, since its messages name other stacks' volumes.
+   * It is still awaited, unless it waits for those: a deploy that overlaps with it would cause another backup.
    */
-  readonly ignoresState?: boolean
+  readonly hidesState?: boolean
 }
 
 const POLL_INTERVAL_MS = 200
@@ -53,7 +53,7 @@ export async function followRuns(
       !repair && s !== null && millisOf(s.seconds, s.nanos) >= afterMs
     return { jobId: stateJobId(target), find: (job) => (job ? job.runs.find(isLater) : GONE) }
   })
-  const all = [...ended, ...(await untilEnded(follower, follower.ignoresState ? [] : states, skips))]
+  const all = [...ended, ...(await untilEnded(follower, states, skips))]
   // Warnings get lines of their own, since a terminal cuts off those of the progress.
   for (const { jobId, run } of all.filter(({ run }) => run.error === ''))
     for (const warning of warningsOf(run, nameOf(jobId)))
@@ -78,7 +78,7 @@ interface Wanted {
 }
 
 async function untilEnded(
-  { backups, clock, onProgress, signal }: RunFollower,
+  { backups, clock, onProgress, signal, hidesState }: RunFollower,
   wanted: readonly Wanted[],
   skips: (run: BackupRun) => boolean,
 ): Promise<{ jobId: string; run: BackupRun }[]> {
@@ -88,6 +88,13 @@ async function untilEnded(
     const jobs = new Map((await backups.status()).jobs.map((job) => [job.id, job]))
     for (const [w, shown] of waiting) {
       const run = w.find(jobs.get(w.jobId))
+      if (hidesState && volumeOfJob(w.jobId) === null) {
+        const isAwaited = run
+          ? run !== GONE && run.result === JobResult.RUN_UNDER_WAY
+          : !otherBackups(w.jobId, jobs.values()).some(({ id }) => id !== w.jobId)
+        if (!isAwaited) waiting.delete(w)
+        continue
+      }
       if (run === GONE)
         throw unavailable('runGone', `the run of ${nameOf(w.jobId)} is no longer listed: see "shoal backup runs"`)
       const message = run ? progressOf(run) : waitingForOthers(w.jobId, jobs.values())
@@ -107,16 +114,20 @@ async function untilEnded(
  * state is saved once for all backups that are in progress on its target.
  */
 function waitingForOthers(stateId: string, jobs: Iterable<BackupJob>): ProgressMessage | null {
-  const others = [...jobs].filter(({ runs }) => {
+  const others = otherBackups(stateId, jobs)
+  return others.length > 0
+    ? { status: `Waiting for the backup of ${others.map(({ id }) => nameOf(id)).join(', ')}` }
+    : null
+}
+
+/** Returns the jobs with a backup in progress on the target of a state's job. */
+const otherBackups = (stateId: string, jobs: Iterable<BackupJob>): BackupJob[] =>
+  [...jobs].filter(({ runs }) => {
     const last = runs.at(-1)
     return (
       last?.result === JobResult.RUN_UNDER_WAY && !last.restore && !last.repair && stateJobId(last.target) === stateId
     )
   })
-  return others.length > 0
-    ? { status: `Waiting for the backup of ${others.map(({ id }) => nameOf(id)).join(', ')}` }
-    : null
-}
 
 function progressOf(run: BackupRun): ProgressMessage {
   const { snapshot, progress } = run

@@ -198,7 +198,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
     return progress(request, reply, (onProgress, signal) => {
       if (runs.every(({ jobId }) => volumeOfJob(jobId) === null))
         onProgress({ status: 'No volume has backup labels or a home: name the volumes to back up' })
-      return followRuns({ backups, clock, onProgress, signal, ignoresState: request.scope !== null }, runs)
+      return followRuns({ backups, clock, onProgress, signal, hidesState: request.scope !== null }, runs)
     })
   })
 

@@ -1,6 +1,7 @@
 // What the managers do so that a bad backup displaces no good one.
-import { BackupResult, BackupSnapshot, PinBackupRequest } from '#proto'
+import { BackupJob, BackupResult, BackupSnapshot, PinBackupRequest } from '#proto'
 import { followRuns, requireNoFailure } from '../../../src/api/backup-progress.js'
+import { volumeJobId } from '../../../src/manager/index.js'
 import { type BackupScript, HOURLY, MINUTE, SNAPSHOT, testBackups } from './script.js'
 
 const saved = (snapshot: Partial<BackupSnapshot>, more: Partial<BackupResult> = {}) => ({
@@ -16,6 +17,41 @@ testBackups('a manual backup is sent as one, and so is that of the state after i
   const [volume, state] = [c.last('backupVolume'), c.last('backupState')].map(({ operation }) => operation)
   t.like(volume?.backupVolume?.retention, { isManual: true, nodeId: 'w1', hasHome: false, maxShrinkPercent: 50 })
   t.true(state?.backupState?.retention?.isManual)
+})
+
+testBackups("a deployer's backup waits silently for the state, unless that waits for another volume", async (t, c) => {
+  await c.addTarget()
+  await c.deploy(HOURLY)
+  c.answers.backupState = null
+  const { runs } = await c.backUp()
+  const follow = (status: BackupScript['backups']['status']) => {
+    const [abort, outcome] = [new AbortController(), { isDone: false, names: new Set<string | undefined>() }]
+    const onProgress = ({ id }: { id?: string | undefined }) => void outcome.names.add(id)
+    t.teardown(() => abort.abort())
+    followRuns(
+      { backups: { status }, clock: c.sim.clock, signal: abort.signal, onProgress, hidesState: true },
+      runs,
+    ).then(
+      () => Object.assign(outcome, { isDone: true }),
+      () => {},
+    )
+    return outcome
+  }
+  const withOtherBackup = async () => {
+    const status = await c.backups.status()
+    const other = BackupJob.create({ id: volumeJobId('other'), runs: [{ ...runs[0]!.run!, id: 'other' }] })
+    return {
+      ...status,
+      jobs: [other, ...status.jobs.map((job) => (job.id === runs[0]!.jobId ? job : { ...job, runs: [] }))],
+    }
+  }
+  const [alone, besideOther] = [follow(() => c.backups.status()), follow(withOtherBackup)]
+  await c.wait(5000)
+  t.deepEqual(alone, { isDone: false, names: new Set(['db']) })
+  t.deepEqual(besideOther, { isDone: true, names: new Set(['db']) })
+  c.answers.backupState = saved({})
+  await c.wait(5 * MINUTE)
+  t.deepEqual(alone, { isDone: true, names: new Set(['db']) })
 })
 
 for (const [labels, defersPrune] of [
