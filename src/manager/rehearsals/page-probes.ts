@@ -5,7 +5,16 @@ import { isServing, nodeName } from '../gateway/gateway-nodes.js'
 import { isRunning } from '../objects/index.js'
 import { askNode } from '../projects/nodes.js'
 import { type CheckModules, NODE_TIMEOUT_MS, type OnWait, sendCheck } from './domain-checks.js'
-import { countedFailures, ERROR_WAIT_MS, isSuspect, NO_RESPONSE, type Page, retryMs, waitText } from './probe-rules.js'
+import {
+  countedFailures,
+  ERROR_WAIT_MS,
+  isRootStarting,
+  isSuspect,
+  NO_RESPONSE,
+  type Page,
+  retryMs,
+  waitText,
+} from './probe-rules.js'
 import { tasksNamed } from './task-exits.js'
 
 const RETRY_MS = 2000
@@ -29,6 +38,8 @@ interface RequestOptions {
   /** How long a page is requested again while the application may still be starting, in ms. */
   readonly startingWaitMs: number
   readonly onWait: OnWait
+  /** Called when the root page answers after it has said that the application was starting, with the ms since the first request. */
+  readonly onWarm: (elapsedMs: number) => void
   readonly signal: AbortSignal
 }
 
@@ -54,7 +65,7 @@ export async function visitedPaths(
 export async function requestPages(
   modules: CheckModules,
   { service, nameInCopy, route, pages, check }: PageRequests,
-  { startingWaitMs, onWait, signal }: RequestOptions,
+  { startingWaitMs, onWait, onWarm, signal }: RequestOptions,
 ): Promise<ProbeFailure[] | null> {
   const { store, clock } = modules
   const request = async ({ path: Path }: Page): Promise<Pick<DomainCheckResult, 'Status' | 'Failure'> | null> => {
@@ -65,6 +76,8 @@ export async function requestPages(
   }
   /** When each path has first failed, by its limit and the path. The first 500 after a long start gets its own retries. */
   const firstFailures = new Map<string, number>()
+  const beganMs = clock.monotonic()
+  let wasStarting = false
   for (let [pending, attempt] = [pages, 1]; ; attempt++) {
     const suspects: ProbeFailure[] = []
     const unasked = new Set<string>()
@@ -80,6 +93,8 @@ export async function requestPages(
       }
     }
     const failures = countedFailures(suspects)
+    if (wasStarting && !isRootStarting(failures)) onWarm(clock.monotonic() - beganMs)
+    wasStarting = isRootStarting(failures)
     const limits = failures.map(({ path, status }) => {
       const limitMs = retryMs(status, unasked.has(path) ? 0 : startingWaitMs)
       const sinceMs = firstFailures.get(limitMs + path) ?? clock.monotonic()

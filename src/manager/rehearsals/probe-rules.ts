@@ -11,6 +11,8 @@ export const STARTING_WAIT_MS = 3 * 60_000
 export const ERROR_WAIT_MS = 20_000
 /** The monitor period on a copy, in ms, for a service that sets none. Production is open meanwhile, so it can be long. */
 export const COPY_MONITOR_MS = 30_000
+/** Production waits this many times as long as the copy has needed to answer after it had opened its ports. */
+export const WARM_UP_FACTOR = 1.5
 /** The status of a request without a response. */
 export const NO_RESPONSE = 0
 /** The statuses of an application, or of its proxy, while it starts. */
@@ -95,6 +97,10 @@ export function countedFailures(
 
 /** Whether the failure is a 404 that only the present revision can explain. Many applications hide private paths that way. */
 export const mayBePrivate = ({ status, group }: ProbeFailure): boolean => status === 404 && group !== ROOT_GROUP
+
+/** Whether the root page among these failures says that the application is still starting. */
+export const isRootStarting = (failures: readonly ProbeFailure[]): boolean =>
+  failures.some(({ group, status }) => group === ROOT_GROUP && STARTING_STATUSES.includes(status))
 
 /** Returns how long a page that fails with this status is requested again, in ms. */
 export const retryMs = (status: number, startingWaitMs: number): number =>

@@ -13,7 +13,14 @@ import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
 import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
 import { type PageRequests, requestPages, visitedPaths } from './page-probes.js'
 import { awaitPorts, observeService, observeServices, portsText } from './port-probes.js'
-import { comparedPage, isShared, monitorPeriodMs, pagesToRequest, STARTING_WAIT_MS } from './probe-rules.js'
+import {
+  comparedPage,
+  isShared,
+  monitorPeriodMs,
+  pagesToRequest,
+  STARTING_WAIT_MS,
+  WARM_UP_FACTOR,
+} from './probe-rules.js'
 import { tasksNamed } from './task-exits.js'
 import { type MonitoredService, TaskMonitor } from './task-monitor.js'
 
@@ -23,7 +30,7 @@ const START_TIMEOUT_MS = 10 * 60_000
 const FAILURES_MAX = 200
 /** What no request to a copy can show, for the verdict. */
 const BEYOND_PROBES =
-  'writes, logins and calls to the outside: the copy is sealed, and gets only GET requests without credentials'
+  'writes, pages behind a login, the content of pages and data, and calls to the outside: the copy is sealed, and only the status of GET requests without credentials counts'
 
 /** A copy whose deployment has succeeded. */
 export interface ProbedCopy {
@@ -69,6 +76,7 @@ export async function probeCopy(
     return { check, results }
   }
   const lateFailure = await monitorCopy(modules, copy, results)
+  results.startMs += results.warmUpMs
   results.failures = results.failures.slice(0, FAILURES_MAX)
   return { check: lateFailure, results }
 }
@@ -236,8 +244,11 @@ async function probePages(
 ): Promise<CheckFailure | null> {
   // After a service has failed, its proxy's errors are not those of a slow start.
   const startingWaitMs = results.failures.some(({ route }) => route === '') ? 0 : timeoutMs || STARTING_WAIT_MS
+  const onWarm = (elapsedMs: number): void => {
+    results.warmUpMs = Math.max(results.warmUpMs, Math.round(elapsedMs))
+  }
   const found = await Promise.all(
-    requests.map((request) => requestPages(modules, request, { startingWaitMs, onWait, signal })),
+    requests.map((request) => requestPages(modules, request, { startingWaitMs, onWait, onWarm, signal })),
   )
   results.failures.push(...found.flatMap((failures) => failures ?? []))
   const unasked = requests[found.indexOf(null)]
@@ -279,5 +290,13 @@ export async function checkProduction(
   const services = servicesOf(view, stack)
     .filter((service) => deployed.has(nameOf(service.spec)) || !hasExited(view, service))
     .map(({ spec }) => ({ name: nameOf(spec), spec: spec! }))
-  return failures.find(Boolean) ?? checkDomains(modules, services, { portTimeoutMs: timeoutMs, onWait, signal })
+  const check = (): Promise<CheckFailure | null> =>
+    checkDomains(modules, services, { portTimeoutMs: timeoutMs, onWait, signal })
+  const failure = failures.find(Boolean) ?? (await check())
+  // Production gets no request for a page, so only the copy tells when an application with an open port is ready.
+  const warmUpMs = WARM_UP_FACTOR * (project!.rehearsal!.probes?.warmUpMs ?? 0)
+  if (failure || warmUpMs === 0) return failure
+  await onWait(`Waiting ${secondsText(warmUpMs)}, since the copy did not answer as soon as it had opened its ports`)
+  await modules.clock.sleep(warmUpMs, signal)
+  return check()
 }

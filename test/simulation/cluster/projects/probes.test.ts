@@ -54,7 +54,7 @@ test.serial('what fails with both revisions is not verified, and production wait
     t.regex(slow.output, /passed on the copy, where it started in 4\d/)
     t.deepEqual(slow.output.match(/Not verified.*/g), [
       'Not verified: shop_worker: it has no health check, and listens on no port',
-      'Not verified: writes, logins and calls to the outside: the copy is sealed, and gets only GET requests without credentials',
+      'Not verified: writes, pages behind a login, the content of pages and data, and calls to the outside: the copy is sealed, and only the status of GET requests without credentials counts',
       'Not verified: shop_web: as with the present revision on a copy, shop.internal/ has failed: status 404',
     ])
     t.regex(slow.output, /Waiting up to 10m\S* for shop-rehearsal-\w+_app to open port 80/)
@@ -150,6 +150,25 @@ test.serial('the release waits for the port of a task that has restarted, and th
     t.is(status, 0, output)
     t.deepEqual(sim.containers('shop_web')[0]!.listeningPorts, [80])
     t.regex(output, /for shop_web to open port 80\n {2}still in progress after 1m/)
+  }),
+)
+
+test.serial('the release waits for an application that answers 503 while it migrates', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    let closedAtReady: boolean | undefined
+    sim.programs.push((container): Behaviour | undefined => {
+      if (versionOf(container) !== '2' || !container.service.endsWith('_web')) return undefined
+      sim.clock.after(60_000, () => {
+        Object.assign(container.behaviour, { checkStatus: 200 })
+        if (container.service === 'shop_web') closedAtReady = sim.view().list('deployment').some(activeCutover)
+      })
+      return { listenMs: 0, checkStatus: 503 }
+    })
+    const { rehearse } = await deployShop(sim)
+    const { status, output } = await rehearse('2')
+    t.is(status, 0, output)
+    t.true(closedAtReady, output)
+    t.regex(output, /has passed on the copy, where it started in 1m/)
   }),
 )
 
