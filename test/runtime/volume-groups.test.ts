@@ -55,6 +55,15 @@ test('the group itself cannot be mounted, created or removed', async (t) => {
   t.deepEqual(await names(volumes), ['db', 'files'])
 })
 
+test('a member that has left its group while it was mounted is released by its unmount', async (t) => {
+  const { volumes, copies } = await withGroup(t)
+  await volumes.mount('db', 'c1')
+  await copies.groups.addMembers(GROUP, { files: {} }, ['db'])
+  t.deepEqual(copies.mounts(GROUP), ['c1'])
+  await volumes.unmount('db', 'c1')
+  t.deepEqual([copies.mounts(GROUP), copies.mounts('db')], [[], []])
+})
+
 test('a mounted member keeps the group from being sealed or retired, and a seal holds for all after a restart', async (t) => {
   const { root, data, volumes, copies } = await withGroup(t)
   await Promise.all(['db', 'files'].map((name) => volumes.mount(name, 'c1')))

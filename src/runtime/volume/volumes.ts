@@ -625,9 +625,10 @@ class Volumes implements VolumeService {
   async #unmount(name: string, containerId: string): Promise<void> {
     const users = this.#users.get(name)
     const record = this.#records.get(name) ?? this.#member(name)
-    if (!record || !users?.delete(containerId)) return
-    if (!record.anonymous) this.copies.changed.emit()
-    if (!isMounted(record)) return
+    if (!users?.delete(containerId)) return
+    if (!record?.anonymous) this.copies.changed.emit()
+    // A member has no record after it has left one group, until its next group's copy is active.
+    if (!record || !isMounted(record)) return
     if (record.driver === 'local') {
       if (users.size === 0) await this.#tool.run('umount', ['--root', record.mountpoint])
     } else
