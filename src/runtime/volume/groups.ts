@@ -21,6 +21,8 @@ export interface VolumeGroups {
    * belong to another group on this host: their directories stay, but are no members.
    */
   addMembers(group: string, members: MemberLabels, foreign?: readonly string[]): Promise<void>
+  /** Returns the members whose directories are in `data`, also the foreign ones. */
+  membersIn(data: string): Promise<NonNullable<VolumeRecord['members']>>
   /** Returns a directory for the files of a joining volume. `data` is the directory of a group's partial copy. */
   openIncoming(data: string, member: string): Promise<string>
   /** Gives the members of a partial copy, and their stored versions, new names that none of them has. All other members are deleted. */

@@ -414,10 +414,23 @@ export class VolumeAgent implements NodeVolumes {
       Object.entries(members).some(([name, labels]) => !isDeepStrictEqual(recorded[name]?.labels, labels))
     )
       await copies.groups.addMembers(nameOf(group), members, foreign)
+    void this.#retireForeignMembers(group)
     for (const name of Object.keys(members))
       if (copies.get(name) !== null && (await copies.retire(name)))
         logger.info('retired a volume that has the name of a member', { volume: name, group: nameOf(group) })
     if (refused[0]) throw dataExists(refused[0], this.modules.nodeId())
+  }
+
+  /** Retires the directories that the copy's record no longer lists. A task may still have had them mounted when they were listed. */
+  async #retireForeignMembers(group: Volume): Promise<void> {
+    const { copies } = this.modules
+    const record = copies.get(nameOf(group))
+    if (!record || !this.volumes().some((v) => isGroup(v) && v.id !== group.id && v.home === group.home)) return
+    // An image that is not mounted is listed in a later pass.
+    const present = await copies.groups.membersIn(record.mountpoint).catch(() => ({}))
+    if (this.#isStopped || this.#state.volumes.get(group.id) !== group) return
+    for (const name of Object.keys(present))
+      if (!Object.hasOwn(record.members ?? {}, name)) void this.#retireFormerMember(group, name)
   }
 
   /** Retires the directory of a volume that has left the group. That copies its files, so no pass waits for it. */
@@ -428,7 +441,12 @@ export class VolumeAgent implements NodeVolumes {
     const isRunning = this.#retiring.has(key)
     this.#retiring.set(key, isRunning)
     if (isRunning) return
-    await this.#attempt(key, () => this.modules.copies.retireMember({ group: nameOf(group), name }, identity))
+    const retire = (): Promise<void> =>
+      this.modules.copies.retireMember({ group: nameOf(group), name }, identity).catch((caught: unknown) => {
+        // An earlier attempt has ended since the directories were listed.
+        if (ShoalError.from(caught).code !== 'memberMissing') throw caught
+      })
+    await this.#attempt(key, retire)
     if (this.#retiring.get(key) && !this.#errors.has(key)) this.#kick()
     this.#retiring.delete(key)
   }

@@ -7,6 +7,8 @@ const SEQUENCES: Readonly<Record<string, string>> = {
   'a group keeps its data in a new swarm': '104, new swarm 1',
   'after a state from before a move, the remedy keeps all writes': '104, save state 0, move 1, older state 1',
   'a rebuild keeps the writes after the backup in a copy': '104, backup 1, rebuild with volumes 1, adopt copy by ID 1',
+  "the adoption of a member's earlier group retires its present files":
+    '64335, convert 70134, move 0, adopt copy by ID 9837',
 }
 
 for (const [title, text] of Object.entries(SEQUENCES))
