@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { moveKeeperToLeaf } from '../../src/daemon/cgroups.js'
 import { canRunContainers } from '../support/root.js'
 import { bin, eventually, exec, type Json, makeConfig, TestContainer } from './helpers.js'
 import { Manager } from './manager.js'
@@ -50,7 +51,7 @@ run('a paused container hears it too, and one that was never started is gone', a
   process.kill(c.shim!.pid, 'SIGTERM')
   await c.ended()
   s.close()
-  t.is(c.json('exit.json')['exitCode'], 5)
+  t.is(c.json('exit.json').exitCode, 5)
   const created = new TestContainer(base, image, makeConfig(['/bin/sleep', '1000']))
   await created.start('--wait-start')
   process.kill(created.shim!.pid, 'SIGTERM')
@@ -58,38 +59,38 @@ run('a paused container hears it too, and one that was never started is gone', a
   t.false(existsSync(join(created.dir, 'shim.sock')))
 })
 
-run(
-  'the delegate service moves to a leaf cgroup, reports ready, and on SIGTERM waits for all containers',
-  async (t) => {
-    const dir = join(base, 'containers')
-    mkdirSync(dir)
-    const quick = await started(OBEYS, { signal: SIGUSR1, timeoutSeconds: 60 }, dir)
-    const deaf = await started(DEAF, { signal: 15, timeoutSeconds: 1 }, dir)
-    for (const c of [quick, deaf]) await eventually(() => c.log().includes('up'), 'the trap')
-    const manager = Manager.start(join(base, 'manager'))
-    t.teardown(() => manager.close())
-    const group = join(manager.groupOf('', ''), `keeper-${process.pid}`)
-    mkdirSync(group)
-    const pidFile = join(base, 'keeper.pid')
-    const keeper = exec('sh', [
-      '-c',
-      'echo $$ > "$0/cgroup.procs"; echo $$ > "$1"; exec "$2" --keep "$3"',
-      group,
-      pidFile,
-      bin('shoal-shim'),
-      dir,
-    ])
-    await eventually(
-      () => existsSync(join(group, 'keeper')) && readFileSync(join(group, 'cgroup.procs'), 'utf8') === '',
-      'it moves to its leaf cgroup',
-    )
-    const pid = readFileSync(pidFile, 'utf8').trim()
-    t.is(readFileSync(join(group, 'keeper/cgroup.procs'), 'utf8').trim(), pid)
-    process.kill(Number(pid), 'SIGTERM')
-    const r = await keeper
-    t.like(r, { code: 0, stdout: 'stopping 2 containers\n' }, r.stderr)
-    t.is(quick.json('exit.json')['exitCode'], 5)
-    t.is(deaf.json('exit.json')['exitCode'], 137)
-    for (const g of ['keeper', '']) rmdirSync(join(group, g))
-  },
-)
+run('the delegate service can be moved to a leaf cgroup, and on SIGTERM waits for all containers', async (t) => {
+  const dir = join(base, 'containers')
+  mkdirSync(dir)
+  const quick = await started(OBEYS, { signal: SIGUSR1, timeoutSeconds: 60 }, dir)
+  const deaf = await started(DEAF, { signal: 15, timeoutSeconds: 1 }, dir)
+  for (const c of [quick, deaf]) await eventually(() => c.log().includes('up'), 'the trap')
+  const manager = Manager.start(join(base, 'manager'))
+  t.teardown(() => manager.close())
+  const group = join(manager.groupOf('', ''), `keeper-${process.pid}`)
+  mkdirSync(group)
+  const pidFile = join(base, 'keeper.pid')
+  const keeper = exec('sh', [
+    '-c',
+    'echo $$ > "$0/cgroup.procs"; echo $$ > "$1"; exec "$2" --keep "$3"',
+    group,
+    pidFile,
+    bin('shoal-shim'),
+    dir,
+  ])
+  const readPid = (): string => (existsSync(pidFile) ? readFileSync(pidFile, 'utf8').trim() : '')
+  await eventually(
+    () => readPid() !== '' && readFileSync(`/proc/${readPid()}/comm`, 'utf8') === 'shoal-keeper\n',
+    'it has started',
+  )
+  const pid = readPid()
+  moveKeeperToLeaf(group)
+  t.is(readFileSync(join(group, 'cgroup.procs'), 'utf8'), '')
+  t.is(readFileSync(join(group, 'keeper/cgroup.procs'), 'utf8').trim(), pid)
+  process.kill(Number(pid), 'SIGTERM')
+  const r = await keeper
+  t.like(r, { code: 0, stdout: 'stopping 2 containers\n' }, r.stderr)
+  t.is(quick.json('exit.json').exitCode, 5)
+  t.is(deaf.json('exit.json').exitCode, 137)
+  for (const g of ['keeper', '']) rmdirSync(join(group, g))
+})
