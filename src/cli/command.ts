@@ -84,6 +84,9 @@ export function seconds(v: string): number {
   return Math.ceil(n / 1e9)
 }
 
+/** As `seconds`, for the flags that also take a negative whole number, as Compose's do. */
+export const signedSeconds = (v: string): number => (/^-\d+$/.test(v) ? Number(v) : seconds(v))
+
 /** Parses one --filter NAME=VALUE. */
 export function filterFlag(v: string, all: string[] = []): string[] {
   if (!v.includes('=')) throw new InvalidArgumentError('bad format of filter (expected name=value)')

@@ -2,7 +2,7 @@ import { TIMER_MAX_MS } from '../../common/clock.js'
 import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import type { Condition } from '../../compose/executor/run-table.js'
 import type { Project } from '../../compose/index.js'
-import { type Command, collect, Exit, seconds, whole } from '../command.js'
+import { type Command, collect, Exit, signedSeconds, whole } from '../command.js'
 import { bringUp, type CreateFlags, createFlags, negativeFlag, style } from './bring-up.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
@@ -36,7 +36,7 @@ export function registerUp(parent: Command, context: Context): void {
     )
     .option('-t, --timeout <seconds>', 'use this timeout in seconds for container shutdown', whole)
     .option('--wait', 'wait for services to be running|healthy. Implies detached mode')
-    .option('--wait-timeout <seconds>', 'maximum duration to wait for the project to be running|healthy', seconds)
+    .option('--wait-timeout <seconds>', 'maximum duration to wait for the project to be running|healthy', signedSeconds)
     .option('--abort-on-container-exit', 'stops all containers if any container was stopped')
     .option('--abort-on-container-failure', 'stops all containers if any container ended with failure')
     .option(

@@ -1,5 +1,5 @@
 // The flags that `stack deploy` and `deploy` share.
-import { type Command, Exit, seconds } from '../command.js'
+import { type Command, Exit, signedSeconds } from '../command.js'
 import type { DeployFlags } from './deploy.js'
 
 export interface ProgressFlags {
@@ -17,7 +17,7 @@ export const deployFlags = (command: Command): Command =>
     .option('--prune', 'prune services that are no longer referenced')
     .option('-q, --quiet', 'suppress progress output')
     .option('--resolve-image <when>', 'resolve image digests ("always", "changed", "never")', 'always')
-    .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', seconds)
+    .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', signedSeconds)
     .option('--with-registry-auth', 'send registry authentication details to the nodes')
 
 /** Returns the flags with `requiresDigests` set. @throws Exit for an invalid value */

@@ -11,7 +11,7 @@ import {
   type ListFlags,
   listFlags,
   printList,
-  seconds,
+  signedSeconds,
 } from '../command.js'
 import { style } from '../compose/bring-up.js'
 import { Context } from '../compose/context.js'
@@ -150,7 +150,7 @@ function registerOperations(parent: Command, cli: Cli): void {
     .argument('<stack>')
     .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')
     .option('-q, --quiet', 'suppress progress output')
-    .option('--wait-timeout <seconds>', 'maximum time to wait; the deploy continues', seconds)
+    .option('--wait-timeout <seconds>', 'maximum time to wait; the deploy continues', signedSeconds)
     .action(async (stack: string, f: { progress: string; quiet?: boolean; waitTimeout?: number }) => {
       const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
       const progress = new Progress(cli, style(context, f.quiet))
@@ -189,7 +189,7 @@ function registerOperations(parent: Command, cli: Cli): void {
     .option('--dry-run', 'validate and show the planned changes without applying them')
     .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')
     .option('-q, --quiet', 'suppress progress output')
-    .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', seconds)
+    .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', signedSeconds)
     .option('--with-registry-auth', 'send registry authentication details to the nodes')
     .action(
       async (stack: string, number: string | undefined, f: RollbackFlags & { progress: string; quiet?: boolean }) => {
