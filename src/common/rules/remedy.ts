@@ -55,20 +55,45 @@ export function step(
   literals: TemplateStringsArray,
   ...values: readonly (string | number | readonly string[])[]
 ): SafeStep {
-  const template = literals.map((literal, i) => (i > 0 ? `{${i - 1}}` : '') + literal).join('')
-  const filled = (text: string): string => text.replace(/\{(\d+)\}/g, (_, i) => String(values[i]))
-  const [, before, words, after] = COMMAND.exec(template) ?? []
-  if (words === undefined) return { text: filled(template) }
-  const command = words.split(' ').flatMap((word) => {
-    const value = values[Number(/^\{(\d+)\}$/.exec(word)?.[1])]
+  const { before, words, after } = parseTemplate(literals)
+  const filled = (parts: Parts): string =>
+    parts.reduce<string>((text, part) => text + (typeof part === 'string' ? part : String(values[part])), '')
+  if (!words) return { text: filled(before) }
+  const command = words.flatMap((word) => {
+    const value = word.length === 1 && typeof word[0] === 'number' ? values[word[0]] : undefined
     return typeof value === 'object' ? value : filled(word)
   })
   return {
-    text: `${filled(before!)}${command.map(asArgument).join(' ')}${filled(after!)}`,
+    text: `${filled(before)}${command.map(asArgument).join(' ')}${filled(after)}`,
     command,
     ...(PLACEHOLDER.test(command.join(' ')) && { hasPlaceholder: true }),
   }
 }
+
+/** A piece of a template: its texts, and the indexes of its values. */
+type Parts = readonly (string | number)[]
+
+/** A step's template. Without a command, `before` is all of it. */
+interface Template {
+  readonly before: Parts
+  readonly words: readonly Parts[] | undefined
+  readonly after: Parts
+}
+
+/** Managers write the steps of all problems at each evaluation, so a template is parsed only once. */
+const templates = new WeakMap<TemplateStringsArray, Template>()
+
+function parseTemplate(literals: TemplateStringsArray): Template {
+  if (!templates.has(literals)) {
+    const text = literals.map((literal, i) => (i > 0 ? `{${i - 1}}` : '') + literal).join('')
+    const [, before = text, words, after = ''] = COMMAND.exec(text) ?? []
+    templates.set(literals, { before: partsOf(before), words: words?.split(' ').map(partsOf), after: partsOf(after) })
+  }
+  return templates.get(literals)!
+}
+
+const partsOf = (text: string): Parts =>
+  text.split(/\{(\d+)\}/).flatMap((part, i): Parts => (i % 2 === 1 ? [Number(part)] : part === '' ? [] : [part]))
 
 /** A shell gives no meaning to the `=` and `,` of a flag's value. */
 const asArgument = (word: string): string => (/^\w[\w./:@=,-]*$/.test(word) ? word : shellWord(word))

@@ -7,6 +7,7 @@ import {
   DeploymentState,
   JobResult,
   MaintenanceKind,
+  type Node,
   OperationState,
   type Service,
   StepAction,
@@ -98,6 +99,8 @@ interface Context {
   readonly outages: readonly Operation[]
   /** The projects with data that has to be converted. */
   readonly unconverted: ReadonlySet<string>
+  /** Of several nodes with one name, the first. */
+  readonly nodesByName: ReadonlyMap<string, Node>
   readonly rebuild: ReturnType<typeof lastRebuild>
 }
 
@@ -154,6 +157,12 @@ function contextOf(present: ReadonlyMap<string, Present>, view: ReadView, now: T
     deployments: new Map(deployments.sort((a, b) => +isDeploying(a) - +isDeploying(b)).map((d) => [d.stack, d])),
     outages: deploymentParts(view).filter(({ holds, step }) => holds && step),
     unconverted: new Set(unconverted),
+    nodesByName: new Map(
+      view
+        .list('node')
+        .map((node) => [nodeName(node), node] as const)
+        .reverse(),
+    ),
     rebuild: lastRebuild(view.list('backupJob'), now),
   }
 }
@@ -169,7 +178,8 @@ function targetOf(entry: Present, view: ReadView): Target {
   const names =
     subject.type === 'volume' ? [subject.name] : services.flatMap((s) => volumeUses(sampleTask(s)).map((u) => u.name))
   const volumes = names.flatMap((name) => [volumeObject(view, name) ?? [], findVolume(view, name) ?? []].flat())
-  return { ...entry, is: (...kinds) => kinds.flat().includes(kind), services, volumes: [...new Set(volumes)] }
+  const is: Target['is'] = (...kinds) => kinds.some((k) => (typeof k === 'string' ? k === kind : k.includes(kind)))
+  return { ...entry, is, services, volumes: [...new Set(volumes)] }
 }
 
 /** Converts a wall time to cluster time. */
@@ -348,7 +358,8 @@ function* rebuilds({ is, problem }: Target, { view, now, rebuild }: Context): It
 }
 
 /** Yields the work of a rolling reboot or an upgrade, which brings its node back or pauses. */
-function* maintenance({ is, problem, services, volumes }: Target, { view, now }: Context): Iterable<Candidate> {
+function* maintenance({ is, problem, services, volumes }: Target, context: Context): Iterable<Candidate> {
+  const { view, now, nodesByName } = context
   const operation = view.cluster()?.maintenance?.operation
   const kind = operation?.kind === MaintenanceKind.KIND_REBOOT ? 'reboot' : 'upgrade'
   const workOn = (host: string, deadlineMs: number): Candidate => ({
@@ -357,7 +368,7 @@ function* maintenance({ is, problem, services, volumes }: Target, { view, now }:
     deadlineMs,
   })
   const { id, name } = problem.subject
-  const node = is(NODE_KINDS) ? view.list('node').find((n) => (id ? n.id === id : nodeName(n) === name)) : null
+  const node = is(NODE_KINDS) && (id ? view.get('node', id) : nodesByName.get(name))
   if (node) yield workOn(nodeName(node), maintenanceDeadlineMs(node) ?? 0)
   if (operation?.state !== OperationState.OPERATION_RUNNING) return
   const step = operation.steps.find(({ phase }) => phase >= StepPhase.STEP_INSTALLING && phase < StepPhase.STEP_DONE)
