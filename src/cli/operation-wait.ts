@@ -19,6 +19,8 @@ export const failed = (message: string): OperationStatus => ({ state: 'failed', 
 export interface OperationWatch<T> {
   readonly intervalMs?: number
   read(): Promise<T>
+  /** Returns how long the daemon has waited for a change before it answered, in ms. That time causes no pause. */
+  waitedMs?(response: T): number
   /** Called once for each response. It may print the progress of the operation's parts. */
   statusOf(response: T, nowMs: number): OperationStatus
 }
@@ -38,7 +40,8 @@ export async function followOperation<T>(
     if (message !== '' && message !== shown) print(printable(message))
     if (state === 'completed') return response
     shown = message
-    await clock.sleep(Math.min(Math.max(watch.intervalMs ?? POLL_MS, nowMs - startMs), PAUSE_MAX_MS))
+    const busyMs = nowMs - startMs - (watch.waitedMs?.(response) ?? 0)
+    await clock.sleep(Math.min(Math.max(watch.intervalMs ?? POLL_MS, busyMs), PAUSE_MAX_MS))
   }
 }
 

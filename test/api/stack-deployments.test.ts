@@ -45,6 +45,18 @@ test.serial('the audit log has a deploy, and each object that it has changed', a
   ])
 })
 
+test.serial('only a request with the parameter after has a version, and waits for the next one', async (t) => {
+  const path = '/shoal/stacks/blog/deployments/current'
+  const plain = await team.must<Json>('writer', 'GET', path)
+  const { Version, WaitedMs, ...rest } = await team.must<Json>('writer', 'GET', `${path}?after=0`)
+  t.deepEqual([rest, WaitedMs, typeof Version], [plain, 0, 'number'])
+  const next = await team.must<Json>('writer', 'GET', `${path}?after=${Version}`)
+  t.true(next.Version !== Version || Number(next.WaitedMs) > 900, JSON.stringify(next))
+  const refused = await team.ask('writer', 'GET', `${path}?after=latest`)
+  t.is(refused.status, 400)
+  t.regex(refused.text, /parameter after: .*latest.* is not a whole number/)
+})
+
 /** Returns the signal that has ended a deploy whose service web waits. */
 async function interrupted(signal: NodeJS.Signals, flags: string[]): Promise<unknown> {
   const env = { PATH: process.env.PATH, SHOAL_HOST: `unix://${team.socket('ci')}`, DOCKER_CONFIG: team.lab.dir }

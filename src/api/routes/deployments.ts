@@ -35,7 +35,7 @@ import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { volumeWarnings } from '../convert/service-volumes.js'
 import { configSpecFrom, DATA_SPEC_BODY, secretSpecFrom } from '../convert/swarm.js'
-import { bool, type Query } from '../query.js'
+import { bool, int, type Query } from '../query.js'
 import { CREATE, type CreateBody, checkConfig, PREDEFINED, swarmSpec } from './networks.js'
 import { unnamedVolumeWarnings, warnings, withNetworks } from './services.js'
 
@@ -118,8 +118,10 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
     (await stacks().deployments(params.name)).map((one) => ({ ...deploymentJson(one), Rehearsal: rehearsalJson(one) })),
   )
 
-  app.get<P>('/shoal/stacks/:name/deployments/:id', async ({ params }): Promise<DeploymentJson> => {
-    const { deployment, steps, conditions } = await stacks().deployment(params.name, params.id)
+  app.get<P>('/shoal/stacks/:name/deployments/:id', async ({ params, query }): Promise<DeploymentJson> => {
+    const after = int(query as Query, 'after', null)
+    const WaitedMs = after === null ? 0 : await stacks().waitForChange(after)
+    const { deployment, steps, conditions, version } = await stacks().deployment(params.name, params.id)
     const Services = steps.map(({ name, action, state, dependencies, message }) => ({
       Name: name,
       Action: STEP_ACTIONS[action],
@@ -133,6 +135,7 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
       Rehearsal: rehearsalJson(deployment),
       DataRevision: stacks().dataRevision(deployment),
       Services,
+      ...(after !== null && { Version: version, WaitedMs }),
     }
   })
 

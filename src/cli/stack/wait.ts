@@ -1,6 +1,11 @@
 // Shows the progress of a deployment, and turns its result into an exit status.
 
-import { BLOCKED_TIMEOUT_MS, type DeploymentJson, type StepJson } from '../../common/api/deployment.js'
+import {
+  BLOCKED_TIMEOUT_MS,
+  DEPLOYMENT_WAIT_MAX_MS,
+  type DeploymentJson,
+  type StepJson,
+} from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { dataRollbackStep } from '../../common/rules/rollback-steps.js'
@@ -67,8 +72,12 @@ export async function followDeployment(
   const rows = new Map<string, ServiceRow>()
   let shownPhase = ''
   let shownRestore = ''
+  let version = 0
   const read = async (): Promise<DeploymentJson> => {
-    const deployment = await poller.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
+    // The daemon answers when the cluster has changed. An older one answers at once, and without a version.
+    const after = deadlineMs - clock.monotonic() > DEPLOYMENT_WAIT_MAX_MS ? version : undefined
+    const deployment = await poller.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`, { after })
+    version = deployment.Version ?? 0
     await logs?.update(deployment)
     return deployment
   }
@@ -122,6 +131,7 @@ export async function followDeployment(
   await followOperation(poller, {
     read,
     statusOf,
+    waitedMs: ({ WaitedMs = 0 }) => WaitedMs,
     get intervalMs() {
       return Math.max(POLL_MS, rows.size)
     },

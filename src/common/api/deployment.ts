@@ -83,7 +83,14 @@ export interface DeploymentJson {
   readonly Rehearsal?: RehearsalJson
   /** The steps of the services. Lists omit the field. */
   readonly Services?: readonly StepJson[]
+  /** The version of the cluster's state that was read. Present if the request has the parameter `after`. */
+  readonly Version?: number
+  /** How long such a request has waited for another version, in ms. */
+  readonly WaitedMs?: number
 }
+
+/** The longest time that a request with `after` waits, in ms. Some conditions change with time alone. */
+export const DEPLOYMENT_WAIT_MAX_MS = 1000
 
 export interface StepJson {
   readonly Name: string

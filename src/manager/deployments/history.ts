@@ -14,6 +14,7 @@ import {
 import {
   type CapabilitiesJson,
   checkStackSize,
+  DEPLOYMENT_WAIT_MAX_MS,
   exceededStackLimit,
   LIMITS_OF_0_3_0,
 } from '../../common/api/deployment.js'
@@ -270,9 +271,30 @@ export class StackHistory {
     return (await this.#viewOfDeployments()).list('deployment').filter((d) => d.stack === stack)
   }
 
-  async deployment(stack: string, id: string): Promise<DeploymentStatus> {
-    const view = await this.#viewOfDeployments()
-    return runInSlices(deploymentStatus(view, stack, id, clusterMs(this.modules.store.now())), this.modules)
+  /** Returns the status of a deployment, and the version of the store that it was read from. */
+  async deployment(stack: string, id: string): Promise<DeploymentStatus & { readonly version: number }> {
+    await this.#viewOfDeployments()
+    const { store } = this.modules
+    const { version } = store
+    const status = deploymentStatus(store.view(), stack, id, clusterMs(store.now()))
+    return { ...(await runInSlices(status, this.modules)), version }
+  }
+
+  /** Waits until this replica of the store has another version than this, or the time is up. Returns the time waited, in ms. */
+  async waitForChange(version: number): Promise<number> {
+    const { store, clock } = this.modules
+    if (store.version !== version) return 0
+    const startMs = clock.monotonic()
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        stop()
+        timer.cancel()
+        resolve()
+      }
+      const stop = store.onCommit(end)
+      const timer = clock.after(DEPLOYMENT_WAIT_MAX_MS, end)
+    })
+    return Math.round(clock.monotonic() - startMs)
   }
 
   /**
