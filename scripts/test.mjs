@@ -23,6 +23,7 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { progressText } from '../build/test/runner/progress.js'
+import { writeResticWrapper } from '../build/test/runner/restic-wrapper.js'
 import { groupByProcess, isSystemTest, longestFirst } from '../build/test/runner/selection.js'
 import { filesOfShard, isInShortRun, parseShard } from '../build/test/runner/sizes.js'
 import { TestRun } from '../build/test/runner/test-run.js'
@@ -208,8 +209,17 @@ async function warmDaemonEnv() {
   }
 }
 
+/** The PATH with which the daemons of tests create repositories that restic opens quickly. */
+function resticWrapperEnv() {
+  const [restic] = findPrograms('restic')
+  if (!restic) return {}
+  const dir = writeResticWrapper(restic)
+  process.on('exit', () => rmSync(dir, { recursive: true }))
+  return { PATH: `${dir}:${hostEnv.PATH}` }
+}
+
 async function runSystemTests(sanitizedBuild) {
-  const env = await warmDaemonEnv()
+  const env = { ...(await warmDaemonEnv()), ...resticWrapperEnv() }
   await run.run({ files: systemFiles.filter((file) => !EXCLUSIVE.test(file)), concurrency: SYSTEM_CONCURRENCY, env })
   printPhase('system tests')
   if (!(await sanitizedBuild)) return

@@ -2,7 +2,6 @@
 import { createDecipheriv, randomBytes, scryptSync } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Repository } from '../../src/worker/backups/repository.js'
 import { encrypt, storageId } from '../../src/worker/backups/salvage-pack.js'
 
 interface KeyFile {
@@ -50,13 +49,4 @@ export async function createFastRepository(dir: string, password: string): Promi
   const config = { version: 2, id: randomBytes(32).toString('hex'), chunker_polynomial: CHUNKER_POLYNOMIAL }
   await writeFastKey(dir, password, Buffer.from(JSON.stringify(masterKey)))
   writeFileSync(join(dir, 'config'), await encrypt(masterKey, randomBytes(16), Buffer.from(JSON.stringify(config))))
-}
-
-/** A repository in a directory, which gets such a key when it is created. */
-export function fastRepository(...args: ConstructorParameters<typeof Repository>): Repository {
-  const [, { url, password }] = args
-  const repository = new Repository(...args)
-  const init = repository.init.bind(repository)
-  repository.init = () => init().then(() => useFastKey(url, password))
-  return repository
 }
