@@ -83,7 +83,10 @@ export async function webImage(l: Lab, host: LabHost): Promise<string> {
   return `${repo}:1`
 }
 
-/** Looks again until there is an answer. A look often starts a program, so that what takes long is asked for less often. */
+/**
+ * Repeats an attempt until it has a result. The pauses grow with the wait. They grow further for a slow attempt, such as one
+ * that starts a program.
+ */
 export async function until<T>(
   what: string,
   seconds: number,
@@ -93,6 +96,7 @@ export async function until<T>(
   let last = ''
   let pauseMs = 30
   for (;;) {
+    const startMs = clock.monotonic()
     try {
       const v = await attempt()
       if (v) return v
@@ -100,8 +104,9 @@ export async function until<T>(
       last = `: ${(e as Error).message}`
     }
     if (clock.monotonic() > deadline) throw new Error(`${what}: not within ${seconds} s${last}`)
+    const pauseMaxMs = Math.min(Math.max(250, 4 * (clock.monotonic() - startMs)), 1000)
     await clock.sleep(pauseMs)
-    pauseMs = Math.min(pauseMs * 1.3, 250)
+    pauseMs = Math.min(pauseMs * 1.3, pauseMaxMs)
   }
 }
 

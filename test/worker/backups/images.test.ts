@@ -20,9 +20,9 @@ import { stageVolume } from '../../../src/worker/backups/restore-volume.js'
 import { ScratchSpace } from '../../../src/worker/backups/scratch-space.js'
 import { type VerifyContext, verifyState, verifyVolume } from '../../../src/worker/backups/verify-backup.js'
 import { asPeer, type Host, importTar, newHost, noise, tarOf, temporaryDirectory } from '../../runtime/image-kit.js'
-import { fastRepository } from './fast-repository.js'
 import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
 import { requireProgram } from '../../support/skip.js'
+import { fastRepository } from './fast-repository.js'
 
 const { signal } = new AbortController()
 const onProgress = (): void => {}

@@ -24,10 +24,10 @@ import { readArchive } from '../../../src/worker/backups/read-archive.js'
 import { readChanges } from '../../../src/worker/backups/read-changes.js'
 import { removeBackups } from '../../../src/worker/backups/remove-backups.js'
 import { restoredData } from '../../../src/worker/backups/restore-volume.js'
-import { fastRepository } from './fast-repository.js'
 import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
 import { requireProgram } from '../../support/skip.js'
 import { until } from '../../support/until.js'
+import { fastRepository } from './fast-repository.js'
 
 let restic: string
 test.before(() => {
