@@ -18,7 +18,13 @@ import { withSourcePositions } from './source-positions.mjs'
  */
 const HEAP_FLAGS =
   Number.parseInt(process.versions.node, 10) > 20
-    ? ['--min-semi-space-size=16', '--initial-old-space-size=128', '--single-threaded-gc']
+    ? [
+        '--min-semi-space-size=64',
+        '--max-semi-space-size=64',
+        '--initial-old-space-size=400',
+        '--single-threaded-gc',
+        '--no-flush-bytecode',
+      ]
     : []
 
 const { values: options, positionals: files } = parseArgs({

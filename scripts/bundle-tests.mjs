@@ -7,6 +7,11 @@ import { build } from 'esbuild'
 
 /** They look for files beside their own modules. */
 const EXTERNAL = ['esbuild', 'level', 'playwright-core']
+/**
+ * The modules of the simulation, which keep their state in each run. Test files share them, so that a process bundles the
+ * `shoal` command and optimizes their code only once.
+ */
+const SIMULATION = /\/build\/test\/(simulation|integration\/(operations|copies))\//
 const SHARED_PROCESS = new URL('shared-process.mjs', import.meta.url).href
 const AVA_WORKER = new URL('../node_modules/ava/lib/worker/base.js', import.meta.url)
 /** For the CommonJS libraries in a bundle. */
@@ -17,10 +22,10 @@ const projectModules = (locationOf, ava) => ({
   name: 'project-modules',
   setup(build) {
     build.onResolve({ filter: /^ava$/ }, () => ({ path: ava, external: true }))
-    // Each test file gets its own copy of the modules in test/, so that it shares neither their state nor their hooks.
+    // Each test file gets its own copy of the other modules in test/, so that it shares neither their state nor their hooks.
     build.onResolve({ filter: /^\.\.?\/.*\.js$/ }, ({ path, resolveDir, pluginData: testFile }) => {
       const target = resolve(resolveDir, path)
-      if (!testFile || !target.includes('/build/test/')) return undefined
+      if (!testFile || !target.includes('/build/test/') || SIMULATION.test(target)) return undefined
       return { path: target, suffix: `?${testFile}`, pluginData: testFile }
     })
     build.onLoad({ filter: /\/build\/(src|test)\/.*\.js$|\/scripts\/.*\.mjs$/ }, async ({ path, pluginData }) => {

@@ -20,6 +20,9 @@ const PROCESS_STATE = [
 ]
 /** It replaces globals only during a run, and leaves no timers. So its users can share a process with each other. */
 const SIMULATION_MODULE = 'simulation/cluster/model/event-loop.js'
+/** Simulations get another process for each such CPU time, in s, up to the maximum. */
+const SIMULATION_CPU_S = 60
+const SIMULATION_PROCESSES_MAX = 4
 /** More would save little, and leave a core idle at the end of a run. */
 const FILES_PER_PROCESS = 32
 
@@ -70,7 +73,7 @@ const NOT_PURE = [
 ]
 /** `test:fast` leaves out files that need more CPU time. */
 const FAST_CPU_S = 2.5
-/** A unit test file that needs more CPU time gets a process of its own, and starts early. */
+/** A unit test file other than a simulation that needs more CPU time gets a process of its own, and starts early. */
 const SHARED_CPU_S = 20
 
 /** Whether `npm run test:fast` runs a compiled test file. `modules` has the code of all that it loads, by path. */
@@ -99,15 +102,25 @@ export function needsOwnProcess(file: string): boolean {
 
 /** Divides unit test files among processes, in the order in which they start. Neighbours load the same modules. */
 export function groupByProcess(files: readonly string[]): string[][] {
-  const longest = longestFirst(files.filter((file) => recordedTime(file).cpuS > SHARED_CPU_S))
-  const rest = files.filter((file) => !longest.includes(file)).sort()
-  const simulations = rest.filter(usesSimulation)
-  const others = rest.filter((file) => !simulations.includes(file))
-  const isolated = others.filter(needsOwnProcess)
-  const pure = others.filter((file) => !isolated.includes(file))
-  const groups = longest.map((file) => [file])
-  for (const shared of [simulations, pure]) while (shared.length > 0) groups.push(shared.splice(0, FILES_PER_PROCESS))
+  const simulations = files.filter(usesSimulation)
+  const others = files.filter((file) => !simulations.includes(file)).sort()
+  const longest = longestFirst(others.filter((file) => recordedTime(file).cpuS > SHARED_CPU_S))
+  const rest = others.filter((file) => !longest.includes(file))
+  const isolated = rest.filter(needsOwnProcess)
+  const pure = rest.filter((file) => !isolated.includes(file))
+  const groups = [...groupSimulations(simulations), ...longest.map((file) => [file])]
+  while (pure.length > 0) groups.push(pure.splice(0, FILES_PER_PROCESS))
   return [...groups, ...isolated.map((file) => [file])]
+}
+
+/** Divides simulations among a few processes of equal length. Each process spends seconds on optimizing the same code. */
+function groupSimulations(files: readonly string[]): string[][] {
+  const cpuOf = (group: readonly string[]): number => group.reduce((sum, file) => sum + recordedTime(file).cpuS, 0)
+  const count = Math.min(files.length, SIMULATION_PROCESSES_MAX, Math.ceil(cpuOf(files) / SIMULATION_CPU_S) || 1)
+  const groups = Array.from({ length: count }, (): string[] => [])
+  for (const file of [...files].sort((a, b) => cpuOf([b]) - cpuOf([a])))
+    groups.reduce((shortest, group) => (cpuOf(group) < cpuOf(shortest) ? group : shortest)).push(file)
+  return groups
 }
 
 /** Sorts files by their recorded elapsed time, so that no long one runs alone at the end. */

@@ -160,7 +160,7 @@ export class RehearsedStore {
     const standby = this.sim.hosts.length > 2 ? ' --standby' : ''
     for (const line of [
       'gateway enable',
-      `protect --rehearse --size 512M --domain web=${DOMAIN}:80${standby} --updates ${EVERY_MINUTE} --min-age 0`,
+      `protect --rehearse --size 8G --domain web=${DOMAIN}:80${standby} --updates ${EVERY_MINUTE} --min-age 0`,
       'deploy',
     ]) {
       const { status, output } = await this.#run(line)
