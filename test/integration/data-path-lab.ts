@@ -14,6 +14,7 @@ import { clock, Lab, type LabHost, until } from './support.js'
 /** Requests, responses, images and volumes all contain this text. */
 export const PAYLOAD = 'for-nobody-else'
 const WAIT_S = 120
+const LOG_CHARS = 3000
 
 export class DataPathLab extends LabCommand {
   async up(file: string): Promise<void> {
@@ -110,7 +111,15 @@ export class DataPathLab extends LabCommand {
 
   answers(from: string, to: string, by: 'port' | 'domain' | 'name', seconds = WAIT_S): Promise<boolean> {
     const isAnswered = async (): Promise<boolean> => (await this.request(from, to, by)) === `${PAYLOAD}-${to}`
-    return until(`${from} reaches the task on ${to} by its ${by}`, seconds, isAnswered)
+    return until(`${from} reaches the task on ${to} by its ${by}`, seconds, isAnswered).catch(async (error: Error) => {
+      throw new Error([error.message, await this.#diagnosis(from), await this.#diagnosis(to)].join('\n'))
+    })
+  }
+
+  /** Returns what `network doctor` finds on a host, and the end of its daemon's log. */
+  async #diagnosis(host: string): Promise<string> {
+    const { stdout, stderr } = await this.tryShoal(host, 'network', 'doctor')
+    return `== ${host}\n${stdout}${stderr}${readFileSync(this.host(host).log, 'utf8').slice(-LOG_CHARS)}`
   }
 
   /** Captures all packets on the lab's switch, which every packet between sites passes. */
