@@ -17,7 +17,11 @@ export const deployFlags = (command: Command): Command =>
     .option('--prune', 'prune services that are no longer referenced')
     .option('-q, --quiet', 'suppress progress output')
     .option('--resolve-image <when>', 'resolve image digests ("always", "changed", "never")', 'always')
-    .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', signedSeconds)
+    .option(
+      '--wait-timeout <seconds>',
+      'maximum time to wait for the services to converge; then the deploy fails',
+      signedSeconds,
+    )
     .option('--with-registry-auth', 'send registry authentication details to the nodes')
 
 /** Returns the flags with `requiresDigests` set. @throws Exit for an invalid value */

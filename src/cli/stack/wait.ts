@@ -18,7 +18,7 @@ import { listDeployments } from './capabilities.js'
 import { isInProgress } from './deployment.js'
 import { stackNotFound, stackPath } from './history.js'
 import { isWritten, type RowProgress, ServiceRow } from './service-row.js'
-import type { StepLogs } from './step-logs.js'
+import { StepLogs } from './step-logs.js'
 
 export { isWritten }
 
@@ -50,7 +50,8 @@ export async function waitForStack(api: Api, options: Omit<FollowOptions, 'id'>,
   const { Swarm } = await api.get<{ Swarm?: { ControlAvailable?: boolean } }>('/info')
   if (!Swarm?.ControlAvailable) await listDeployments(api, stack)
   try {
-    await followDeployment(new Poller(api, (line) => progress.warn(line)), { ...options, id: 'current' }, progress)
+    const poller = new Poller(api, (line) => progress.warn(line))
+    await followDeployment(poller, { ...options, id: 'current', logs: new StepLogs(api, poller.clock) }, progress)
   } catch (e) {
     if (!(e instanceof ApiError) || e.status !== 404) throw e
     if (await listDeployments(api, stack)) throw stackNotFound(stack)

@@ -1,5 +1,6 @@
 import { Deployment, DeploymentState, type DeploymentStep, StepState } from '#proto'
 import { notFound, type Steps } from '../../common/index.js'
+import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import { isJob, unrecoveredLoop } from '../objects/index.js'
 import { type Conditions, conditionsOf, judged, observedStep } from '../stacks/convergence.js'
 import { currentDeployment, errorOfSteps, isApplied, servicesOf, stepsOf } from '../stacks/steps.js'
@@ -25,14 +26,7 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string, now
       return { deployment, steps, conditions: found }
     // The deployment has ended, but its tasks may have begun to crash after their monitor period.
     const conditions = yield* withCrashLoops(view, found, nowMs)
-    const rejudged = steps.map((step) => {
-      const condition = conditions.get(step.name)
-      const isInDoubt =
-        condition?.reason === 'crash_loop' ||
-        condition?.reason === 'monitoring' ||
-        (condition?.reason === 'task_failed' && !isJob(view.byName('service', step.name)!))
-      return isInDoubt ? judged({ ...step, state: StepState.STEP_APPLIED }, condition) : step
-    })
+    const rejudged = steps.map((step) => rejudge(view, step, conditions.get(step.name)))
     return { deployment: { ...deployment, ...resultOf(rejudged) }, steps: rejudged, conditions }
   }
   if (id !== 'current') throw notFound('deploymentNotFound', `stack ${stack} has no deployment ${id}`)
@@ -41,6 +35,23 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string, now
   const conditions = yield* withCrashLoops(view, yield* conditionsOf(view, stack, observed), nowMs)
   const steps = observed.map((step) => judged(step, conditions.get(step.name)!))
   return { deployment: Deployment.create({ stack, ...resultOf(steps) }), steps, conditions }
+}
+
+/** Returns the step of a deployment that has succeeded, by the present condition of its service. */
+function rejudge(view: ReadView, step: DeploymentStep, condition: ServiceCondition | undefined): DeploymentStep {
+  if (!condition) return step
+  const { state, reason, running, desired } = condition
+  const isServer = !isJob(view.byName('service', step.name)!)
+  const isDown = isServer && running === 0 && desired > 0
+  const isInDoubt =
+    reason === 'crash_loop' ||
+    reason === 'monitoring' ||
+    (reason === 'task_failed' && isServer) ||
+    (isDown && state === 'progressing')
+  if (isInDoubt) return judged({ ...step, state: StepState.STEP_APPLIED }, condition)
+  // The wait for a blocked service would have no end.
+  if (!isDown || state !== 'blocked') return step
+  return { ...step, message: `${step.name} was deployed, but none of its tasks is running now: ${condition.message}` }
 }
 
 /**

@@ -108,10 +108,12 @@ export class RehearsalAttempt {
       return this.#pass({ ...probes, failures: [], unverified: [...probes.unverified, entry] })
     }
     if (!probes && present.type !== 'failed') return this.#fail(RehearsalResult.REHEARSAL_FAILED, copyError)
+    const timeoutMs = this.deployment.options?.timeoutMs ?? null
+    const limit = timeoutMs === null ? '' : `a --wait-timeout of ${secondsText(timeoutMs)} is too short for it, or `
     const cause =
       present.type === 'unknown'
         ? `the present revision could not be compared with it: ${present.error}`
-        : 'the present revision fails on a copy too, so the application needs something outside the stack, or is already broken'
+        : `the present revision fails on a copy too, so ${limit}the application needs something outside the stack, or is already broken`
     return this.#fail(
       RehearsalResult.REHEARSAL_NOT_REHEARSED,
       [copyError, `not rehearsed: ${cause}`, ...omittedLines(this.modules.store.view(), this.deployment)].join('\n'),

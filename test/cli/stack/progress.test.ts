@@ -2,12 +2,13 @@
 import { Readable } from 'node:stream'
 import test from 'ava'
 import type { Api } from '../../../src/cli/api.js'
+import type { Progress } from '../../../src/cli/compose/progress.js'
 import type { DeployedStack } from '../../../src/cli/deploy/deployed-stack.js'
 import { withHeartbeat } from '../../../src/cli/deploy/heartbeat.js'
 import { unfinishedVolumesText } from '../../../src/cli/deploy/new-volumes.js'
 import { Poller } from '../../../src/cli/polling.js'
 import { StepLogs } from '../../../src/cli/stack/step-logs.js'
-import { followDeployment } from '../../../src/cli/stack/wait.js'
+import { followDeployment, waitForStack } from '../../../src/cli/stack/wait.js'
 import type { ServiceSpec } from '../../../src/compose/stack/index.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
@@ -91,6 +92,26 @@ test('a failed deploy prints the lines of its task, although the rollback has re
   const message = await deploy.result
   t.regex(message, /exit \(1\)\nThe last lines of s_web:\n {4}\| start\n {4}\| password authentication failed/)
   t.false(message.includes('\u001b'))
+})
+
+test('stack wait prints the lines of the failed task too', async (t) => {
+  const responses: Record<string, unknown> = {
+    '/info': { Swarm: { ControlAvailable: true } },
+    '/shoal/stacks/s/deployments/current': {
+      ID: 'd',
+      State: 'failed',
+      Error: `service s_web: ${EXIT}`,
+      CreatedAt: '2030-01-02T00:00:00Z',
+    },
+    '/tasks': [{ ID: 'new', CreatedAt: '2030-01-02T00:00:01Z', Status: { State: 'failed', ContainerStatus: {} } }],
+  }
+  const api = {
+    get: async (path: string) => responses[path],
+    stream: async () => Readable.from([Buffer.from('no such table\n')]),
+  } as unknown as Api
+  await t.throwsAsync(waitForStack(api, { stack: 's' }, { report() {}, warn() {} } as unknown as Progress), {
+    message: `service s_web: ${EXIT}\nThe last lines of s_web:\n    | no such table`,
+  })
 })
 
 test('a long step after the deployment prints a line each minute', async (t) => {

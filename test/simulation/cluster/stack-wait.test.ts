@@ -47,6 +47,26 @@ for (const role of ['the leader', 'a follower'])
     }),
   )
 
+test.serial('stack wait waits for a service that is restarting, and warns of one that cannot start', (t) =>
+  simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
+    publishImages(sim)
+    let starts = 0
+    sim.programs.push(() => (starts++ === 0 ? { runMs: 40_000, exitCode: 5 } : undefined))
+    const deploy = { restart_policy: { delay: '10s' }, placement: { constraints: ['node.hostname==w1'] } }
+    const services = { web: { more: { deploy } } }
+    const project = new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }) })
+    await project.succeed('deploy')
+    await sim.until('the task has exited', () => sim.containers('shop_web').length === 0)
+    await sim.clock.sleep(1000)
+    await project.succeed('stack wait shop')
+    t.is(sim.containers('shop_web').length, 1)
+
+    await project.succeed('node update --availability drain w1')
+    await sim.clock.sleep(30_000)
+    t.regex(await project.succeed('stack wait shop'), /shop_web was deployed, but none of its tasks is running now: \w/)
+  }),
+)
+
 test.serial('--wait-timeout ends the wait on time, and a negative one at once', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     const project = await prepareUpdate(sim)

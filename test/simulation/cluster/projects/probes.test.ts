@@ -70,6 +70,16 @@ test.serial('what fails with both revisions is not verified, and production wait
   }),
 )
 
+test.serial('a rehearsal that a short --wait-timeout has ended names that flag', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const { project } = await deployShop(sim)
+    project.write({ '.env': 'VERSION=2' })
+    const { status, stderr } = await project.run('deploy --rehearse --wait-timeout 1')
+    t.is(status, 1)
+    t.regex(stderr, /fails on a copy too, so a --wait-timeout of 1s is too short for it, or /)
+  }),
+)
+
 test.serial('a task may exit once, on the copy and in production, and has to keep running after that', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     const started = new Set<string>()
