@@ -4,8 +4,8 @@ import { CutoverState, type Deployment, PhaseState, type Volume } from '#proto'
 import { conflict } from '../../common/index.js'
 import { isRestorePending } from '../../common/rules/move-kind.js'
 import { NO_VERSION } from '../../common/rules/source-label.js'
-import { activeCutover, closingDeployment, needsCompletion } from '../objects/index.js'
-import { isOpen, withPhase } from '../projects/phases.js'
+import { activeCutover, closingDeployment, clusterMs, needsCompletion } from '../objects/index.js'
+import { isOpen, phaseNamed, withPhase } from '../projects/phases.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { isHomeWorking, pointsOf, VolumeIndex, volumeName, volumeObject, wantVersion } from '../volume-model/index.js'
 import { restoredMembers, writeInPlace } from '../volumes/begin-point-restore.js'
@@ -15,6 +15,8 @@ import { withRehearsal } from './rehearsal-result.js'
 
 /** How often a restore is attempted on a home that works. */
 const ATTEMPTS_MAX = 5
+/** The time between the attempts, in ms. It lets a fault pass, such as a disk that is full for a moment. */
+const ATTEMPT_INTERVAL_MS = 10_000
 
 /** Whether a failure or a cancel now has to restore the data. Once the checks have passed, the update is completed instead. */
 export const isRestorable = (deployment: Deployment): boolean =>
@@ -98,6 +100,8 @@ export function advanceRestore(tx: Transaction, deployment: Deployment, newId: (
   }
   const [obstacle] = open.flatMap((volume) => obstacleOf(volume) ?? [])
   if (open.length > 0 && !obstacle) {
+    const elapsedMs = clusterMs(tx.now) - clusterMs(phaseNamed(deployment, 'restore')?.startedAt)
+    if (restoreAttempts > 0 && elapsedMs < restoreAttempts * ATTEMPT_INTERVAL_MS) return deployment
     const moveId = newId()
     for (const volume of open) {
       const source = { volume, point: pointOf(volume)! }

@@ -93,7 +93,7 @@ export class RehearsalAttempt {
         ERROR_LENGTH_MAX,
       )
       const message = !probes
-        ? 'The new revision has failed on the copy'
+        ? `The new revision has failed on the copy, so the present one is started for comparison: ${copyError.split('\n')[0]}`
         : probes.failures.every(mayBePrivate)
           ? 'Some paths answer 404 without credentials, so the present revision is asked for them too'
           : 'A probe has failed on the copy, so the present revision gets the same probe'
@@ -135,7 +135,7 @@ export class RehearsalAttempt {
 
   #pass(probes: ProbeResults): Promise<void> {
     const { startMs, pageCount, unverified } = probes
-    const pages = pageCount > 0 ? `, and was asked for ${pageCount} page${pageCount > 1 ? 's' : ''}` : ''
+    const pages = pageCount > 0 ? `, and ${pageCount} page${pageCount > 1 ? 's were' : ' was'} requested` : ''
     const message = [
       `The new revision has passed on the copy, where it started in ${secondsText(startMs)}${pages}`,
       ...unverified.map((entry) => `Not verified: ${entry}`),
