@@ -1,5 +1,4 @@
 # a failed update is undone with its data although the disk is full for a few seconds
-output: The data is as before
 seed: 196988060
 hosts: m1 m2 m3
 steps:
