@@ -28,13 +28,13 @@ const TIME_WAIT = '06'
  * Whether nobody has a port, as the kernel lists them. To try it with a socket would take it for a moment longer: a program
  * that is just being started has that socket too.
  */
-function isFree(port: number): boolean {
+function isFree(port: number, allowsTimeWait: boolean): boolean {
   const hex = port.toString(16).toUpperCase().padStart(4, '0')
   return ['tcp', 'tcp6', 'udp', 'udp6'].every((list) =>
     readFileSync(`/proc/self/net/${list}`, 'utf8')
       .split('\n')
       .map((line) => line.trim().split(/\s+/))
-      .every(([, local = '', , state]) => !local.endsWith(`:${hex}`) || state === TIME_WAIT),
+      .every(([, local = '', , state]) => !local.endsWith(`:${hex}`) || (allowsTimeWait && state === TIME_WAIT)),
   )
 }
 
@@ -42,9 +42,11 @@ function isFree(port: number): boolean {
 export async function freePort(): Promise<number> {
   claimed ??= claim()
   const first = await claimed
-  for (let i = 1; i < OF_A_PROCESS; i++) {
-    const port = first + 1 + (taken++ % (OF_A_PROCESS - 1))
-    if (isFree(port)) return port
-  }
+  // An earlier process may have left a port in TIME_WAIT, which a server can bind only with SO_REUSEADDR.
+  for (const allowsTimeWait of [false, true])
+    for (let i = 1; i < OF_A_PROCESS; i++) {
+      const port = first + 1 + (taken++ % (OF_A_PROCESS - 1))
+      if (isFree(port, allowsTimeWait)) return port
+    }
   throw new Error(`all of the ports ${first} to ${first + OF_A_PROCESS - 1} are in use`)
 }
