@@ -72,9 +72,9 @@ const NOT_PURE = [
   'worker/maintenance/systemd-host',
 ]
 /** `test:fast` leaves out files that need more CPU time. */
-const FAST_CPU_S = 2.5
+const FAST_CPU_S = 1.5
 /** A unit test file other than a simulation that needs more CPU time gets a process of its own, and starts early. */
-const SHARED_CPU_S = 20
+const SHARED_CPU_S = 14
 
 /** Whether `npm run test:fast` runs a compiled test file. `modules` has the code of all that it loads, by path. */
 export function isFastTest(file: string, modules: ReadonlyMap<string, string>): boolean {

@@ -2,7 +2,7 @@
 import { recordedTime, testName } from './times.js'
 
 /** The CPU time up to which a file is in the short run. */
-const QUICK_CPU_S = 5
+const QUICK_CPU_S = 3
 
 /** The slower files that the short run has too: a few labs for the main job, and each feature's decisions. */
 export const ALWAYS_RUN: readonly string[] = [
