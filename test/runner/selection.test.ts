@@ -27,8 +27,8 @@ test('a file that imports the root check or the daemon, also through other modul
 test('the longest files start first, and every file starts once', (t) => {
   const paths = (...names: string[]): string[] => names.map((name) => `build/test/${name}.test.js`)
   t.deepEqual(
-    longestFirst(paths('api/unrecorded', 'docs/manual', 'integration/kernels', 'new/kernels')),
-    paths('integration/kernels', 'docs/manual', 'api/unrecorded', 'new/kernels'),
+    longestFirst(paths('api/unrecorded', 'integration/attach', 'integration/kernels', 'new/kernels')),
+    paths('integration/kernels', 'integration/attach', 'api/unrecorded', 'new/kernels'),
   )
 })
 
