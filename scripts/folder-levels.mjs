@@ -9,6 +9,15 @@ function folderOf(path) {
   return `${name}/${first}`
 }
 
+/** The one folder that has levels of its own. Other folders import only its index.ts. */
+const DEPLOYS = 'src/manager/deploys/'
+
+/** Returns the folders of an import's two files. Within `DEPLOYS`, these are its subfolders. */
+function foldersOf(paths) {
+  if (!paths.every((path) => path.startsWith(DEPLOYS))) return paths.map(folderOf)
+  return paths.map((path) => path.split('/').slice(1, 4).join('/'))
+}
+
 const isWithinPackage = ([file, target]) => file.split('/')[1] === target.split('/')[1]
 
 /** @param imports pairs of a file and a file that it imports, both relative to the checkout */
@@ -17,7 +26,9 @@ export function folderLevelErrors(imports) {
   /** For each folder, the folders that it imports, each with a file that does. */
   const uses = new Map()
   for (const [file, target] of imports.filter(isWithinPackage)) {
-    const [from, to] = [folderOf(file), folderOf(target)]
+    const [from, to] = foldersOf([file, target])
+    if (target.startsWith(DEPLOYS) && !file.startsWith(DEPLOYS) && target !== `${DEPLOYS}index.js`)
+      errors.push(`${file} imports ${target}: import ${DEPLOYS}index.ts instead`)
     if (!from || !to || from === to || from === ASSEMBLY) continue
     if (to === ASSEMBLY || to === 'manager/control')
       errors.push(`${file} imports ${target}: only ${ASSEMBLY} may import it`)

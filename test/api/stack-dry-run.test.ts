@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { DeployRequest, Stacks } from '#proto'
 import { nullLogger, systemClock, unimplemented } from '../../src/common/index.js'
-import { type HistoryModules, StackHistory } from '../../src/manager/deployments/history.js'
+import { type HistoryModules, StackHistory } from '../../src/manager/deploys/deployments/history.js'
 import type { Result } from '../support/run.js'
 import { until } from '../support/until.js'
 import { message } from './serve.js'

@@ -9,7 +9,7 @@ import type { TestFile } from './mutation-run.js'
 import { TEST_PROCESS } from './test-runner.js'
 
 const MUTATED =
-  /^build\/src\/manager\/((?:stacks|projects|copies|rehearsals|updates|deployments|orchestrator|availability|volumes|volume-model|backups|failover)\/.*|gateway\/(?:hold-[a-z]+|closures))\.js$/
+  /^build\/src\/manager\/((?:deploys|orchestrator|availability|volumes|volume-model|backups|failover)\/.*|gateway\/(?:hold-[a-z]+|closures))\.js$/
 /** Matches the slow tests that start a manager for another purpose. */
 const UNRELATED =
   /^build\/test\/(node|daemon|docs|migrate|dashboard|overlay|api\/(deployer|request-fields|access)|manager\/(access|agent|allocator|audit|autoscale|ca|dispatcher|gateway(?!\/hold)|keys|logs|membership|node-proxy|raft-join|store))\b/

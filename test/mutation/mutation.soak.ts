@@ -34,7 +34,7 @@ const { mutants, bundles } = await buildBundles(
 )
 const unmatched = values.tests.find((prefix) => !bundles.some(({ name }) => name.startsWith(prefix)))
 if (unmatched)
-  fail(`no test file of this run begins with "${unmatched}": give a path below test/, such as manager/copies`)
+  fail(`no test file of this run begins with "${unmatched}": give a path below test/, such as manager/deploys/copies`)
 const chosen = isSample
   ? sample(mutants, soakSeed(values.seed), Number(positionals[0] ?? 100))
   : positionals.flatMap(mutantsNamed)
@@ -62,7 +62,8 @@ process.exitCode = killed >= chosen.length * (isSample ? TARGET_SCORE : 1) ? 0 :
 
 function mutantsNamed(prefix: string): Mutant[] {
   const found = mutants.filter(({ name }) => name.startsWith(prefix))
-  if (found.length === 0) fail(`no mutant "${prefix}": give a count, a printed name, or a file such as stacks/plan.ts`)
+  if (found.length === 0)
+    fail(`no mutant "${prefix}": give a count, a printed name, or a file such as deploys/stacks/plan.ts`)
   return found
 }
 

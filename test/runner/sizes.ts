@@ -22,7 +22,7 @@ export const ALWAYS_RUN: readonly string[] = [
   'manager/orchestrator/failed-updates',
   'manager/orchestrator/replicated',
   'manager/problems/monitor',
-  'manager/deployments/deployments',
+  'manager/deploys/deployments/deployments',
   'manager/volumes/groups',
   'manager/volumes/unknown-copies',
   'raft/log/durable-log',

@@ -2,10 +2,8 @@
 import type { CheckFinding } from '../../common/api/checklist.js'
 import { type UpdateGap, unrehearsedEffect } from '../../common/api/update-safety.js'
 import { remedy, step } from '../../common/rules/remedy.js'
+import { POINTS_REMEDY, runningDeployment, updateSafety } from '../deploys/index.js'
 import { inProject, projectOf } from '../problems/projects.js'
-import { POINTS_REMEDY } from '../rehearsals/rehearsal-obstacles.js'
-import { updateSafety } from '../rehearsals/update-safety.js'
-import { runningDeployment } from '../stacks/steps.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 
 /**

@@ -24,7 +24,7 @@ import { type Clock, invalid, mapInSteps, notFound, runInSlices } from '../../co
 import type { RaftNode } from '../../raft/index.js'
 import type { ExternalCaClient } from '../ca/index.js'
 import type { ControlApi } from '../contract.js'
-import { supersedeDeployment } from '../deployments/index.js'
+import { supersedeDeployment } from '../deploys/index.js'
 import { explainService, type ServiceVerdict } from '../explain/explain.js'
 import { explainedSlots } from '../explain/explained-slots.js'
 import type { Admission } from '../feature/index.js'

@@ -25,7 +25,7 @@ import {
 } from '#proto'
 import { type Clock, incrementUint64, isKind, newObjectId, unimplemented } from '../../common/index.js'
 import { timestamp } from '../ca/index.js'
-import { supersedeDeployment, withAuthor } from '../deployments/index.js'
+import { supersedeDeployment, undoneChangeWarnings, withAuthor } from '../deploys/index.js'
 import type { Admission, AdmittedService, PlannedSpecs, ServiceChange } from '../feature/index.js'
 import {
   badSpec,
@@ -49,7 +49,6 @@ import {
   withStableSpec,
 } from '../objects/index.js'
 import { beginRun, isDirty, missingDependencies, newIteration } from '../orchestrator/index.js'
-import { undoneChangeWarnings } from '../projects/service-changes.js'
 import { checkQuotas } from '../quotas/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'

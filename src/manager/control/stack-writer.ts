@@ -1,6 +1,6 @@
 import { AnySpec, type Service, type ServiceSpec, UpdateRequest } from '#proto'
 import { type Clock, newObjectId } from '../../common/index.js'
-import type { StackWriter } from '../deployments/index.js'
+import type { StackWriter } from '../deploys/index.js'
 import type { Admission } from '../feature/index.js'
 import type { Store } from '../store/index.js'
 import { NetworkControl } from './networks.js'

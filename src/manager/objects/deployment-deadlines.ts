@@ -1,8 +1,10 @@
 // The steps of deployments, with their time limits (docs/internals/operations.md, "Deadlines"). Pure.
-import { type Cutover, CutoverState, type Deployment, PhaseState } from '#proto'
+
+import { type Cutover, CutoverState, type Deployment } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { type OperationStep, transferLimitMs } from './operation-contract.js'
+import { isPhaseRunning } from './phases.js'
 import { isDeploying } from './stack.js'
 import type { ReadView } from './store-contract.js'
 
@@ -33,14 +35,12 @@ export function rehearsalStep(view: View, { id, stack, options, meta }: Deployme
   const copy = view
     .list('deployment')
     .find((other) => isDeploying(other) && view.get('projectRecord', other.stack)?.copy?.ownerDeploymentId === id)
-  const isCopying = copy?.project?.phases.some(
-    ({ name, state }) => name === 'copy' && state === PhaseState.PHASE_RUNNING,
-  )
+  const isCopying = copy !== undefined && isPhaseRunning(copy, 'copy')
   const name = isCopying ? 'copying the data for a rehearsal' : 'rehearsing an update on a copy'
   const begun = outageStep(
     view,
     { name, since: meta?.updatedAt ?? null },
-    isCopying ? [copy!.project!.copy!.volume] : [],
+    isCopying ? [copy.project!.copy!.volume] : [],
   )
   return {
     ...begun,

@@ -1,4 +1,5 @@
 // Declares the parts of the deployments in progress (docs/internals/operations.md). Pure.
+
 import {
   type Cutover,
   CutoverState,
@@ -10,21 +11,21 @@ import {
   StepState,
   type Task,
 } from '#proto'
-import type { PhaseName } from '../../common/api/project-plan.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import { activeCutover, hasSameCopies, hasUnreleasedCutover, waitsForRelease } from './cutover.js'
 import { cutoverStep, outageStep, rehearsalStep, scheduledRolloutStep } from './deployment-deadlines.js'
 import { type DeploymentPartKind, type Operation, type TaskHold, volumeClaims } from './operation-contract.js'
 import { isDirty } from './outdated-task.js'
+import { operationPhaseState } from './phases.js'
 import { hasRollback, isDeploying, isScheduledUpdate, stackOf } from './stack.js'
 import type { ReadView } from './store-contract.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName'>
 /**
  * A function that returns what a part of a deployment declares beside its identity, or null while the part does not
- * run.
+ * run. `phase` is the state of the phase that begins the part.
  */
-type Declaration = (view: View, deployment: Deployment) => Partial<Operation> | null
+type Declaration = (view: View, deployment: Deployment, phase: PhaseState | undefined) => Partial<Operation> | null
 
 const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED } = PhaseState
 const APPLIED: readonly StepState[] = [StepState.STEP_APPLIED, StepState.STEP_CONVERGED, StepState.STEP_FAILED]
@@ -36,14 +37,12 @@ const PARTS: Readonly<Record<DeploymentPartKind, Declaration>> = {
   conversion,
   rollout,
   update,
-  rehearsal: (view, deployment) =>
-    phaseState(deployment, 'rehearse') === PHASE_RUNNING ? { claims: [], step: rehearsalStep(view, deployment) } : null,
+  rehearsal: (view, deployment, phase) =>
+    phase === PHASE_RUNNING ? { claims: [], step: rehearsalStep(view, deployment) } : null,
   // The nodes stop the containers, which are no tasks.
-  takeover: (_, deployment) => (phaseState(deployment, 'takeover') === PHASE_RUNNING ? {} : null),
-  copy: (_, deployment) =>
-    phaseState(deployment, 'copy') === PHASE_RUNNING
-      ? { claims: volumeClaims([deployment.project!.copy!.volume]) }
-      : null,
+  takeover: (_view, _deployment, phase) => (phase === PHASE_RUNNING ? {} : null),
+  copy: (_, deployment, phase) =>
+    phase === PHASE_RUNNING ? { claims: volumeClaims([deployment.project!.copy!.volume]) } : null,
 }
 
 /** Returns the running parts of all deployments. */
@@ -58,7 +57,7 @@ export const deploymentParts = (view: View): Operation[] =>
 /** Returns one part of a deployment, or null if it is not running. By default a part claims the stack. */
 export function deploymentPart(view: View, deployment: Deployment, kind: DeploymentPartKind): Operation | null {
   const { id, stack } = deployment
-  const declared = isDeploying(deployment) ? PARTS[kind](view, deployment) : null
+  const declared = isDeploying(deployment) ? PARTS[kind](view, deployment, operationPhaseState(deployment, kind)) : null
   const message = `stack ${stack} is being deployed`
   return declared && { id, kind, subject: stack, state: 'running', message, claims: [`stack/${stack}`], ...declared }
 }
@@ -67,9 +66,6 @@ export function deploymentPart(view: View, deployment: Deployment, kind: Deploym
 export const changedServiceIds = (view: View, deployment: Deployment): string[] => [
   ...stepsByService(view, deployment, isChange).keys(),
 ]
-
-const phaseState = ({ project }: Deployment, name: PhaseName): PhaseState | undefined =>
-  project?.phases.find((phase) => phase.name === name)?.state
 
 const isChange = ({ action }: DeploymentStep): boolean => action !== StepAction.STEP_KEEP
 
@@ -111,12 +107,13 @@ function holdUntilUpdated(
 
 function update(view: View, deployment: Deployment): Partial<Operation> | null {
   const isReady =
-    phaseState(deployment, 'rehearse') === PHASE_SUCCEEDED && phaseState(deployment, 'services') === PHASE_PENDING
+    operationPhaseState(deployment, 'rehearsal') === PHASE_SUCCEEDED &&
+    operationPhaseState(deployment, 'rollout') === PHASE_PENDING
   return isReady && !activeCutover(deployment) && isScheduledUpdate(view, deployment) ? {} : null
 }
 
-function rollout(view: View, deployment: Deployment): Partial<Operation> | null {
-  if (phaseState(deployment, 'services') === PHASE_PENDING || hasUnreleasedCutover(deployment)) return null
+function rollout(view: View, deployment: Deployment, phase: PhaseState | undefined): Partial<Operation> | null {
+  if (phase === PHASE_PENDING || hasUnreleasedCutover(deployment)) return null
   const { stack, paths } = deployment
   if (paths.length === 0 && !storedSteps(view, deployment).some(isChange)) return null
   return {
@@ -179,9 +176,8 @@ function dataRollback(view: View, deployment: Deployment): Partial<Operation> | 
   }
 }
 
-function importPaths(view: View, deployment: Deployment): Partial<Operation> | null {
+function importPaths(view: View, deployment: Deployment, phase: PhaseState = PHASE_PENDING): Partial<Operation> | null {
   const { state, project, meta } = deployment
-  const phase = phaseState(deployment, 'import') ?? PHASE_PENDING
   if (state !== DeploymentState.DEPLOYMENT_RUNNING || phase === PHASE_PENDING) return null
   const names = project!.imports.flatMap(({ services }) => services)
   const reason = 'its path on the host is being copied into a volume'

@@ -1,8 +1,10 @@
 // Which exits of its new tasks a deploy tolerates (docs/reference/projects.md, "Starts and exits"). Pure.
+
 import { type Deployment, DeploymentState, type Service, StepAction, type Task, TaskEndReason, TaskState } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
 import { activeCutover, closingDeployment } from './cutover.js'
+import { phaseNamed } from './phases.js'
 import { stackOf } from './stack.js'
 import type { ReadView } from './store-contract.js'
 import { createdMs, isJob, isTerminal, stateOf, statusMs } from './task.js'
@@ -57,7 +59,7 @@ export function serviceInSetup(view: View, service: Service, last: Task): string
 /** Returns the time for the setup of each other service that the deploy starts anew, in ms by name, unless it depends on this one. */
 function setupLimits(view: View, deployment: Deployment, { spec }: Service): Map<string | undefined, number> {
   const own = spec?.annotations?.name
-  const isCopy = deployment.project?.phases.some(({ name }) => name === 'copy')
+  const isCopy = phaseNamed(deployment, 'copy') !== undefined
   const limitsMs = new Map<string | undefined, number>()
   for (let i = 0; i < deployment.stepCount; i++) {
     const { name, action, starts, dependencies } = view.get('deploymentStep', `${deployment.id}/${i}`)!

@@ -1,15 +1,15 @@
 // The label that makes an update wait for the responses of its tasks, and roll back if too many are errors.
-import {
-  DeploymentState,
-  ErrorLimitCheck,
-  PhaseState,
-  ReleaseState,
-  type Service,
-  type ServiceSpec,
-  UpdateState,
-} from '#proto'
+import { DeploymentState, ErrorLimitCheck, ReleaseState, type Service, type ServiceSpec, UpdateState } from '#proto'
 import { badLabel, quoted } from '../../common/rules/domain-route.js'
-import { activeCutover, clusterMs, isDeploying, managersSupport, stackOf, usesGateway } from '../objects/index.js'
+import {
+  activeCutover,
+  clusterMs,
+  isDeploying,
+  isPhaseRunning,
+  managersSupport,
+  stackOf,
+  usesGateway,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Counts, rateOf, totalOf } from './statistics.js'
 
@@ -50,11 +50,11 @@ export function hasLimitedUpdate(view: Pick<ReadView, 'list'>, service: Service)
   const { state, startedAt } = service.updateStatus ?? {}
   const deployment = view.list('deployment').find((one) => one.stack === stackOf(service.spec) && isDeploying(one))
   if (state === UpdateState.UPDATE_UPDATING) return !activeCutover(deployment)
-  const phases = deployment?.state === DeploymentState.DEPLOYMENT_RUNNING ? (deployment.project?.phases ?? []) : []
   return (
     state === UpdateState.UPDATE_COMPLETED &&
-    phases.some((phase) => phase.name === 'monitor' && phase.state === PhaseState.PHASE_RUNNING) &&
-    clusterMs(startedAt) >= clusterMs(deployment!.meta?.createdAt)
+    deployment?.state === DeploymentState.DEPLOYMENT_RUNNING &&
+    isPhaseRunning(deployment, 'monitor') &&
+    clusterMs(startedAt) >= clusterMs(deployment.meta?.createdAt)
   )
 }
 

@@ -11,7 +11,7 @@ import {
   UpdateState,
 } from '#proto'
 import type { TimelineSeverity } from '../../common/api/timeline.js'
-import { isRevised } from '../deployments/index.js'
+import { isRevised } from '../deploys/index.js'
 import {
   desiredReplicas,
   endReason,

@@ -1,6 +1,8 @@
 // The conversions of deployments in progress, which come before the services have their new mounts. Pure.
+
 import { type Deployment, DeploymentState, PhaseState, type PlannedConversion } from '#proto'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
+import { operationPhaseState } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 
 type View = Pick<ReadView, 'list'>
@@ -27,10 +29,10 @@ export const isConversionPlanned = (view: View, name: string): boolean =>
 
 /** The group and the size that a deployment is giving the volume or group. They count before those of its mounts. */
 export function plannedLabels(view: View, name: string): Readonly<Record<string, string>> | undefined {
-  for (const { stack, project } of convertingDeployments(view)) {
-    const hasBegun = project!.phases.some(
-      (phase) => phase.name === 'convert' && phase.state !== PhaseState.PHASE_PENDING,
-    )
+  for (const deployment of convertingDeployments(view)) {
+    const { stack, project } = deployment
+    const hasBegun =
+      (operationPhaseState(deployment, 'conversion') ?? PhaseState.PHASE_PENDING) !== PhaseState.PHASE_PENDING
     const conversion = hasBegun && project!.conversions.find((c) => concerns(c, name))
     if (conversion) return { ...conversion.labels, [STACK_LABEL]: stack }
   }

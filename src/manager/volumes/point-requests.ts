@@ -1,7 +1,6 @@
 // The leader's requests for a restore point before a deploy or a one-off container (docs/internals/restore-points.md, "Before a deploy"). Pure.
 import {
   type Deployment,
-  PhaseState,
   RestorePointRequest,
   type Service,
   type ServiceSpec,
@@ -10,7 +9,7 @@ import {
 } from '#proto'
 import { pointRetentionMs, RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { clusterMs, equal, hasFeature, isDeploying, managersSupport } from '../objects/index.js'
+import { clusterMs, equal, hasFeature, isDeploying, isPhaseRunning, managersSupport } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import type { VolumeUse } from '../volume-model/index.js'
 import {
@@ -125,8 +124,7 @@ export function* planPointRequests(index: VolumeIndex, now: Timestamp): Iterable
   }
 }
 
-const isCopying = (deployment: Deployment | null): boolean =>
-  deployment?.project?.phases.some(({ name, state }) => name === 'copy' && state === PhaseState.PHASE_RUNNING) ?? false
+const isCopying = (deployment: Deployment | null): boolean => deployment !== null && isPhaseRunning(deployment, 'copy')
 
 const usesOf = (view: ReadView, spec: Service['spec']): readonly VolumeUse[] =>
   homeUses(view, sampleTask({ id: '', spec }))

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { isFullyTracked } from '../../../src/cli/deploy/git.js'
-import { isSender } from '../../../src/manager/projects/absence.js'
+import { isSender } from '../../../src/manager/deploys/projects/absence.js'
 
 test('after git clean, a checkout no longer counts as the sender of its ignored files', (t) => {
   const top = mkdtempSync(join(tmpdir(), 'shoal-git-'))

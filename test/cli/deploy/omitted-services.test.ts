@@ -1,4 +1,4 @@
-// The services of a Compose project that `--copy-of` leaves out. test/manager/rehearsals/safety-cases.test.ts has the shared rules.
+// The services of a Compose project that `--copy-of` leaves out. test/manager/deploys/rehearsals/safety-cases.test.ts has the shared rules.
 import test from 'ava'
 import { omittedOfProject } from '../../../src/cli/deploy/omitted-services.js'
 import { sealedProject, sealLines } from '../../../src/cli/deploy/sealed-project.js'

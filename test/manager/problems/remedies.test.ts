@@ -7,8 +7,15 @@ import { STACK_LABEL, UNFINISHED_SWITCH_LABEL } from '../../../src/common/index.
 import { PROBLEM_KINDS, type ProblemKind } from '../../../src/common/rules/problem-kinds.js'
 import { discarding, type Remedy, remedy, step } from '../../../src/common/rules/remedy.js'
 import { managerStoppedRemedy } from '../../../src/manager/alerts/quorum-alert.js'
-import { rollbackProblem } from '../../../src/manager/deployments/failure-alert.js'
-import { removalProblem } from '../../../src/manager/deployments/project-end.js'
+import { rollbackProblem } from '../../../src/manager/deploys/deployments/failure-alert.js'
+import { removalProblem } from '../../../src/manager/deploys/deployments/project-end.js'
+import { stoppedProblem } from '../../../src/manager/deploys/projects/stopped-deploy.js'
+import {
+  availableProblem,
+  notUpdatedProblem,
+  uncheckedProblem,
+  updatedProblem,
+} from '../../../src/manager/deploys/updates/messages.js'
 import { GATEWAY_FEATURE, ROUTE_OPTIONS_FEATURE } from '../../../src/manager/gateway/gateway-nodes.js'
 import { PROBLEM_RULES } from '../../../src/manager/monitoring.js'
 import { blockedStop, stopRefusal } from '../../../src/manager/objects/index.js'
@@ -16,14 +23,7 @@ import { nodeProblems } from '../../../src/manager/problems/node-rules.js'
 import { powerFailureProblem } from '../../../src/manager/problems/power-failure.js'
 import { ServiceCache } from '../../../src/manager/problems/service-cache.js'
 import { commitProblems, quorumProblems, swarmProblems } from '../../../src/manager/problems/swarm-rules.js'
-import { stoppedProblem } from '../../../src/manager/projects/stopped-deploy.js'
 import { createStore, type Kind, type Transaction } from '../../../src/manager/store/index.js'
-import {
-  availableProblem,
-  notUpdatedProblem,
-  uncheckedProblem,
-  updatedProblem,
-} from '../../../src/manager/updates/messages.js'
 import { deletionProblem } from '../../../src/manager/volumes/deletion-alert.js'
 import { checkCommand } from '../../docs/command-line.js'
 import { FakeClock } from '../support/fake-clock.js'

@@ -14,7 +14,7 @@ import {
 } from '#proto'
 import { type Clock, nullLogger, runInSlices, STACK_LABEL } from '../../../src/common/index.js'
 import { stackWriter } from '../../../src/manager/control/index.js'
-import { validateDeployment } from '../../../src/manager/deployments/accept.js'
+import { validateDeployment } from '../../../src/manager/deploys/deployments/accept.js'
 import type { LoopModules } from '../../../src/manager/feature/index.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { readBaseline } from '../../../src/manager/forecast/baseline.js'

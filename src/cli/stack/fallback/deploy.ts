@@ -1,5 +1,5 @@
 // Deploys and rollbacks that the command runs itself, where the leader cannot (../capabilities.ts). This folder is frozen:
-// new behaviour goes into src/manager/deployments.
+// new behaviour goes into src/manager/deploys/deployments.
 import { createNetwork } from '../../../compose/executor/engine.js'
 import type { Project } from '../../../compose/index.js'
 import {

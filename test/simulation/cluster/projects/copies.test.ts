@@ -1,6 +1,6 @@
 // Sealed copies of a project. test/integration/restore-points.test.ts checks the seal on real networks.
 import test, { type ExecutionContext } from 'ava'
-import { servicesOf } from '../../../../src/manager/stacks/steps.js'
+import { servicesOf } from '../../../../src/manager/deploys/stacks/steps.js'
 import type { Container } from '../model/container.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'

@@ -1,8 +1,8 @@
 // One image for each name of a project, and what its copies share with it (docs/internals/updates.md).
 import test from 'ava'
 import { DeployedService, DeployRequest } from '#proto'
-import { withProjectImages } from '../../../../src/manager/projects/images.js'
-import { rehearsalFlags } from '../../../../src/manager/updates/scheduled-uses.js'
+import { withProjectImages } from '../../../../src/manager/deploys/projects/images.js'
+import { rehearsalFlags } from '../../../../src/manager/deploys/updates/scheduled-uses.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'

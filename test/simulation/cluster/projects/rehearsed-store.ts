@@ -1,7 +1,7 @@
 // An application with a schema, a migration and clients, and what `deploy --rehearse` promises for it (docs/reference/rehearsals.md).
 import type { StatusJson } from '../../../../src/common/api/status.js'
+import { runningDeployment } from '../../../../src/manager/deploys/stacks/steps.js'
 import { isWanted } from '../../../../src/manager/objects/index.js'
-import { runningDeployment } from '../../../../src/manager/stacks/steps.js'
 import { volumeName } from '../../../../src/manager/volume-model/lookup.js'
 import type { Digest } from '../../../../src/runtime/index.js'
 import type { Behaviour, Container } from '../model/container.js'

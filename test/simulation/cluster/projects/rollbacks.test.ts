@@ -1,7 +1,7 @@
 // What rollbacks do with a project's jobs and settings, where they go, and which services run without being named.
 import test, { type ExecutionContext } from 'ava'
 import { FEATURES } from '../../../../src/common/rules/features.js'
-import { runningDeployment } from '../../../../src/manager/stacks/steps.js'
+import { runningDeployment } from '../../../../src/manager/deploys/stacks/steps.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'

@@ -1,5 +1,5 @@
 // The publisher of a project's shared image, and the updates that the leader deploys by its schedule (docs/reference/updates.md).
-import { runningDeployment } from '../../../../src/manager/stacks/steps.js'
+import { runningDeployment } from '../../../../src/manager/deploys/stacks/steps.js'
 import type { Simulation } from '../simulation.js'
 import type { Checkout } from './checkout.js'
 import { settle } from './checks/settle.js'

@@ -1,8 +1,8 @@
 // `protect --updates`: what deploys keep, what the leader announces, and which images it deploys (docs/reference/updates.md).
 import test from 'ava'
 import { unavailable } from '../../../../src/common/index.js'
+import { rehearsalFlags } from '../../../../src/manager/deploys/updates/scheduled-uses.js'
 import { isDeploying } from '../../../../src/manager/objects/index.js'
-import { rehearsalFlags } from '../../../../src/manager/updates/scheduled-uses.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'

@@ -15,6 +15,7 @@ import {
   UpdateQuotaRequest,
 } from '#proto'
 import { isKind, type Rng, ShoalError } from '../../../../src/common/index.js'
+import { servicesOf } from '../../../../src/manager/deploys/stacks/steps.js'
 import { NetworkState } from '../../../../src/manager/dispatcher/network-state.js'
 import {
   desiredReplicas,
@@ -28,7 +29,6 @@ import {
 } from '../../../../src/manager/objects/index.js'
 import { NodeInfo, ServiceCounts } from '../../../../src/manager/placement/index.js'
 import { authorizeService, authorizeSpec } from '../../../../src/manager/stack-policy/index.js'
-import { servicesOf } from '../../../../src/manager/stacks/steps.js'
 import type { StoreEvent } from '../../../../src/manager/store/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import {

@@ -1,6 +1,0 @@
-export type { StackWriter } from '../stacks/contract.js'
-export { withAuthor } from '../stacks/revisions.js'
-export { isRevised } from '../stacks/stored-spec.js'
-export { supersedeDeployment } from './end.js'
-export { stacks } from './feature.js'
-export { StackHistory } from './history.js'

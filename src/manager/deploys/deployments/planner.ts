@@ -1,0 +1,107 @@
+// Collects the input of a plan on the leader.
+
+import { randomBytes } from 'node:crypto'
+import type { DeploymentStep, DeployRequest } from '#proto'
+import type { CheckoutJson } from '../../../common/api/project-plan.js'
+import { conflict } from '../../../common/index.js'
+import { SampleStore, type SegmentStore } from '../../history/index.js'
+import type { ReadView, Store } from '../../store/index.js'
+import { type MeasuredMemory, readMeasuredMemory } from '../../usage/index.js'
+import { checkCopyTarget, withCopy } from '../copies/plan.js'
+import { refusal } from '../projects/contract.js'
+import { copiesData } from '../projects/copy-record.js'
+import { checkRollbackMounts, gatherCopyFacts, gatherFacts } from '../projects/facts.js'
+import type { NodeModules } from '../projects/nodes.js'
+import { type ProjectPlan, planProject, planWithoutCheckout } from '../projects/plan.js'
+import { projectRecord } from '../projects/record.js'
+import { readConnections } from '../rehearsals/outbound-connections.js'
+import { observeUndecided } from '../rehearsals/port-probes.js'
+import { chooseRehearsal, mayBeRehearsed } from '../rehearsals/rehearsal-choice.js'
+import { withRehearsalPlan } from '../rehearsals/rehearsal-plan.js'
+import { asksForRehearsals } from '../rehearsals/update-safety.js'
+
+export interface PlannerModules extends NodeModules {
+  readonly store: Store
+  readonly history: SegmentStore
+}
+
+/** Makes the plan of a request from the present state, and the steps that its services would have. */
+export type Planner = (view: ReadView, steps: readonly DeploymentStep[]) => ProjectPlan | null
+
+/** Checks that no containers of the stack are being taken over. @throws conflict `takeoverInProgress` */
+export function requireNoTakeover(view: ReadView, stack: string): void {
+  if (view.get('projectRecord', stack)?.takeover)
+    throw conflict(
+      'takeoverInProgress',
+      `a takeover of ${stack} from "compose up" is in progress: wait for it with \`shoal stack wait ${stack}\`, or undo it with \`shoal stack cancel ${stack}\``,
+    )
+}
+
+/** Asks the nodes, and returns the function that plans the request. Its result is null for a stack that is no project. */
+export async function preparePlan(
+  modules: PlannerModules,
+  request: DeployRequest,
+  isDryRun: boolean,
+): Promise<Planner> {
+  const planner = await prepareSteps(modules, request, isDryRun)
+  const isAssessed = mayBeRehearsed(request) || asksForRehearsals(request.project?.manifest ?? null)
+  const observed =
+    isAssessed && request.services.length > 0 ? await observeUndecided(modules, request.stack) : undefined
+  if (!mayBeRehearsed(request)) return observed ? (view, steps) => ({ ...planner(view, steps)!, observed }) : planner
+  const [memory, connections] = await Promise.all([
+    measureMemory(modules),
+    request.services.length > 0 ? readConnections(modules, request.stack) : undefined,
+  ])
+  return (view, steps) => {
+    const plan = { ...planner(view, steps)!, observed }
+    const { isRehearsed, exemption } = chooseRehearsal(view, request, steps)
+    if (isRehearsed) return withRehearsalPlan({ view, request, steps, memory, connections }, plan)
+    return exemption ? { ...plan, json: { ...plan.json, NotRehearsed: exemption } } : plan
+  }
+}
+
+const measureMemory = ({ history, clock }: PlannerModules): Promise<MeasuredMemory> =>
+  readMeasuredMemory(new SampleStore(history, clock), clock.now())
+
+async function prepareSteps(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
+  const { stack, project } = request
+  if (copiesData(request)) return prepareCopyPlan(modules, request, isDryRun)
+  await checkRollbackMounts(modules, modules.store.view(), request)
+  if (!project?.checkout)
+    return (view, steps) => {
+      const record = projectRecord(view, stack)
+      return record || project ? planWithoutCheckout({ view, request, record }, steps) : null
+    }
+  const checkout = JSON.parse(project.checkout) as CheckoutJson
+  const facts = await gatherFacts(modules, { view: modules.store.view(), request, checkout, isDryRun })
+  return (view, steps) => {
+    const input = { view, request, manifest: project.manifest!, checkout, record: projectRecord(view, stack), facts }
+    const plan = planProject(input, steps, () => randomBytes(8).toString('hex'))
+    return isDryRun ? plan : withAcceptedRemovals(plan, checkout)
+  }
+}
+
+/** Plans a deployment that replaces its stack with a copy, as a first deploy onto the source's data. */
+async function prepareCopyPlan(modules: PlannerModules, request: DeployRequest, isDryRun: boolean): Promise<Planner> {
+  const { store } = modules
+  const { manifest, checkout: text } = request.project!
+  checkCopyTarget(store.view(), request)
+  const checkout = text === '' ? null : (JSON.parse(text) as CheckoutJson)
+  const facts = checkout && (await gatherCopyFacts(modules, { view: store.view(), request, checkout, isDryRun }))
+  const memory = await measureMemory(modules)
+  return (view, steps) => {
+    const input = { view, request, record: null }
+    if (!checkout || !facts) return withCopy(view, request, planWithoutCheckout(input, steps), memory)
+    const first = planProject({ ...input, manifest: manifest!, checkout, facts }, steps, () => '')
+    const plan = withCopy(view, request, first, memory)
+    return isDryRun ? plan : withAcceptedRemovals(plan, checkout)
+  }
+}
+
+function withAcceptedRemovals(plan: ProjectPlan, checkout: CheckoutJson): ProjectPlan {
+  const added = plan.json.Removals.filter(({ ID }) => !checkout.AcceptedRemovals.includes(ID))
+  if (added.length === 0) return plan
+  throw refusal(
+    `the stack has changed meanwhile, and the deploy would now also remove ${added.map(({ Message }) => Message).join('; ')}. Run it again for a new plan`,
+  )
+}

@@ -1,0 +1,83 @@
+// Runs the phases of rehearsed deployments (docs/internals/rehearsals.md).
+import { type Deployment, PhaseState } from '#proto'
+import { isKind, newObjectId, ShoalError } from '../../../common/index.js'
+import { activeCutover, equal } from '../../objects/index.js'
+import type { Store, Transaction } from '../../store/index.js'
+import type { ProjectModules } from '../projects/phase-contract.js'
+import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, stopForCutover } from '../rehearsals/cutover.js'
+import { waitReporter } from '../rehearsals/domain-checks.js'
+import { checkProduction } from '../rehearsals/probes.js'
+import { RehearsalAttempt } from '../rehearsals/rehearsal-copies.js'
+import { nameOf, writeEach } from '../stacks/steps.js'
+import { updatePhase } from './transactions.js'
+
+/** Runs the phase "rehearse", which tries the new revision on a copy. */
+export function rehearse(modules: ProjectModules, deployment: Deployment, signal: AbortSignal): Promise<void> {
+  const { id } = deployment
+  const attempt = new RehearsalAttempt(
+    modules,
+    deployment,
+    (step, change) =>
+      updatePhase(modules, id, 'rehearse', ({ deployment: { project } }) => ({
+        ...step,
+        project: { rehearsal: { ...project!.rehearsal!, ...change } },
+      })),
+    signal,
+  )
+  return attempt.run()
+}
+
+/** Runs the phase "check", which sends requests to the domains of the updated services. */
+export async function check(modules: ProjectModules, deployment: Deployment, signal: AbortSignal): Promise<void> {
+  const onWait = waitReporter((message) =>
+    updatePhase(modules, deployment.id, 'check', () => ({ state: PhaseState.PHASE_RUNNING, message })),
+  )
+  const failure = await checkProduction(modules, deployment, { onWait, signal })
+  await updatePhase(modules, deployment.id, 'check', ({ deployment: { project } }) => ({
+    state: failure ? PhaseState.PHASE_FAILED : PhaseState.PHASE_SUCCEEDED,
+    message: failure?.message ?? '',
+    ...(failure?.code === 'nodeFailed' && {
+      project: { rehearsal: { ...project!.rehearsal!, isInterrupted: true } },
+    }),
+  }))
+}
+
+/** Runs the phases "stop", "release" and "restore": it begins the cutover, or makes its next transition. */
+export async function runCutover(
+  { modules: { store } }: { readonly modules: ProjectModules },
+  deployment: Deployment,
+): Promise<void> {
+  // Any change of the deployment causes another pass.
+  const isCurrent = (tx: Transaction): boolean => tx.get('deployment', deployment.id)?.meta === deployment.meta
+  const update = (write: (tx: Transaction) => void): Promise<void> =>
+    store.update((tx) => {
+      if (isCurrent(tx)) write(tx)
+    })
+  if (!activeCutover(deployment))
+    return update((tx) => beginCutover(tx, deployment, newObjectId())).catch((caught: unknown) => {
+      if (!isKind(caught, 'conflict')) throw caught
+      return update((tx) => tx.update('deployment', failedToStop(deployment, ShoalError.from(caught).message)))
+    })
+  await writeEach(store, stopForCutover(store.view(), deployment).writes, (tx, write) => isCurrent(tx) && write(tx))
+  const repeated = stepsToRepeat(store.view(), deployment)
+  await writeEach(store, repeated, (tx, step) => isCurrent(tx) && tx.update('deploymentStep', step))
+  await update((tx) => {
+    const next = advanceCutover(tx, deployment, newObjectId)
+    if (!equal(next, deployment)) tx.update('deployment', next)
+  })
+}
+
+/** Removes the marks of cutovers that have ended from their volumes. A restore of the swarm leaves such marks. */
+export async function unmarkVolumes(store: Store): Promise<void> {
+  const marked = store
+    .view()
+    .list('volume')
+    .filter(({ cutover }) => cutover)
+  await writeEach(store, marked, (tx, { id }) => {
+    const volume = tx.get('volume', id)
+    const isActive = tx
+      .list('deployment')
+      .some((d) => activeCutover(d)?.volumes.some(({ name }) => name === nameOf(volume?.spec ?? null)))
+    if (volume?.cutover && !isActive) tx.update('volume', { ...volume, cutover: null })
+  })
+}

@@ -1,0 +1,132 @@
+// Plans which files and subdirectories of a writable path a deploy replaces (docs/reference/projects.md, "Settings beside data"). Pure.
+
+import type { CheckoutPart, CheckoutSource, PartPlan } from '../../../common/api/project-plan.js'
+import { listOf } from '../../../common/list-of.js'
+import { versionNeededFor } from '../../../common/rules/features.js'
+import { isWithin } from '../../../common/rules/mount-paths.js'
+import { hasSameBytes, type PartState, parentsOf, SOURCE_PARTS } from '../../../common/rules/source-files.js'
+import type { SourceStatus } from '../../../common/rules/volume-source.js'
+import { shellWord } from '../../../common/shell-word.js'
+import { humanSize } from '../../../common/size.js'
+import { absenceOf, keepPath } from './absence.js'
+import { type PlanContext, refusal } from './contract.js'
+import type { Decision } from './source-decision.js'
+
+/** How many files a message names. */
+const NAMES_MAX = 5
+const MISSING: PartState = { Type: 'missing', Digest: '', SizeBytes: 0 }
+
+const pathOf = ({ Path, FileName }: CheckoutSource, name: string): string =>
+  FileName || name === '' ? Path : `${Path}/${name}`
+
+const stateOf = ({ facts }: PlanContext, { Volume }: CheckoutSource, name: string): PartState =>
+  facts.parts.get(Volume)?.get(name) ?? MISSING
+
+function namesText(local: CheckoutSource, parts: readonly CheckoutPart[]): string {
+  const paths = parts.slice(0, NAMES_MAX).map(({ Name }) => pathOf(local, Name))
+  return listOf(parts.length > NAMES_MAX ? [...paths, 'others'] : paths)
+}
+
+/**
+ * Returns the parts that `--replace` names, and the changed files of the followed paths that the checkout has. There
+ * are none if the path is sent whole, as one without data is when other files have changed too.
+ */
+export function selectParts(
+  context: PlanContext,
+  local: CheckoutSource,
+  { decision, isOwn }: { readonly decision: Decision; readonly isOwn: boolean },
+): CheckoutPart[] {
+  const has = (reason: CheckoutPart['Reason']): boolean => local.Parts.some(({ Reason }) => Reason === reason)
+  const isEmptying = has('replace') && context.checkout.Data === 'empty'
+  const isWhole =
+    decision.action === 'keep'
+      ? decision.reason === 'unchanged'
+      : decision.action !== 'update' || has('changed') || !local.HasFileList
+  if (local.Replaces || (isWhole && !isEmptying)) return []
+  const absent = local.Followed.filter((followed) => {
+    const sent = { sizeBytes: followed.SentBytes, fileCount: followed.SentCount, isOwn }
+    const absence = !context.checkout.AllowMissing.includes(followed.Path) && absenceOf(followed, sent)
+    if (absence && sent.fileCount > 0 && !context.kept.some(({ Name }) => Name === followed.Path))
+      keepPath(context, followed, absence)
+    return absence
+  })
+  const selected = local.Parts.filter(({ Name, Reason, Digest, SentDigest }) => {
+    if (Reason !== 'follow') return Reason === 'replace'
+    if (absent.some((followed) => followed.Name === '' || isWithin(Name, followed.Name))) return false
+    return SentDigest !== '' || local.HasFileList || !hasSameBytes(Digest, stateOf(context, local, Name).Digest)
+  })
+  const names = new Set(selected.map(({ Name }) => Name))
+  return selected.filter(({ Name }) => !parentsOf(Name).some((parent) => names.has(parent)))
+}
+
+/** Adds a removal for what a container has written to the parts. Returns the plan's message. @throws conflict */
+export function planParts(
+  context: PlanContext,
+  { local, parts, status }: { local: CheckoutSource; parts: readonly CheckoutPart[]; status: SourceStatus },
+): string {
+  if (!context.facts.parts.has(local.Volume))
+    throw refusal(
+      `cannot replace only ${namesText(local, parts)}: upgrade ${status.Hostname} to ${versionNeededFor(SOURCE_PARTS)}`,
+    )
+  const isData = status.Contents?.State === 'data'
+  const blocked = parts.find(({ Name }) => stateOf(context, local, Name).Type === 'blocked')
+  if (blocked)
+    throw refusal(
+      `cannot replace ${pathOf(local, blocked.Name)}: in volume ${local.Volume}, one of its parents is a symbolic link or a file. Name that parent with --replace, or the link's target`,
+    )
+  const emptied = parts.filter((part) => isEmptied(context, part))
+  const missing = emptied.find(({ Name }) => stateOf(context, local, Name).Type === 'missing')
+  if (missing)
+    throw refusal(
+      `cannot empty ${pathOf(local, missing.Name)}: volume ${local.Volume} does not have it. See what it has with \`shoal volume files ${local.Volume}\``,
+    )
+  const written = parts.filter((part) => {
+    const { Name, Digest, SentDigest } = part
+    const { Type, Digest: present, SizeBytes } = stateOf(context, local, Name)
+    if (isData && emptied.includes(part)) return SizeBytes > 0
+    if (Type === 'directory') return isData && SizeBytes > 0
+    return isData && Type !== 'missing' && !hasSameBytes(present, Digest) && !hasSameBytes(present, SentDigest)
+  })
+  if (written.length > 0) {
+    const bytes = written.reduce((sum, { Name }) => sum + stateOf(context, local, Name).SizeBytes, 0)
+    context.removals.push({
+      ID: `data/${local.Volume}/parts`,
+      Kind: 'data',
+      Message: `what a container has written to ${namesText(local, written)} (${humanSize(bytes, 3)}), of which a retired copy is kept. To merge it into yours first: shoal volume cp ${shellWord(`${local.Volume}:/${written[0]!.Name}`)} DIRECTORY`,
+    })
+  }
+  const sent = parts.filter((part) => !isEmptied(context, part))
+  const changes = [
+    ...(sent.length > 0 ? [`replace only ${namesText(local, sent)}`] : []),
+    ...(emptied.length > 0 ? [`empty ${namesText(local, emptied)}`] : []),
+  ]
+  return `changed: ${changes.join(', ')}, and restart the tasks that mount the path`
+}
+
+const isEmptied = ({ checkout }: PlanContext, { Reason }: CheckoutPart): boolean =>
+  Reason === 'replace' && checkout.Data === 'empty'
+
+export const partPlans = (context: PlanContext, local: CheckoutSource, parts: readonly CheckoutPart[]): PartPlan[] =>
+  parts.map((part) => {
+    const { Name, IsRemoved } = part
+    if (!isEmptied(context, part)) return { Name, Action: IsRemoved ? 'remove' : 'send' }
+    const isFile = ['text', 'other'].includes(stateOf(context, local, Name).Type)
+    return { Name, Action: isFile ? 'empty_file' : 'empty_directory' }
+  })
+
+/** Returns the warning about a path that has changed on both sides, or null if the cluster has all local changes. */
+export function conflictWarning(context: PlanContext, local: CheckoutSource): string | null {
+  const changed = local.Parts.filter(
+    ({ Name, Reason, Digest }) =>
+      Reason === 'changed' && Digest !== '' && !hasSameBytes(Digest, stateOf(context, local, Name).Digest),
+  )
+  const isFollowed = local.Followed.some(({ Name }) => Name === '')
+  if (isFollowed || (local.HasFileList && changed.length === 0)) return null
+  // A database's file must not be proposed.
+  const settings = changed.filter(({ Name }) => ['text', 'missing'].includes(stateOf(context, local, Name).Type))
+  const paths = local.FileName ? [local.Path] : settings.slice(0, NAMES_MAX).map(({ Name }) => pathOf(local, Name))
+  const flags = (flag: string): string =>
+    (paths.length > 0 ? paths : [`${local.Path}/FILE`]).map((path) => `${flag} ${shellWord(path)}`).join(' ')
+  const names = changed.length > 0 && !local.FileName ? ` Changed here: ${namesText(local, changed)}.` : ''
+  return `${local.Path} has changed both here and in the cluster, so the cluster keeps its own.${names} To send settings once, run "shoal deploy ${flags('--replace')}". To send them after each change, run "shoal protect ${flags('--follow')}"`
+}

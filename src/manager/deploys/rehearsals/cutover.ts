@@ -1,0 +1,250 @@
+// The state machine of a cutover (docs/internals/rehearsals.md). Pure.
+//
+//   closing ─> stopping ─> taking point ─> updating ─> syncing ─> released
+//                 ^                           │           │
+//                 │                           v           │ a failover
+//                 │      rolling back <─ restoring        │
+//                 └───────────────────────────────────────┘
+
+import {
+  Cutover,
+  CutoverState,
+  type Deployment,
+  type DeploymentStep,
+  PhaseState,
+  RestorePointRequest,
+  type ServiceSpec,
+  StepAction,
+  StepState,
+  type Volume,
+} from '#proto'
+import type { PhaseName } from '../../../common/api/project-plan.js'
+import { conflict } from '../../../common/index.js'
+import { pointRetentionMs } from '../../../common/rules/restore-points.js'
+import { isGroup } from '../../../common/rules/volume-kind.js'
+import { closeRoutes, closureStatus } from '../../gateway/closures.js'
+import { HOLD_DRAIN_MAX_MS } from '../../gateway/options.js'
+import {
+  activeCutover,
+  clusterMs,
+  deploymentPart,
+  hasSameCopies,
+  hostnameOf,
+  isLostNode,
+  managersSupport,
+  OPERATION_SCOPES,
+  runsOnce,
+} from '../../objects/index.js'
+import type { ReadView, Transaction } from '../../store/index.js'
+import {
+  isHomeWorking,
+  memberNames,
+  pointReport,
+  pointsOf,
+  type StopPlan,
+  standbyStatus,
+  stopWriters,
+  VolumeIndex,
+  volumeName,
+} from '../../volume-model/index.js'
+import { requireRestorable } from '../../volumes/begin-point-restore.js'
+import { withPhase } from '../projects/phases.js'
+import { specsWith } from '../projects/removals.js'
+import { revisionsOf } from '../stacks/revisions.js'
+import { stepsOf } from '../stacks/steps.js'
+import { advanceRestore } from './cutover-restore.js'
+import { markVolumes, volumesOf, withCutover, withState } from './cutover-state.js'
+import { withRehearsal } from './rehearsal-result.js'
+import { networkIdsOf, restoredVolumes, restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
+
+const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED, PHASE_FAILED } = PhaseState
+/** How long the gateways may take to confirm, and the tasks to stop, in ms. */
+const CLOSE_TIMEOUT_MS = 30_000
+const STOP_TIMEOUT_MS = 10 * 60_000
+/** How long requests wait for a standby that is down or fails to receive, in ms. */
+const STANDBY_TIMEOUT_MS = 30_000
+/** The retention of the point of a volume that has lost its label meanwhile, in ms. */
+const DEFAULT_RETENTION_MS = 24 * 3_600_000
+
+/** The specifications that a deployment writes. */
+export const newSpecsOf = (view: ReadView, deployment: Deployment): ServiceSpec[] =>
+  stepsOf(view, deployment).flatMap(({ action, spec }) => (action === StepAction.STEP_KEEP ? [] : (spec ?? [])))
+
+/** Closes the stack. The plan has promised that, so a new obstacle fails the deployment. @throws conflict */
+export function beginCutover(tx: Transaction, deployment: Deployment, id: string): void {
+  const { stack } = deployment
+  const specs = newSpecsOf(tx, deployment)
+  const obstacle = restoreObstacle(tx, stack, specs, deployment.project!.rehearsal!.hasSetting)
+  if (obstacle)
+    throw conflict(
+      'restoreUnavailable',
+      `a failed update could not be undone with its data any more, since ${obstacle}`,
+    )
+  const volumes = restoredVolumes(tx, stack, specs)
+  const next = specsWith(tx, stack, stepsOf(tx, deployment), 'spec')
+  for (const volume of volumes) requireRestorable(tx, volume)
+  const cutover = Cutover.create({
+    id,
+    since: tx.now,
+    volumes: volumes.map(copyOf),
+    networkIds: networkIdsOf(tx, stack, specs),
+    unrestoredVolumes: managersSupport(tx, OPERATION_SCOPES) ? unrestoredVolumes(tx, stack, next) : [],
+  })
+  const message = 'Holding the requests, and stopping the services'
+  tx.update('deployment', withPhase(withRehearsal(deployment, { cutover }), 'stop', { message }))
+  closeRoutes(tx)
+}
+
+const copyOf = (volume: Volume): Cutover['volumes'][number] => ({ name: volumeName(volume), copyId: volume.copyId })
+
+/** Fails the deployment before it has changed a service. Its end opens the routes and starts the tasks. */
+export const failedToStop = (deployment: Deployment, cause: string): Deployment =>
+  withPhase(deployment, 'stop', { state: PHASE_FAILED, message: `${cause}\nNo service and no data was changed.` })
+
+/** Plans the stop of the tasks that the cutover declares in its present state. */
+export const stopForCutover = (view: ReadView, deployment: Deployment): StopPlan =>
+  stopWriters(view, [deploymentPart(view, deployment, 'cutover')])
+
+/** Returns the steps that have to run again, since a volume has failed over after the checks. */
+export function stepsToRepeat(view: ReadView, deployment: Deployment): DeploymentStep[] {
+  const cutover = activeCutover(deployment)
+  if (cutover?.state !== CutoverState.CUTOVER_SYNCING || hasSameCopies(view, cutover)) return []
+  return stepsOf(view, deployment)
+    .filter(({ state, action }) => state !== StepState.STEP_PENDING && action !== StepAction.STEP_REMOVE)
+    .map((step) => {
+      const isChange = step.action !== StepAction.STEP_KEEP
+      const isForced = isChange && runsOnce(step.spec!)
+      return {
+        ...step,
+        state: StepState.STEP_PENDING,
+        action: isChange ? StepAction.STEP_UPDATE : step.action,
+        isForced,
+      }
+    })
+}
+
+/** Returns why the data of a cutover that is updating has to be restored, whatever its services do; "" if it need not. */
+export function interruptionOf(view: ReadView, cutover: Cutover): string {
+  if (!hasSameCopies(view, cutover)) return "the stack's data has failed over or was replaced"
+  // A cancel has arrived while the update was about to be repeated.
+  return cutover.isForced ? 'it was cancelled' : ''
+}
+
+/** Makes the transition that is due in the phase "stop", "release" or "restore". Returns the deployment to store. */
+export function advanceCutover(tx: Transaction, deployment: Deployment, newId: () => string): Deployment {
+  const cutover = activeCutover(deployment)!
+  const elapsedMs = clusterMs(tx.now) - clusterMs(cutover.since)
+  switch (cutover.state) {
+    case CutoverState.CUTOVER_CLOSING:
+      return awaitGateways(tx, deployment, elapsedMs)
+    case CutoverState.CUTOVER_STOPPING:
+      return awaitWriters(tx, deployment, elapsedMs)
+    case CutoverState.CUTOVER_TAKING_POINT:
+      return awaitPoint(tx, deployment)
+    case CutoverState.CUTOVER_UPDATING:
+      if (interruptionOf(tx, cutover)) return deployment
+      markVolumes(tx, deployment, { id: cutover.id, isCommitted: true })
+      return withState(tx, deployment, CutoverState.CUTOVER_SYNCING)
+    case CutoverState.CUTOVER_SYNCING:
+      return hasSameCopies(tx, cutover) ? awaitStandbys(tx, deployment, elapsedMs) : repeat(tx, deployment, newId())
+    case CutoverState.CUTOVER_RESTORING:
+      return stopForCutover(tx, deployment).running.length > 0 ? deployment : advanceRestore(tx, deployment, newId)
+    default:
+      return deployment
+  }
+}
+
+function awaitGateways(tx: Transaction, deployment: Deployment, elapsedMs: number): Deployment {
+  const { open, isDrained } = closureStatus(tx, deployment.id)
+  if (open.length > 0 && elapsedMs > CLOSE_TIMEOUT_MS)
+    return failedToStop(
+      deployment,
+      `the gateway on ${open.map(hostnameOf).join(', ')} has not confirmed that it holds the requests: see \`shoal status\``,
+    )
+  if (open.length > 0 || (!isDrained && elapsedMs < HOLD_DRAIN_MAX_MS)) return deployment
+  return withState(tx, deployment, CutoverState.CUTOVER_STOPPING)
+}
+
+function awaitWriters(tx: Transaction, deployment: Deployment, elapsedMs: number): Deployment {
+  const cutover = activeCutover(deployment)!
+  const [index, volumes] = [new VolumeIndex(tx), volumesOf(tx, deployment)]
+  const [running] = stopForCutover(tx, deployment).running
+  if (cutover.isRepeated) {
+    if (running || !volumes.every((volume) => isHomeWorking(index, volume))) return deployment
+  } else if (!hasSameCopies(tx, cutover) || !volumes.every((volume) => isHomeWorking(index, volume)))
+    return failedToStop(deployment, "the home of the stack's data has failed: see `shoal status`")
+  else if (running)
+    return elapsedMs < STOP_TIMEOUT_MS
+      ? deployment
+      : failedToStop(deployment, `timeout: a task of ${running.serviceAnnotations?.name} has not stopped`)
+
+  const base = revisionsOf(tx, deployment.stack).find(({ number }) => number === deployment.baseRevision)
+  for (const volume of volumes) {
+    const request = RestorePointRequest.create({
+      id: cutover.id,
+      stack: deployment.stack,
+      revisionId: base?.id ?? '',
+      deploymentId: deployment.id,
+      retentionMs: pointRetentionMs(volume.spec?.annotations?.labels) || DEFAULT_RETENTION_MS,
+      members: isGroup(volume) ? memberNames(tx, volume) : [],
+      createdAt: tx.now,
+      dueAt: tx.now,
+    })
+    const pointRequests = [...volume.pointRequests, request]
+    tx.update('volume', { ...volume, pointRequests, cutover: { id: cutover.id, isCommitted: false } })
+  }
+  return withState(tx, withCutover(deployment, { volumes: volumes.map(copyOf) }), CutoverState.CUTOVER_TAKING_POINT)
+}
+
+function awaitPoint(tx: Transaction, deployment: Deployment): Deployment {
+  const { id, isRepeated } = activeCutover(deployment)!
+  const lacking = volumesOf(tx, deployment).filter((volume) => !pointsOf(tx, volume).some((point) => point.id === id))
+  if (lacking.some(({ pointRequests }) => pointRequests.some((request) => request.id === id))) return deployment
+  const [volume] = lacking
+  if (volume && !isRepeated) {
+    const report = pointReport(tx, volume)
+    const cause = report?.handledRequestIds.includes(id) ? report.warning : 'got no restore point in time'
+    return failedToStop(deployment, `volume ${volumeName(volume)} ${cause}`)
+  }
+  const message = 'Stopped the services, and took a restore point'
+  const next = withPhase(deployment, 'stop', { state: PHASE_SUCCEEDED, message })
+  return withState(tx, next, CutoverState.CUTOVER_UPDATING)
+}
+
+/** Opens the routes once no failover could bring back the earlier revision's data. */
+function awaitStandbys(tx: Transaction, deployment: Deployment, elapsedMs: number): Deployment {
+  const { id, isForced } = activeCutover(deployment)!
+  const index = new VolumeIndex(tx)
+  const behind = volumesOf(tx, deployment).filter((volume) => {
+    const status = standbyStatus(tx, volume)
+    return status?.hasSnapshot && status.cutoverId !== id
+  })
+  const hasFailed = (volume: Volume): boolean =>
+    isLostNode(tx.get('node', volume.standby!.nodeId)) || standbyStatus(tx, volume)!.error !== ''
+  const isGivenUp = (volume: Volume): boolean =>
+    isHomeWorking(index, volume) && (isForced || (elapsedMs > STANDBY_TIMEOUT_MS && hasFailed(volume)))
+  const names = behind.map(volumeName).join(', ')
+  if (!behind.every(isGivenUp))
+    return withPhase(deployment, 'release', { message: `Waiting until the standby of ${names} has the new data` })
+  markVolumes(tx, deployment, null)
+  const message = names
+    ? `Released the requests, although the standby of ${names} still has the data from before the deploy: see \`shoal status\``
+    : 'Released the requests'
+  const next = withPhase(deployment, 'release', { state: PHASE_SUCCEEDED, message })
+  return withState(tx, next, CutoverState.CUTOVER_RELEASED)
+}
+
+/** The former standby has the data from before the update or from after it. The revision has just started on the first, and run on the second. */
+function repeat(tx: Transaction, deployment: Deployment, id: string): Deployment {
+  if (stepsToRepeat(tx, deployment).length > 0) return deployment
+  const message = "The stack's data has failed over, so the update runs again"
+  const next = (['services', 'check', 'release'] satisfies PhaseName[]).reduce(
+    (changed, name) => withPhase(changed, name, { state: PHASE_PENDING, message: '', startedAt: null }),
+    withPhase(withCutover(deployment, { id, isRepeated: true, isForced: false }), 'stop', {
+      state: PHASE_RUNNING,
+      message,
+    }),
+  )
+  const restoreObstacle = 'it had failed over during the update, and points do not follow a failover'
+  return withState(tx, withRehearsal(next, { restoreObstacle }), CutoverState.CUTOVER_STOPPING)
+}

@@ -1,0 +1,45 @@
+// The phase "monitor", in which `shoal.domain.max-error-rate` applies to a cutover whose routes have opened. Pure.
+import {
+  type Deployment,
+  type DeploymentPhase,
+  type DeploymentStep,
+  PhaseState,
+  type Rehearsal,
+  StepAction,
+} from '#proto'
+import { REHEARSAL_PROBES } from '../../../common/api/rehearsal.js'
+import { clusterMs, isWanted, managersSupport, phaseNamed } from '../../objects/index.js'
+import { errorLimitOf, errorLimitResult } from '../../releases/index.js'
+import type { ReadView, Transaction } from '../../store/index.js'
+import { nameOf, servicesOf } from '../stacks/steps.js'
+
+/** After this long the phase succeeds without a result, in ms. An outage of a dependency suspends the limit for ten minutes. */
+const MONITOR_MAX_MS = 15 * 60_000
+
+/** Whether a cutover with these steps needs the phase. */
+export const needsMonitoring = (view: ReadView, steps: readonly DeploymentStep[]): boolean =>
+  managersSupport(view, REHEARSAL_PROBES) &&
+  steps.some(({ action, spec }) => action === StepAction.STEP_UPDATE && errorLimitOf(spec) !== null)
+
+/** Returns the phase's next state. It fails if a service has exceeded its limit. */
+export function advanceMonitoring({
+  tx,
+  deployment,
+}: {
+  readonly tx: Transaction
+  readonly deployment: Deployment
+}): Pick<DeploymentPhase, 'state' | 'message'> & { readonly project?: { readonly rehearsal: Rehearsal } } {
+  const results = servicesOf(tx, deployment.stack)
+    .filter(({ id }) => tx.tasksOfService(id).some(isWanted))
+    .map((service) => ({ name: nameOf(service.spec), ...errorLimitResult(tx, service) }))
+  const lines = results.flatMap(({ name, cause }) => (cause ? `service ${name}: update rolled back ${cause}` : []))
+  if (lines.length > 0) {
+    const restoreObstacle = 'the routes had opened, and clients may have written to it'
+    const rehearsal = { ...deployment.project!.rehearsal!, restoreObstacle }
+    return { state: PhaseState.PHASE_FAILED, message: lines.join('\n'), project: { rehearsal } }
+  }
+  if (!results.some(({ isPending }) => isPending)) return { state: PhaseState.PHASE_SUCCEEDED, message: '' }
+  return clusterMs(tx.now) - clusterMs(phaseNamed(deployment, 'monitor')!.startedAt) < MONITOR_MAX_MS
+    ? { state: PhaseState.PHASE_RUNNING, message: 'Monitoring the error rate of the new revision' }
+    : { state: PhaseState.PHASE_SUCCEEDED, message: 'The error rate could not be measured: see `shoal status`' }
+}

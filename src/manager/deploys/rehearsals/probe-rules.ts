@@ -1,0 +1,156 @@
+// What a rehearsal expects of the ports and pages of a new revision (docs/reference/rehearsals.md, "What is verified"). Pure.
+import type { ProbeFailure, ServiceSpec } from '#proto'
+import { PATHS_PER_ROUTE_MAX, type PathCount, type RoutePaths } from '../../../common/api/rehearsal.js'
+import { secondsText } from '../../../common/index.js'
+import { updateRules } from '../../objects/index.js'
+
+/** How long a service that listens on other ports than expected is awaited, in ms. A metrics port may open before a migration. */
+export const OTHER_PORTS_WAIT_MS = 2 * 60_000
+/** How long a page is requested again, in ms: while the application may still be starting, and after another error. */
+export const STARTING_WAIT_MS = 3 * 60_000
+export const ERROR_WAIT_MS = 20_000
+/** The monitor period on a copy, in ms, for a service that sets none. Production is open meanwhile, so it can be long. */
+export const COPY_MONITOR_MS = 30_000
+/** Production waits this many times as long as the copy has needed to answer after it had opened its ports. */
+export const WARM_UP_FACTOR = 1.5
+/** The status of a request without a response. */
+export const NO_RESPONSE = 0
+/** The statuses of an application, or of its proxy, while it starts. */
+const STARTING_STATUSES: readonly number[] = [NO_RESPONSE, 502, 503, 504]
+const ROOT_GROUP = 'root'
+const PAGES_GROUP = 'pages'
+/** Matches the path of a file other than a page. It may have a hash that changes with each release. */
+const FILE_NAME = /\.(?!(html?|php)$)[a-z]\w*$/i
+
+/** The state of one service while its ports are awaited. */
+export interface PortFacts {
+  readonly expected: readonly number[]
+  /** The ports that all its tasks have open. */
+  readonly open: readonly number[]
+  /** For how long it has had any port open, in ms. */
+  readonly openMs: number
+  /** Whether the time for its start is over. */
+  readonly isOverdue: boolean
+}
+
+/** `other`: the service listens, but not on all the expected ports. That proves neither a success nor a failure. */
+export function portResult({ expected, open, openMs, isOverdue }: PortFacts): 'open' | 'other' | 'closed' | 'waiting' {
+  if (expected.every((port) => open.includes(port))) return 'open'
+  if (open.length === 0) return isOverdue ? 'closed' : 'waiting'
+  return isOverdue || openMs >= OTHER_PORTS_WAIT_MS ? 'other' : 'waiting'
+}
+
+/** Returns the line that says what a phase waits for. */
+export const waitText = (subject: string, limitMs: number): string =>
+  `Waiting up to ${secondsText(limitMs)} for ${subject}`
+
+/** Returns how long a service has to keep running on a copy after it was ready, in ms. Its own `update_config.monitor` counts first. */
+export const monitorPeriodMs = ({ update }: ServiceSpec): number =>
+  update?.monitor == null ? COPY_MONITOR_MS : updateRules(update).monitorMs
+
+/** A path to request. A release may remove a path, so a 404 counts only if most paths of the group have it. The group "" never does. */
+export type Page = Pick<ProbeFailure, 'path' | 'group' | 'groupSize'>
+
+/**
+ * Returns the paths to request from a route: its root, and those that the gateways have answered most often. The root is a group of
+ * its own. The visitors' pages are one group, and the paths of API clients have one for each first segment, such as "/v1".
+ */
+export function pagesToRequest(
+  { name, path: prefix }: Readonly<Record<'name' | 'path', string>>,
+  reports: readonly RoutePaths[],
+): Page[] {
+  const own = reports.filter(({ Route }) => Route === name + prefix)
+  const groups = new Map([[`${prefix}/`, ROOT_GROUP]])
+  for (const path of commonest(own.flatMap(({ ApiPaths }) => ApiPaths)))
+    if (!groups.has(path)) groups.set(path, `/${path.slice(prefix.length).split('/')[1] ?? ''}`)
+  for (const path of commonest(own.flatMap(({ Paths }) => Paths)))
+    if (!groups.has(path)) groups.set(path, FILE_NAME.test(path) ? '' : PAGES_GROUP)
+  // The root is a page too, so one removed page is never the majority.
+  const sizeOf = (group: string): number =>
+    [...groups.values()].filter((other) => other === group).length + Number(group === PAGES_GROUP)
+  return [...groups].map(([path, group]) => ({ path, group, groupSize: sizeOf(group) }))
+}
+
+function commonest(entries: readonly PathCount[]): string[] {
+  const counts = new Map<string, number>()
+  for (const { Path, Requests } of entries) counts.set(Path, (counts.get(Path) ?? 0) + Requests)
+  return [...counts.keys()].sort((a, b) => counts.get(b)! - counts.get(a)!).slice(0, PATHS_PER_ROUTE_MAX)
+}
+
+/** Returns the page of a failure for the comparison with the present revision, where each 404 is recorded. */
+export const comparedPage = ({ path }: ProbeFailure): Page => ({ path, group: path, groupSize: 1 })
+
+/** Whether a response with this status may be a failure. `countedFailures` decides about a 404. */
+export const isSuspect = (status: number): boolean => status === NO_RESPONSE || status >= 500 || status === 404
+
+/** Returns the failures without the 404s of groups that mostly still answer. The `shared` ones are no part of their groups. */
+export function countedFailures(
+  failures: readonly ProbeFailure[],
+  shared: readonly ProbeFailure[] = [],
+): ProbeFailure[] {
+  return failures.filter(({ status, route, group, groupSize }) => {
+    const countIn = (list: readonly ProbeFailure[]): number =>
+      list.filter((other) => other.status === 404 && other.route === route && other.group === group).length
+    return status !== 404 || (group !== '' && 2 * countIn(failures) > groupSize - countIn(shared))
+  })
+}
+
+/** Whether the failure is a 404 that only the present revision can explain. Many applications hide private paths that way. */
+export const mayBePrivate = ({ status, group }: ProbeFailure): boolean => status === 404 && group !== ROOT_GROUP
+
+/** Whether the root page among these failures says that the application is still starting. */
+export const isRootStarting = (failures: readonly ProbeFailure[]): boolean =>
+  failures.some(({ group, status }) => group === ROOT_GROUP && STARTING_STATUSES.includes(status))
+
+/** Returns how long a page that fails with this status is requested again, in ms. */
+export const retryMs = (status: number, startingWaitMs: number): number =>
+  STARTING_STATUSES.includes(status) ? Math.max(ERROR_WAIT_MS, startingWaitMs) : ERROR_WAIT_MS
+
+/** Whether the present revision has the same failure, which then says nothing about the new one. A 404 excuses no error. */
+export const isShared = (failure: ProbeFailure, present: readonly ProbeFailure[]): boolean =>
+  present.some(
+    ({ service, route, path, status }) =>
+      service === failure.service &&
+      route === failure.route &&
+      path === failure.path &&
+      (status !== 404 || failure.status === 404),
+  )
+
+/** Splits the new revision's failures into those that count, and those that the present revision has too and that are worth naming. */
+export function comparedFailures(
+  failures: readonly ProbeFailure[],
+  present: readonly ProbeFailure[],
+): Record<'own' | 'shared', ProbeFailure[]> {
+  const shared = failures.filter((failure) => isShared(failure, present))
+  const own = failures.filter((failure) => !shared.includes(failure))
+  return { own: countedFailures(own, shared), shared: shared.filter((failure) => !mayBePrivate(failure)) }
+}
+
+/**
+ * Returns a sentence for each service or route with failures. Alerts quote these, and a path may contain a token, so they name
+ * no path other than the root.
+ */
+export function failureTexts(failures: readonly ProbeFailure[]): { service: string; text: string }[] {
+  const firsts = failures.filter(
+    (f, i) => failures.findIndex((o) => o.service === f.service && o.route === f.route) === i,
+  )
+  return firsts.map(({ service, route, message }) => {
+    if (route === '') return { service, text: message }
+    const pages = failures.filter((failure) => failure.route === route)
+    const root = pages.find((page) => pageOf(page) === `${route}/`)
+    const others = pages.filter((page) => page !== root)
+    const count = others.length === 1 ? 'a page' : `${others.length} pages`
+    const parts = [
+      ...(root ? [`${route}/ has failed: ${root.message}`] : []),
+      ...(others[0]
+        ? [
+            `${count} of ${route} that visitors use ${others.length === 1 ? 'has' : 'have'} failed: ${others[0].message}`,
+          ]
+        : []),
+    ]
+    return { service, text: parts.join(', and ') }
+  })
+}
+
+/** Returns the domain and the path of a page that has failed, such as "shop.example.com/cart". */
+export const pageOf = ({ route, path }: ProbeFailure): string => route.split('/')[0] + path

@@ -1,0 +1,241 @@
+// The phase "rehearse", and the removal of its copies (docs/internals/rehearsals.md, "The copy"). Only on the leader.
+// The copy is an ordinary deployment with a derived id, so a new leader goes on with it.
+import {
+  type Deployment,
+  DeploymentOptions,
+  DeploymentState,
+  PhaseState,
+  type ProbeFailure,
+  type ProbeResults,
+  ProjectCopyState,
+  type Rehearsal,
+  RehearsalResult,
+  StepState,
+  type Task,
+  TaskState,
+} from '#proto'
+import { isKind, ShoalError, secondsText } from '../../../common/index.js'
+import { truncated } from '../../../common/printable.js'
+import { nameInCopy } from '../../../common/rules/sealed-copy.js'
+import { clusterMs, hostnameOf, isDeploying, phaseNamed, stateOf } from '../../objects/index.js'
+import type { ReadView } from '../../store/index.js'
+import { checkCopyTarget } from '../copies/plan.js'
+import { beginCopyRemoval, copyOf, isBeingCleared, lostNodeOf, updateCopy } from '../projects/copy-record.js'
+import type { PhaseStep, ProjectModules } from '../projects/phase-contract.js'
+import { stepsOf, writeEach } from '../stacks/steps.js'
+import { waitReporter } from './domain-checks.js'
+import { comparedFailures, failureTexts, mayBePrivate } from './probe-rules.js'
+import { type ProbedCopy, probeCopy } from './probes.js'
+import { omittedLines, rehearsalNotices } from './rehearsal-notices.js'
+import { copyIdentity, copyRequestOf, type Revision, rehearsedSpecs } from './rehearsal-request.js'
+
+const POLL_MS = 250
+/** How long a copy that has failed is kept, in ms. The command reads its logs meanwhile. */
+const LOG_READ_MS = 5000
+const ERROR_LENGTH_MAX = 1500
+
+/** What a copy has shown about a revision. `unknown`: the cluster has failed, or could not make the copy. */
+type Outcome =
+  | { readonly type: 'started'; readonly probes: ProbeResults }
+  | { readonly type: 'failed' | 'unknown'; readonly error: string }
+
+/** Stores a change of the phase, and of the deployment's rehearsal. */
+type Report = (step: Pick<PhaseStep, 'state' | 'message'>, change?: Partial<Rehearsal>) => Promise<void>
+
+export const isRehearsing = (deployment: Deployment | null): boolean =>
+  deployment?.state === DeploymentState.DEPLOYMENT_RUNNING &&
+  phaseNamed(deployment, 'rehearse')?.state === PhaseState.PHASE_RUNNING
+
+/** Has the leader remove the copies whose rehearsal has ended. `isInUse` gets a deployment's id. */
+export function removeEndedCopies({ store }: ProjectModules, isInUse: (id: string) => boolean): Promise<void> {
+  const hasEnded = (view: ReadView, stack: string): boolean => {
+    const { ownerDeploymentId: owner = '', state } = copyOf(view, stack) ?? {}
+    if (owner === '' || state === ProjectCopyState.PROJECT_COPY_REMOVING) return false
+    return !isInUse(owner) && !isRehearsing(view.get('deployment', owner))
+  }
+  const view = store.view()
+  const ended = view.list('projectRecord').filter(({ id }) => hasEnded(view, id))
+  return writeEach(store, ended, (tx, { id }) => hasEnded(tx, id) && beginCopyRemoval(tx, id, null))
+}
+
+/** Whether a service of a copy has failed before any container of it was started, as when its image cannot be pulled. */
+const hasNotRun = (view: ReadView, deployment: Deployment): boolean =>
+  stepsOf(view, deployment)
+    .filter(({ state }) => state === StepState.STEP_FAILED)
+    .some(({ name }) => {
+      const tasks = view.tasksOfService(view.byName('service', name)?.id ?? '')
+      const isRejected = (task: Task): boolean => stateOf(task) === TaskState.TASK_REJECTED
+      // A short task history may have only the replacement of a task that has run.
+      const isKnown = tasks.some(isRejected) || tasks.every(({ earlierFailures }) => earlierFailures === 0)
+      return isKnown && tasks.every((task) => stateOf(task) < TaskState.TASK_STARTING || isRejected(task))
+    })
+
+/** One leader's attempt at the phase. After an error it can be repeated. */
+export class RehearsalAttempt {
+  constructor(
+    private readonly modules: ProjectModules,
+    private readonly deployment: Deployment,
+    private readonly report: Report,
+    private readonly signal: AbortSignal,
+  ) {}
+
+  async run(): Promise<void> {
+    let { copyError, probes } = this.deployment.project!.rehearsal!
+    if (copyError === '') {
+      const outcome = await this.#tryRevision('new')
+      if (outcome.type === 'unknown')
+        return this.#fail(RehearsalResult.REHEARSAL_NOT_REHEARSED, `not rehearsed: ${outcome.error}`)
+      probes = outcome.type === 'started' ? outcome.probes : null
+      if (probes?.failures.length === 0) return this.#pass(probes)
+      copyError = truncated(
+        outcome.type === 'started' ? this.#errorOf(outcome.probes.failures) : outcome.error,
+        ERROR_LENGTH_MAX,
+      )
+      const message = !probes
+        ? `The new revision has failed on the copy, so the present one is started for comparison: ${copyError.split('\n')[0]}`
+        : probes.failures.every(mayBePrivate)
+          ? 'Some paths answer 404 without credentials, so the present revision is asked for them too'
+          : 'A probe has failed on the copy, so the present revision gets the same probe'
+      await this.report({ state: PhaseState.PHASE_RUNNING, message }, { copyError, probes })
+      await this.modules.clock.sleep(LOG_READ_MS, this.signal)
+    }
+    await this.#removeFailedCopy()
+    const present = await this.#tryRevision('present', probes?.failures ?? [])
+    if (probes && present.type === 'started') return this.#compare(probes, present.probes.failures)
+    if (probes?.failures.every(mayBePrivate)) {
+      const entry = 'the paths that answer 404 without credentials: the present revision has not started on a copy'
+      return this.#pass({ ...probes, failures: [], unverified: [...probes.unverified, entry] })
+    }
+    if (!probes && present.type !== 'failed') return this.#fail(RehearsalResult.REHEARSAL_FAILED, copyError)
+    const timeoutMs = this.deployment.options?.timeoutMs ?? null
+    const limit = timeoutMs === null ? '' : `a --wait-timeout of ${secondsText(timeoutMs)} is too short for it, or `
+    const cause =
+      present.type === 'unknown'
+        ? `the present revision could not be compared with it: ${present.error}`
+        : `the present revision fails on a copy too, so ${limit}the application needs something outside the stack, or is already broken`
+    return this.#fail(
+      RehearsalResult.REHEARSAL_NOT_REHEARSED,
+      [copyError, `not rehearsed: ${cause}`, ...omittedLines(this.modules.store.view(), this.deployment)].join('\n'),
+    )
+  }
+
+  /** Ends the phase by the failures that only the new revision has. */
+  #compare(probes: ProbeResults, present: readonly ProbeFailure[]): Promise<void> {
+    const { own: failures, shared } = comparedFailures(probes.failures, present)
+    const unverified = failureTexts(shared).map(
+      ({ service, text }) => `${service}: as with the present revision on a copy, ${text}`,
+    )
+    const compared = { ...probes, failures, unverified: [...probes.unverified, ...unverified] }
+    if (failures.length === 0) return this.#pass(compared)
+    const copyError = truncated(this.#errorOf(failures), ERROR_LENGTH_MAX)
+    const change = { result: RehearsalResult.REHEARSAL_FAILED, copyError, probes: compared }
+    return this.report({ state: PhaseState.PHASE_FAILED, message: copyError }, change)
+  }
+
+  #pass(probes: ProbeResults): Promise<void> {
+    const { startMs, pageCount, unverified } = probes
+    const pages = pageCount > 0 ? `, and ${pageCount} page${pageCount > 1 ? 's were' : ' was'} requested` : ''
+    const message = [
+      `The new revision has passed on the copy, where it started in ${secondsText(startMs)}${pages}`,
+      ...unverified.map((entry) => `Not verified: ${entry}`),
+      ...rehearsalNotices(this.modules.store.view(), this.deployment, startMs),
+    ].join('\n')
+    return this.report({ state: PhaseState.PHASE_SUCCEEDED, message }, { startMs, copyError: '', probes })
+  }
+
+  /** Returns a line for each failure. It has the service's name on the copy, by which the command finds its log. */
+  #errorOf(failures: readonly ProbeFailure[]): string {
+    const names = { source: this.deployment.stack, stack: copyIdentity(this.deployment, 'new').stack }
+    return failureTexts(failures)
+      .map(({ service, text }) => `service ${nameInCopy(service, names)}: ${text}`)
+      .join('\n')
+  }
+
+  #fail(result: RehearsalResult, message: string): Promise<void> {
+    return this.report({ state: PhaseState.PHASE_FAILED, message }, { result })
+  }
+
+  /** The second copy needs its space and memory. An obstacle to the removal shows when that copy is planned. */
+  async #removeFailedCopy(): Promise<void> {
+    const { store, clock } = this.modules
+    const { stack } = copyIdentity(this.deployment, 'new')
+    await store.update((tx) => copyOf(tx, stack) && beginCopyRemoval(tx, stack, null))
+    while (copyOf(store.view(), stack)?.error === '') await clock.sleep(POLL_MS, this.signal)
+  }
+
+  async #tryRevision(revision: Revision, compared?: ProbedCopy['compared']): Promise<Outcome> {
+    const { store } = this.modules
+    const { id, stack } = copyIdentity(this.deployment, revision)
+    const refusal = store.view().get('deployment', id) ? '' : await this.#deployCopy(revision)
+    if (refusal) return { type: 'unknown', error: refusal }
+    const ended = await this.#followCopy(id, `Starting the ${revision} revision on the copy ${stack}`)
+    if (phaseNamed(ended, 'copy')?.state !== PhaseState.PHASE_SUCCEEDED) return { type: 'unknown', error: ended.error }
+    const isSuccess = ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED
+    if (!isSuccess && ended.state !== DeploymentState.DEPLOYMENT_FAILED)
+      return { type: 'unknown', error: `the deploy of the copy ${stack} was ended by ${ended.error}` }
+
+    const { check: failure, results } = isSuccess ? await this.#probe(revision, compared) : {}
+    const error = isSuccess
+      ? failure && [this.#errorOf(results!.failures), failure.message].join('\n').trim()
+      : ended.error
+    const view = store.view()
+    const [copy, lost] = [copyOf(view, stack), lostNodeOf(view, stack)]
+    if (!copy || isBeingCleared(copy)) return { type: 'unknown', error: `the copy ${stack} was removed` }
+    if ((error || results?.failures.length) && lost)
+      return { type: 'unknown', error: `node ${hostnameOf(lost)} went down with the copy` }
+    if (error) return { type: failure?.code === 'nodeFailed' || hasNotRun(view, ended) ? 'unknown' : 'failed', error }
+    const servicesMs = clusterMs(ended.meta?.updatedAt) - clusterMs(phaseNamed(ended, 'services')?.startedAt)
+    return { type: 'started', probes: { ...results!, startMs: Math.max(1, Math.round(servicesMs) + results!.startMs) } }
+  }
+
+  /** Returns why the copy is refused; "" once its deployment is stored. */
+  async #deployCopy(revision: Revision): Promise<string> {
+    const { store, deploy } = this.modules
+    const { id, stack: source, options } = this.deployment
+    const request = copyRequestOf(store.view(), { id, stack: source, steps: this.#steps() }, revision)
+    try {
+      // The record comes before the copy's other objects, so that none is left without it.
+      await store.update((tx) => {
+        checkCopyTarget(tx, request)
+        updateCopy(tx, request.stack, { source, ownerDeploymentId: id })
+      })
+      await deploy(
+        { ...request, options: DeploymentOptions.create({ timeoutMs: options?.timeoutMs ?? null }) },
+        store.view(),
+      )
+      return ''
+    } catch (caught) {
+      if (this.signal.aborted || isKind(caught, 'unavailable') || isKind(caught, 'internal')) throw caught
+      const { code, message } = ShoalError.from(caught)
+      if (code === 'outOfSequence') throw caught
+      return message
+    }
+  }
+
+  /** Reports the progress of a copy's deployment, and returns it when it has ended. */
+  async #followCopy(id: string, startingText: string): Promise<Deployment> {
+    const { store, clock } = this.modules
+    for (let shown = ''; ; await clock.sleep(POLL_MS, this.signal)) {
+      const deployment = store.view().get('deployment', id)!
+      if (!isDeploying(deployment)) return deployment
+      const copying = phaseNamed(deployment, 'copy')!
+      const message = copying.state === PhaseState.PHASE_SUCCEEDED ? startingText : copying.message
+      if (message !== shown) await this.report({ state: PhaseState.PHASE_RUNNING, message })
+      shown = message
+    }
+  }
+
+  async #probe(revision: Revision, compared: ProbedCopy['compared']): ReturnType<typeof probeCopy> {
+    const { id, stack: source, options } = this.deployment
+    const { stack } = copyIdentity(this.deployment, revision)
+    const specs = rehearsedSpecs(this.modules.store.view(), { id, stack: source, steps: this.#steps() }, revision)
+    const timeoutMs = options?.timeoutMs ?? 0
+    const onWait = waitReporter((message) => this.report({ state: PhaseState.PHASE_RUNNING, message }))
+    await onWait(`Probing the ports and pages of ${stack}`)
+    return probeCopy(this.modules, { source, stack, specs, timeoutMs, compared, onWait, signal: this.signal })
+  }
+
+  #steps(): ReturnType<typeof stepsOf> {
+    return stepsOf(this.modules.store.view(), this.deployment)
+  }
+}

@@ -1,0 +1,104 @@
+// Adds the rehearsal to the plan of a deploy (docs/internals/rehearsals.md). Pure.
+
+import { DeploymentPhase, type DeploymentStep, type DeployRequest, Rehearsal, StepAction } from '#proto'
+import type { PlanWarning, WarningCode } from '../../../common/api/project-plan.js'
+import { gapText, type UpdateGapKind } from '../../../common/api/update-safety.js'
+import { conflict } from '../../../common/index.js'
+import { hasRehearseSetting, REHEARSE_SETTING } from '../../../common/rules/rehearse-setting.js'
+import { managersSupport } from '../../objects/index.js'
+import type { ReadView } from '../../store/index.js'
+import type { MeasuredMemory } from '../../usage/index.js'
+import { planData } from '../copies/data-plan.js'
+import { copyOf } from '../projects/copy-record.js'
+import { phaseOrder } from '../projects/phase-order.js'
+import type { ProjectPlan } from '../projects/plan.js'
+import { specsWith } from '../projects/removals.js'
+import { servicesOf } from '../stacks/steps.js'
+import { needsMonitoring } from './monitor-phase.js'
+import { copyRequestOf } from './rehearsal-request.js'
+import { restoreObstacle } from './restore-obstacles.js'
+import { planTunnels, type StackConnections } from './tunnels.js'
+import { updateSafety } from './update-safety.js'
+
+interface RehearsalInput {
+  readonly view: ReadView
+  readonly request: DeployRequest
+  readonly steps: readonly DeploymentStep[]
+  readonly memory: MeasuredMemory
+  readonly connections?: StackConnections | undefined
+}
+
+/** The gaps that are also warnings of the plan. */
+const WARNING_CODES: Partial<Record<UpdateGapKind, WarningCode>> = {
+  restore: 'restore_unavailable',
+  volume: 'volume_not_restored',
+}
+
+/** @throws conflict `notRehearsed` if no copy could tell how the deploy will go */
+export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): ProjectPlan {
+  const { view, request, steps, connections } = input
+  const { stack } = request
+  const manifest = request.project!.manifest
+  const hasSetting = hasRehearseSetting(manifest)
+  const specs = specsWith(view, stack, steps, 'spec')
+  const unready = [...planObstacles(view, stack, plan)]
+  // Without steps, the command asks only for the plan of its paths, and the present services decide nothing.
+  const isAssessed = steps.length > 0 && unready.length === 0
+  const safety = isAssessed
+    ? updateSafety({ ...input, stack, id: request.id, manifest, observed: plan.observed })
+    : null
+  const obstacles = [...unready, ...(safety?.CanRehearse === false ? safety.Gaps.map(gapText) : [])]
+  if (obstacles.length > 0)
+    throw conflict(
+      'notRehearsed',
+      `not rehearsed: ${[...new Set(obstacles)].join('\nnot rehearsed: ')}\nNothing was changed. ${hasSetting ? 'With --no-rehearse' : 'Without --rehearse'}, the deploy does not need a copy.`,
+    )
+  const hasChanges = steps.some(({ action }) => action !== StepAction.STEP_KEEP)
+  const obstacle = hasChanges ? restoreObstacle(view, stack, specs, hasSetting) : ''
+  const RestoresData = hasChanges && obstacle === ''
+  const rehearsal = { hasCutover: RestoresData, monitors: RestoresData && needsMonitoring(view, steps) }
+  const Phases = phaseOrder({ ...plan.phaseNeeds, rehearsal })
+  const warnings = (hasChanges ? (safety?.Gaps ?? []) : []).flatMap((gap): PlanWarning[] => {
+    const Code = WARNING_CODES[gap.Kind]
+    return Code ? [{ Code, Message: gapText(gap) }] : []
+  })
+  const tunnels = RestoresData && connections ? planTunnels({ connections, specs, steps, hasSetting }) : null
+  const { deferredServices = [], outboundServices = [] } = tunnels ?? {}
+  warnings.push(...(tunnels?.warnings ?? []))
+  const ClosesPorts = RestoresData && hasSetting && specs.some(({ endpoint }) => endpoint?.ports.length)
+  if (steps.length > 0)
+    warnings.push(...planData(view, copyRequestOf(view, { ...request, steps }, 'new'), input.memory).warnings)
+  return {
+    ...plan,
+    json: {
+      ...plan.json,
+      Phases,
+      Rehearsal: { RestoresData, ClosesPorts, DeferredServices: deferredServices },
+      ...(safety && {
+        UpdateSafety: {
+          ...safety,
+          VerifiedServices: safety.VerifiedServices.filter((name) => !deferredServices.includes(name)),
+        },
+      }),
+      Warnings: [...plan.json.Warnings, ...warnings],
+    },
+    deployment: {
+      ...plan.deployment!,
+      isAmendment: false,
+      phases: Phases.map((name) => DeploymentPhase.create({ name })),
+      rehearsal: Rehearsal.create({
+        restoreObstacle: obstacle,
+        ...(managersSupport(view, REHEARSE_SETTING) && { hasSetting, deferredServices, outboundServices }),
+      }),
+    },
+  }
+}
+
+function* planObstacles(view: ReadView, stack: string, { json, takeover }: ProjectPlan): Iterable<string> {
+  if (takeover || servicesOf(view, stack).length === 0) yield `stack ${stack} is not deployed yet`
+  if (copyOf(view, stack)) yield `stack ${stack} is a copy itself`
+  for (const { Path } of json.Imports.filter(({ NodeID }) => NodeID !== ''))
+    yield `${Path} is not in the project's data yet: deploy its import first, without the new release`
+  for (const { Name } of json.Conversions)
+    yield `${Name} has no restore points before its conversion: deploy that first, without the new release`
+}

@@ -1,0 +1,159 @@
+// Decides which jobs have completed on a project's data (docs/internals/deployments.md, "The jobs of a project"). Pure.
+import { createHash } from 'node:crypto'
+import type { CompletedJob, Service, ServiceSpec, StackRevision } from '#proto'
+import { runAtOnce } from '../../../common/index.js'
+import { isOfProject } from '../../../common/rules/listening.js'
+import { SOURCE_LABEL } from '../../../common/rules/source-label.js'
+import {
+  hasFailedByItself,
+  hasSucceeded,
+  isOfEarlierRun,
+  isRunning,
+  isWanted,
+  managersSupport,
+  ranUntilReplaced,
+  runsOnce,
+  serviceCondition,
+} from '../../objects/index.js'
+import type { ReadView } from '../../store/index.js'
+import { stackVolumes, VolumeIndex } from '../../volume-model/index.js'
+import { nameOf, serviceNamed } from './steps.js'
+
+/** How many versions of one job a revision lists. That is more than the revisions to which a rollback can return. */
+const VERSIONS_MAX = 20
+
+/** The versions of jobs that have completed on a project's data, the oldest first. */
+export type Jobs = readonly CompletedJob[]
+
+/** Whether these services are a project's, and all managers keep its completed jobs. */
+export const tracksJobs = (view: ReadView, specs: readonly (ServiceSpec | null)[]): boolean =>
+  specs.some((spec) => isOfProject(spec?.task)) && managersSupport(view, 'project-releases')
+
+/** Identifies a version of a job by what it runs, and on which files. Labels, resources and placement do not count. */
+export function jobDigest(spec: ServiceSpec): string {
+  const { image, command, args, env, user, mounts, secrets, configs } = spec.task!.container!
+  const files = [
+    mounts.map(({ source, target, volumeLabels }) => [source, target, volumeLabels[SOURCE_LABEL] ?? '']).sort(),
+    secrets.map(({ secretId }) => secretId).sort(),
+    configs.map(({ configId }) => configId).sort(),
+  ]
+  const text = JSON.stringify([image, command, args, env.toSorted(), user, files])
+  return createHash('sha256').update(text).digest('base64url').slice(0, 27)
+}
+
+/** Returns the entry of this version of a job, if it has completed. */
+export function findJob(jobs: Jobs, spec: ServiceSpec): CompletedJob | undefined {
+  const digest = jobDigest(spec)
+  return jobs.find((job) => job.service === nameOf(spec) && job.digest === digest)
+}
+
+/**
+ * Returns the state of a job's latest run, also if the service was stopped since. A run that is being retried counts as
+ * failed.
+ */
+export function jobState(view: ReadView, service: Service): 'pending' | 'running' | 'completed' | 'failed' {
+  const { state, reason } = runAtOnce(serviceCondition(view, { ...service, halt: null }))
+  if (reason === 'completed') return 'completed'
+  const tasks = view.tasksOfService(service.id).filter((task) => !isOfEarlierRun(task, service))
+  if (state === 'failed' || tasks.some(hasFailedByItself)) return 'failed'
+  return tasks.some((task) => isWanted(task) && isRunning(task)) ? 'running' : 'pending'
+}
+
+/** Whether the stack has this version of a job, and that has completed. Null if it has another version, or none. */
+function isCompletedNow(view: ReadView, stack: string, spec: ServiceSpec): boolean | null {
+  const service = serviceNamed(view, stack, nameOf(spec))
+  if (!service || !runsOnce(service.spec!) || jobDigest(service.spec!) !== jobDigest(spec)) return null
+  return jobState(view, service) === 'completed'
+}
+
+/** Returns those of the specifications that are completed jobs of the stack. */
+export const completedNow = (view: ReadView, stack: string, specs: readonly ServiceSpec[]): ServiceSpec[] =>
+  specs.filter((spec) => runsOnce(spec) && isCompletedNow(view, stack, spec))
+
+/** Adds versions that have completed. One that has run supersedes the other versions of its job. */
+function withRuns(jobs: Jobs, completed: readonly ServiceSpec[]): Jobs {
+  const ran = completed.filter((spec) => findJob(jobs, spec)?.isSuperseded !== false)
+  const names = new Set(ran.map(nameOf))
+  return withVersions(
+    jobs.map((job) => (names.has(job.service) ? { ...job, isSuperseded: true } : job)),
+    ran,
+  )
+}
+
+/** Adds versions that have completed, and supersedes no others. */
+function withVersions(jobs: Jobs, completed: readonly ServiceSpec[]): Jobs {
+  return completed.reduce((all, spec) => {
+    const known = findJob(all, spec)
+    if (known) return all.map((job) => (job === known ? { ...job, isSuperseded: false } : job))
+    const service = nameOf(spec)
+    const oldest = all.filter((job) => job.service === service).at(-VERSIONS_MAX)
+    return [...all.filter((job) => job !== oldest), { service, digest: jobDigest(spec), isSuperseded: false }]
+  }, jobs)
+}
+
+/**
+ * Returns the jobs after a rollback to `target` that leaves the data. A deploy of either release then runs none of them
+ * again.
+ */
+export const withRollback = (jobs: Jobs, completed: readonly ServiceSpec[], target: StackRevision): Jobs =>
+  withVersions(jobs, [...target.services.filter((spec) => runsOnce(spec) && findJob(jobs, spec)), ...completed])
+
+/** Returns the jobs of a revision's restore point. One that the revision lacks may have run after that point. */
+export function restoredJobs(view: ReadView, revisions: readonly StackRevision[], target: StackRevision): Jobs {
+  const names = new Set(target.services.map(nameOf))
+  const earlier = revisions.filter(({ number }) => number <= target.number)
+  return recordedJobs(view, earlier).filter(({ service }) => names.has(service))
+}
+
+/** Returns the jobs that have completed on the data of a stack that has these services after its `revisions`. */
+export function completedJobs(
+  view: ReadView,
+  { stack, services }: { readonly stack: string; readonly services: readonly ServiceSpec[] },
+  revisions: readonly StackRevision[],
+): Jobs {
+  // A job that was removed other than by a rollback runs when it is created again.
+  const names = new Set(services.map(nameOf))
+  const removed = new Set(revisions.at(-1)?.services.flatMap((spec) => (names.has(nameOf(spec)) ? [] : nameOf(spec))))
+  const kept = recordedJobs(view, revisions).filter(({ service }) => !removed.has(service))
+  // Data that was replaced since may lack what the jobs have done, so each runs when it changes.
+  const recordedIds = revisions.at(-1)?.completedJobs?.dataIds ?? []
+  const presentIds = recordedIds.length > 0 ? dataIdsOf(view, stack) : []
+  const isSameData = recordedIds.every((id) => presentIds.includes(id))
+  const jobs = isSameData ? kept : kept.map((job) => ({ ...job, isSuperseded: true }))
+  return withRuns(jobs, completedNow(view, stack, services))
+}
+
+/** Returns an id for each of the stack's volumes, which changes whenever its data is replaced. */
+export const dataIdsOf = (view: ReadView, stack: string): string[] =>
+  stackVolumes(new VolumeIndex(view), stack).map(({ copyId, pointRestore }) => `${copyId}/${pointRestore?.id ?? ''}`)
+
+/**
+ * Returns the jobs of the last of these revisions. For one from before 0.7.0 they follow from the outcomes of the
+ * history.
+ */
+export function recordedJobs(view: ReadView, revisions: readonly StackRevision[]): Jobs {
+  const [last, earlier] = [revisions.at(-1), revisions.slice(0, -1)]
+  if (!last || last.completedJobs) return last?.completedJobs?.jobs ?? []
+  const rollback = describedRollback(last, earlier)
+  if (rollback?.hasData) return restoredJobs(view, earlier, rollback.target)
+  const before = recordedJobs(view, earlier)
+  // Such a rollback has succeeded whatever had become of its jobs.
+  if (rollback) return withRollback(before, completedNow(view, last.stack, last.services), rollback.target)
+  const hasWorked = hasSucceeded(last) || ranUntilReplaced(last)
+  const completed = last.services.filter(
+    (spec) => runsOnce(spec) && (isCompletedNow(view, last.stack, spec) ?? hasWorked),
+  )
+  return withRuns(before, completed)
+}
+
+/** Returns the rollback that has made a revision, if its target is among the `earlier` ones. Only the description has that. */
+export function describedRollback(
+  { description }: StackRevision,
+  earlier: readonly StackRevision[],
+): { readonly target: StackRevision; readonly hasData: boolean } | null {
+  const [, number, data] = /^rollback to (\d+)( with data)?$/.exec(description) ?? []
+  const target = description.endsWith('rolled back)')
+    ? earlier.findLast(hasSucceeded)
+    : earlier.find((revision) => revision.number === Number(number))
+  return target ? { target, hasData: data !== undefined } : null
+}

@@ -1,0 +1,209 @@
+// Decides what a deployment does next (docs/internals/deployments.md). Pure.
+
+import {
+  type Deployment,
+  DeploymentState,
+  type DeploymentStep,
+  NodeState,
+  type Service,
+  type ServiceSpec,
+  StepAction,
+  type StepDependency,
+  StepState,
+  TaskState,
+} from '#proto'
+import { BLOCKED_TIMEOUT_MS, notAwaitedText } from '../../../common/api/deployment.js'
+import { someOf } from '../../../common/list-of.js'
+import { awaitsPort, isOfProject } from '../../../common/rules/listening.js'
+import type { ServiceCondition } from '../../../common/rules/service-condition.js'
+import {
+  activeCutover,
+  hostnameOf,
+  isJob,
+  isLostNode,
+  isTerminal,
+  isWanted,
+  stackOf,
+  stateOf,
+  usesGateway,
+  waitsForRelease,
+} from '../../objects/index.js'
+import type { ReadView } from '../../store/index.js'
+import { type Conditions, judged } from './convergence.js'
+import { hasFailed, isApplied, isWaiting, serviceNamed } from './steps.js'
+import { unattendedLimitMs } from './time-limit.js'
+import { EndpointClaims } from './transfers.js'
+
+/** The longest wait for the tasks of removed services, in ms. */
+const SHUTDOWN_TIMEOUT_MS = 60_000
+/** How many nodes a message names. */
+const NAMES_MAX = 5
+const COMPLETED = 'service_completed_successfully'
+
+export interface PlanInput {
+  readonly view: ReadView
+  readonly deployment: Deployment
+  readonly steps: readonly DeploymentStep[]
+  /** The conditions of the services whose steps are releasing or applied. */
+  readonly conditions: Conditions
+  /** The time since the deploy or its rollback began, in ms. */
+  readonly elapsedMs: number
+  /** Returns how long a service has been blocked without progress, in ms. */
+  readonly blockedMs: (name: string) => number
+}
+
+export interface Plan {
+  /** The steps that have converged, failed or are skipped. */
+  readonly ended: readonly DeploymentStep[]
+  /** The steps to apply now. */
+  readonly ready: readonly DeploymentStep[]
+}
+
+export function planDeployment(input: PlanInput): Plan {
+  const { view, deployment, steps, conditions, elapsedMs } = input
+  const byName = new Map(steps.map((step) => [step.name, step]))
+  const awaited = steps.filter(isWaiting).flatMap((step) => step.dependencies)
+  const required = new Set(awaited.filter((d) => !d.isOptional).map((d) => d.name))
+  const toComplete = new Set(awaited.filter((d) => d.condition === COMPLETED).map((d) => d.name))
+  const toBeHealthy = new Set(awaited.filter((d) => d.condition === 'service_healthy').map((d) => d.name))
+  const hasFailure = steps.some((step) => step.state === StepState.STEP_FAILED)
+  const ended = steps.flatMap((step) => {
+    if (step.state !== StepState.STEP_APPLIED) return []
+    const next = checked(input, step, {
+      isRequired: required.has(step.name),
+      mustComplete: toComplete.has(step.name),
+      mustBeHealthy: toBeHealthy.has(step.name),
+      hasFailure,
+    })
+    return next === step ? [] : next
+  })
+
+  const ready: DeploymentStep[] = []
+  const skip = (step: DeploymentStep, message = ''): unknown =>
+    ended.push({ ...step, state: StepState.STEP_SKIPPED, message })
+  const removals = steps.filter((step) => isWaiting(step) && step.action === StepAction.STEP_REMOVE)
+  // A renamed service has the volumes of its predecessor.
+  const areVolumesInUse =
+    removals.some((step) => hasMounts(step.previousSpec)) || hasStoppingTasks(view, deployment.stack)
+  for (const step of steps.filter((s) => isWaiting(s) && s.action !== StepAction.STEP_REMOVE)) {
+    const failed = step.dependencies.filter((d) => hasFailed(byName.get(d.name)!))
+    const isHeld = step.action === StepAction.STEP_CREATE && areVolumesInUse
+    const isDelayed =
+      (isHeld && elapsedMs < SHUTDOWN_TIMEOUT_MS) ||
+      (step.state === StepState.STEP_RELEASING && conditions.get(step.name)?.state === 'progressing')
+    const isMet = (d: StepDependency): boolean =>
+      failed.includes(d) || meets(byName.get(d.name)!, conditions.get(d.name), d)
+    if (failed.some((d) => !d.isOptional)) skip(step)
+    else if (isDelayed && isLate(input)) skip(step, 'timeout: earlier tasks have not stopped')
+    else if (!isDelayed && step.dependencies.every(isMet)) {
+      const warnings = failed.map(({ name }) => {
+        const why = byName.get(name)!.message || 'it was not deployed'
+        return `optional dependency "${name.replace(`${deployment.stack}_`, '')}" failed to start: service ${name}: ${why}`
+      })
+      if (isHeld)
+        warnings.push(
+          `deploying although tasks of removed services did not stop within ${SHUTDOWN_TIMEOUT_MS / 1000} s`,
+        )
+      ready.push({ ...step, message: warnings.join('; ') })
+    }
+  }
+
+  // A pruned service keeps serving its ports and domains until their new service is written.
+  const readyNames = new Set(ready.map((step) => step.name))
+  const later = new EndpointClaims(steps.filter((step) => isWaiting(step) && !readyNames.has(step.name)))
+  const never = new EndpointClaims(steps.filter((step) => !isApplied(step) && hasFailed(step)))
+  for (const step of removals) {
+    const spec = hasMounts(step.previousSpec) ? null : (serviceNamed(view, deployment.stack, step.name)?.spec ?? null)
+    if (never.takenFrom(spec, step).length > 0) skip(step)
+    else if (later.takenFrom(spec, step).length === 0) ready.unshift(step)
+  }
+  return { ended, ready }
+}
+
+/** The facts about a deployment's other steps that matter to one that is applied. */
+interface StepContext {
+  /** This field and the next two say what the steps that wait for this step need from it. */
+  readonly isRequired: boolean
+  readonly mustComplete: boolean
+  readonly mustBeHealthy: boolean
+  /** Whether another step has failed. */
+  readonly hasFailure: boolean
+}
+
+function checked(
+  input: PlanInput,
+  step: DeploymentStep,
+  { isRequired, mustComplete, mustBeHealthy, hasFailure }: StepContext,
+): DeploymentStep {
+  const fail = (message: string): DeploymentStep => ({ ...step, state: StepState.STEP_FAILED, message })
+  const condition = input.conditions.get(step.name)
+  const service = serviceNamed(input.view, input.deployment.stack, step.name)
+  if (!condition) return fail('it was removed during the deploy')
+  // A tunnel, or a scheduled run that is due, waits for the end of the cutover.
+  if (service && waitsForRelease(input.deployment, service)) return { ...step, state: StepState.STEP_CONVERGED }
+  const { reason, message, lastError, running, desired } = condition
+  if (reason === 'stopped' && isRequired) return fail(`it is stopped: run shoal service start ${step.name}`)
+  if (reason === 'completed' && desired > 0 && service && isServer(service, mustBeHealthy))
+    return fail('task: exited with status 0, but it is a server: it has a health check or a domain')
+  const next = judged(step, condition)
+  const isIncomplete = mustComplete && (reason === 'job_running' || reason === 'stable')
+  if (next !== step && !isIncomplete) return next
+  if (!isDeploy(input.deployment) && activeCutover(input.deployment)?.isForced)
+    return { ...step, state: StepState.STEP_CONVERGED, message: notAwaitedText(step.name) }
+  const isBlocked = input.blockedMs(step.name) > BLOCKED_TIMEOUT_MS
+  const hasTimeout = timeoutMsOf(input.deployment) < Number.POSITIVE_INFINITY
+  const isStillStarting =
+    (isBlocked ? reason === 'port_closed' : hasFailure && isDeploy(input.deployment)) &&
+    input.view.tasksOfService(service?.id ?? '').some((task) => isWanted(task) && awaitsPort(task))
+  // The rollback of another service's failure must not wait for a port, which may stay closed because of that failure.
+  if (isStillStarting && (hasFailure || !hasTimeout)) return { ...fail(message), isStillStarting }
+  if (isBlocked && !isStillStarting) return fail(message + downNodesText(input.view))
+  const why = lastError || message
+  return isLate(input) ? fail(`timeout: ${running} of ${desired} tasks are up${why && `: ${why}`}`) : step
+}
+
+/** Whether a service of a project has to keep running for its deploy to succeed. */
+function isServer(service: Service, mustBeHealthy: boolean): boolean {
+  const task = service.spec?.task
+  if (!isOfProject(task) || isJob(service) || task?.container?.host?.compose?.mayComplete) return false
+  const [check = 'NONE'] = task?.container?.healthcheck?.test ?? []
+  return mustBeHealthy || check !== 'NONE' || usesGateway(service)
+}
+
+const isDeploy = ({ state }: Deployment): boolean => state === DeploymentState.DEPLOYMENT_RUNNING
+
+/** Returns the timeout that the client has set. It does not apply to the rollback. */
+const timeoutMsOf = (deployment: Deployment): number =>
+  (isDeploy(deployment) ? deployment.options?.timeoutMs : null) ?? Number.POSITIVE_INFINITY
+
+const isLate = ({ view, deployment, elapsedMs }: PlanInput): boolean =>
+  elapsedMs > Math.min(timeoutMsOf(deployment), unattendedLimitMs(view, deployment))
+
+function meets(step: DeploymentStep, present: ServiceCondition | undefined, { condition }: StepDependency): boolean {
+  if (step.state === StepState.STEP_CONVERGED) return true
+  if (step.state !== StepState.STEP_APPLIED || !present || condition === COMPLETED) return false
+  const { state, reason, started, running, stable, serving, desired } = present
+  if (step.action === StepAction.STEP_KEEP && (step.wasStable ? serving > 0 : stable > 0 && state === 'blocked'))
+    return true
+  if (state !== 'progressing' || reason === 'rolling_back') return false
+  return condition === 'service_started' ? started >= desired : running >= desired && reason !== 'updating'
+}
+
+const hasMounts = (spec: ServiceSpec | null): boolean => Boolean(spec?.task?.container?.mounts.length)
+
+/** Tasks on a node that is down cannot report their end. */
+const hasStoppingTasks = (view: ReadView, stack: string): boolean =>
+  view
+    .list('service')
+    .filter((s) => s.pendingDelete && stackOf(s.spec) === stack && hasMounts(s.spec))
+    .flatMap((s) => view.tasksOfService(s.id))
+    .some((t) => stateOf(t) >= TaskState.TASK_STARTING && !isTerminal(t) && !isLostNode(view.get('node', t.nodeId)))
+
+function downNodesText(view: ReadView): string {
+  const names = view
+    .list('node')
+    .filter((node) => node.status?.state === NodeState.NODE_DOWN)
+    .map(hostnameOf)
+  if (names.length <= 1) return names.map((name) => `; node ${name} is down`).join()
+  return `; nodes ${someOf(names, NAMES_MAX)} are down`
+}

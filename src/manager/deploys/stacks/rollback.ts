@@ -1,0 +1,93 @@
+import { CutoverState, type Deployment, type DeploymentStep, type StackRevision, StepAction } from '#proto'
+import { activeCutover, equal, hasSucceeded, hasUnreleasedCutover, runsOnce } from '../../objects/index.js'
+import type { ReadView } from '../../store/index.js'
+import { changesFilesOf } from '../../volume-model/index.js'
+import { tracksJobs } from './completed-jobs.js'
+import { keepStep } from './convergence.js'
+import { jobRollbackSteps, type Rollback } from './job-steps.js'
+import { revisionsOf } from './revisions.js'
+import { isApplied, nameOf, restorable, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'
+import { isRevised, storedSpec } from './stored-spec.js'
+
+/**
+ * Returns the revision to which a failed deployment returns: the last that has succeeded or, in a cutover, that of the
+ * data.
+ */
+export const fallbackRevision = (view: ReadView, deployment: Deployment): StackRevision | undefined =>
+  revisionsOf(view, deployment.stack).findLast(
+    (r) => r.number <= deployment.baseRevision && (hasUnreleasedCutover(deployment) || hasSucceeded(r)),
+  )
+
+/** Returns the rollback of a project that a deployment is, or that follows its failure, or null for any other stack. */
+export function projectRollback(view: ReadView, deployment: Deployment, hasFailed: boolean): Rollback | null {
+  const { stack, options, dataRestore, project } = deployment
+  const target = hasFailed
+    ? fallbackRevision(view, deployment)
+    : revisionsOf(view, stack).find(({ number }) => number === options?.rollbackTo)
+  if (!target || !tracksJobs(view, target.services)) return null
+  const { cutover, restoreObstacle } = project?.rehearsal ?? {}
+  const isUndone = cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && restoreObstacle === ''
+  return { target, hasData: isUndone || Boolean(dataRestore?.committedAt), isStopped: hasUnreleasedCutover(deployment) }
+}
+
+/**
+ * Returns the services outside a deployment that differ from its fallback revision. A deploy of only some services
+ * neither rolls them back nor shows that they work.
+ */
+export function changedOutside(view: ReadView, deployment: Deployment): string[] {
+  const fallback = fallbackRevision(view, deployment)
+  const own = new Set(stepsOf(view, deployment).map(({ name }) => name))
+  const present = new Map(servicesOf(view, deployment.stack).map(({ spec }) => [nameOf(spec), spec!]))
+  return [...new Set([...present.keys(), ...(fallback?.services ?? []).map(nameOf)])].filter((name) => {
+    const [then, now] = [specNamed(fallback, name), present.get(name)]
+    return !own.has(name) && (!then || !now || isRevised(then, now))
+  })
+}
+
+/**
+ * Returns the steps from a failed deployment to the last revision that worked, or else to what the stack was before.
+ */
+export function rollbackSteps(view: ReadView, deployment: Deployment): DeploymentStep[] {
+  const { stack } = deployment
+  const services = servicesOf(view, stack)
+  const changes = new Map(
+    stepsOf(view, deployment)
+      .filter((s) => s.action !== StepAction.STEP_KEEP)
+      .map((s) => [s.name, s]),
+  )
+  const revision = fallbackRevision(view, deployment)
+  const target = revision?.services ?? [
+    ...services.flatMap(({ spec }) => (changes.has(nameOf(spec)) ? [] : spec!)),
+    ...[...changes.values()].flatMap((step) => step.previousSpec ?? []),
+  ]
+  const names = new Set(target.map(nameOf))
+  const isStopped = activeCutover(deployment) !== null
+  const ofProject = projectRollback(view, deployment, true)
+  const jobs = ofProject ? jobRollbackSteps(view, ofProject) : []
+  const restored = target.flatMap((spec) => {
+    // Running the previous job again would not undo what the new one did. While a manager is older than 0.7.0, a cutover has
+    // to run it, since the new job must not stay on the restored data.
+    if (runsOnce(spec) && (ofProject || !isStopped)) return []
+    const service = serviceNamed(view, stack, nameOf(spec))
+    const change = changes.get(nameOf(spec))
+    if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change)))
+      return (isStopped || changesFilesOf(view, spec, revision)) && !runsOnce(spec) ? keepStep(view, service) : []
+    // What the deploy has started after `--no-start` stops again.
+    const stops = change?.starts ?? false
+    if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return { ...keepStep(view, service), stops }
+    return { ...stepTo(service, restorable(spec, service, change)), stops }
+  })
+  const removed = services.filter((s) => !names.has(nameOf(s.spec))).map((s) => stepTo(s, null))
+  const steps = [...removed, ...restored, ...jobs].filter((step) => !deployment.updatedByOthers.includes(step.name))
+  return isStopped ? withStartOrder(steps, stepsOf(view, deployment)) : steps
+}
+
+/** Gives the steps for a stopped stack the dependencies of its deploy. They are optional, so that all services start. */
+function withStartOrder(steps: readonly DeploymentStep[], deployed: readonly DeploymentStep[]): DeploymentStep[] {
+  const names = new Set(steps.flatMap(({ name, action }) => (action === StepAction.STEP_REMOVE ? [] : name)))
+  const needs = new Map(deployed.map(({ name, dependencies }) => [name, dependencies.filter((d) => names.has(d.name))]))
+  return steps.map((step) => ({
+    ...step,
+    dependencies: (needs.get(step.name) ?? []).map((dependency) => ({ ...dependency, isOptional: true })),
+  }))
+}

@@ -1,0 +1,1 @@
+export { haveSameDefinitions, isRevised, storedSpec } from '../../objects/stored-spec.js'

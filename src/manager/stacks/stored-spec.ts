@@ -1,1 +1,0 @@
-export { haveSameDefinitions, isRevised, storedSpec } from '../objects/stored-spec.js'

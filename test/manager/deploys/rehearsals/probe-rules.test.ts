@@ -1,0 +1,137 @@
+// What a rehearsal expects of ports and pages.
+import test from 'ava'
+import { ProbeFailure, ServiceSpec, Task, UpdateConfig } from '#proto'
+import {
+  comparedFailures,
+  comparedPage,
+  countedFailures,
+  ERROR_WAIT_MS,
+  failureTexts,
+  isShared,
+  isSuspect,
+  monitorPeriodMs,
+  NO_RESPONSE,
+  OTHER_PORTS_WAIT_MS,
+  type Page,
+  type PortFacts,
+  pagesToRequest,
+  portResult,
+  retryMs,
+} from '../../../../src/manager/deploys/rehearsals/probe-rules.js'
+import { fatalExit } from '../../../../src/manager/deploys/rehearsals/task-exits.js'
+
+const PORTS: readonly [string, Partial<PortFacts>, ReturnType<typeof portResult>][] = [
+  ['all its ports and another one', { open: [80, 443, 9090] }, 'open'],
+  ['no port yet', {}, 'waiting'],
+  ['no port in time', { isOverdue: true }, 'closed'],
+  ['only its metrics port so far', { open: [9090], openMs: OTHER_PORTS_WAIT_MS - 1 }, 'waiting'],
+  ['only its metrics port for long', { open: [9090], openMs: OTHER_PORTS_WAIT_MS }, 'other'],
+  ['another port at the deadline', { open: [81], isOverdue: true }, 'other'],
+]
+for (const [name, facts, expected] of PORTS)
+  test(`a service with ${name} is ${expected}`, (t) =>
+    void t.is(portResult({ expected: [80, 9090], open: [], openMs: 0, isOverdue: false, ...facts }), expected))
+
+test('the second exit of a slot is fatal, and the first is not', (t) => {
+  const isFatal = (...slots: number[]): boolean =>
+    fatalExit(slots.map((slot, i) => Task.create({ slot, nodeId: `n${i}` }))) !== undefined
+  t.deepEqual([isFatal(1), isFatal(1, 2), isFatal(0, 0), isFatal(1, 2, 1)], [false, false, false, true])
+})
+
+test('the monitor period on a copy is 30 s, unless the service has its own', (t) => {
+  const periodOf = (update: Partial<UpdateConfig> | null): number =>
+    monitorPeriodMs(ServiceSpec.create({ update: update && UpdateConfig.create(update) }))
+  t.deepEqual(
+    [null, { parallelism: 2 }, { monitor: 1e9 }, { monitor: 90e9 }].map(periodOf),
+    [30_000, 30_000, 1000, 90_000],
+  )
+})
+
+test('a page is requested again for longer while its application may be starting', (t) => {
+  const limits = [404, 500, 502, 503, NO_RESPONSE].map((status) => retryMs(status, 99_000))
+  t.deepEqual(limits, [ERROR_WAIT_MS, ERROR_WAIT_MS, 99_000, 99_000, 99_000])
+})
+
+const counts = (byPath: Record<string, number>) =>
+  Object.entries(byPath).map(([Path, Requests]) => ({ Path, Requests }))
+
+test("a route's requests are its root, and then the paths that all gateways have answered most often", (t) => {
+  const reports = [
+    { Route: 'a.test', Paths: counts({ '/a': 5, '/b': 4, '/': 3 }), ApiPaths: [] },
+    { Route: 'a.test', Paths: counts({ '/b': 4 }), ApiPaths: counts({ '/v1/me': 3 }) },
+    { Route: 'b.test', Paths: counts({ '/c': 9 }), ApiPaths: [] },
+  ]
+  const pathsOf = (path: string): string[] => pagesToRequest({ name: 'a.test', path }, reports).map((one) => one.path)
+  t.deepEqual([pathsOf(''), pathsOf('/api')], [['/', '/v1/me', '/b', '/a'], ['/api/']])
+})
+
+/** The statuses of a path with the present and the new revision. A path below /v1 or /hooks is one of API clients. */
+type Answers = Record<string, readonly [present: number, next: number]>
+
+/** Runs the rules as a rehearsal does. `compared`: the revision passes, but only after the second copy. */
+function verdictOf(answers: Answers): 'passed' | 'compared' | 'failed' {
+  const visited = counts(Object.fromEntries(Object.keys(answers).map((path) => [path, 3])))
+  const ApiPaths = visited.filter(({ Path }) => /^\/(v1|hooks)\//.test(Path))
+  const report = { Route: 'a.test', Paths: visited.filter((entry) => !ApiPaths.includes(entry)), ApiPaths }
+  const request = (pages: readonly Page[], revision: 0 | 1): ProbeFailure[] =>
+    countedFailures(
+      pages
+        .map((one) => ProbeFailure.create({ ...one, route: 'a.test', status: answers[one.path]?.[revision] ?? 200 }))
+        .filter(({ status }) => isSuspect(status)),
+    )
+  const failures = request(pagesToRequest({ name: 'a.test', path: '' }, [report]), 1)
+  if (failures.length === 0) return 'passed'
+  return comparedFailures(failures, request(failures.map(comparedPage), 0)).own.length > 0 ? 'failed' : 'compared'
+}
+
+const VERDICTS: readonly [string, Answers, ReturnType<typeof verdictOf>][] = [
+  ['asks for a login', { '/': [200, 302], '/a': [200, 401], '/v1/me': [401, 403] }, 'passed'],
+  ['has no root any more', { '/': [200, 404] }, 'failed'],
+  ['has never had a root', { '/': [404, 404] }, 'compared'],
+  ['breaks one page', { '/a': [200, 200], '/b': [200, 500] }, 'failed'],
+  ['hangs on one page', { '/a': [302, NO_RESPONSE] }, 'failed'],
+  ['removes its only other page', { '/a': [200, 404] }, 'passed'],
+  ['removes two of four pages', { '/a': [200, 404], '/b': [200, 404], '/c': [200, 200] }, 'passed'],
+  ['has only its root left', { '/a': [200, 404], '/b.html': [302, 404] }, 'failed'],
+  ['has new hashes', { '/d/1f/a.json': [200, 404], '/d/1f/b.json': [200, 404], '/1f.wasm': [200, 404] }, 'passed'],
+  ['hides private pages as before', { '/a': [404, 404], '/b': [404, 404], '/c': [200, 404] }, 'compared'],
+  ['has lost its API', { '/a': [200, 200], '/v1/me': [401, 404], '/v1/feeds': [405, 404] }, 'failed'],
+  ['has lost one of two APIs', { '/v1/me': [401, 401], '/v1/a': [401, 401], '/hooks/a': [405, 404] }, 'failed'],
+  ['has lost an API with private paths', { '/v1/me': [401, 404], '/v1/a': [404, 404], '/v1/b': [404, 404] }, 'failed'],
+  ['keeps an API with private paths', { '/v1/me': [401, 401], '/v1/a': [404, 404], '/v1/b': [404, 404] }, 'compared'],
+  ['answers a wrong method with 404', { '/v1/me': [401, 401], '/v1/entries': [405, 404] }, 'passed'],
+  ['breaks one path of its API', { '/v1/me': [401, 401], '/v1/a': [401, 500] }, 'failed'],
+  ['has never coped with a GET', { '/hooks/a': [500, 500] }, 'compared'],
+]
+for (const [name, answers, expected] of VERDICTS)
+  test(`a release that ${name} has ${expected === 'compared' ? 'passed after the comparison' : expected}`, (t) =>
+    void t.is(verdictOf(answers), expected))
+
+const page = (path: string, status: number, route = 'a.test'): ProbeFailure =>
+  ProbeFailure.create({ service: 'web', route, path, status, message: `status ${status}` })
+const port = (service: string): ProbeFailure => ProbeFailure.create({ service, message: 'it has not opened port 80' })
+
+const COMPARISONS: readonly [string, ProbeFailure, ProbeFailure, boolean][] = [
+  ['another error of the page', page('/', 500), page('/', 502), true],
+  ['the same 404', page('/', 404), page('/', 404), true],
+  ['a 404 in place of the error', page('/', 500), page('/', 404), false],
+  ['an error of another page', page('/cart', 500), page('/', 500), false],
+  ['an error of another domain', page('/', 500), page('/', 500, 'b.test'), false],
+  ['the same closed port', port('web'), port('web'), true],
+  ['a closed port of another service', port('web'), port('db'), false],
+]
+for (const [name, failure, present, expected] of COMPARISONS)
+  test(`${name} in the present revision ${expected ? 'excuses' : 'does not excuse'} a failure`, (t) =>
+    void t.is(isShared(failure, [present]), expected))
+
+test('the texts of failures name no path other than the root', (t) => {
+  const pages = [page('/feed/token', 500), page('/', 404), page('/cart', 503), page('/api/token', 500, 'a.test/api')]
+  t.deepEqual(
+    failureTexts([port('web'), ...pages]).map(({ text }) => text),
+    [
+      'it has not opened port 80',
+      'a.test/ has failed: status 404, and 2 pages of a.test that visitors use have failed: status 500',
+      'a page of a.test/api that visitors use has failed: status 500',
+    ],
+  )
+})
