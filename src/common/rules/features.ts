@@ -128,6 +128,12 @@ const SINCE_0_7_0 = [
   'rehearse-setting', // `protect --rehearse`, and the published ports and tunnels that a cutover closes
 ] as const
 
+const SINCE_0_8_0 = [
+  'safe-defaults', // a project's stored choices about ports, paths and images
+  'ordered-restarts', // the order in which a project's services stop and start, and their readiness
+  'data-releases', // the release that belongs to a volume's data, and cutovers without a copy
+] as const
+
 /** The features by the release that added them, the oldest first. */
 const RELEASES = [
   ['0.2.0', SINCE_0_2_0],
@@ -136,6 +142,7 @@ const RELEASES = [
   ['0.5.0', SINCE_0_5_0],
   ['0.6.0', SINCE_0_6_0],
   ['0.7.0', SINCE_0_7_0],
+  ['0.8.0', SINCE_0_8_0],
 ] as const
 
 /** The name of something that older versions do not support. */
