@@ -128,9 +128,6 @@ function check(value: Record<string, unknown>, shape: Shape, path: string): void
   }
 }
 
-/** Fields that accept any number, as in 0.3.0: limits that only Windows has, and the size of a terminal. */
-const CLAMPED = /\.(CpuCount|CpuPercent|IOMaximumIOps|IOMaximumBandwidth|ConsoleSize\[\d\])$/
-
 function checkField<K extends string | number>(
   parent: Record<K, unknown>,
   key: K,
@@ -158,7 +155,6 @@ function checkField<K extends string | number>(
     for (const [i, x] of v.entries()) checkElements(x, 'string', `${where}[${i}]`)
   } else if (want === 'string[]' || (want === 'words' && typeof v !== 'string')) checkElements(v, 'string', where)
   else if (want === 'uint64[]') checkElements(v, 'uint64', where)
-  else if (typeof v === 'number' && isIntegerType(want) && CLAMPED.test(where)) parent[key] = clampInteger(v, want)
   else if (want === 'number' || want === 'float' || isIntegerType(want)) parent[key] = checkNumber(v, want, where)
   else if (want !== 'words' && typeof v !== want) throw wrong(where, v, want)
 }

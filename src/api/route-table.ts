@@ -461,9 +461,6 @@ const FOR_ADMINS: Rules = {
   'POST /shoal/registries': { audit: { action: 'registry login' } },
   'POST /shoal/services/check-placement': { audit: null },
   'POST /shoal/services/create': { audit: { action: 'service create' } },
-  'POST /shoal/stacks/:name/compose/remove': { audit: { action: 'stack compose remove' } },
-  'POST /shoal/stacks/:name/compose/start': { audit: { action: 'stack compose start' } },
-  'POST /shoal/stacks/:name/compose/stop': { audit: { action: 'stack compose stop' } },
   'POST /shoal/stacks/:name/grants': {
     audit: { action: 'stack allow', variant: ({ body }) => isRevocation(body) && 'stack revoke', flags: allowFlags },
   },

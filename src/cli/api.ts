@@ -6,6 +6,7 @@ import {
   type CallOptions,
   type EngineClient,
   isUnknownRoute,
+  OLDER_DAEMON,
   type QueryValue,
   ShoalOnlyError,
 } from '../common/api/engine-client.js'
@@ -167,7 +168,10 @@ export class Api implements EngineClient {
   }
 
   async #explainUnknownRoute(e: unknown, route: string): Promise<unknown> {
-    if (!isUnknownRoute(e) || !route.includes(' /shoal/') || !(await this.isDockerd())) return e
+    if (!isUnknownRoute(e) || !route.includes(' /shoal/')) return e
+    if (!(await this.isDockerd()))
+      return new ApiError(`${e.message}: the daemon at ${this.host} ${OLDER_DAEMON}`, e.status)
+
     return new ShoalOnlyError(`${e.message}: ${needsShoal('this command', this.host)}`, e.status)
   }
 

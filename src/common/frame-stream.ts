@@ -3,32 +3,30 @@ import { addAbortListener, once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import type { Clock, Timer } from './clock.js'
 import { invalid, type ShoalError, unavailable } from './errors.js'
-import { FRAME_FORMAT, type FrameFormat, FrameType, OLDER } from './frame-formats.js'
+import { FRAME_FORMAT, FrameType } from './frame-formats.js'
 
 export { FrameType }
 
 /** The settings of one side of a stream. */
 interface Side {
-  /** How long the stream may be silent, in ms. Nodes of earlier releases rely on these values. */
+  /** How long the stream may be silent, in ms. Nodes of the previous release rely on these values. */
   readonly timeoutMs: number
   /** The limit for a received payload. */
   readonly bytesMax: number
   /** Set if heartbeats go in one direction: this side only sends them, only expects them, or reads them to pass them on. */
   readonly heartbeats?: 'send' | 'expect' | 'relay'
-  /** The format for a peer of an earlier release. */
-  readonly older?: FrameFormat
 }
 
 const MIB = 2 ** 20
 const SIDES = {
-  source: { timeoutMs: 15_000, bytesMax: 4 * MIB, older: OLDER.source },
-  target: { timeoutMs: 15_000, bytesMax: 4 * MIB, older: OLDER.target },
-  home: { timeoutMs: 15_000, bytesMax: 4 * MIB, older: OLDER.home },
-  standby: { timeoutMs: 15_000, bytesMax: 4 * MIB, older: OLDER.standby },
-  backupManager: { timeoutMs: 30_000, bytesMax: 64 * MIB, heartbeats: 'expect', older: OLDER.backups },
-  backupNode: { timeoutMs: 30_000, bytesMax: 2048 * MIB, heartbeats: 'send', older: OLDER.backups },
-  logManager: { timeoutMs: 180_000, bytesMax: 32 * MIB, older: OLDER.logs },
-  logNode: { timeoutMs: 180_000, bytesMax: 16 * MIB, older: OLDER.logs },
+  source: { timeoutMs: 15_000, bytesMax: 4 * MIB },
+  target: { timeoutMs: 15_000, bytesMax: 4 * MIB },
+  home: { timeoutMs: 15_000, bytesMax: 4 * MIB },
+  standby: { timeoutMs: 15_000, bytesMax: 4 * MIB },
+  backupManager: { timeoutMs: 30_000, bytesMax: 64 * MIB, heartbeats: 'expect' },
+  backupNode: { timeoutMs: 30_000, bytesMax: 2048 * MIB, heartbeats: 'send' },
+  logManager: { timeoutMs: 180_000, bytesMax: 32 * MIB },
+  logNode: { timeoutMs: 180_000, bytesMax: 16 * MIB },
   runClient: { timeoutMs: 60_000, bytesMax: MIB, heartbeats: 'send' },
   runManager: { timeoutMs: 60_000, bytesMax: MIB, heartbeats: 'relay' },
   runNode: { timeoutMs: 60_000, bytesMax: MIB, heartbeats: 'expect' },
@@ -49,8 +47,6 @@ export interface FrameStreamOptions {
   readonly side: keyof typeof SIDES
   /** The other side, for messages: "the target". */
   readonly peer?: string
-  /** Whether the peer knows only the older format. Without it, the peer's first byte decides, and nothing is sent before. */
-  readonly isOlder?: boolean
   /** Closes the connection. */
   readonly signal?: AbortSignal
 }
@@ -68,20 +64,17 @@ export class FrameStream {
   readonly #chunks: AsyncIterator<Buffer>
   readonly #heartbeats: Timer | null
   readonly #abortListener: Disposable | undefined
-  /** Null until the peer's first byte decides. */
-  #format: FrameFormat | null
   #buffered: Buffer = Buffer.alloc(0)
 
   constructor(
     private readonly connection: Duplex & { setNoDelay?(): void },
     readonly options: FrameStreamOptions,
   ) {
-    const { clock, side, isOlder, signal } = options
+    const { clock, side, signal } = options
     this.#side = SIDES[side]
-    const { timeoutMs, heartbeats = 'send', older } = this.#side
+    const { timeoutMs, heartbeats = 'send' } = this.#side
     const close = (): void => this.close()
     const sendHeartbeat = (): void => this.send(FrameType.heartbeat)
-    this.#format = !older || isOlder === false ? FRAME_FORMAT : isOlder ? older : null
     this.#chunks = connection[Symbol.asyncIterator]()
     this.#heartbeats = heartbeats === 'send' ? clock.every(timeoutMs / HEARTBEATS_PER_TIMEOUT, sendHeartbeat) : null
     this.#abortListener = signal && addAbortListener(signal, close)
@@ -104,8 +97,8 @@ export class FrameStream {
   /** Queues a frame. On a closed connection it does nothing. */
   send(type: number, content: Uint8Array | string = ''): void {
     if (type === FrameType.end) this.#heartbeats?.cancel()
-    if (this.#format === null || !this.connection.writable) return
-    const bytes = this.#format.encode(type, typeof content === 'string' ? Buffer.from(content) : content)
+    if (!this.connection.writable) return
+    const bytes = FRAME_FORMAT.encode(type, typeof content === 'string' ? Buffer.from(content) : content)
     for (let at = 0; at < bytes.length; at += WRITE_BYTES_MAX)
       this.connection.write(bytes.subarray(at, at + WRITE_BYTES_MAX))
   }
@@ -128,12 +121,10 @@ export class FrameStream {
 
   /** Returns the next frame. Only a relay gets heartbeats. @throws unavailable `connectionLost`; invalid `frameTooLarge` */
   async read(): Promise<Frame> {
-    const { heartbeats, bytesMax, older } = this.#side
+    const { heartbeats, bytesMax } = this.#side
     for (;;) {
-      const [first] = await this.#fill(1)
-      this.#format ??= first === FrameType.request ? FRAME_FORMAT : older!
-      let header = this.#format.decodeHeader(this.#buffered)
-      while (header === null) header = this.#format.decodeHeader(await this.#fill(this.#buffered.length + 1))
+      let header = FRAME_FORMAT.decodeHeader(this.#buffered)
+      while (header === null) header = FRAME_FORMAT.decodeHeader(await this.#fill(this.#buffered.length + 1))
       const { type, headerBytes, payloadBytes } = header
       if (payloadBytes > bytesMax) {
         this.close()
@@ -168,7 +159,7 @@ export class FrameStream {
     const onInterval = (): void => {
       if (++missed >= HEARTBEATS_PER_TIMEOUT) this.close()
     }
-    const isTimed = heartbeats === 'expect' && !this.#format?.mayBeSilent
+    const isTimed = heartbeats === 'expect'
     const timer = isTimed ? this.options.clock.every(timeoutMs / HEARTBEATS_PER_TIMEOUT, onInterval) : null
     const next = await this.#chunks.next().catch(() => null)
     timer?.cancel()

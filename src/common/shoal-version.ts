@@ -21,3 +21,9 @@ const compareIdentifiers = (a: string, b: string): number => a.localeCompare(b, 
 export const toDebianVersion = (version: string): string => version.replace('-', '~')
 
 export const fromDebianVersion = (version: string): string => version.replace('~', '-')
+
+/** Whether an upgrade from one version to the other leaves out a minor release. A new major release follows any minor one. */
+export function skipsRelease(from: string, to: string): boolean {
+  const [[major = 0, minor = 0], [toMajor = 0, toMinor = 0]] = [from.split('.').map(Number), to.split('.').map(Number)]
+  return toMajor === major ? toMinor > minor + 1 : toMajor > major + 1 || (toMajor > major && toMinor > 0)
+}

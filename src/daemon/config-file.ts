@@ -4,7 +4,6 @@ import { readFileText } from '../common/file-text.js'
 import type { ShoalError } from '../common/index.js'
 import { type FieldSchema, withGoFields } from '../common/json-fields.js'
 import { parseJsonText, readJsonFile } from '../common/json-file.js'
-import { removeToleratedValues } from './config-compatibility.js'
 import { FILE_ONLY, SETTINGS } from './settings.js'
 
 /** The schema of each key of daemon.json. */
@@ -61,7 +60,6 @@ export function readConfigFile(path: string, mustExist: boolean): ConfigFile {
       .filter(([key, v]) => v !== null && !(v === '' && HAS_DEFAULT.has(key)))
       .map(([key, v]) => [key, withGoFields(v, SCHEMAS.get(key) ?? {}, (field) => unknown.push(`${key}.${field}`))]),
   )
-  warnings.push(...removeToleratedValues(given))
   const level = given['log-level']
   if (typeof level === 'string') given['log-level'] = LOG_LEVELS[level.toLowerCase()] ?? level.toLowerCase()
   const values = new Map(Object.entries(given))

@@ -10,10 +10,10 @@ import { readIfPresent, writeDurable } from '../common/state-files.js'
 export const FORMAT = 1
 
 /**
- * The oldest version to which an upgrade to this one can be rolled back. Raise it to this version together with `FORMAT`.
- * 0.2.0 has no tag, so `npm run package` gives its commit this version.
+ * The oldest version to which an upgrade to this one can be rolled back: the previous release, or this version if it
+ * raises `FORMAT`. 0.7.0 has no tag, so `npm run package` gives its commit this version.
  */
-export const ROLLBACK_MIN = '0.2.0-dev.2020.gbeab662'
+export const ROLLBACK_MIN = '0.7.0-dev.3290.gadfe4e7'
 
 /** The content of the file `format` in the data root. */
 interface FormatFile {

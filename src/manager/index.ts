@@ -72,7 +72,7 @@ export {
 export * from './store/index.js'
 export type { TimelineFilter } from './timeline/index.js'
 export type { ReportedFormerCopy } from './volume-model/index.js'
-export { type ClusterVolume, lacksWantedVersion, listVolumes, revisionVersions } from './volume-model/index.js'
+export { type ClusterVolume, lacksWantedVersion, listVolumes } from './volume-model/index.js'
 export { locateSource } from './volumes/locate-source.js'
 export { listShortRetentions } from './volumes/point-reach.js'
 export { fileSystemProblems } from './volumes/size-checks.js'

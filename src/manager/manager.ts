@@ -54,7 +54,6 @@ import { LogBroker } from './logs/index.js'
 import { managerDialer } from './manager-dialer.js'
 import { MonitoringComponents } from './monitoring.js'
 import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
-import { requireManagers } from './objects/index.js'
 import { RaftJoinClient } from './raft-join.js'
 import { RaftSettings } from './raft-settings.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
@@ -713,10 +712,6 @@ class SwarmManager implements Manager {
       list: async (r) => at().list(r),
       get: async (r) => at().get(r),
       create: async (r, caller) => {
-        // An older leader would ignore these fields, and run the service.
-        if (r.dryRun || r.stopped || r.completed)
-          requireManagers(this.#store.view(), 'service-import', 'the import of a service')
-        if (r.untilUpdate) requireManagers(this.#store.view(), 'halt-until-update', 'the import of an ended service')
         return at().create(checked(r), caller)
       },
       update: async (r, caller) => at().update(checked(r), caller),

@@ -26,8 +26,6 @@ export interface StateMachine {
   restore(index: number, pieces: AsyncIterable<Uint8Array>): Promise<void>
   /** How many objects the state holds in memory. The election timeout grows with it. */
   objectCount?(): number
-  /** No applied entry after this one has a `TaskChange`. */
-  lastTaskChangeIndex?(): number
   /** The format that this member's directory needs for what may be written from now on. By default 1. */
   requiredFormat?(raftId: number): number
 }
@@ -193,8 +191,6 @@ export type PeerMessage = Message & {
   readonly reserveUsedPercent?: number
   /** In responses to heartbeats: the sender's log lacks entries that it has acknowledged. */
   readonly hasLostEntries?: true
-  /** In rejections of appends: the sender applies a `TaskChange`. */
-  readonly knowsTaskChanges?: true
 }
 
 /** Sends and receives messages. The gRPC transport is in transport/; simulations have their own. */

@@ -38,7 +38,6 @@ import { Leadership } from './node-leadership.js'
 import { LeadershipTransfer } from './node-leadership-transfer.js'
 import { LostEntriesRecovery } from './node-lost-entries.js'
 import { Members } from './node-membership.js'
-import { OlderMembers } from './node-older-members.js'
 import { Proposals } from './node-proposals.js'
 import { Reads } from './node-reads.js'
 import { readPieces, Snapshots } from './node-snapshots.js'
@@ -98,7 +97,6 @@ export class Member implements RaftNode {
   #transfer!: LeadershipTransfer
   #diskSpace!: DiskSpaceMonitor
   #lostEntries!: LostEntriesRecovery
-  #olderMembers!: OlderMembers
   #format!: FormatUpdater
 
   #inbox: PeerMessage[] = []
@@ -214,14 +212,6 @@ export class Member implements RaftNode {
     })
     this.#lostEntries = new LostEntriesRecovery(this.#core, this.#logger)
     this.#format = new FormatUpdater({ stateMachine, log, clock, logger: this.#logger })
-    this.#olderMembers = new OlderMembers({
-      stateMachine,
-      clock,
-      logger: this.#logger,
-      firstIndex: () => log.firstIndex(),
-      // A snapshot has to be newer than the last one.
-      compact: () => void this.propose([]).then(({ result }) => result === 'applied' && this.#snapshots.compact()),
-    })
     this.#proposals = new Proposals(log.raftId, log.boots, clock)
     this.#reads = new Reads(log.raftId, log.boots, options.electionTick * READ_RETRY_FACTOR)
     this.#changes = new MembershipChanges({
@@ -430,7 +420,7 @@ export class Member implements RaftNode {
       this.#transfer.recordMessage(m.from)
       this.#diskSpace.observe(m)
       this.#electionRetry.observe(m, this.#leadership.role, this.#leadership.term)
-      if (this.#olderMembers.admits(m)) this.#step(this.#lostEntries.receive(m))
+      this.#step(this.#lostEntries.receive(m))
     }
     for (const id of this.#unreachable) core.reportUnreachable(id)
     this.#unreachable.clear()
@@ -507,7 +497,7 @@ export class Member implements RaftNode {
   }
 
   #annotate(m: Message): PeerMessage {
-    return this.#olderMembers.annotate(this.#lostEntries.annotate(this.#diskSpace.annotate(m)))
+    return this.#lostEntries.annotate(this.#diskSpace.annotate(m))
   }
 
   /**

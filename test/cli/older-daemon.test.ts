@@ -27,12 +27,10 @@ test('commands whose API an older daemon lacks say so', async (t) => {
     'stack rollback s',
     'stack allow s --port 80',
     'audit',
+    'swarm upgrade --dry-run 0.8.1',
   ]) {
     const { status, stderr } = await run(resolve('bin/shoal'), command.split(' '), { env })
     t.is(status, 1, command)
-    t.regex(stderr, /it is an older shoald, or dockerd\. Upgrade and restart it/, command)
-    t.regex(stderr, /needs Shoal 0\.2\.0 or later/, command)
+    t.regex(stderr, /is older than this command: upgrade it/, command)
   }
-  const { stderr } = await run(resolve('bin/shoal'), ['swarm', 'upgrade', '--dry-run', '0.2.1'], { env })
-  t.regex(stderr, /needs Shoal 0\.2\.0 or later.*Upgrade by hand: run shoal swarm backup/)
 })

@@ -2,7 +2,6 @@
 import test from 'ava'
 import { object } from '../../src/api/body.js'
 import { updateSpec, words } from '../../src/cli/service/flags.js'
-import { keptValueNotes } from '../../src/cli/service/kept-values.js'
 
 const port = (PublishedPort: number, TargetPort = 80) => ({ Protocol: 'tcp', TargetPort, PublishedPort })
 const SPEC = {
@@ -18,16 +17,6 @@ test('apostrophes inside two words are no pair of quotes', (t) => {
 
 test('an empty --publish-rm removes nothing', (t) => {
   t.like(updateSpec(SPEC, { publishRm: [''] }), SPEC)
-})
-
-test('an update names the capabilities and ports that it keeps, unless their remedies are given', (t) => {
-  const notes = (flags: Record<string, unknown>) => keptValueNotes(updateSpec(SPEC, flags), flags).join('\n')
-  t.regex(
-    notes({ capAdd: ['NET_RAW'], publishAdd: [[port(8081)]] }),
-    /^.*: SYS_ADMIN\..*\n.*--publish-rm 8080:80\/tcp$/,
-  )
-  t.is(notes({ capAdd: ['NET_RAW', 'RESET'], publishAdd: [[port(8081)]], publishRm: ['8080:80/tcp'] }), '')
-  t.is(notes({}), '')
 })
 
 test("the API clamps Windows' limits and a terminal's size, and refuses other integers out of range", (t) => {

@@ -33,7 +33,7 @@ const report = (more: Partial<StatusReport> = {}): StatusReport => ({
   ...more,
 })
 
-test('a problem is shown as text with its log, age and remedy, and --json keeps its earlier fields', (t) => {
+test('a problem is shown as text with its log, age and remedy, and --json has it too', (t) => {
   const status = report({
     Nodes: [node('w1'), node('w2\x1b[2J')],
     RunningTasks: { 'w1-id': 2 },
@@ -46,10 +46,7 @@ test('a problem is shown as text with its log, age and remedy, and --json keeps 
   t.true(text.endsWith('  service web: a\\x1b[2J\\nb\n    | bad config\n    for 5 minutes; remedy\n'), text)
   t.false(text.includes('\x1b'))
   const json = JSON.parse(statusJson(status))
-  t.deepEqual(Object.keys(json), ['Nodes', 'Services', 'Wrong', 'Problems'])
-  t.deepEqual(json.Wrong, [
-    { kind: 'service', name: 'web', message: 'a\x1b[2J\nb', isCrashLoop: true, taskId: 't', log: ['bad config'] },
-  ])
+  t.deepEqual(Object.keys(json), ['Nodes', 'Services', 'Problems'])
 })
 
 test('an incident is one entry that begins with what is down, and --json has each of its problems', (t) => {

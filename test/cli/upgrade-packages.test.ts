@@ -18,11 +18,9 @@ class MockManager {
   blockers: string[] = []
   operation: object | null = null
   failingNode = ''
-  isOlder = false
 
   async get(path: string): Promise<object> {
     if (path === '/shoal/swarm/maintenance') return { Operation: this.operation }
-    if (this.isOlder) throw new ApiError('page not found', 404)
     return {}
   }
 
@@ -79,8 +77,4 @@ test('nothing is copied for a dry run, a blocked upgrade or one in progress', as
     error: 'the upgrade cannot begin:\n- w1 is down',
   })
   t.deepEqual(await upgrade(t, { operation: { State: 'running', Version: '0.5.1' } }), { events: ['start'], error: '' })
-})
-
-test('with an older manager, the error has the commands of an upgrade by hand', async (t) => {
-  t.regex((await upgrade(t, { isOlder: true })).error, /needs Shoal 0\.5\.0 .*sudo apt install \.\/shoal\.deb/s)
 })

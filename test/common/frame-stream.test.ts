@@ -7,7 +7,7 @@ import { frame, ScriptedPeer } from '../support/scripted-peer.js'
 const LOST = { code: 'connectionLost', message: 'lost the connection to w1' }
 const STREAM = Buffer.concat([frame(1, 'one'), frame(7), frame(1, 'two'), frame(8)])
 
-const OPTIONS = { side: 'target', peer: 'w1', isOlder: false } as const
+const OPTIONS = { side: 'target', peer: 'w1' } as const
 
 function open(options: Partial<FrameStreamOptions> = {}) {
   const [clock, peer] = [new FakeClock(), new ScriptedPeer()]

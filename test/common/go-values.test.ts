@@ -17,7 +17,6 @@ import {
   volumeSizeBytes,
 } from '../../src/common/index.js'
 import { contains, formatCidr, formatIp, lastOf, parseCidr, parseIp } from '../../src/common/ip.js'
-import { hasExtendedUnit } from '../../src/common/rules/extended-units.js'
 import { malformedLabels } from '../../src/common/rules/known-labels.js'
 import { parseUserTimeMs } from '../../src/common/user-time.js'
 import { jobTimeoutMs } from '../../src/manager/objects/index.js'
@@ -75,7 +74,6 @@ property('a flag, a label and a time read the same text alike', (t, below) => {
   t.is(size(bytes), parseSize(bytes)!)
   t.is(volumeSizeBytes({ 'shoal.size': bytes }), parseSize(bytes)!)
   t.deepEqual(malformedLabels({ 'shoal.size': bytes, 'shoal.standby': time }, 'volume'), [])
-  t.deepEqual([time, bytes].map(hasExtendedUnit), [/min|d|w/.test(time), bytes.endsWith('Gi')])
 })
 
 property('sizes are binary with any suffix and case, as in RAMInBytes', (t, below) => {

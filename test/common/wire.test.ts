@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { wireForms } from './wire.js'
 
@@ -7,14 +7,11 @@ const split = (line: string): [string, string] => {
   return [line.slice(0, at), line.slice(at + 2)]
 }
 
-test('nodes of earlier versions are understood: no number of a field means something else, and each call is there', (t) => {
+test('stored data and nodes of the previous release are understood: no number of a field means something else, and each call is there', (t) => {
   const now = new Map(wireForms().map(split))
-  const records = readdirSync('test/data').filter((name) => /^wire-.*\.txt$/.test(name))
-  t.true(records.length > 0)
-  for (const name of records)
-    for (const line of readFileSync(`test/data/${name}`, 'utf8').trimEnd().split('\n')) {
+      for (const line of readFileSync('test/data/wire.txt', 'utf8').trimEnd().split('\n')) {
       const [what, form] = split(line)
       // A field that is gone is left out by newer nodes, as one that is empty; a call that is gone fails.
-      if (now.has(what) || /^\w+\.\w+$/.test(what)) t.is(now.get(what), form, `${name}: ${what}`)
+      if (now.has(what) || /^\w+\.\w+$/.test(what)) t.is(now.get(what), form, what)
     }
 })

@@ -116,11 +116,18 @@ exec "$(cat "${dir}/$(hostname).shoald" 2>/dev/null || echo '${shoaldOf(checkout
   }
 
   /** Restarts a host's daemon from another checkout, as packaging/debian/postinst does. */
-  async upgrade(host: LabHost, checkout: string): Promise<void> {
-    writeFileSync(this.file(`${host.name}.shoald`), shoaldOf(checkout))
-    writeFileSync(join(host.execRoot, 'when-stopped'), 'keep\n')
-    await this.lab.stopDaemon(host)
-    await this.lab.startDaemon(host)
+  upgrade(host: LabHost, checkout: string): Promise<void> {
+    return this.upgradeTogether([host], checkout)
+  }
+
+  /** Stops the daemons of all these hosts, and then starts them from another checkout. Containers keep running. */
+  async upgradeTogether(hosts: readonly LabHost[], checkout: string): Promise<void> {
+    for (const host of hosts) {
+      writeFileSync(this.file(`${host.name}.shoald`), shoaldOf(checkout))
+      writeFileSync(join(host.execRoot, 'when-stopped'), 'keep\n')
+      await this.lab.stopDaemon(host)
+    }
+    await Promise.all(hosts.map((host) => this.lab.startDaemon(host)))
   }
 
   /** The last warnings and errors of each daemon. */

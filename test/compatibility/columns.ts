@@ -1,4 +1,4 @@
-// The columns of the tables that the command prints. Scripts read them by position, so a whole header is one entry.
+// The columns of the tables that the command prints. A whole header is one entry, since the order counts.
 import type { Cluster } from './cluster.js'
 import { type Entry, entry } from './interface-list.js'
 

@@ -3,19 +3,11 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test from 'ava'
 import { DECLARED_KINDS, declaredEntries } from './declared.js'
-import {
-  compareVersions,
-  describeMissing,
-  formatList,
-  kindOf,
-  missingEntries,
-  parseList,
-  recordedEntries,
-} from './interface-list.js'
+import { describeMissing, formatList, kindOf, missingEntries, parseList, recordedEntries } from './interface-list.js'
 
 const recorded = recordedEntries().filter((e) => DECLARED_KINDS.includes(kindOf(e)))
 
-test('every command, flag, setting and label of the recorded releases still exists', async (t) => {
+test('every command, flag, setting and label of the previous release still exists', async (t) => {
   const missing = missingEntries(recorded, await declaredEntries('.'))
   t.is(missing.length, 0, describeMissing(missing))
 })
@@ -53,9 +45,4 @@ test('a list is read as it was written, also with CRLF', (t) => {
 test('a wildcard route serves the recorded routes below it, of its own method only', (t) => {
   const routes = ['routes GET: /plugins/{}/json', 'routes POST: /plugins/{}/set', 'routes GET: /plugins']
   t.deepEqual(missingEntries(routes, ['routes GET: /plugins/*']), routes.slice(1))
-})
-
-test('versions are ordered by number, and pre-releases before their release', (t) => {
-  const ordered = ['0.1.0-dev.661.gea7e89d', '0.1.0-dev.1408.g0f4f900', '0.2.0-rc.1', '0.2.0', '0.2.1', '0.10.0']
-  t.deepEqual(ordered.toReversed().sort(compareVersions), ordered)
 })

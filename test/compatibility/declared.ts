@@ -33,9 +33,9 @@ export async function commandEntries(checkout: string): Promise<Entry[]> {
   return entries
 }
 
-/** Hidden commands and flags count, since scripts use them. A short flag is listed with its meaning: `-f=--force`. */
+/** Hidden flags do not count. A short flag is listed with its meaning: `-f=--force`. */
 function entriesOf(path: string, command: Command): Entry[] {
-  const flags = command.options.flatMap(({ short, long }) =>
+  const flags = command.options.filter(({ hidden }) => !hidden).flatMap(({ short, long }) =>
     short && long ? [long, `${short}=${long}`] : [long ?? short!],
   )
   return [

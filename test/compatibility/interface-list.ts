@@ -1,4 +1,4 @@
-// The recorded lists of test/data/interface. Each has what its release added to those before it.
+// The list of the previous release's documented names. Its file in test/data/interface is named after that release.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -36,29 +36,33 @@ export function parseList(text: string): Entry[] {
     })
 }
 
-/** A pre-release precedes its release. */
-export function compareVersions(a: string, b: string): number {
-  const key = (version: string): string => (version.includes('-') ? version : `${version}-z`)
-  return key(a).localeCompare(key(b), 'en', { numeric: true })
-}
+/** The release whose names are listed. */
+export const recordedVersion = (): string => readdirSync(LISTS_DIR)[0]!.replace(/\.txt$/, '')
 
-/** Oldest first. */
-export const recordedVersions = (): string[] =>
-  readdirSync(LISTS_DIR)
-    .map((name) => name.replace(/\.txt$/, ''))
-    .sort(compareVersions)
+/** Whether users may rely on an entry. The routes between nodes count only if docs/api.md has them. */
+export function isDocumented(e: Entry, apiReference: string): boolean {
+  const path = split(e)[1]
+  return kindOf(e) !== 'routes' || !path.startsWith('/shoal/node/') || apiReference.includes(path.split('/{}')[0]!)
+}
 
 export const listFile = (version: string): string => join(LISTS_DIR, `${version}.txt`)
 
-export const recordedEntries = (versions = recordedVersions()): Entry[] =>
-  versions.flatMap((version) => parseList(readFileSync(listFile(version), 'utf8')))
+export const recordedEntries = (): Entry[] => parseList(readFileSync(listFile(recordedVersion()), 'utf8'))
 
 /** The recorded entries that a build does not have. A route that ends with `*` serves all paths below it. */
 export function missingEntries(recorded: readonly Entry[], present: Iterable<Entry>): Entry[] {
   const known = new Set(present)
   const wildcards = [...known].filter((e) => kindOf(e) === 'routes' && e.endsWith('/*')).map((e) => e.slice(0, -1))
-  return recorded.filter((e) => !known.has(e) && !wildcards.some((prefix) => e.startsWith(prefix)))
+  const tables = [...known].filter((e) => kindOf(e) === 'columns')
+  return recorded.filter((e) => !known.has(e) && !wildcards.some((prefix) => e.startsWith(prefix)) && !tables.some((table) => hasColumns(table, e)))
+}
+
+/** Whether a table has the recorded columns in their order. It may have further ones. */
+function hasColumns(table: Entry, recorded: Entry): boolean {
+  const [[command, header], [recordedCommand, recordedHeader]] = [split(table), split(recorded)]
+  const wanted = recordedHeader.split(',')
+  return command === recordedCommand && header.split(',').filter((name) => wanted.includes(name)).join() === recordedHeader
 }
 
 export const describeMissing = (missing: readonly Entry[]): string =>
-  `an earlier release has these, and this build does not (${LISTS_DIR}):\n${formatList(missing)}`
+  `the previous release has these, and this build does not (${LISTS_DIR}):\n${formatList(missing)}`

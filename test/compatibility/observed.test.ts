@@ -7,7 +7,7 @@ import { describeMissing, kindOf, missingEntries, recordedEntries } from './inte
 import { createObjects, OBJECT_KINDS } from './objects.js'
 import { fieldEntries, metricEntries, observedEntries } from './observed.js'
 
-test('every route, response field, metric and table of the recorded releases still exists', async (t) => {
+test('every route, response field, metric and table of the previous release still exists', async (t) => {
   t.timeout(600_000)
   const cluster = await Cluster.up({ name: 'icompat', subnet: '10.97.61', checkout: '.', managers: 1, workers: 0 })
   t.teardown(() => cluster.down())
@@ -41,10 +41,11 @@ test('a lost field, system label, metric or metric label is noticed, and a chang
   ])
 })
 
-test('an added or moved column is noticed, and a changed width or row is not', (t) => {
+test('a lost or moved column is noticed, and an added one or a changed width is not', (t) => {
   const before = headerEntries('ps', 'TASK ID   NAME\nx1        web\n')
   const missingFrom = (output: string) => missingEntries(before, headerEntries('ps', output))
   t.deepEqual(missingFrom('TASK ID      NAME\n'), [])
   t.deepEqual(missingFrom('NAME   TASK ID\n'), ['columns shoal ps: TASK_ID,NAME'])
-  t.deepEqual(missingFrom('TASK ID   NAME   NODE\n'), before)
+  t.deepEqual(missingFrom('TASK ID   NODE   NAME\n'), [])
+t.deepEqual(missingFrom('TASK ID   NODE\n'), before)
 })

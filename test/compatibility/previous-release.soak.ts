@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { clock } from '../integration/support.js'
-import { recordedVersions } from './interface-list.js'
+import { recordedVersion } from './interface-list.js'
 import { runScripts, SCRIPTS, type ScriptResult, versionOf } from './operator-scripts.js'
 import { builtCheckout, previousRevision } from './previous-release.js'
 import { compareWithRecordings, failuresOf, record } from './script-recordings.js'
@@ -36,8 +36,8 @@ async function recordRelease(): Promise<string[]> {
   if (flags.new) refuse('--record runs only an earlier release: leave out --new')
   const checkout = builtCheckout(flags.old ?? previousRevision())
   const version = versionOf(checkout)
-  if (!recordedVersions().includes(version))
-    refuse(`${checkout} has version ${version}: --record needs one of the releases ${recordedVersions().join(', ')}`)
+  if (version !== recordedVersion())
+    refuse(`${checkout} has version ${version}: --record needs the release ${recordedVersion()}`)
   const results = await run('old', checkout)
   for (const result of results) if (result.failure === null) record(version, result)
   return failuresOf(results)

@@ -2,17 +2,11 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { compareVersions, recordedVersions } from './interface-list.js'
+import { recordedVersion } from './interface-list.js'
 
-/** The newest recorded release before this build. */
-export function previousVersion(): string {
-  const { version } = JSON.parse(readFileSync('build/src/version.json', 'utf8')) as { version: string }
-  return recordedVersions().findLast((other) => compareVersions(other, version) < 0)!
-}
-
-/** Its git revision. Releases without a tag are named by their commit. */
+/** The git revision of the previous release. Releases without a tag are named by their commit. */
 export function previousRevision(): string {
-  const previous = previousVersion()
+  const previous = recordedVersion()
   return /\.g([0-9a-f]+)$/.exec(previous)?.[1] ?? `v${previous}`
 }
 

@@ -1,19 +1,12 @@
-// npm run record:interface [-- CHECKOUT VERSION]: writes the list of this release, or of another built checkout.
+// npm run record:interface [-- CHECKOUT VERSION]: replaces the list with that of this release, or of another built checkout.
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { clock } from '../integration/support.js'
 import { Cluster } from './cluster.js'
 import { columnEntries } from './columns.js'
 import { declaredEntries } from './declared.js'
-import {
-  compareVersions,
-  describeMissing,
-  formatList,
-  listFile,
-  missingEntries,
-  recordedEntries,
-  recordedVersions,
-} from './interface-list.js'
+import { describeMissing, formatList, listFile, missingEntries, recordedEntries, recordedVersion, isDocumented } from './interface-list.js'
 import { createObjects } from './objects.js'
 import { observedEntries } from './observed.js'
 
@@ -40,11 +33,12 @@ try {
   await cluster.down()
 }
 
-const earlier = recordedEntries(recordedVersions().filter((other) => compareVersions(other, version) < 0))
-const known = new Set(earlier)
-const added = new Set(entries.filter((e) => !known.has(e)))
-writeFileSync(listFile(version), formatList(added))
-console.log(`${listFile(version)}: ${added.size} new entries, ${new Set(entries).size} in all`)
+const earlier = recordedEntries()
+const apiReference = readFileSync(join(checkout, 'docs/api.md'), 'utf8')
+const documented = new Set(entries.filter((e) => isDocumented(e, apiReference)))
+rmSync(listFile(recordedVersion()))
+writeFileSync(listFile(version), formatList(documented))
+console.log(`${listFile(version)}: ${documented.size} entries`)
 const missing = missingEntries(earlier, entries)
 if (missing.length > 0) {
   console.error(describeMissing(missing))

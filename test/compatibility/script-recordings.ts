@@ -2,7 +2,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SCRIPTS, type ScriptResult } from './operator-scripts.js'
-import { previousVersion } from './previous-release.js'
 import { applyAccepted, parseAccepted, stepDifferences, unrecordedSteps } from './step-differences.js'
 import type { Step } from './step-results.js'
 
@@ -34,7 +33,7 @@ export const failuresOf = (results: readonly ScriptResult[]): string[] =>
 /** Returns all that is wrong with these results, given the recordings and their accepted differences. */
 export function compareWithRecordings(results: readonly ScriptResult[]): string[] {
   const unrecorded = results.flatMap(({ script, steps }) =>
-    unrecordedSteps(recordedSteps(previousVersion(), script), steps).map(
+    unrecordedSteps(recordedSteps(RELEASES.at(-1)!, script), steps).map(
       (name) => `${script}/${name} is new or has changed: run npm run soak -- previous-release --record ${script}`,
     ),
   )

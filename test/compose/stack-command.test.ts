@@ -42,7 +42,7 @@ test('services begin when those that they depend on are ready, at the first depl
   write('token', 'one')
   const shown = await deploy('--dry-run')
   t.is(shown.status, 0, shown.stderr)
-  t.regex(shown.stderr, /the dry run has not checked .* needs Shoal 0\.4\.0/)
+  t.regex(shown.stderr, /the dry run has not checked .* needs shoald/)
   t.regex(shown.stdout, /Secret s_token {2}Create\nDRY-RUN MODE - {2}Service s_db {2}Create\n/)
   t.deepEqual(log(), [])
   const first = await deploy()

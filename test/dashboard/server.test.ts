@@ -141,8 +141,8 @@ test('an older daemon has no users, so its client has all rights, and no audit l
   const { client } = await serve(t)
   const page = await client.follow()
   t.deepEqual(await until('the user has arrived', () => page.latest('user')), { name: '', role: 'admin', stacks: [] })
-  t.regex((await client.request('/api/engine/shoal/audit')).body, /no audit log: upgrade it to Shoal 0\.2\.0 or later/)
-  t.regex((await client.request('/api/engine/shoal/forecast')).body, /cannot forecast .*upgrade it to Shoal 0\.4\.0/)
+  t.regex((await client.request('/api/engine/shoal/audit')).body, /older than this command/)
+  t.regex((await client.request('/api/engine/shoal/forecast')).body, /older than this command/)
 })
 
 test('if the user cannot be read, the dashboard does not start with all rights', async (t) => {
@@ -247,7 +247,7 @@ test('after a version conflict an update reads the service again, but a rollback
 
 test('a rebalance lists its moves, and a drain the volumes that stay', async (t) => {
   const { client, engine } = await serve(t)
-  await t.throwsAsync(client.act({ type: 'rebalance', isDryRun: true }), { message: /^501 this daemon cannot/ })
+  await t.throwsAsync(client.act({ type: 'rebalance', isDryRun: true }), { message: /^404 .*older than this command/ })
   engine.routes['POST /shoal/rebalance'] = (_, __, body) => ({
     Moves: JSON.parse(body).DryRun ? [{ Service: 'web', Slot: 2, From: 'w1', To: 'w2' }] : [],
     Skipped: [{ Service: 'db', Reason: 'it has a volume' }],
@@ -343,7 +343,7 @@ test('the command explains an older daemon, one that does not run, and a port th
   await fails(engine.socket, ['--port', '65536'], /^status 125: .*up to 65535/)
   await fails(join(dir, 'absent'), [], /^status 1: Cannot connect to the Shoal daemon/)
   delete engine.routes['GET /shoal/changes']
-  await fails(engine.socket, [], /^status 1: .*it is an older shoald, or dockerd/)
+  await fails(engine.socket, [], /^status 1: .*use the socket of shoald/)
 })
 
 test('the command reaches the engine with a client certificate, and ends with status 0 on SIGINT', async (t) => {
@@ -384,7 +384,7 @@ test('a log search merges its sources, keeps the lines nearest to an incident, a
     await closed
     return JSON.parse(messages[0]!)
   }
-  t.regex((await search('source=stack/shop')).errors.join(), /cannot search logs: upgrade/)
+  t.regex((await search('source=stack/shop')).errors.join(), /older than this command/)
   t.regex((await search('source=shop')).errors.join(), /invalid source "shop"/)
   engine.routes['GET /shoal/logs'] = (response, url, body) => {
     const { service, since = '1970', until = '1971', tail = 0 } = Object.fromEntries(url.searchParams)

@@ -65,8 +65,7 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
     await folder.shoal('stack', 'status', 's'),
     /^stack s: 3 services, 3 running tasks on 1 node\n[^!]*No problems/,
   )
-  const { Wrong, Problems } = JSON.parse((await shoal(m1, 'status', '--json')).stdout)
-  t.like(Wrong, [{ kind: 'service', name: 'big' }])
+  const { Problems } = JSON.parse((await shoal(m1, 'status', '--json')).stdout)
   t.like(Problems, [{ Kind: 'tasks_missing', Remedy: 'see shoal service explain big' }])
 
   const history = (): Promise<string> =>

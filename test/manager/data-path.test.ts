@@ -58,18 +58,15 @@ test.serial(
     const token = (await lab.cluster()).rootCa!.workerToken
     const old = IssueNodeCertificateRequest.create({ csr: (await newSigningRequest()).csr, token })
     await t.throwsAsync(callUnary(client, CA.IssueNodeCertificate, old, { deadlineMs: 20_000 }), {
-      message: /--data-path wireguard, which this node's version of Shoal does not support: upgrade/,
+      message: /before 0\.7\.0, .* one minor version at a time/,
     })
     t.is((await list(lab.managers[0]!, ObjectKind.KIND_NODE)).length, 1)
   },
 )
 
 test.serial('a member that was downgraded gets no session, and so no peers', async (t) => {
-  const agent = await connect({ features: [] })
-  t.regex(
-    (await until('it is refused', () => agent.error)).message,
-    /upgrade Shoal on this node. It needs Shoal 0\.2\.0/,
-  )
+  const agent = await connect({ features: FEATURES.slice(0, FEATURES.indexOf('auto-dumps')) })
+  t.regex((await until('it is refused', () => agent.error)).message, /before 0\.7\.0, .* or stop all daemons/)
   t.is(agent.members, null)
 })
 

@@ -47,6 +47,7 @@ import {
   systemClock,
   systemRng,
 } from '../../src/common/index.js'
+import { FEATURES } from '../../src/common/rules/features.js'
 import {
   createCaClient,
   createManager,
@@ -280,6 +281,7 @@ export class FakeAgent {
     this.send({
       register: Register.create({
         description: NodeDescription.create({
+          features: [...FEATURES],
           hostname: `host-${identity.nodeId.slice(0, 4)}`,
           platform: Platform.create({ architecture: 'x86_64', os: 'linux' }),
           resources: Resources.create({ nanoCpus: 4e9, memoryBytes: 8 * 2 ** 30 }),

@@ -1,4 +1,5 @@
 // The table in docs/internals/cluster-ca.md, "RPC authorization", tried with each kind of certificate.
+
 import { readFileSync } from 'node:fs'
 import type * as grpc from '@grpc/grpc-js'
 import test from 'ava'
@@ -41,6 +42,7 @@ import {
   VolumeHomes,
 } from '#proto'
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
+import { FEATURES } from '../../src/common/rules/features.js'
 import { newSigningRequest } from '../../src/manager/ca/index.js'
 import type { NodeIdentity } from '../../src/manager/index.js'
 import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
@@ -186,7 +188,7 @@ test('each call is open to whom the manual says, and to nobody else', async (t) 
           const what = `${call} by ${kind} (${cell}): ${code || 'answered'}`
           if (cell === 'with a token') {
             t.is(code, 'wrongToken', what)
-            const request = IssueNodeCertificateRequest.create({ ...requests[call], token })
+            const request = IssueNodeCertificateRequest.create({ features: [...FEATURES], ...requests[call], token })
             t.is(await outcome(client, call, request), '', what)
           } else t.is(REFUSALS.has(code), cell === 'no', what)
           if (cell === 'yes' || cell === 'no' || cell === 'with a token') return

@@ -1,29 +1,25 @@
-// The routes that find and stop a project of `compose up`. The leader uses those of the nodes, and the command of 0.5.0
-// those of the managers (docs/internals/projects.md, "Takeover").
+// The routes that find and stop a project of `compose up`. The leader uses them
+// (docs/internals/projects.md, "Takeover").
 
 import { statSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { FastifyInstance } from 'fastify'
 import {
   COMPOSE_PROJECT_LABEL,
   type ComposeContainer,
-  type ComposeHost,
-  type ComposeHosts,
   type ComposeMount,
   type ComposeResources,
 } from '../../common/api/compose-host.js'
 import { conflict, isKind, ShoalError } from '../../common/index.js'
+import { PREVIOUS_RELEASE } from '../../common/rules/features.js'
 import { isSystemPath } from '../../common/rules/mount-paths.js'
 import { summarizeTree } from '../../common/rules/volume-source.js'
 import type { ContainerView } from '../../engine/index.js'
-import { isRestricted } from '../../manager/index.js'
 import type { NetworkRecord } from '../../overlay/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { networkJson } from '../convert/network.js'
-import { forwardToNode, getFromNode } from '../node-proxy/node-request.js'
 import { networkEvent } from '../object-events.js'
-import { type Query, text } from '../query.js'
 import { isTaskContainer } from '../task-containers.js'
 import { CREATE, type CreateBody, localSpec } from './networks.js'
 
@@ -32,23 +28,22 @@ type Body = { readonly Containers?: string[] | null; readonly Networks?: CreateB
 
 /** How many entries of a mounted directory are examined. */
 const ENTRIES_MAX = 1000
-const LIST_TIMEOUT_MS = 10_000
 /** How long a node waits until the stack's network of the same name is gone, and how often it checks. */
 const RELEASE_TIMEOUT_MS = 30_000
 const RELEASE_POLL_INTERVAL_MS = 100
 
-const nodePath = (project: string): string => `/shoal/node/compose/${encodeURIComponent(project)}`
-
-/** Registers the managers' routes, and the nodes' routes behind them. */
+/** Registers the nodes' routes. */
 export function registerComposeTakeover(app: FastifyInstance, m: ApiModules): void {
-  app.get<P>('/shoal/stacks/:name/compose', (request) => listHosts(m, request))
+  // Commands do not send their version, but only those before 0.6.0 begin a deploy with this request.
+  app.get('/shoal/stacks/:name/compose', () => {
+    throw conflict(
+      'commandTooOld',
+      `this shoal command is too old for the cluster: install ${PREVIOUS_RELEASE} or later`,
+    )
+  })
   app.get<P>('/shoal/node/compose/:name', ({ params }) => localResources(m, params.name))
 
   for (const [verb, change] of Object.entries({ stop, start, remove })) {
-    app.post<P>(`/shoal/stacks/:name/compose/${verb}`, (request, reply) => {
-      const nodeId = text(request.query as Query, 'node')
-      return forwardToNode(m, request, reply, { nodeId, path: `${nodePath(request.params.name)}/${verb}` })
-    })
     app.post<P>(`/shoal/node/compose/:name/${verb}`, async (request) => {
       const project = request.params.name
       const body = object<Body>(request.body, { Containers: 'string[]', Networks: [CREATE] }, 'project')
@@ -59,32 +54,6 @@ export function registerComposeTakeover(app: FastifyInstance, m: ApiModules): vo
     })
   }
 }
-
-async function listHosts(m: ApiModules, { params, caller }: FastifyRequest<P>): Promise<ComposeHosts> {
-  // If this node is not a manager, this throws the explanation.
-  m.cluster.control()
-  const Hosts: ComposeHost[] = []
-  const Unreachable: string[] = []
-  const MayTakeOver = !isRestricted(caller)
-  await Promise.all(
-    (m.cluster.nodeProxy()?.nodes() ?? []).map(async ({ nodeId, hostname, isReady }) => {
-      const signal = AbortSignal.timeout(LIST_TIMEOUT_MS)
-      // The node may have just gone down, or its version may not have the route.
-      const found =
-        isReady && (await getFromNode<ComposeResources>(m, nodeId, nodePath(params.name), signal).catch(() => null))
-      if (!found) Unreachable.push(hostname)
-      else if (found.Dockerd || found.Containers.length + found.Networks.length + found.Volumes.length > 0)
-        Hosts.push({ ...(MayTakeOver ? found : withoutDetails(found)), NodeID: nodeId, Hostname: hostname })
-    }),
-  )
-  return { Hosts, Unreachable: Unreachable.sort(), MayTakeOver }
-}
-
-const withoutDetails = (found: ComposeResources): ComposeResources => ({
-  ...found,
-  Containers: found.Containers.map((container) => ({ ...container, Labels: {}, Mounts: [] })),
-  Networks: found.Networks.map(({ Name }) => ({ Name, OtherContainers: [], Definition: {} })),
-})
 
 const containersOf = ({ engine }: ApiModules, project: string): ContainerView[] =>
   engine.containers.list().filter((c) => c.config.Labels?.[COMPOSE_PROJECT_LABEL] === project && !isTaskContainer(c))

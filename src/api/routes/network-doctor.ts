@@ -1,6 +1,5 @@
 import type { FastifyInstance } from 'fastify'
 import { LogRequest, NetworkExamination, type Node, NodeState, ObjectKind, ServiceLogsRequest } from '#proto'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import type { NetworkProblem } from '../../overlay/index.js'
 import type { ApiModules } from '../contract.js'
 import { bool, type Query, text } from '../query.js'
@@ -76,8 +75,8 @@ export function unreachableFault(node: Node, warning: string | undefined): Netwo
     ? { ...fault, cause: warning, remedy: 'see whether shoald runs there: journalctl -u shoald' }
     : {
         ...fault,
-        cause: 'its version does not support network checks, or it timed out',
-        remedy: `upgrade that node to ${SHOAL_0_2_0}`,
+        cause: 'its network check has timed out',
+        remedy: 'see whether shoald runs there: journalctl -u shoald',
       }
 }
 

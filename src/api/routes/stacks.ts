@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { ObjectKind, StackCheckpoint } from '#proto'
 import { notFound, STACK_LABEL } from '../../common/index.js'
-import { ranUntilReplaced, revisionVersions, rollbackRevision } from '../../manager/index.js'
+import { ranUntilReplaced, rollbackRevision } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { timeJson } from '../convert/proto.js'
 import { serviceSpecJson } from '../convert/service.js'
@@ -37,7 +37,7 @@ export function registerStacks(app: FastifyInstance, m: ApiModules): void {
       Outcome: OUTCOMES[r.outcome] === 'pending' && r !== revisions.at(-1) ? 'superseded' : OUTCOMES[r.outcome],
       RanUntilReplaced: ranUntilReplaced(r),
       RollbackTarget: r === rollbackRevision(revisions),
-      SourceVersions: revisionVersions(r),
+      SourceVersions: r.sourceVersions,
       GitCommit: r.manifest?.gitCommit ?? '',
       GitDirty: r.manifest?.gitDirty ?? false,
       Services: r.services.map(serviceSpecJson),

@@ -1,8 +1,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CopyState, type Node, NodeState } from '#proto'
 import type { RetiredCopyJson } from '../../common/api/cluster-volume.js'
-import { conflict, invalid, newHexId, notFound, rfc3339, unavailable } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
+import { invalid, newHexId, notFound, rfc3339, unavailable } from '../../common/index.js'
 import { shortPointId } from '../../common/rules/restore-points.js'
 import { retirementMs } from '../../common/rules/retired-copy.js'
 import { archiveInTree, listInTree, statInTree, type Tree } from '../../engine/index.js'
@@ -15,9 +14,6 @@ import { clientGone } from '../streams.js'
 import { archivePath, setPathStat } from './container-archive.js'
 
 type P = { Params: { name: string } }
-
-/** The name in `common/rules/features.ts`. */
-const VOLUME_FILES = 'volume-files'
 
 /** The calls behind `volume cp` and `volume files`. `?copy=ID` names a retired or unused copy; without it, the home's is read. */
 export function registerVolumeFiles(app: FastifyInstance, m: ApiModules): void {
@@ -123,11 +119,6 @@ function holderOf(volumes: readonly ClusterVolume[], name: string, copyId: strin
   if (!node) throw notFound('noSuchCopy', `volume ${name} has no retired copy ${copyId}`)
   const host = hostnameOf(node)
   if (isDown(node)) throw unavailable('nodeDown', `that copy of volume ${name} is on ${host}, which is down`)
-  if (!node.description?.features.includes(VOLUME_FILES))
-    throw conflict(
-      'nodeTooOld',
-      `node ${host} runs a Shoal that cannot read copies of volumes: upgrade it to ${versionNeededFor(VOLUME_FILES)}`,
-    )
   return node
 }
 

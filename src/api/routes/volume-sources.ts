@@ -3,8 +3,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { DEPLOYMENT_LIMITS } from '../../common/api/deployment.js'
 import { conflict, invalid } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { SOURCE_PARTS } from '../../common/rules/source-files.js'
 import type { SourceContents, SourceStatus, VersionParts } from '../../common/rules/volume-source.js'
 import {
   checkCopyQuota,
@@ -74,9 +72,6 @@ export function registerVolumeSources(app: FastifyInstance, m: ApiModules): void
     // The commit decides. The upload's parameter only brings the refusal forward.
     const body = request.method === 'PUT' ? {} : object<CommitBody>(request.body, COMMIT_BODY, 'version')
     const hasParts = Boolean(body.Parts?.length || body.RemovedParts?.length)
-    // An older node would take the parts for the whole volume.
-    if (hasParts && !node.description?.features.includes(SOURCE_PARTS))
-      throw conflict('nodeTooOld', `the home of volume ${name} needs ${versionNeededFor(SOURCE_PARTS)}: upgrade it`)
     if (hasParts || body.Replaces || bool(request.query as Query, 'replaces'))
       checkCopyQuota(state, request.caller, name, 'replacement')
     // A tunnel to this node itself would only slow the upload down.

@@ -1,7 +1,6 @@
 import { METADATA } from '../../common/rules/address-ranges.js'
 import { type Cli, type Command, collect, Exit, printList, unsigned } from '../command.js'
 import { compile } from '../format/template.js'
-import { supported } from './supported.js'
 
 interface AccessJson {
   readonly Enabled: boolean
@@ -23,7 +22,7 @@ export function registerAccess(parent: Command, cli: Cli): void {
     .option('--ssh-only', 'open no port')
     .action(async (f: { name?: string[]; port?: number; sshOnly?: boolean }) => {
       const body = { Names: f.name, Port: f.port, SSHOnly: f.sshOnly }
-      const access = await supported((await cli.api()).post<AccessJson>('/shoal/access/enable', { body }))
+      const access = await (await cli.api()).post<AccessJson>('/shoal/access/enable', { body })
       printStatus(cli, access)
       const missing = access.Managers.filter(({ State }) => State === 'failed' || State === 'starting')
       if (missing.length === 0) return recommendDenyEgress(cli)
@@ -37,7 +36,7 @@ export function registerAccess(parent: Command, cli: Cli): void {
     .command('disable')
     .description('Refuse all users and close the port. Users and their files stay valid for a later enable')
     .action(async () => {
-      await supported((await cli.api()).post('/shoal/access/disable'))
+      await (await cli.api()).post('/shoal/access/disable')
       cli.out('User access is disabled\n')
     })
   parent
@@ -45,7 +44,7 @@ export function registerAccess(parent: Command, cli: Cli): void {
     .description('Show whether users are accepted, and on which managers')
     .option('-f, --format <format>', "format output: 'json' or a Go template")
     .action(async (f: { format?: string }) => {
-      const access = await supported((await cli.api()).get<AccessJson>('/shoal/access'))
+      const access = await (await cli.api()).get<AccessJson>('/shoal/access')
       if (!f.format) printStatus(cli, access)
       else cli.out(`${compile(f.format === 'json' ? '{{json .}}' : f.format)(access)}\n`)
     })

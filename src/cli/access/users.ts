@@ -2,7 +2,6 @@ import { InvalidArgumentError } from 'commander'
 import { parseDuration } from '../../common/duration.js'
 import { type Cli, type Command, collect, Exit, forEach, type ListFlags, printList } from '../command.js'
 import { type IssuedJson, writeContextFile } from './context-file.js'
-import { supported } from './supported.js'
 
 const COLUMNS = {
   Name: 'NAME',
@@ -42,7 +41,7 @@ export function registerUser(parent: Command, cli: Cli): void {
     const stacks = f.stack?.flatMap((list) => list.split(','))
     const body = { ...fields, Role: f.role, Stacks: stacks, ExpiresInSeconds: f.expires }
     const send = async (PublicKey?: string): Promise<IssuedJson> => {
-      const user = await supported(api.post<IssuedJson & UserJson>(path, { body: { ...body, PublicKey } }))
+      const user = await api.post<IssuedJson & UserJson>(path, { body: { ...body, PublicKey } })
       if (('Name' in fields || f.revokeSsh) && (user.SSHName ?? name) !== name)
         cli.err(
           `Earlier SSH keys of ${name} are revoked. New ones need the command: shoal system dial-stdio --as ${user.SSHName}\n`,
@@ -76,7 +75,7 @@ export function registerUser(parent: Command, cli: Cli): void {
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .option('-q, --quiet', 'only display names')
     .action(async (f: ListFlags) => {
-      const users = await supported((await cli.api()).get<UserJson[]>('/shoal/users'))
+      const users = await (await cli.api()).get<UserJson[]>('/shoal/users')
       const rows = users.map(({ Name, Role, Stacks, Status, Expires, SSHName = Name }) => ({
         SSHName,
         Name,
@@ -118,7 +117,7 @@ export function registerUser(parent: Command, cli: Cli): void {
     .argument('<name...>')
     .action(async (names: string[]) => {
       const api = await cli.api()
-      await forEach(cli, names, (name) => supported(api.delete(pathOf(name))))
+      await forEach(cli, names, (name) => api.delete(pathOf(name)))
     })
 }
 

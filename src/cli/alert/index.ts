@@ -4,7 +4,6 @@ import { fileText } from '../../common/file-text.js'
 import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
 import { type EmailFlags, emailFlags, readEmailSettings } from './email.js'
 import { registerSilences } from './silences.js'
-import { supported } from './supported.js'
 
 const FORMATS = ['json', 'slack', 'discord', 'ntfy']
 const COLUMNS = {
@@ -28,8 +27,7 @@ const pathOf = (name: string): string => `/shoal/alerts/${encodeURIComponent(nam
 
 /** `alert` manages the receivers that the cluster notifies of its problems. */
 export function registerAlert(parent: Command, cli: Cli): void {
-  const list = async (): Promise<AlertReceiverJson[]> =>
-    supported((await cli.api()).get<AlertReceiverJson[]>('/shoal/alerts'))
+  const list = async (): Promise<AlertReceiverJson[]> => (await cli.api()).get<AlertReceiverJson[]>('/shoal/alerts')
   emailFlags(parent.command('add'))
     .description('Add a receiver that is notified when a problem has lasted 30 seconds, and when it ends')
     .argument('<name>')
@@ -47,7 +45,7 @@ export function registerAlert(parent: Command, cli: Cli): void {
         Severity: f.severity,
         Heartbeat: await urlOf(f.heartbeat),
       }
-      await supported((await cli.api()).post('/shoal/alerts', { body }), body.Email ? 'alerts by email' : 'alerts')
+      await (await cli.api()).post('/shoal/alerts', { body })
       cli.out(`${name}\n`)
     })
   parent
@@ -81,7 +79,7 @@ export function registerAlert(parent: Command, cli: Cli): void {
       const api = await cli.api()
       const names = given.length > 0 ? given : (await list()).map((r) => r.Name)
       if (names.length === 0) throw new Exit(1, 'there are no alert receivers: add one with shoal alert add')
-      await forEach(cli, names, (name) => supported(api.post(`${pathOf(name)}/test`)))
+      await forEach(cli, names, (name) => api.post(`${pathOf(name)}/test`))
     })
   parent
     .command('rm')
@@ -90,7 +88,7 @@ export function registerAlert(parent: Command, cli: Cli): void {
     .argument('<name...>')
     .action(async (names: string[]) => {
       const api = await cli.api()
-      await forEach(cli, names, (name) => supported(api.delete(pathOf(name))))
+      await forEach(cli, names, (name) => api.delete(pathOf(name)))
     })
   parent
     .command('ack')
@@ -99,9 +97,7 @@ export function registerAlert(parent: Command, cli: Cli): void {
     .argument('<volume...>')
     .action(async (names: string[]) => {
       const api = await cli.api()
-      await forEach(cli, names, (name) =>
-        supported(api.post(`/shoal/failovers/${encodeURIComponent(name)}/acknowledge`), 'acknowledgements'),
-      )
+      await forEach(cli, names, (name) => api.post(`/shoal/failovers/${encodeURIComponent(name)}/acknowledge`))
     })
   registerSilences(parent, cli)
 }

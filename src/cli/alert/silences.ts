@@ -1,6 +1,5 @@
 import { parseDuration } from '../../common/duration.js'
 import { type Cli, type Command, collect, Exit, forEach, type ListFlags, printList } from '../command.js'
-import { supported } from './supported.js'
 
 const PATH = '/shoal/silences'
 const COLUMNS = { ID: 'ID', Covers: 'COVERS', Expires: 'EXPIRES', Comment: 'COMMENT' }
@@ -46,7 +45,7 @@ export function registerSilences(parent: Command, cli: Cli): void {
         Kinds: f.kind,
         Comment: f.comment,
       }
-      const { ID } = await supported((await cli.api()).post<Silence>(PATH, { body }), 'silences')
+      const { ID } = await (await cli.api()).post<Silence>(PATH, { body })
       cli.out(`${ID}\n`)
     })
   parent
@@ -55,7 +54,7 @@ export function registerSilences(parent: Command, cli: Cli): void {
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .option('-q, --quiet', 'only display IDs')
     .action(async (f: ListFlags) => {
-      const silences = await supported((await cli.api()).get<Silence[]>(PATH), 'silences')
+      const silences = await (await cli.api()).get<Silence[]>(PATH)
       const rows = silences.map((s) => ({ ID: s.ID, Covers: coverage(s), Expires: s.Expires, Comment: s.Comment }))
       printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'ID' }, f)
     })
@@ -65,7 +64,7 @@ export function registerSilences(parent: Command, cli: Cli): void {
     .argument('<id...>')
     .action(async (ids: string[]) => {
       const api = await cli.api()
-      await forEach(cli, ids, (id) => supported(api.delete(`${PATH}/${encodeURIComponent(id)}`), 'silences'))
+      await forEach(cli, ids, (id) => api.delete(`${PATH}/${encodeURIComponent(id)}`))
     })
 }
 

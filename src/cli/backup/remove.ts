@@ -1,7 +1,6 @@
 // `shoal backup rm`.
-import { isUnknownRoute } from '../../common/api/engine-client.js'
+
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { type Cli, type Command, Exit, readLine } from '../command.js'
 import { showProgress } from '../progress.js'
 import { isCiJob } from '../stdin.js'
@@ -43,9 +42,9 @@ export function registerRemove(parent: Command, cli: Cli): void {
       const api = await cli.api()
       if (flags.all && !yes) {
         const planned = api.post<RemovalJson>(PATH, { query: { ...query, dryRun: true } })
-        await confirmRemoval(cli, await waitForTarget(cli, planned).catch(explainOlderDaemon))
+        await confirmRemoval(cli, await waitForTarget(cli, planned))
       }
-      const progress = await waitForTarget(cli, api.stream('POST', PATH, { query })).catch(explainOlderDaemon)
+      const progress = await waitForTarget(cli, api.stream('POST', PATH, { query }))
       await showProgress(cli, progress, { quiet: false })
     })
 }
@@ -58,8 +57,4 @@ async function confirmRemoval(cli: Cli, { Volume, Target, IDs }: RemovalJson): P
   cli.out(printable(`WARNING! This deletes ${backups} of ${Volume} on ${Target}, and cannot be undone.`))
   cli.out('\nAre you sure you want to continue? [y/N] ')
   if (!/^y(es)?$/i.test((await readLine()).trim())) throw new Exit(1, 'nothing was deleted: confirm, or use --yes')
-}
-
-function explainOlderDaemon(caught: unknown): never {
-  throw isUnknownRoute(caught) ? new Exit(1, `deleting backups needs ${versionNeededFor('backup-removal')}`) : caught
 }

@@ -7,7 +7,6 @@ import { ulimit } from '../container/create-options.js'
 import { humanSize } from '../format/units.js'
 import { showProgress } from '../progress.js'
 import { registryConfigHeader } from '../registry-auth.js'
-import { requireNewerDaemon } from '../require-daemon.js'
 import { type BuildFlags, buildFlags, onlyBuildKit, onlyClassic } from './flags.js'
 
 export function registerBuild(parent: Command, cli: Cli): void {
@@ -151,7 +150,6 @@ export const pruneCommand = (parent: Command, cli: Cli): Command =>
         f.all ? 'WARNING! This will remove all build cache.' : 'WARNING! This will remove all dangling build cache.',
       )
       const reserved = f.keepStorage ?? f.reservedSpace ?? 0
-      if (f.minFreeSpace) await requireNewerDaemon(await cli.api(), '--min-free-space')
       // The other two limits amount to one size, which every daemon understands.
       const limits = f.minFreeSpace
         ? { 'reserved-space': reserved, 'max-used-space': f.maxUsedSpace, 'min-free-space': f.minFreeSpace }

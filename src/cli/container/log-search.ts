@@ -1,10 +1,8 @@
 // The search that `service logs`, `stack logs` and `gateway logs` share.
 import { once } from 'node:events'
-import { type CallOptions, isUnknownRoute, jsonObjects } from '../../common/api/engine-client.js'
+import { type CallOptions, jsonObjects } from '../../common/api/engine-client.js'
 import type { LogLineJson, LogSearchItemJson } from '../../common/api/log-search.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { LOG_RETENTION } from '../../common/rules/log-retention.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { timestamp } from './session.js'
 
@@ -42,10 +40,7 @@ export async function printSearch(cli: Cli, flags: SearchFlags, { path, query, f
   const grep = patterns.length > 1 ? patterns.map((pattern) => `(?:${pattern}\\E)`).join('|') : patterns[0]
   const filter = { grep, tail, follow, since: timestamp(flags.since), until: timestamp(flags.until) }
   const api = await cli.api()
-  const stream = await api.stream('GET', path, { query: { ...query, ...filter } }).catch((caught: unknown) => {
-    if (!isUnknownRoute(caught)) throw caught
-    throw new Exit(1, `--grep, --until and --kept need ${versionNeededFor(LOG_RETENTION)} on the manager: upgrade it`)
-  })
+  const stream = await api.stream('GET', path, { query: { ...query, ...filter } })
   let output = ''
   const flush = (): void => {
     if (output !== '') cli.out(output, 'raw')

@@ -11,7 +11,6 @@ import { SMALL_SOURCE_BYTES } from '../../common/rules/volume-source.js'
 import { addManagerCommand } from '../add-manager-command.js'
 import type { Context } from '../compose/context.js'
 import { socketOf } from '../dial.js'
-import { capabilitiesOf } from '../stack/capabilities.js'
 import { stackPath } from '../stack/history.js'
 import { checkoutOrigin } from './checkout-origin.js'
 import { FILES_ROOT } from './classify-mounts.js'
@@ -76,8 +75,7 @@ async function describeDeletions(
   definition: Definition,
   { files, sources }: ScannedMounts,
 ): Promise<Pick<CheckoutJson, 'Origin' | 'FullyTrackedPaths' | 'ChangedPaths'>> {
-  const { name, directory } = definition.project
-  if (!(await capabilitiesOf(deploy.api, name)).CheckoutOrigins) return {}
+  const { directory } = definition.project
   const directories = [...files, ...sources].filter(({ source, local }) => local?.exists && source.fileName === null)
   const ChangedPaths = sources.flatMap(changedWritablePaths)
   for (const scanned of files)

@@ -4,14 +4,12 @@ import { relative } from 'node:path'
 import type { ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson, PlanJson, PlanWarning } from '../../common/api/project-plan.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { REHEARSE_SETTING } from '../../common/rules/rehearse-setting.js'
 import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
-import { capabilitiesOf, type DeploymentBody } from '../stack/capabilities.js'
+import type { DeploymentBody } from '../stack/capabilities.js'
 import { confirm, removalLines } from '../stack/confirm.js'
 import {
   checkStack,
@@ -134,7 +132,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   const { name } = definition.project
   projectUpdates(definition.project)
-  const hasRehearseSetting = projectRehearses(definition.project)
+  projectRehearses(definition.project)
   for (const warning of misplacedSettings(definition.project)) context.warn(warning)
   print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
@@ -142,19 +140,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const translation = await buildAndTranslate(run, definition.project, definition.record, (all) =>
     selected(all, services),
   )
-  const capabilities = await capabilitiesOf(run.api, name)
-  // An older manager would ignore the setting.
-  if (hasRehearseSetting && flags.rehearse !== false && !capabilities.RehearseSetting)
-    throw new Exit(
-      1,
-      `the setting rehearse needs ${versionNeededFor(REHEARSE_SETTING)} on the managers: upgrade them, or run "shoal protect --no-rehearse"`,
-    )
-  const Manifest = manifestOf(
-    definition,
-    selected(translation.project, services),
-    translation.builtImages,
-    capabilities,
-  )
+  const Manifest = manifestOf(definition, selected(translation.project, services), translation.builtImages)
   const mounts = await scanMounts(deploy, translation.project, run.images)
   const body = { Manifest, Checkout: await checkoutOf(deploy, definition, mounts), Copy }
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {

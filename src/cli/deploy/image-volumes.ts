@@ -1,6 +1,5 @@
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { Limiter } from '../../common/mutex.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import type { Project } from '../../compose/index.js'
 import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
@@ -37,11 +36,7 @@ export async function fetchImageVolumes(
       const paths = await fetchVolumesOfImage(api, { stack: project.name, image, images })
       for (const [name] of users) volumes.set(name, paths)
     } catch (error) {
-      if (isUnknownRoute(error))
-        throw new Exit(
-          1,
-          `shoal deploy needs ${versionNeededFor('image-mounts')} on the managers: upgrade them, or use "shoal stack deploy"`,
-        )
+      if (isUnknownRoute(error)) throw error
       if ((error as { status?: number }).status === 0) throw error
       // A dry run builds nothing.
       if (flags.dryRun && users.some(([, service]) => service.build)) return

@@ -4,7 +4,6 @@ import { stackOfImage } from '../../common/rules/stack-image.js'
 import { imageOf, type Project } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
 import { inBuildOrder } from '../compose/images.js'
-import { capabilitiesOf } from '../stack/capabilities.js'
 import type { StackDeploy } from '../stack/deploy.js'
 import { isBuildOfCopy, keepImages } from './kept-images.js'
 import { ProjectBuilds } from './project-builds.js'
@@ -45,9 +44,8 @@ export async function prepareImages(
       (p.services[Service] ?? p.disabled[Service])?.build && !builds.images.some((image) => image.Service === Service),
   )
   const built = [...builds.images, ...skipped]
-  const isSupported = built.length + images.keepsImage.size > 0 && (await capabilitiesOf(run.api, p.name)).ProjectImages
-  images.isResolvedByLeader = Boolean(isSupported)
-  return { lines, builtImages: isSupported ? built : built.map(({ NodeID: _, ...image }) => image) }
+  images.isResolvedByLeader = built.length + images.keepsImage.size > 0
+  return { lines, builtImages: built }
 }
 
 /**

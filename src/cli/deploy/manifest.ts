@@ -1,17 +1,10 @@
 // The manifest of a project: what the cluster stores about a deploy (docs/internals/projects.md).
-import type { CapabilitiesJson } from '../../common/api/deployment.js'
+
 import { isUnknownRoute } from '../../common/api/engine-client.js'
-import {
-  type ManifestJson,
-  PROJECT_RECORDS,
-  type ProjectImageJson,
-  type ProjectRecordJson,
-} from '../../common/api/project.js'
-import { versionNeededFor } from '../../common/rules/features.js'
+import type { ManifestJson, ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { Project } from '../../compose/index.js'
 import { serviceKey } from '../../compose/translate/index.js'
 import type { Api, ApiError } from '../api.js'
-import { Exit } from '../command.js'
 import { stackPath } from '../stack/history.js'
 import type { Definition } from './definition.js'
 import { gitState } from './git.js'
@@ -20,12 +13,7 @@ import { settingsText } from './protection.js'
 /** Reads a project's record; null if it has none. @throws Exit if the manager is too old for `shoal deploy` */
 export const fetchProjectRecord = (api: Pick<Api, 'get'>, stack: string): Promise<ProjectRecordJson | null> =>
   api.get<ProjectRecordJson>(`${stackPath(stack)}/project`).catch((error: unknown) => {
-    if (isUnknownRoute(error))
-      throw new Exit(
-        1,
-        `shoal deploy needs ${versionNeededFor(PROJECT_RECORDS)} on the managers: upgrade them with "shoal swarm upgrade", or use "shoal stack deploy"`,
-      )
-    if ((error as ApiError).status === 404) return null
+    if ((error as ApiError).status === 404 && !isUnknownRoute(error)) return null
     throw error
   })
 
@@ -40,7 +28,6 @@ export function manifestOf(
   { project: declared, manifest }: Definition,
   translated: Project,
   images: readonly ProjectImageJson[],
-  { ServiceProfiles }: Pick<CapabilitiesJson, 'ServiceProfiles'> = {},
 ): Partial<ManifestJson> {
   const { name, profiles, directory } = declared
   const nameOf = declaredNames(declared)
@@ -52,7 +39,7 @@ export function manifestOf(
     Services: Object.entries(translated.services).map(([key, { depends_on: dependencies = {} }]) => ({
       Name: nameOf(key),
       Service: `${name}_${key}`,
-      ...(ServiceProfiles && { Profiles: declared.services[nameOf(key)]?.profiles ?? [] }),
+      Profiles: declared.services[nameOf(key)]?.profiles ?? [],
       DependsOn: Object.entries(dependencies).map(([other, { condition = '', required = true }]) => ({
         Service: `${name}_${other}`,
         Condition: condition,

@@ -12,7 +12,6 @@ import {
   printList,
 } from '../command.js'
 import { ago, humanSize, rfc3339 } from '../format/units.js'
-import { requireNewerDaemon } from '../require-daemon.js'
 import { registerDistribute } from './distribute.js'
 import { registerImageLs } from './ls.js'
 import { platformQuery } from './platform.js'
@@ -36,7 +35,6 @@ export function registerRmi(parent: Command, cli: Cli, name: string, aliases: re
       const platforms = (f.platform ?? [])
         .flatMap((list) => list.split(','))
         .map((p) => JSON.stringify(platformQuery(p).platform ?? {}))
-      if (platforms.length > 0) await requireNewerDaemon(api, '--platform')
       const failures: string[] = []
       for (const r of references) {
         try {

@@ -1,15 +1,12 @@
-import { ShoalOnlyError } from '../../common/api/engine-client.js'
 import {
   type FailureForecast,
   type Forecast,
   failureText,
   groupByRemedy,
   impactText,
-  NO_FORECAST,
 } from '../../common/api/forecast.js'
 import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
-import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { getNode } from '../node-reference.js'
 import { nameList } from '../polling.js'
@@ -26,9 +23,7 @@ export function registerWhatIf(parent: Command, cli: Cli): void {
       if (names.includes('')) throw new Exit(1, 'a node name is empty: give a host name, an ID or self')
       const api = await cli.api()
       const node = await Promise.all(names.map(async (name) => (await getNode(api, name)).ID))
-      const forecast = await api.get<Forecast>('/shoal/forecast', { node }).catch((e: unknown) => {
-        throw e instanceof ApiError && e.status === 404 && !(e instanceof ShoalOnlyError) ? new Exit(1, NO_FORECAST) : e
-      })
+      const forecast = await api.get<Forecast>('/shoal/forecast', { node })
       cli.out(f.json ? `${stringifyJson(forecast)}\n` : forecastText(forecast))
       if (!forecast.Survives) throw new Exit(1)
     })

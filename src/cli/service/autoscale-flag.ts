@@ -1,7 +1,6 @@
 import { ShoalOnlyError } from '../../common/api/engine-client.js'
 import { AUTOSCALE_LABEL } from '../../common/rules/autoscale.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { type Api, ApiError } from '../api.js'
+import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import { needsShoal } from '../versioned-options.js'
 
@@ -15,15 +14,10 @@ export function withAutoscale(labels: object | undefined, value: string): Record
   return next
 }
 
-/** An older daemon would store the label and ignore it. It does not have the route for usage either. @throws Exit */
+/** dockerd would store the label and ignore it. It does not have the route for usage either. @throws Exit */
 export async function checkAutoscaleSupport(api: Api, { autoscale }: Record<string, unknown>): Promise<void> {
   if (autoscale === undefined || autoscale === NONE) return
   // Any other error is that of the missing parameter, or comes again with the request itself.
   const error = await api.get('/shoal/usage').catch((e: unknown) => e)
   if (error instanceof ShoalOnlyError) throw new Exit(1, needsShoal('--autoscale', api.host))
-  if (error instanceof ApiError && error.status === 404)
-    throw new Exit(
-      1,
-      `--autoscale needs a daemon with autoscaling, which this one does not have: upgrade shoald to ${versionNeededFor('autoscale')}`,
-    )
 }

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { joinStreams } from '../../common/join-streams.js'
 import { type Cli, type Command, Exit } from '../command.js'
-import { parseSlot, refusalText } from './access.js'
+import { parseSlot } from './access.js'
 
 const PORT_MAX = 65_535
 
@@ -26,14 +26,14 @@ export function registerForward(parent: Command, cli: Cli): void {
       const api = await cli.api()
       const path = `/shoal/services/${encodeURIComponent(service)}/forward`
       await api.post(path, { query: { port: pairs[0]!.port, slot, dryRun: true } }).catch((error: unknown) => {
-        throw new Exit(1, refusalText(error))
+        throw new Exit(1, (error as Error).message)
       })
       const relay = async (client: Socket, port: number): Promise<void> => {
         client.on('error', () => client.destroy())
         try {
           joinStreams(client, await api.hijack(path, { query: { port, slot }, stdin: true }))
         } catch (error) {
-          cli.err(`${refusalText(error)}\n`)
+          cli.err(`${(error as Error).message}\n`)
           client.destroy()
         }
       }

@@ -2,7 +2,6 @@ import type { ServiceJson } from '../../common/api/service.js'
 import { type PlacedSpec, servicePlatforms } from '../../common/api/service-platforms.js'
 import { type PlatformJson, pinImage, scaleSpec, tagged } from '../../common/api/service-updates.js'
 import type { TaskJson } from '../../common/api/task.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import type { Api } from '../api.js'
 import { registerServiceStats } from '../cluster-stats.js'
@@ -19,15 +18,13 @@ import {
 } from '../command.js'
 import { pollerFor } from '../polling.js'
 import { registryAuthHeader } from '../registry-auth.js'
-import { requireNewerDaemon } from '../require-daemon.js'
 import { printTasks, shortImage } from '../task-rows.js'
 import { needsShoal } from '../versioned-options.js'
 import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
-import { createFlags, createSpec, sharesGpus, unmatchedPorts, updateFlags, updateSpec } from './flags.js'
+import { createFlags, createSpec, unmatchedPorts, updateFlags, updateSpec } from './flags.js'
 import { registerForward } from './forward.js'
-import { keptValueNotes } from './kept-values.js'
 import { checkLabelSupport } from './label-support.js'
 import { registerServiceLifecycle } from './lifecycle.js'
 import { registerServiceLogs } from './logs.js'
@@ -42,8 +39,6 @@ const COLUMNS = { ID: 'ID', Name: 'NAME', Mode: 'MODE', Replicas: 'REPLICAS', Im
 
 /** Brings back the specification before the last update, or the last stable one. */
 async function rollBack(api: Api, cli: Cli, s: ServiceJson, to: 'previous' | 'stable' = 'previous'): Promise<void> {
-  if (to === 'stable' && !(await api.get<ServiceJson>(`/services/${s.ID}`, { condition: true })).Condition)
-    throw new Exit(1, `--stable needs ${versionNeededFor('stable-releases')} on the managers`)
   const done = await api.post<{ Warnings: string[] | null }>(`/services/${s.ID}/update`, {
     query: { version: s.Version.Index, rollback: to },
     body: s.Spec,
@@ -118,7 +113,7 @@ export function registerService(parent: Command, cli: Cli): void {
       const auth = f.withRegistryAuth ? registryAuthHeader(image) : {}
       const spec = createSpec(tagged(image), args, f)
       warnOfConcurrency(cli, spec, f)
-      await checkGpus(api, f)
+      await undefined
       await checkAutoscaleSupport(api, f)
       await resolveReferences(api, spec, f)
       await checkLabelSupport(api, [{ spec }])
@@ -140,7 +135,7 @@ export function registerService(parent: Command, cli: Cli): void {
     .argument('<service>')
     .action(async (name: string, f: Record<string, unknown>) => {
       const api = await cli.api()
-      await checkGpus(api, f)
+      await undefined
       await checkAutoscaleSupport(api, f)
       const s = await getService(api, name)
       await checkDomains(api, f)
@@ -159,7 +154,6 @@ export function registerService(parent: Command, cli: Cli): void {
         warnOfConcurrency(cli, body, f)
         for (const text of unmatchedPorts(s.Spec, f))
           cli.err(`WARNING: --publish-rm ${text} matches no port: give the container's port, or published=PORT\n`)
-        for (const note of keptValueNotes(body, f)) cli.err(`${note}\n`)
         await resolveReferences(api, body, f)
         await checkLabelSupport(api, [{ spec: body, stored: s.Spec }])
         // A rollback goes on if the update only scales.
@@ -305,9 +299,4 @@ function warnOfConcurrency(cli: Cli, spec: Record<string, unknown>, f: Record<st
 /** dockerd would store the label, but has no gateway. */
 async function checkDomains(api: Api, { domain, domainAdd }: Record<string, unknown>): Promise<void> {
   if ((domain || domainAdd) && (await api.isDockerd())) throw new Exit(1, needsShoal('--domain', api.host))
-}
-
-/** An older daemon would create the tasks without their GPUs. */
-async function checkGpus(api: Api, { gpus }: Record<string, unknown>): Promise<void> {
-  if (typeof gpus === 'string' && sharesGpus(gpus)) await requireNewerDaemon(api, `--gpus ${gpus}`)
 }

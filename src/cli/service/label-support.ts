@@ -1,7 +1,9 @@
-// An older daemon stores a label that it does not know, and ignores it. So only the command can refuse that label.
+// dockerd or an older shoald stores a label that it does not know, and ignores it. So only the command can refuse that label.
+import { ADDRESS_JOB_LABEL } from '../../common/rules/address-job.js'
 import { releaseOf, versionNeededFor } from '../../common/rules/features.js'
 import { addedUses, LABEL_GATES, type ServiceLabels } from '../../common/rules/label-gates.js'
 import type { OptionalLabels } from '../../common/rules/labels.js'
+import { SECRET_ENV_LABEL, usesSecretEnv } from '../../common/rules/secret-env.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 
@@ -26,18 +28,27 @@ export interface SpecChange {
   readonly stored?: object
 }
 
-/** Refuses labels that a change adds, if the daemon is too old for them. @throws Exit */
+/** The settings without which tasks cannot work, and which dockerd would ignore. */
+const SHOAL_ONLY: Readonly<Record<string, (labels: ServiceLabels) => boolean>> = {
+  [`the label ${SECRET_ENV_LABEL}`]: ({ container }) => usesSecretEnv(container),
+  [`the label ${ADDRESS_JOB_LABEL}`]: ({ service }) => ADDRESS_JOB_LABEL in service,
+  'the Compose options of "shoal deploy"': ({ hasComposeOptions }) => hasComposeOptions === true,
+}
+
+/** Refuses labels that a change adds, if the daemon would ignore them. @throws Exit */
 export async function checkLabelSupport(api: Pick<Api, 'get'>, changes: readonly SpecChange[]): Promise<void> {
-  const added = changes.flatMap(({ spec, stored = {} }) =>
-    LABEL_GATES.flatMap((gate) => addedUses(gate, labelsOf(spec), labelsOf(stored)).map((use) => ({ gate, use }))),
+  const labels = changes.map(({ spec, stored = {} }) => [labelsOf(spec), labelsOf(stored)] as const)
+  const [shoalOnly] =
+    Object.entries(SHOAL_ONLY).find(([, uses]) => labels.some(([next, stored]) => uses(next) && !uses(stored))) ?? []
+  const gated = labels.flatMap(([next, stored]) =>
+    LABEL_GATES.flatMap((gate) => addedUses(gate, next, stored).map((use) => ({ gate, use }))),
   )
-  // Builds that call themselves 0.1.0 may have any feature of 0.2.0.
-  const checked = added.filter(({ gate }) => releaseOf(gate.feature) !== '0.2.0')
-  if (checked.length === 0) return
-  const { compareVersions } = await import('../../compose/index.js')
+  if (!shoalOnly && gated.length === 0) return
   const { Components } = await api.get<{ Components?: { Name: string; Version: string }[] }>('/version')
   const version = Components?.find(({ Name }) => Name === 'shoald')?.Version
-  const unsupported = checked.find(({ gate }) =>
+  if (version === undefined && shoalOnly) throw new Exit(1, `this daemon would ignore ${shoalOnly}: it needs shoald`)
+  const { compareVersions } = await import('../../compose/index.js')
+  const unsupported = gated.find(({ gate }) =>
     version === undefined ? gate.isEssential : compareVersions(version, releaseOf(gate.feature)) < 0,
   )
   if (!unsupported) return

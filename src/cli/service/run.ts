@@ -2,7 +2,7 @@ import { RUN_FAILED, type RunBody } from '../../common/api/run-stream.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, environment } from '../command.js'
 import { envFile } from '../key-value-file.js'
-import { parseSlot, refusalText } from './access.js'
+import { parseSlot } from './access.js'
 import { streamRun } from './run-terminal.js'
 
 interface RunFlags {
@@ -64,7 +64,7 @@ export async function runOneOff(api: Api, service: string, given: RunBody): Prom
   const socket = await api
     .hijack(`/shoal/services/${encodeURIComponent(service)}/run`, { body: { ...given, ConsoleSize }, stdin: true })
     .catch((error: unknown) => {
-      throw new Exit(RUN_FAILED, refusalText(error))
+      throw new Exit(RUN_FAILED, (error as Error).message)
     })
   const result = await streamRun(socket, { tty, stdin })
   if (result.Error) throw new Exit(result.ExitCode, result.Error)

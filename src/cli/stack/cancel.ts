@@ -3,13 +3,13 @@
 import { constants } from 'node:os'
 import { type DeploymentJson, notAwaitedText } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'
 import { followOperation } from '../operation-wait.js'
 import { nameList, Poller } from '../polling.js'
-import { capabilitiesOf, listDeployments } from './capabilities.js'
+import { needsShoal } from '../versioned-options.js'
+import { listDeployments } from './capabilities.js'
 import { isInProgress } from './deployment.js'
 import { hasServices, stackNotFound, stackPath } from './history.js'
 import { isWritten, pathLines } from './wait.js'
@@ -48,37 +48,15 @@ function awaitRollback(api: Api, { stack, id }: Target): Promise<DeploymentJson>
 export async function cancelStack(cli: Cli, stack: string, isForced = false): Promise<void> {
   const api = await cli.api()
   const deployments = await listDeployments(api, stack)
-  if (!deployments)
-    throw new Exit(
-      1,
-      `stack cancel needs ${versionNeededFor('deployments')} on all managers, and a finalized upgrade. Here a deploy runs in its command: interrupt that`,
-    )
+  if (!deployments) throw new Exit(1, needsShoal('stack cancel', api.host))
   const id = deployments.find(isInProgress)?.ID
   if (id === undefined) {
     if (deployments.length === 0 && !(await hasServices(api, stack))) throw stackNotFound(stack)
     return cli.err(`No deploy of stack ${printable(stack)} is in progress\n`)
   }
-  const { CancelByID, ForcedCancel } = await capabilitiesOf(api, stack)
-  if (isForced && !ForcedCancel)
-    throw new Exit(
-      1,
-      `--force needs ${versionNeededFor('operation-scopes')} on all managers, and a finalized upgrade: until then, leave it out, and end a job that hangs with shoal service stop. Nothing was cancelled.`,
-    )
-  await api.post(
-    `${stackPath(stack)}/deployments/${CancelByID ? `${id}/` : ''}cancel`,
-    isForced ? { query: { force: true } } : {},
-  )
+  await api.post(`${stackPath(stack)}/deployments/${id}/cancel`, isForced ? { query: { force: true } } : {})
   if (deployments.find(isInProgress)?.Rehearsal) await awaitRollback(api, { stack, id })
   cli.out(await resultText(api, { stack, id }))
-}
-
-/** Checks that the managers can tell this command's deployment from a newer one when they cancel it. @throws Exit */
-export async function requireCancelById(api: Api, stack: string): Promise<void> {
-  if ((await capabilitiesOf(api, stack)).CancelByID) return
-  throw new Exit(
-    1,
-    `--cancel-on-interrupt needs ${versionNeededFor('deployment-cancel')} on all managers, and a finalized upgrade: until then, leave it out and use shoal stack cancel. Nothing was deployed.`,
-  )
 }
 
 /** Runs `work`. If Ctrl-C ends the process meanwhile, it first prints that the leader goes on with the deployment. */

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { checkStackSize } from '../../common/api/deployment.js'
 import { networkBody } from '../../compose/executor/engine.js'
 import { LABEL, type Project } from '../../compose/index.js'
 import {
@@ -18,8 +19,8 @@ import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { checkLabelSupport } from '../service/label-support.js'
 import { buildMissingImages } from './build.js'
-import { cancelDeployment, cancelOnInterrupt, requireCancelById } from './cancel.js'
-import { canSubmitDeployment, type DeploymentBody, sizeWarning } from './capabilities.js'
+import { cancelDeployment, cancelOnInterrupt } from './cancel.js'
+import { canSubmitDeployment, type DeploymentBody, sizeOf } from './capabilities.js'
 import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
@@ -70,7 +71,7 @@ export interface CheckedStack {
   readonly project: Project
   readonly existing: Existing
   readonly files: readonly FileStep[]
-  /** Whether the leader runs deployments. dockerd and older managers do not. */
+  /** Whether the leader runs deployments. dockerd does not. */
   readonly hasDeployments: boolean
 }
 
@@ -107,13 +108,11 @@ export async function createDeploy(context: Context, flags: DeployFlags, progres
 }
 
 /** Compares a project with the swarm, and resolves its images. It changes nothing. */
-export async function checkStack({ api, flags, images, warn }: StackDeploy, declared: Project): Promise<CheckedStack> {
-  const submittable = begin(canSubmitDeployment(api, declared.name, warn))
+export async function checkStack({ api, images, warn }: StackDeploy, declared: Project): Promise<CheckedStack> {
+  const submittable = begin(canSubmitDeployment(api, declared.name))
   const existing = withoutComposeNetworks(await fetchExisting(api, declared.name), declared)
   const p = withDeployedVolumes(declared, existing.services, warn)
   const hasDeployments = await submittable
-  // Without deployments, the deploy ends with the command anyway.
-  if (flags.cancelOnInterrupt && hasDeployments) await requireCancelById(api, p.name)
   const checks = [checkDefinitions(api, p, existing, warn), images.resolveAll(p, existing.services)].map(begin)
   const files = await chooseFiles(api, p, usedFiles(p), existing.services, hasDeployments)
   const missing = missingExternal(p, existing, files)
@@ -162,7 +161,7 @@ export async function planChanges(run: StackDeploy, checked: CheckedStack): Prom
 
 /** Returns the deployment for the leader, or null if the leader cannot run it. Only this chooses the fallback. */
 async function deploymentRequest(
-  { api, flags, images, warn }: StackDeploy,
+  { flags, images }: StackDeploy,
   { project: p, files, hasDeployments }: CheckedStack,
   plan: StackPlan,
 ): Promise<DeploymentBody | null> {
@@ -184,9 +183,8 @@ async function deploymentRequest(
     TimeoutSeconds: flags.waitTimeout,
     ...(flags.rehearse !== undefined && { Rehearse: flags.rehearse }),
   }
-  const tooLarge = await sizeWarning(api, p.name, request)
-  if (tooLarge) warn(tooLarge)
-  return tooLarge ? null : request
+  checkStackSize(p.name, sizeOf(request))
+  return request
 }
 
 /** Asks the managers to validate the changes without making them. */

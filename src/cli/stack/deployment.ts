@@ -4,7 +4,7 @@ import {
   type DeploymentJson,
   exceededStackLimit,
   LARGE_ACCEPT_TIMEOUT_MS,
-  LIMITS_OF_0_3_0,
+  SINGLE_CALL_LIMITS,
 } from '../../common/api/deployment.js'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import type { PlanJson } from '../../common/api/project-plan.js'
@@ -53,7 +53,7 @@ export async function dryRunDeployment(
   return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, body, warn)).Validated ?? false
 }
 
-/** Returns the leader's plan for a project's stack, and changes nothing. Undefined for any other stack, and from older managers. */
+/** Returns the leader's plan for a project's stack, and changes nothing. Undefined for any other stack. */
 export async function fetchPlan(
   api: Api,
   stack: string,
@@ -67,7 +67,7 @@ export async function fetchPlan(
 
 /** The warning of a dry run that the managers have not validated. */
 export const UNVALIDATED_WARNING =
-  'the dry run has not checked what only the managers can, such as the values of labels, published ports and the nodes for volumes: that needs Shoal 0.4.0 or later on the managers'
+  'the dry run has not checked what only the managers can, such as the values of labels, published ports and the nodes for volumes: that needs shoald'
 
 interface Answer {
   readonly Warnings: readonly string[]
@@ -81,7 +81,7 @@ async function submit(
   body: DeploymentBody,
   warn: (text: string) => void,
 ): Promise<Answer> {
-  const timeoutMs = exceededStackLimit('', sizeOf(body), LIMITS_OF_0_3_0)
+  const timeoutMs = exceededStackLimit('', sizeOf(body), SINGLE_CALL_LIMITS)
     ? LARGE_ACCEPT_TIMEOUT_MS
     : body.Checkout && PLAN_TIMEOUT_MS
   try {

@@ -2,7 +2,6 @@ import { isUnknownRoute } from '../../common/api/engine-client.js'
 import type { ServiceJson } from '../../common/api/service.js'
 import { humanDuration } from '../../common/duration.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { type ServiceSpec, specChanges } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit, type ListFlags, printList } from '../command.js'
@@ -44,12 +43,7 @@ export const stackPath = (stack: string): string => `/shoal/stacks/${encodeURICo
 
 /** The error for a 404 of a stack's path. */
 export function stackNotFound(stack: string, e?: ApiError): Exit {
-  return isUnknownRoute(e)
-    ? new Exit(
-        1,
-        `this daemon lacks this command: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor('stack-history')}`,
-      )
-    : new Exit(1, `Nothing found in stack: ${printable(stack)}`)
+  return isUnknownRoute(e) ? new Exit(1, e.message) : new Exit(1, `Nothing found in stack: ${printable(stack)}`)
 }
 
 /** The revisions of a stack, the oldest first. @throws Exit if there are none */

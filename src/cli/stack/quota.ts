@@ -1,5 +1,3 @@
-import { isUnknownRoute, ShoalOnlyError } from '../../common/api/engine-client.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { QUOTA_RESOURCES, type QuotaJson } from '../../common/rules/quota.js'
 import { parseSize } from '../../common/size.js'
 import { type Cli, type Command, collect, Exit, type ListFlags, printList } from '../command.js'
@@ -35,7 +33,7 @@ export function registerQuota(parent: Command, cli: Cli, named: (stack: string) 
     .option('--scope <scope>', 'whether the limits of a pattern are for "each" stack (the default), or "shared" by all')
     .action(async (stack: string, f: SetFlags) => {
       const body = bodyOf(f)
-      const { Warnings } = await (await cli.api()).post<{ Warnings: string[] }>(pathOf(stack), { body }).catch(explain)
+      const { Warnings } = await (await cli.api()).post<{ Warnings: string[] }>(pathOf(stack), { body })
       for (const warning of Warnings) cli.err(`WARNING: ${warning}\n`)
       cli.out(`${stack}\n`)
     })
@@ -46,7 +44,7 @@ export function registerQuota(parent: Command, cli: Cli, named: (stack: string) 
     .argument('[stack]')
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .action(async (stack: string | undefined, f: ListFlags) => {
-      const quotas = await (await cli.api()).get<QuotaJson[]>('/shoal/quotas', { stack }).catch(explain)
+      const quotas = await (await cli.api()).get<QuotaJson[]>('/shoal/quotas', { stack })
       printList(cli, quotas.map(rowOf), { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'Stack' }, f)
     })
   quota
@@ -55,7 +53,7 @@ export function registerQuota(parent: Command, cli: Cli, named: (stack: string) 
     .description('Remove the quota of a stack or a pattern')
     .argument('<stack>')
     .action(async (stack: string) => {
-      await (await cli.api()).delete(pathOf(stack)).catch(explain)
+      await (await cli.api()).delete(pathOf(stack))
       cli.out(`${stack}\n`)
     })
 }
@@ -109,10 +107,4 @@ function rowOf({ Name, Stack, Shared, Constraints, Limits, Usage }: QuotaJson): 
     VolumeSize,
     Nodes: Constraints.join(', ') || 'all',
   }
-}
-
-function explain(e: unknown): never {
-  throw isUnknownRoute(e) && !(e instanceof ShoalOnlyError)
-    ? new Exit(1, `quotas need ${versionNeededFor('quotas')}: upgrade the daemon`)
-    : e
 }

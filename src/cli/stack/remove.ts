@@ -1,7 +1,5 @@
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
-import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { isStackPattern } from '../../common/rules/stack-pattern.js'
 import { nearest } from '../../common/suggest.js'
 import { STACK } from '../../compose/stack/index.js'
@@ -113,8 +111,7 @@ async function removeVolumes(cli: Cli, api: Api, stack: string, failures: string
   } = await api
     .delete<{ Removed: string[]; Errors: string[]; Warnings?: string[] }>(`${stackPath(stack)}/volumes`)
     .catch((e: Error) => {
-      const cause = isUnknownRoute(e) ? `--volumes needs ${versionNeededFor('stack-patterns')}` : e.message
-      return { Removed: [], Errors: [`failed to remove the volumes of stack ${stack}: ${cause}`], Warnings: [] }
+      return { Removed: [], Errors: [`failed to remove the volumes of stack ${stack}: ${e.message}`], Warnings: [] }
     })
   for (const name of Removed) cli.out(`Removing volume ${name}\n`)
   for (const warning of Warnings) cli.err(`WARNING: ${warning}\n`)

@@ -1,3 +1,4 @@
+import { checkStackSize } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
 import {
   isJob,
@@ -15,7 +16,7 @@ import { Poller } from '../polling.js'
 import { isInteractive } from '../stdin.js'
 import { confirmPointRestore } from '../volume/points.js'
 import { cancelDeployment } from './cancel.js'
-import { canSubmitDeployment, type DeploymentBody, sizeWarning } from './capabilities.js'
+import { canSubmitDeployment, type DeploymentBody, sizeOf } from './capabilities.js'
 import { confirm, removalLines } from './confirm.js'
 import { dryRunDeployment, fetchPlan, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { rollBackFromClient } from './fallback/deploy.js'
@@ -55,43 +56,42 @@ export async function restoreRevision(
   const revision = named ?? chooseRevision(stack, revisions, data ? String(data.Revision) : undefined)
   if (number === undefined && revision !== revisions.at(-2))
     context.warn(`returning to revision ${revision.Revision}, the last that worked: see shoal stack history ${stack}`)
-  const hasDeployments = await canSubmitDeployment(api, stack, context.warn)
+  const hasDeployments = await canSubmitDeployment(api, stack)
   const services = await api.get<Service[]>('/services', { filters: stackFilter(stack) })
   const planned = planRollback(services, revision.Services)
   const plan = data ? withoutLaterJobs(planned, services) : planned
   await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
   await checkReferences(api, plan, revision)
   const request = { ...rollbackRequest(plan, services, revision, f), ...(data && { RestorePoint: data.RestorePoint }) }
-  const tooLarge = hasDeployments ? await sizeWarning(api, stack, request) : ''
-  if (tooLarge) context.warn(tooLarge)
-  const isRunByLeader = hasDeployments && !tooLarge
-  if (data && !isRunByLeader) throw new Exit(1, '--with-data needs a rollback that the managers run: upgrade them')
-  if (!isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
+  if (hasDeployments) checkStackSize(stack, sizeOf(request))
+  if (data && !hasDeployments)
+    throw new Exit(1, '--with-data needs a rollback that the managers run, which dockerd cannot do')
+  if (!hasDeployments) await checkReplacements(api, stack, plan.services, plan.orphans)
   await checkImages(api, stack, plan, f)
   const present = revisions.at(-1)!.SourceVersions ?? {}
   const changedVolumes = Object.entries(revision.SourceVersions ?? {}).flatMap(([volume, version]) =>
-    isRunByLeader && (present[volume] ?? version) !== version ? volume : [],
+    hasDeployments && (present[volume] ?? version) !== version ? volume : [],
   )
   const isProject = services.some(
     ({ Spec }) => (Spec.TaskTemplate.ContainerSpec.HostConfig as { Compose?: object })?.Compose,
   )
   // Only the leader knows which jobs have completed on the data.
-  const jobs = isProject && isRunByLeader ? await restoredJobs(api, stack, request, planned.skipped) : []
+  const jobs = isProject && hasDeployments ? await restoredJobs(api, stack, request, planned.skipped) : []
   const skipped = plan.skipped.filter((name) => !jobs.includes(name))
   const isEmpty = !data && changedVolumes.length + plan.services.length + plan.orphans.length + jobs.length === 0
   if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
   if (data) printDataRollback(context, data)
   if (f.force && !f.withData && !isProject)
     throw new Exit(1, '--force needs --with-data: a rollback of the services alone does not ask')
-  const hasPlan = isProject && isRunByLeader && !isEmpty
+  const hasPlan = isProject && hasDeployments && !isEmpty
   const ofLeader = hasPlan ? await fetchPlan(api, stack, request, context.warn) : undefined
   const removals = ofLeader ? removalLines(ofLeader) : []
   context.cli.out(removals.map((line) => `${printable(line)}\n`).join(''))
   // The leader repeats them as warnings, for clients that do not read its plan.
   const warn = (text: string): void => (removals.includes(text) ? undefined : context.warn(text))
   if (f.dryRun) {
-    if (!isEmpty && !(isRunByLeader && (await dryRunDeployment(api, stack, request, warn)))) {
-      if (isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
+    if (!isEmpty && !(hasDeployments && (await dryRunDeployment(api, stack, request, warn)))) {
+      if (hasDeployments) await checkReplacements(api, stack, plan.services, plan.orphans)
       context.warn(UNVALIDATED_WARNING)
     }
     return context.cli.out(planText({ ...plan, skipped }, jobs))
@@ -110,9 +110,9 @@ export async function restoreRevision(
   )
     throw new Exit(1, 'nothing was rolled back')
   for (const name of skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
-  if (hasDeployments && (isEmpty || tooLarge)) await cancelDeployment(api, stack)
+  if (hasDeployments && isEmpty) await cancelDeployment(api, stack)
   if (isEmpty) return
-  if (!isRunByLeader)
+  if (!hasDeployments)
     return rollBackFromClient({ api, progress, flags: f, warn: context.warn }, { stack, plan, revision, services })
   const id = await startDeployment(api, stack, request, warn)
   const poller = new Poller(api, context.warn)

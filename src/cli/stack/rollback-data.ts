@@ -4,12 +4,12 @@ import { printable } from '../../common/printable.js'
 import { type DataRollbackJson, shortPointId } from '../../common/rules/restore-points.js'
 import type { Api } from '../api.js'
 import type { Context } from '../compose/context.js'
-import { discardText, explainOlderDaemon } from '../volume/points.js'
+import { discardText } from '../volume/points.js'
 import { stackPath } from './history.js'
 
 /** Asks the managers what a rollback to a revision, or to the default one, would restore. */
 export const fetchDataRollback = (api: Api, stack: string, revision: number | undefined): Promise<DataRollbackJson> =>
-  api.get<DataRollbackJson>(`${stackPath(stack)}/restore-point`, { revision }).catch(explainOlderDaemon)
+  api.get<DataRollbackJson>(`${stackPath(stack)}/restore-point`, { revision })
 
 /** Prints what is restored, and what is not. */
 export function printDataRollback(context: Context, { Volumes, Warnings }: DataRollbackJson): void {

@@ -7,13 +7,13 @@ import {
   type StepJson,
 } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { dataRollbackStep } from '../../common/rules/rollback-steps.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'
 import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import { Poller } from '../polling.js'
+import { needsShoal } from '../versioned-options.js'
 import { listDeployments } from './capabilities.js'
 import { isInProgress } from './deployment.js'
 import { stackNotFound, stackPath } from './history.js'
@@ -55,10 +55,7 @@ export async function waitForStack(api: Api, options: Omit<FollowOptions, 'id'>,
   } catch (e) {
     if (!(e instanceof ApiError) || e.status !== 404) throw e
     if (await listDeployments(api, stack)) throw stackNotFound(stack)
-    throw new Exit(
-      1,
-      `stack wait needs ${versionNeededFor('deployments')}, and this daemon is an older shoald, or dockerd`,
-    )
+    throw new Exit(1, needsShoal('stack wait', api.host))
   }
 }
 

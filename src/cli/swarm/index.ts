@@ -1,9 +1,7 @@
 import { joinHostPort } from '../../common/host-port.js'
 import type { Int64 } from '../../common/int64.js'
 import { parseDataPathMtu, parseDataPathName } from '../../common/rules/data-path.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { HEARTBEAT_PERIODS } from '../../common/rules/heartbeat.js'
-import { LOG_RETENTION, parseLogRetention } from '../../common/rules/log-retention.js'
+import { parseLogRetention } from '../../common/rules/log-retention.js'
 import { parseSize } from '../../common/size.js'
 import { type Cli, type Command, collect, collectList, Exit, unsigned } from '../command.js'
 import { helpText } from '../flags.js'
@@ -125,15 +123,6 @@ function logRetentionSpec({ logRetention, logRetentionSize }: SpecFlags): Record
   }
 }
 
-/** Fails if an older daemon has ignored those fields. */
-async function checkLogRetention(cli: Cli, f: SpecFlags): Promise<void> {
-  const fields = Object.entries(logRetentionSpec(f)).filter(([, value]) => value > 0)
-  if (fields.length === 0) return
-  const { Spec } = await (await cli.api()).get<SwarmJson>('/swarm')
-  if (fields.some(([name]) => !Spec[name]))
-    throw new Exit(1, `--log-retention needs ${versionNeededFor(LOG_RETENTION)} on all managers: upgrade them`)
-}
-
 async function showKey(cli: Cli): Promise<void> {
   const { UnlockKey } = await (await cli.api()).get<{ UnlockKey: string }>('/swarm/unlockkey')
   cli.out(
@@ -147,24 +136,9 @@ async function joinCommand(cli: Cli, role: 'worker' | 'manager', token: string):
   return `To add a ${role} to this swarm, run the following command:\n\n    shoal swarm join --token ${token} ${own?.Addr ?? joinHostPort({ host: Swarm.NodeAddr, port: 2377 })}\n\n`
 }
 
-/** The error when an older daemon has entered a swarm without an option that it does not know. */
+/** The error when dockerd has ignored an option that only Shoal has. */
 const ignoredBy = (option: string): Exit =>
-  new Exit(
-    1,
-    `the daemon does not support ${option}, and has ignored it: upgrade it to ${versionNeededFor('wireguard-data-path')}, leave the swarm, and try again`,
-  )
-
-const scalingUnsupported = (): Exit =>
-  new Exit(
-    1,
-    `--heartbeat-scaling was not set: it needs ${versionNeededFor(HEARTBEAT_PERIODS)} on all managers. Upgrade them, and run shoal swarm update --heartbeat-scaling`,
-  )
-
-const egressUnsupported = (): Exit =>
-  new Exit(
-    1,
-    `--deny-egress was not set: it needs ${versionNeededFor('deny-egress')} on all nodes. Upgrade them, and set it with shoal swarm update`,
-  )
+  new Exit(1, `the daemon does not support ${option}, and has ignored it: leave the swarm, and try again with shoald`)
 
 export function registerSwarm(parent: Command, cli: Cli): void {
   specFlags(parent.command('init').description('Initialize a swarm'))
@@ -199,7 +173,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
           Spec: mergeSpec({}, f),
         },
       })
-      const { JoinTokens, DataPath, Spec } = await api.get<SwarmJson>('/swarm')
+      const { JoinTokens, DataPath } = await api.get<SwarmJson>('/swarm')
       if ((mode === 'wireguard' || mtu) && !DataPath)
         throw ignoredBy(mode === 'wireguard' ? '--data-path' : '--data-path-mtu')
       if (warning !== null) cli.err(`WARNING: ${warning}\n`)
@@ -207,9 +181,6 @@ export function registerSwarm(parent: Command, cli: Cli): void {
       cli.out(await joinCommand(cli, 'worker', JoinTokens.Worker))
       cli.out("To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n\n")
       if (f.autolock === true) await showKey(cli)
-      await checkLogRetention(cli, f)
-      if (deniedRanges(f).length > 0 && !Spec.DenyEgress) throw egressUnsupported()
-      if (f.heartbeatScaling && !Spec.HeartbeatScaling) throw scalingUnsupported()
     })
 
   parent
@@ -289,15 +260,6 @@ export function registerSwarm(parent: Command, cli: Cli): void {
       body: mergeSpec(s.Spec, f),
     })
     if (warning !== null) cli.err(`WARNING: ${warning}\n`)
-    if (f.volumeHomes && !(await api.get<SwarmJson>('/swarm')).Spec.VolumeHomes)
-      throw new Exit(1, `--volume-homes needs ${versionNeededFor('volume-homes')} on all managers: upgrade them`)
-    if (deniedRanges(f).length > 0 && !(await api.get<SwarmJson>('/swarm')).Spec.DenyEgress) throw egressUnsupported()
-    if (f.autoRebalance && !(await api.get<SwarmJson>('/swarm')).Spec.AutoRebalance)
-      throw new Exit(1, `--auto-rebalance needs ${versionNeededFor('placement')} on all managers: upgrade them`)
-    if (f.heartbeatScaling && !(await api.get<SwarmJson>('/swarm')).Spec.HeartbeatScaling) throw scalingUnsupported()
-    if (f.rebootSchedule && f.rebootSchedule !== 'off' && !(await api.get<SwarmJson>('/swarm')).Spec.RebootSchedule)
-      throw new Exit(1, `--reboot-schedule needs ${versionNeededFor('maintenance')} on all managers: upgrade them`)
-    await checkLogRetention(cli, f)
     cli.out('Swarm updated.\n')
     if (f.autolock === true) await showKey(cli)
   })

@@ -1,7 +1,6 @@
-import { type EngineClient, isUnknownRoute } from '../../common/api/engine-client.js'
+import type { EngineClient } from '../../common/api/engine-client.js'
 import { systemClock } from '../../common/clock.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { nameList, Poller } from '../polling.js'
 import {
@@ -58,7 +57,7 @@ export function registerMaintenance(parent: Command, cli: Cli): void {
     )
     .option('--rollback', 'return to the version before the last upgrade')
     .addOption(noRollback)
-    .action((version: string | undefined, f: UpgradeFlags) => requiringSupport(upgrade(cli, version, f)))
+    .action((version: string | undefined, f: UpgradeFlags) => upgrade(cli, version, f))
 
   parent
     .command('reboot')
@@ -69,12 +68,12 @@ export function registerMaintenance(parent: Command, cli: Cli): void {
     .option('-d, --detach', 'do not wait until the nodes have rebooted')
     .option('--dry-run', 'only show which nodes would be rebooted or skipped')
     .option('--if-required', 'only nodes that have /run/reboot-required')
-    .action((nodes: string[], f: RebootFlags) => requiringSupport(reboot(cli, nodes, f)))
+    .action((nodes: string[], f: RebootFlags) => reboot(cli, nodes, f))
 
   parent
     .command('maintenance')
     .description('Show the state of the last upgrade or reboot')
-    .action(() => requiringSupport(showStatus(cli)))
+    .action(() => showStatus(cli))
 }
 
 async function showStatus(cli: Cli): Promise<void> {
@@ -84,18 +83,6 @@ async function showStatus(cli: Cli): Promise<void> {
   showUnfinalized(cli, status)
   if (status.NextReboot)
     cli.out(`Next scheduled reboot of the nodes that require one: ${status.NextReboot.replace(/\.\d+/, '')}\n`)
-}
-
-async function requiringSupport(command: Promise<void>): Promise<void> {
-  try {
-    await command
-  } catch (e) {
-    if (!isUnknownRoute(e)) throw e
-    throw new Exit(
-      1,
-      `this needs ${versionNeededFor('maintenance')}, and this daemon is an older shoald, or dockerd. Upgrade by hand: run shoal swarm backup; then, on one host after the other, managers first, install the new package and wait until shoal node ls shows the node as Ready`,
-    )
-  }
 }
 
 async function upgrade(cli: Cli, version: string | undefined, f: UpgradeFlags): Promise<void> {

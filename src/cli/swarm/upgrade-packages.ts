@@ -5,8 +5,6 @@ import { text } from 'node:stream/consumers'
 import { ApiError, type EngineClient, isUnknownRoute } from '../../common/api/engine-client.js'
 import { digestOfFile } from '../../common/file-digest.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { shellWord } from '../../common/shell-word.js'
 import { humanSize } from '../../common/size.js'
 import { type Cli, Exit } from '../command.js'
 import { type MaintenanceStatus, type Operation, requireUnblocked } from './maintenance-progress.js'
@@ -67,23 +65,16 @@ async function readPackage(path: string): Promise<PackageFile> {
   }
 }
 
-async function isUploaded(api: EngineClient, { path, digest }: PackageFile): Promise<boolean> {
+async function isUploaded(api: EngineClient, { digest }: PackageFile): Promise<boolean> {
   try {
     await api.get(`/shoal/node/packages/${digest}`)
     return true
   } catch (caught) {
     const isNotFound = caught instanceof ApiError && caught.status === 404
-    if (isUnknownRoute(caught)) throw new Exit(1, olderManagerMessage(path))
-    if (isNotFound) return false
+    if (isNotFound && !isUnknownRoute(caught)) return false
     throw caught
   }
 }
-
-const olderManagerMessage = (path: string): string =>
-  `--package needs ${versionNeededFor('package-upgrade')} on the managers. Upgrade by hand this once: run shoal swarm backup swarm.backup, and then for one host after the other, managers first, with the package for its architecture:
-  scp ${shellWord(path)} USER@HOST:shoal.deb
-  ssh -t USER@HOST sudo apt install ./shoal.deb
-Before each next host, wait until shoal node ls shows the last one as Ready. Containers keep running.`
 
 async function upload(cli: Cli, api: EngineClient, { path, digest, sizeBytes }: PackageFile): Promise<void> {
   cli.out(`Uploading ${path} (${humanSize(sizeBytes, 3)})\n`)

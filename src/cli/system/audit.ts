@@ -1,6 +1,4 @@
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
 import { timestamp } from '../container/session.js'
 
@@ -40,13 +38,7 @@ export function registerAudit(parent: Command, cli: Cli): void {
       for (const flag of ['since', 'stack', 'user'] as const)
         if (f[flag]?.trim() === '') throw new Exit(1, `invalid --${flag}: it is empty`)
       const query = { user: f.user, stack: f.stack, since: timestamp(f.since) }
-      const entries = await (await cli.api()).get<EntryJson[]>('/shoal/audit', query).catch((e: unknown) => {
-        if (!(e instanceof ApiError) || e.status !== 404) throw e
-        throw new Exit(
-          1,
-          `this daemon lacks this command: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor('audit')}`,
-        )
-      })
+      const entries = await (await cli.api()).get<EntryJson[]>('/shoal/audit', query)
       const rows = entries.map((e) => ({
         ...e,
         Time: f.format ? e.Time : e.Time.replace(/\.\d+/, ''),

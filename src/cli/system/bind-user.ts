@@ -1,5 +1,4 @@
 import type { Duplex } from 'node:stream'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { Exit } from '../command.js'
 
 /**
@@ -21,8 +20,7 @@ export function bindUser(connection: Duplex, user: string): Promise<void> {
       response += bytes.toString('latin1')
       if (!response.includes('\r\n\r\n')) return
       const status = response.split(' ')[1]
-      if (status === '404')
-        fail(`this daemon has no users: it is an older shoald, or dockerd. This needs ${versionNeededFor('users')}`)
+      if (status === '404') fail('this daemon has no users: use the socket of shoald')
       else if (status !== '204') fail(/"message":"(.*)"/.exec(response)?.[1] ?? `status ${status}`)
       else {
         connection.pause().off('data', onData).off('end', onEnd).off('error', onError)

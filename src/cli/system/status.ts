@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import { type Api, ApiError, withOwnCommands } from '../api.js'
 import { type Cli, type Command, Exit, jsonObjects } from '../command.js'
 import { lastLogLines } from '../task-log.js'
@@ -45,13 +44,7 @@ export async function showStatus(cli: Cli, f: StatusFlags, stack = ''): Promise<
     const report = { ...given, Problems }
     return f.json ? statusJson(report) : statusText(report, { showAll: f.all || !process.stdout.isTTY, stack })
   }
-  const report = await api.get<StatusReport>('/shoal/status', { stack }).catch((e: unknown) => {
-    if (!(e instanceof ApiError) || e.status !== 404) throw e
-    throw new Exit(
-      1,
-      `the daemon at ${api.host} has no status API: it is an older shoald, or dockerd. Upgrade and restart it (this needs ${SHOAL_0_2_0}), or use shoal node ls and shoal service ls`,
-    )
-  })
+  const report = await api.get<StatusReport>('/shoal/status', { stack })
   if (stack && report.Swarm !== 'unavailable' && report.Services.length === 0)
     throw new Exit(1, `Nothing found in stack: ${printable(stack)}`)
   if (f.watch) return watch(cli, api, { stack, render, isJson: f.json ?? false })
@@ -59,7 +52,7 @@ export async function showStatus(cli: Cli, f: StatusFlags, stack = ''): Promise<
   if (report.Problems.length > 0) throw new Exit(1)
 }
 
-/** Formats the status as JSON. `Wrong` is the earlier form of `Problems`, which scripts read. */
+/** Formats the status as JSON. */
 export function statusJson({
   Nodes,
   Services,
@@ -69,15 +62,7 @@ export function statusJson({
   ShortRetentions,
   Rehearsals,
 }: StatusReport): string {
-  const Wrong = Problems.map((p) => ({
-    kind: p.Subject.Type,
-    name: p.Subject.Name,
-    message: p.Cause,
-    ...(p.Kind === 'crash_loop' && { isCrashLoop: true }),
-    taskId: p.TaskID,
-    log: p.Log,
-  }))
-  return `${stringifyJson({ Nodes, Services, Wrong, Problems, Volumes, ImageUpdates, ShortRetentions, Rehearsals })}\n`
+  return `${stringifyJson({ Nodes, Services, Problems, Volumes, ImageUpdates, ShortRetentions, Rehearsals })}\n`
 }
 
 /** Prints each new status until the command is interrupted, also across restarts of the daemon. */

@@ -1,4 +1,3 @@
-import { ShoalOnlyError } from '../../common/api/engine-client.js'
 import {
   entryDetails,
   entryLabel,
@@ -9,8 +8,6 @@ import {
 } from '../../common/api/timeline.js'
 import { timeText } from '../../common/clock.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { timestamp } from '../container/session.js'
 import { compile } from '../format/template.js'
@@ -55,12 +52,7 @@ export function registerTimeline(parent: Command, cli: Cli): void {
         until: timestamp(flags.until),
         ...(!json && !template && { incidents: '1' }),
       }
-      const { Entries, Truncated } = await (await cli.api())
-        .get<TimelineJson>('/shoal/timeline', query)
-        .catch((e: unknown) => {
-          if (!(e instanceof ApiError) || e.status !== 404 || e instanceof ShoalOnlyError) throw e
-          throw new Exit(1, `this daemon has no timeline: upgrade it to ${versionNeededFor('timeline')}`)
-        })
+      const { Entries, Truncated } = await (await cli.api()).get<TimelineJson>('/shoal/timeline', query)
       if (json) cli.out(`${JSON.stringify(Entries, null, 2)}\n`)
       else if (template) for (const entry of Entries) cli.out(`${template(entry)}\n`)
       else cli.out(timelineText(Entries))

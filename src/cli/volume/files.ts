@@ -1,5 +1,4 @@
 import type { ClusterVolumeJson, RetiredCopyJson, VolumeFileJson } from '../../common/api/cluster-volume.js'
-import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { printable } from '../../common/printable.js'
 import type { Api } from '../api.js'
 import { copyFromBackup } from '../backup/copy.js'
@@ -107,9 +106,7 @@ async function fetchFiles(cli: Cli, { name, path }: Source, given: SourceFlags):
   if (!backup)
     return api.get(`${volumePath(name)}/files`, { path: path || '/', ...(await sourceQuery(cli, api, name, flags)) })
   const query = { volume: name, path, snapshot: backup.id, target: backup.location }
-  return waitForTarget(cli, api.get<VolumeFileJson[]>('/shoal/backups/files', query)).catch((caught: unknown) => {
-    throw isUnknownRoute(caught) ? new Exit(1, 'this daemon cannot list the files of a backup: upgrade it') : caught
-  })
+  return waitForTarget(cli, api.get<VolumeFileJson[]>('/shoal/backups/files', query))
 }
 
 async function listFiles(cli: Cli, source: Source, flags: SourceFlags & ListFlags): Promise<void> {

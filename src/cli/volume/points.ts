@@ -1,13 +1,10 @@
 // `shoal volume points`, and `shoal volume restore --point`.
 
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
-import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import {
   type PointRestoreJson,
   type PointRestoreStatusJson,
-  RESTORE_POINTS,
   type RestorePointJson,
   type StartedPointRestoreJson,
   shortPointId,
@@ -75,16 +72,7 @@ export function registerPoints(parent: Command, cli: Cli): void {
 }
 
 export const fetchPoints = (api: Api, name: string): Promise<RestorePointJson[]> =>
-  api.get<RestorePointJson[]>(`${volumePath(name)}/restore-points`).catch(explainOlderDaemon)
-
-/** Rethrows an error, with the remedy if the daemon lacks the routes of restore points. */
-export function explainOlderDaemon(caught: unknown): never {
-  if (!isUnknownRoute(caught)) throw caught
-  throw new Exit(
-    1,
-    `restore points need ${versionNeededFor(RESTORE_POINTS)}, and this daemon is an older shoald, or dockerd`,
-  )
-}
+  api.get<RestorePointJson[]>(`${volumePath(name)}/restore-points`)
 
 /** Restores a point of `source`, in place or into another volume. */
 export async function restoreFromPoint(cli: Cli, source: string, flags: PointRestoreFlags): Promise<void> {
@@ -100,9 +88,7 @@ export async function restoreFromPoint(cli: Cli, source: string, flags: PointRes
     retired: flags.retired,
   }
   const request = (point: string, dryRun: boolean): Promise<StartedPointRestoreJson> =>
-    api
-      .post<StartedPointRestoreJson>('/shoal/restore-points/restore', { query: { ...query, point, dryRun } })
-      .catch(explainOlderDaemon)
+    api.post<StartedPointRestoreJson>('/shoal/restore-points/restore', { query: { ...query, point, dryRun } })
 
   const plan = await request(flags.point, true)
   const data = flags.retired

@@ -25,8 +25,8 @@ export function checkDeployerObjects(count: number): void {
     throw invalid('tooManyObjects', `a deployer's stack can have at most ${DEPLOYER_OBJECTS_MAX} objects: split it`)
 }
 
-/** The limits above which a deployment needs the feature "large-stacks". */
-export const LIMITS_OF_0_3_0 = { services: 1000, resources: 5000, bytes: 8 * 1024 * 1024 } as const
+/** The limits of a deployment that is sent to the leader in one call. A larger one is sent in parts. */
+export const SINGLE_CALL_LIMITS = { services: 1000, resources: 5000, bytes: 8 * 1024 * 1024 } as const
 
 /** How long the leader may take to accept a deployment above those, in ms. */
 export const LARGE_ACCEPT_TIMEOUT_MS = 15 * 60_000
@@ -101,7 +101,7 @@ export interface StepJson {
   readonly Condition: ConditionJson | undefined
 }
 
-/** What all managers support, beyond the deployments of 0.3.0. */
+/** What the command of 0.7.0 asks the managers before a deploy. All of it is supported. */
 export interface CapabilitiesJson {
   /** Whether this manager accepts `Profiles` in the services of a `Manifest`. Absent before 0.7.0. */
   readonly ServiceProfiles?: boolean

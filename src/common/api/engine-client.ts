@@ -90,3 +90,6 @@ export async function* jsonObjects(from: AsyncIterable<Buffer>): AsyncGenerator<
   }
   if (rest.trim() !== '') yield JSON.parse(rest) as Record<string, unknown>
 }
+
+/** The end of the message for a route that an older shoald lacks. */
+export const OLDER_DAEMON = 'is older than this command: upgrade it, or use the command of its version'

@@ -1,10 +1,5 @@
 // The response of `GET /shoal/forecast` (docs/reference/forecast.md). The dashboard's page imports this too.
 import { goDuration } from '../duration.js'
-import { versionNeededFor } from '../rules/features.js'
-
-/** The name in `common/rules/features.ts`. */
-export const FORECAST = 'forecast'
-export const NO_FORECAST = `this daemon cannot forecast the failure of a host: upgrade it to ${versionNeededFor(FORECAST)}`
 
 /** From the best to the worst. `not serving` is the state before the failure. */
 export const OUTCOMES = ['keeps serving', 'returns', 'not serving', 'needs an operator'] as const

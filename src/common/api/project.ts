@@ -1,9 +1,6 @@
 // The record of a project, as the API serves it (docs/api.md, "Projects"). proto/projects.proto describes the fields.
 import type { CurrentImageJson } from '../rules/project-images.js'
 
-/** The name in `common/rules/features.ts`. */
-export const PROJECT_RECORDS = 'project-records'
-
 export interface ManifestJson {
   readonly Files: readonly string[]
   readonly EnvFiles: readonly string[]

@@ -1,9 +1,3 @@
-// Rehearsed deploys, as the API serves them (docs/reference/rehearsals.md).
-
-/** The name in `features.ts`. */
-export const REHEARSALS = 'rehearsals'
-/** The name in `features.ts` of the probes of ports and pages, and of the phase `monitor`. */
-export const REHEARSAL_PROBES = 'rehearsal-probes'
 /** How many of the paths that visitors use a rehearsal requests for each route. It requests as many of those of API clients. */
 export const PATHS_PER_ROUTE_MAX = 30
 

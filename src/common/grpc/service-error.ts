@@ -66,7 +66,3 @@ export function writeError(caught: unknown, server: string): unknown {
     { cause: caught },
   )
 }
-
-/** Whether gRPC refused a message for its size. */
-export const isAboveMessageLimit = (caught: unknown): boolean =>
-  caught instanceof ShoalError && caught.code === `grpc${grpc.status.RESOURCE_EXHAUSTED}`

@@ -5,7 +5,6 @@
  */
 import * as grpc from '@grpc/grpc-js'
 import { unavailable } from '../errors.js'
-import { SHOAL_0_2_0 } from '../rules/features.js'
 import { MESSAGE_BYTES_MAX, PART_BYTES, splitIntoParts } from './parts.js'
 import { toServiceError } from './service-error.js'
 
@@ -59,7 +58,7 @@ async function sendReply(call: Call, encode: () => Iterable<Uint8Array>): Promis
     if (!acceptsParts && bytes > MESSAGE_BYTES_MAX)
       throw unavailable(
         'replyTooLarge',
-        `the reply is above ${MESSAGE_BYTES_MAX} bytes, which the calling node's version of Shoal does not accept: upgrade it to ${SHOAL_0_2_0}, or use the leader`,
+        `the reply is above ${MESSAGE_BYTES_MAX} bytes, and the caller does not accept it in parts`,
       )
   }
   if (acceptsParts && bytes > PART_BYTES) await writeParts(call, concat(pending))

@@ -5,9 +5,6 @@ import type { BackupDump, BackupSnapshot } from '#proto'
 export const DUMP_LABEL = 'shoal.dump'
 /** The label's value for which the leader supplies the command. */
 export const AUTO_DUMP = 'auto'
-/** The names in `features.ts`. */
-export const GROUP_DUMPS = 'group-dumps'
-export const AUTO_DUMPS = 'auto-dumps'
 
 /** Returns the command in a service's labels, or "" if it has none. */
 export function dumpCommandOf(labels: Readonly<Record<string, string>> | undefined): string {

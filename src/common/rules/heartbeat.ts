@@ -1,8 +1,3 @@
-// How often agents send heartbeats. The timeouts of agents and managers follow from that period.
-
-/** The feature of managers that grant periods, and know `--heartbeat-scaling`. */
-export const HEARTBEAT_PERIODS = 'heartbeat-periods'
-
 /** The period in a small cluster, and of older agents in any cluster, in ms. */
 export const HEARTBEAT_PERIOD_MIN_MS = 1_000
 /** The longest period, in ms. It is shorter than the time after which the leader forgets a node's earlier agents. */

@@ -3,9 +3,6 @@ import { parseCron } from '../cron.js'
 import { parseNonNegativeDuration } from '../duration.js'
 import { invalid } from '../errors.js'
 import { scheduleOf } from './schedule-words.js'
-
-/** The name in `features.ts`. */
-export const IMAGE_UPDATES = 'image-updates'
 /** The keys in x-shoal. */
 export const UPDATES_KEY = 'updates'
 export const MIN_AGE_KEY = 'min_age'

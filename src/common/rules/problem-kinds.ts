@@ -252,13 +252,6 @@ const DEFINITIONS = {
     remedy: 'Free space, or repair the file system and mount it read-write',
     isPublic: true,
   },
-  ingress_subnet_unsupported: {
-    subjects: ['node'],
-    severity: 'warning',
-    meaning: 'Its version cannot use the subnets that were added to the ingress network',
-    remedy: 'Upgrade or drain the node',
-    isPublic: true,
-  },
   reboot_required: {
     subjects: ['node'],
     severity: 'warning',
@@ -518,24 +511,11 @@ const DEFINITIONS = {
     remedy: 'If it is meant to get the private keys, repeat `shoal gateway enable` with the same `--constraint`',
     isPublic: true,
   },
-  gateway_outdated: {
-    subjects: ['node'],
-    severity: 'critical',
-    meaning: 'Its version does not serve domains with a wildcard, h2c or access rules',
-    remedy: 'Upgrade it, or take its address out of DNS',
-  },
   gateway_cannot_hold: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'It ignores `shoal.domain.hold`, since its Shoal is older or its HAProxy was built without Lua',
     remedy: "Upgrade Shoal there, or install the distribution's HAProxy",
-  },
-  gateway_isolation_missing: {
-    subjects: ['node'],
-    severity: 'warning',
-    meaning: 'It runs tasks with domains, but its version neither isolates nor drains them',
-    remedy: 'Upgrade it, then restart those services',
-    isPublic: true,
   },
   dns_credentials_failed: {
     subjects: ['swarm'],

@@ -1,8 +1,5 @@
 // The setting of `shoal protect --rehearse` (docs/reference/rehearsals.md). The command and the leader both read it.
 import { invalid } from '../errors.js'
-
-/** The name in `features.ts`. */
-export const REHEARSE_SETTING = 'rehearse-setting'
 /** The key in x-shoal. */
 export const REHEARSE_KEY = 'rehearse'
 

@@ -4,8 +4,6 @@ import { badLabel, quoted } from './domain-route.js'
 
 /** How long requests may wait, or `none`. */
 export const HOLD_LABEL = 'shoal.domain.hold'
-/** The name in `features.ts`. */
-export const REQUEST_HOLDS = 'request-holds'
 /** The range of the label, in ms. A request that waits must stay below the gateway's timeouts of 10 minutes. */
 const LIMIT_MS = { min: 1_000, max: 300_000 } as const
 export const HOLD_MS_MAX = LIMIT_MS.max

@@ -7,8 +7,6 @@ import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 
 /** The label that says for how long a volume keeps restore points. */
 export const RESTORE_POINTS_LABEL = 'shoal.restore-points'
-/** The name in `features.ts`. */
-export const RESTORE_POINTS = 'restore-points'
 /**
  * The usage from which points are deleted, in percent. It is below the usage that raises an alert or stops a standby.
  */

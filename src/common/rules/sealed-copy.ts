@@ -8,9 +8,6 @@ import { isWithin } from './mount-paths.js'
 import { SURVIVE_LABEL } from './survive-label.js'
 import { isSharedLabel } from './volume-group.js'
 import { SIZE_LABEL } from './volume-size.js'
-
-/** The name in `features.ts`. */
-export const PROJECT_COPIES = 'project-copies'
 /** The service label that names the stack whose project files a copy's tasks may mount. */
 export const COPY_OF_LABEL = 'shoal.copy-of'
 /** The log drivers that write only to the node's disk. A copy names one, since a default may send its logs elsewhere. */

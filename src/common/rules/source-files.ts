@@ -2,9 +2,6 @@
 import { createHash, type Hash } from 'node:crypto'
 import { decodeName, readChunks, type Tree, type TreeEntry, walkTree } from '../directory-tree.js'
 import { SMALL_SOURCE_BYTES } from './volume-source.js'
-
-/** The name in `features.ts` of versions that replace parts of a volume, and of imports of host paths. */
-export const SOURCE_PARTS = 'source-parts'
 /** How many files a list may have, and how many bytes may be read for it. */
 export const LISTED_FILES_MAX = 10_000
 const LISTED_BYTES_MAX = 10 * SMALL_SOURCE_BYTES

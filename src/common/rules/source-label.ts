@@ -1,9 +1,5 @@
 /** The volume label that names a version of the volume's source (docs/internals/project-data.md). */
 export const SOURCE_LABEL = 'shoal.source'
-/** The name in `features.ts`. */
-export const VOLUME_SOURCES = 'volume-sources'
-/** The name in `features.ts` of the nodes' reports about versions, and of the deployments' results for paths. */
-export const SOURCE_REPORTS = 'source-reports'
 /** The version of a path of which nothing was sent. Any contents satisfy it. */
 export const NO_VERSION = '0000000000000000'
 

@@ -1,7 +1,6 @@
 // The label of a service that has to run on one node with its stack (docs/reference/placement.md, "Stack affinity").
 
 export const WITH_STACK_LABEL = 'shoal.placement.with-stack'
-export const STACK_AFFINITY = 'stack-affinity'
 
 /** Whether a container's label is the user's own, as those are by which a proxy finds its containers. */
 export const isOwnLabel = (key: string): boolean => !/^(shoal|com\.docker)\./.test(key)

@@ -5,8 +5,6 @@ import { STACK_LABEL } from './stack-label.js'
 
 /** The label that gives several volumes one home, standby and backup. */
 export const GROUP_LABEL = 'shoal.group'
-/** The name in `features.ts`. */
-export const VOLUME_GROUPS = 'volume-groups'
 
 const SUFFIX = '.group'
 

@@ -14,8 +14,6 @@ export const MAX_INTERVAL_LABEL = 'shoal.standby.max-interval'
 export const MAX_LOSS_LABEL = 'shoal.failover.max-loss'
 /** The label that shortens the wait before an automatic failover. */
 export const FAILOVER_AFTER_LABEL = 'shoal.failover.after'
-/** The name in `features.ts` of the feature that a failover's delay needs. */
-export const FAILOVER_AFTER = 'failover-after'
 
 const DURATIONS = {
   [STANDBY_LABEL]: { minMs: 1000, maxMs: 3_600_000, hint: 'an interval such as 10s, from 1s to 1h' },

@@ -3,8 +3,6 @@ import { conflict, type ShoalError } from '../errors.js'
 import type { OptionalLabels } from './labels.js'
 
 export const WRITERS_LABEL = 'shoal.writers'
-/** The name in `features.ts`. */
-export const VOLUME_WRITERS = 'volume-writers'
 /** The code of a start that is refused until the container in the field `containerId` has stopped. */
 export const VOLUME_HAS_WRITER = 'volumeHasWriter'
 

@@ -7,10 +7,9 @@ import type { ServiceJson } from '../../common/api/service.js'
 import { servicePlatforms } from '../../common/api/service-platforms.js'
 import type { ServiceSpecJson } from '../../common/api/service-spec.js'
 import { pinImage, scaleSpec } from '../../common/api/service-updates.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import type { Action, ActionResult } from '../protocol.js'
 import type { LabControl } from './contract.js'
-import { HttpError, messageOf, statusOf } from './engine-calls.js'
+import { HttpError, messageOf } from './engine-calls.js'
 
 /** How often an object is read and written while others update it too. */
 const ATTEMPTS = 5
@@ -147,13 +146,9 @@ interface RebalanceJson {
 }
 
 async function rebalance(engine: EngineClient, isDryRun: boolean): Promise<ActionResult> {
-  const { Moves, Skipped, Remaining } = await engine
-    .post<RebalanceJson>('/shoal/rebalance', { body: { DryRun: isDryRun } })
-    .catch((e: unknown) => {
-      throw statusOf(e) === 404
-        ? new HttpError(501, `this daemon cannot rebalance: upgrade it to ${versionNeededFor('placement')}`)
-        : e
-    })
+  const { Moves, Skipped, Remaining } = await engine.post<RebalanceJson>('/shoal/rebalance', {
+    body: { DryRun: isDryRun },
+  })
   const tasks = `${Moves.length} task${Moves.length === 1 ? '' : 's'}`
   const summary = result(
     Moves.length === 0 ? 'No task needs to move.' : isDryRun ? `${tasks} would move.` : `Moving ${tasks}.`,

@@ -2,7 +2,6 @@ import type { Readable } from 'node:stream'
 import type { ChangesJson } from '../../common/api/changes.js'
 import { type EngineClient, jsonObjects } from '../../common/api/engine-client.js'
 import type { Clock } from '../../common/clock.js'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import type { ChangeMessage, UserView } from '../protocol.js'
 import type { DashboardModules } from './contract.js'
 import { isUnauthorized, messageOf, statusOf, withDeadline } from './engine-calls.js'
@@ -140,8 +139,7 @@ export class EngineConnection {
 
   #explain(caught: unknown): string {
     const { host } = this.#engine
-    if (statusOf(caught) === 404)
-      return `the daemon at ${host} has no API for the dashboard: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${SHOAL_0_2_0}`
+    if (statusOf(caught) === 404) return `the daemon at ${host} has no API for the dashboard: use the socket of shoald`
     if (statusOf(caught) === 503) return `the dashboard needs a manager of a swarm; ${host} says: ${messageOf(caught)}`
     return messageOf(caught)
   }

@@ -1,11 +1,9 @@
 import type { EngineClient } from '../../common/api/engine-client.js'
-import { NO_FORECAST } from '../../common/api/forecast.js'
 import type { ServiceSpecJson } from '../../common/api/service-spec.js'
 import { stringifyJson } from '../../common/exact-json.js'
 import { redactSecrets } from '../../common/redact.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { ENGINE_PATHS, type RevisionView } from '../protocol.js'
-import { HttpError, statusOf } from './engine-calls.js'
+import { HttpError } from './engine-calls.js'
 import { specChanges } from './spec-changes.js'
 
 export const PARAMETERS: readonly string[] = [
@@ -22,13 +20,7 @@ export async function readEngine(engine: EngineClient, path: string, query: URLS
   const unknown = [...query.keys()].find((name) => !PARAMETERS.includes(name))
   if (unknown !== undefined)
     throw new HttpError(400, `unknown parameter ${stringifyJson(unknown)}: use ${PARAMETERS.join(', ')}`)
-  const answer = await engine.get<unknown>(path, Object.fromEntries(query)).catch((e: unknown) => {
-    if (path === '/shoal/forecast' && statusOf(e) === 404 && !query.has('node')) throw new HttpError(501, NO_FORECAST)
-    if (path === '/shoal/timeline' && statusOf(e) === 404)
-      throw new HttpError(501, `this daemon has no timeline: upgrade it to ${versionNeededFor('timeline')}`)
-    if (path !== '/shoal/audit' || statusOf(e) !== 404) throw e
-    throw new HttpError(501, `this daemon has no audit log: upgrade it to ${versionNeededFor('audit')}`)
-  })
+  const answer = await engine.get<unknown>(path, Object.fromEntries(query))
   return stringifyJson(visiblePart(path, answer), (_, value: unknown) =>
     typeof value === 'string' ? redactSecrets(value) : value,
   )

@@ -11,7 +11,7 @@ import {
   type LogSearchQuery,
 } from '../../common/api/log-search.js'
 import { type FoundLine, GATEWAY_LOG_SOURCE, LOG_SOURCES_MAX, type LogSearchResult } from '../protocol.js'
-import { messageOf, statusOf } from './engine-calls.js'
+import { messageOf } from './engine-calls.js'
 import { LIMITS } from './options.js'
 import { timeMs } from './views.js'
 
@@ -86,8 +86,7 @@ class LogSearch {
         if (keep === 'first' && lines.length > limit) break
       }
     } catch (e) {
-      const isOlderDaemon = statusOf(e) === 404 && messageOf(e).includes('page not found')
-      this.#errors.add(isOlderDaemon ? 'this daemon cannot search logs: upgrade it to 0.5.0' : messageOf(e))
+      this.#errors.add(messageOf(e))
     }
     return lines
   }

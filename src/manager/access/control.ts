@@ -12,20 +12,19 @@ import {
   Users,
 } from '#proto'
 import { hostOf, joinHostPort } from '../../common/host-port.js'
-import { conflict, invalid, isStackPattern, unavailable } from '../../common/index.js'
+import { conflict, invalid, unavailable } from '../../common/index.js'
 import { keyFingerprint } from '../../common/key-fingerprint.js'
 import type { RootKeyPair } from '../ca/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import { hostnameOf, managersSupport, requireManagers, withFormerAdmins } from '../objects/index.js'
+import { hostnameOf, withFormerAdmins } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { createUserCa, issueServer, parsePublicKey, signUser } from './certificates.js'
 import { UserDirectory } from './directory.js'
 import { managerListeners } from './problems.js'
-import { SSH_NAMES, wasRemoved, withNewSshName, withRemovedName } from './ssh-names.js'
+import { wasRemoved, withNewSshName, withRemovedName } from './ssh-names.js'
 import { findUser, newUser, updatedUser } from './users.js'
 
-const ACCESS_FEATURE = 'users'
 const DEFAULT_PORT = 2376
 const NAMES_MAX = 20
 const DNS_NAME = /^(?=.{1,253}$)(?![\d.]+$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/
@@ -62,11 +61,11 @@ export class AccessControl {
       Update: (request) =>
         this.#saveUser(request, (users, nowMs) => updatedUser(findUser(users, request.name), request, nowMs)),
       Remove: ({ name }) =>
-        this.#change((state, view) => {
+        this.#change((state) => {
           const user = findUser(state?.users ?? [], name)
           const rest = state && { ...state, users: state.users.filter((u) => u !== user) }
           // A removal must not wait for the end of an upgrade.
-          return rest && managersSupport(view, SSH_NAMES) ? withRemovedName(rest, name) : rest
+          return rest ? withRemovedName(rest, name) : rest
         }),
       ReportListener: (report) => this.#change((state, view) => state && withListener(state, report, view)),
     })
@@ -80,7 +79,6 @@ export class AccessControl {
   /** Resolves when every manager that is up has reported on its listener, or after a timeout. */
   async enable(request: EnableAccessRequest): Promise<AccessStatus> {
     const { clock, store } = this.modules
-    requireManagers(store.view(), ACCESS_FEATURE, 'user access')
     await this.#calls.call('Enable', request)
     const deadlineMs = clock.monotonic() + LISTENERS_TIMEOUT_MS
     let status = await this.status()
@@ -101,8 +99,6 @@ export class AccessControl {
   }
 
   async update(request: UserRequest): Promise<UserResponse> {
-    // Checked here, since an older leader would ignore the field.
-    if (request.revokesSsh) requireManagers(this.modules.store.view(), SSH_NAMES, '--revoke-ssh')
     return this.#calls.call('Update', request)
   }
 
@@ -130,8 +126,7 @@ export class AccessControl {
 
   async #enable(request: EnableAccessRequest): Promise<AccessResponse> {
     const ca = await createUserCa(this.modules.clock.now())
-    return this.#change((old, view) => {
-      requireManagers(view, ACCESS_FEATURE, 'user access')
+    return this.#change((old) => {
       const state = old ?? AccessState.create({ caCert: ca.cert, caKey: ca.key })
       return { ...state, ...settingsOf(state, request), isEnabled: true, generation: state.generation + 1 }
     })
@@ -149,9 +144,7 @@ export class AccessControl {
     // Nothing is signed for a request that is invalid.
     let user = make(before.users, clock.now())
     const certificate = key ? await signUser(caOf(before), user.name, key) : ''
-    await this.#change((current, view) => {
-      if (request.stacks.some((stack) => stack !== '*' && isStackPattern(stack)))
-        requireManagers(view, 'stack-patterns', 'a pattern of stacks')
+    await this.#change((current) => {
       const state = requireState(current)
       user = make(state.users, clock.now())
       const others = state.users.filter((u) => u.name !== user.name)
@@ -175,7 +168,7 @@ export class AccessControl {
       const cluster = tx.cluster()
       if (!cluster) throw unavailable('noCluster', 'the cluster is not set up yet; try again')
       const next = to(cluster.access, tx)
-      const access = next && managersSupport(tx, 'former-admins') ? withFormerAdmins(tx, next) : next
+      const access = next ? withFormerAdmins(tx, next) : next
       if (access) tx.update('cluster', { ...cluster, access })
     })
     return AccessResponse.create()

@@ -1,8 +1,6 @@
 // Shoal never sees an SSH key: sshd maps it to the name in its forced command. So keys are revoked by changing that name.
 import type { AccessState, User } from '#proto'
 
-export const SSH_NAMES = 'ssh-names'
-
 /** Once the list is full, every name counts as removed. */
 const REMOVED_NAMES_MAX = 1000
 

@@ -1,7 +1,7 @@
 import { AlertAcknowledgement, type AlertReceiver, type AlertState, type Incident } from '#proto'
 import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { clusterMs, managersSupport } from '../objects/index.js'
+import { clusterMs } from '../objects/index.js'
 import { type ClusterStatus, COMMITS_FAILING } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
@@ -148,9 +148,8 @@ export class AlertNotifier {
 
   #record(transitions: Transitions, state: AlertState): void {
     const { store } = this.modules
-    const storesIncidents = managersSupport(store.view(), 'incidents')
     const change = (before: AlertState): AlertState =>
-      withTransitions(withoutExpiredSilences(before, store.now()), transitions, storesIncidents)
+      withTransitions(withoutExpiredSilences(before, store.now()), transitions)
     if (this.#isWriting || change(state) === state) return
     this.#isWriting = true
     void store

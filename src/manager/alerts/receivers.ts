@@ -1,7 +1,6 @@
 import type * as grpc from '@grpc/grpc-js'
 import {
   type AlertAcknowledgement,
-  AlertFormat,
   type AlertReceiver,
   AlertReceiverList,
   type AlertReceiverName,
@@ -17,8 +16,7 @@ import { printable } from '../../common/printable.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import type { AlertApi } from '../contract.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { managersSupport, requireManagers } from '../objects/index.js'
-import { STORED_INCIDENTS, type StatusSource } from '../problems/index.js'
+import type { StatusSource } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { checkedEmailSettings } from './email-settings.js'
 import { type Notification, requestFor } from './message.js'
@@ -64,8 +62,6 @@ export class AlertReceivers implements AlertApi {
   }
 
   async add(receiver: AlertReceiver): Promise<void> {
-    // An older leader does not know the call.
-    this.#requireManagers(receiver)
     await this.#calls.call('Add', receiver)
   }
 
@@ -82,22 +78,18 @@ export class AlertReceivers implements AlertApi {
   }
 
   async silence(request: AlertSilenceRequest): Promise<AlertSilence> {
-    requireManagers(this.modules.store.view(), 'incidents', 'a silence')
     return this.#calls.call('Silence', request)
   }
 
   async unsilence(id: string): Promise<void> {
-    requireManagers(this.modules.store.view(), 'incidents', 'a silence')
     await this.#calls.call('Unsilence', { id })
   }
 
   async silences(): Promise<readonly AlertSilence[]> {
-    if (!managersSupport(this.modules.store.view(), 'incidents')) return []
     return (await this.#calls.read('ListSilences', Empty.create())).silences
   }
 
   async acknowledgeFailover(volume: string): Promise<void> {
-    requireManagers(this.modules.store.view(), STORED_INCIDENTS, 'an acknowledgement')
     await this.#calls.call('AcknowledgeFailover', { volume })
   }
 
@@ -124,7 +116,6 @@ export class AlertReceivers implements AlertApi {
       throw invalid('noUrl', `alert receiver ${name} needs a webhook or heartbeat URL, or an email address`)
     if (webhookUrl) checkUrl('webhook', webhookUrl)
     if (heartbeatUrl) checkUrl('heartbeat', heartbeatUrl)
-    this.#requireManagers(receiver)
     return this.#change((state) => {
       if (state.receivers.some((r) => r.name === name))
         throw conflict('nameInUse', `alert receiver ${name} already exists; to replace it: shoal alert rm ${name}`)
@@ -136,7 +127,6 @@ export class AlertReceivers implements AlertApi {
 
   #silence(request: AlertSilenceRequest): Promise<AlertSilence> {
     return this.modules.store.update((tx) => {
-      requireManagers(tx, 'incidents', 'a silence')
       const silence = newSilence(tx, request, { id: newObjectId(), now: tx.now })
       changeState(tx, (state) => withSilence(withoutExpiredSilences(state, tx.now), silence))
       return silence
@@ -156,14 +146,6 @@ export class AlertReceivers implements AlertApi {
       ...state,
       acknowledged: [...state.acknowledged, ...keys].slice(-ACKNOWLEDGED_MAX),
     }))
-  }
-
-  #requireManagers({ format, isCriticalOnly, email }: AlertReceiver): void {
-    const view = this.modules.store.view()
-    requireManagers(view, 'alerts', 'an alert receiver')
-    if (email) requireManagers(view, 'email-alerts', 'a receiver of email')
-    if (isCriticalOnly) requireManagers(view, 'incidents', 'a receiver of critical alerts')
-    if (format === AlertFormat.ALERT_DISCORD) requireManagers(view, 'discord-alerts', 'the format discord')
   }
 
   #list(): AlertReceiverList {

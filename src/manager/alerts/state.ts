@@ -99,18 +99,16 @@ export function withoutReceiver(state: AlertState, name: string): AlertState {
 
 /**
  * Queues the transitions. Those that the state already reflects are ignored, so a repeated write changes nothing.
- * Unless all managers can store incidents, each problem is announced by itself.
  */
 export function withTransitions(
   state: AlertState,
   { begun, ended, changed = [], incidents = [] }: Transitions,
-  storesIncidents = true,
 ): AlertState {
   if (!state.receivers.some(getsMessages)) return state
   const alerts = new Map(state.firing.map((alert) => [alert.key, alert]))
   const times = new Map(ended.map(({ key, atMs }) => [key, atMs]))
   for (const { key } of ended) alerts.delete(key)
-  for (const { problem, atMs } of storesIncidents ? changed : []) {
+  for (const { problem, atMs } of changed) {
     const old = alerts.get(problem.key)
     if (!old || (['severity', 'incidentKey', 'needsOperator'] as const).every((f) => old[f] === problem[f])) continue
     // The time is part of the alert's id.
@@ -118,8 +116,7 @@ export function withTransitions(
     times.set(old.key, atMs)
   }
   for (const problem of begun)
-    if (!alerts.has(problem.key) && alerts.size < FIRING_MAX)
-      alerts.set(problem.key, { ...alertOf(problem), ...(!storesIncidents && { severity: '', incidentKey: '' }) })
+    if (!alerts.has(problem.key) && alerts.size < FIRING_MAX) alerts.set(problem.key, alertOf(problem))
   const firing = [...alerts.values()]
   const isSame = firing.length === state.firing.length && firing.every((alert, i) => alert === state.firing[i])
   if (isSame && !state.rootCauses.some(({ isDown }) => isDown)) return state

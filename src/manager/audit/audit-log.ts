@@ -3,7 +3,6 @@ import { Audit, type AuditEvent, Empty } from '#proto'
 import { isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import { managersSupport, requireManagers } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { type AuditedKind, type AuditedObject, describeObject, hasLabels, type LabelUpdate } from './describe.js'
 import { expiredEntries } from './retention.js'
@@ -45,7 +44,7 @@ export class AuditLog {
     })
   }
 
-  /** Resolves when the entry is committed. @throws unavailable without a leader; conflict `managersTooOld` */
+  /** Resolves when the entry is committed. @throws unavailable without a leader */
   async commit(entry: AuditEvent): Promise<void> {
     await this.#calls.call('Append', { entries: [entry] })
   }
@@ -67,7 +66,6 @@ export class AuditLog {
     const queued = [...this.#queued]
     await this.catchUp()
     const view = this.modules.store.view()
-    requireManagers(view, 'audit', 'the audit log')
     const byId = new Map([...view.list('auditEvent').map((e) => [e.id, e] as const), ...queued])
     return [...byId.values()]
       .filter((e) => e.timeMs >= sinceMs && (user === '' || e.user === user) && (stack === '' || e.stack === stack))
@@ -133,11 +131,8 @@ export class AuditLog {
 }
 
 export function appendEntries(tx: Transaction, entries: readonly AuditEvent[]): void {
-  requireManagers(tx, 'audit', 'the audit log')
   let hasGrown = false
-  const hasDetails = managersSupport(tx, 'audit-details')
-  for (const given of entries) {
-    const entry = hasDetails ? given : { ...given, details: '' }
+  for (const entry of entries) {
     const stored = tx.get('auditEvent', entry.id)
     if (stored) tx.update('auditEvent', { ...entry, meta: stored.meta })
     else tx.create('auditEvent', entry)

@@ -15,7 +15,7 @@ import {
 import { serviceName } from '../placement/placement-labels.js'
 import type { ReadView } from '../store/index.js'
 import { DECISIONS_MAX } from './options.js'
-import { checkAutoscale, policyWarnings, requireNodesForAutoscale } from './validate.js'
+import { checkAutoscale, policyWarnings } from './validate.js'
 
 const specReplicas = (spec: ServiceSpec | null): number => spec?.mode?.replicated?.replicas ?? 0
 const replicasText = (n: number): string => `${n} replica${n === 1 ? '' : 's'}`
@@ -23,7 +23,7 @@ const replicasText = (n: number): string => `${n} replica${n === 1 ? '' : 's'}`
 /**
  * Decides what a change does to the replica count of a service that is autoscaled before or after it.
  *
- * @throws invalid `badSpec` | `badAutoscale`; conflict `managersTooOld` | `nodesTooOld`; `autoscaled` for manual scaling
+ * @throws invalid `badSpec` | `badAutoscale`; conflict `autoscaled` for manual scaling
  */
 export function admitAutoscale(view: ReadView, { old, next, isRollback, nowMs }: ServiceChange): AdmittedService {
   // Only a label that does not turn autoscaling on can stay as an earlier version has stored it.
@@ -46,8 +46,6 @@ export function admitAutoscale(view: ReadView, { old, next, isRollback, nowMs }:
     const warnings = oldPolicy ? [`service ${serviceName(next)} is no longer autoscaled, and ${count}`] : tolerated
     return { service: { ...next, spec, autoscale }, warnings }
   }
-
-  if (!old?.autoscale) requireNodesForAutoscale(view)
   // Turning autoscaling on removes no replica below the maximum: a stack file without `replicas` means 1.
   const replicas = clampReplicas(oldPolicy ? current : Math.max(current, given), policy)
   const isNewPolicy = !equal(policy, oldPolicy)

@@ -1,22 +1,15 @@
-import { NodeState, type ServiceSpec } from '#proto'
-import { conflict } from '../../common/index.js'
-import { someOf } from '../../common/list-of.js'
+import type { ServiceSpec } from '#proto'
 import {
   AUTOSCALE_LABEL,
   type AutoscalePolicy,
   parseAutoscale,
   SHOWN_REPLICAS_LABEL,
 } from '../../common/rules/autoscale.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { WRITERS_LABEL, writersOf } from '../../common/rules/volume-writers.js'
-import { badSpec, hasFeature, hostnameOf, requireManagers, reservedCpus } from '../objects/index.js'
+import { badSpec, reservedCpus } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { findVolume, HOME_LABEL, sampleTask, volumeUses } from '../volume-model/index.js'
 import { TOLERANCE } from './options.js'
-
-const FEATURE = 'autoscale'
-/** How many nodes a message names. */
-const NAMES_MAX = 10
 
 /** @throws invalid `badSpec` | `badAutoscale` if the spec asks for autoscaling that cannot work */
 export function checkAutoscale(view: ReadView, spec: ServiceSpec): void {
@@ -49,20 +42,6 @@ export function checkAutoscale(view: ReadView, spec: ServiceSpec): void {
       throw badSpec(
         `volume ${use.name} has a home, and autoscaled replicas would all write to it at once: mount it read-only, put {{.Task.Slot}} in its name for a volume for each replica, give it the label ${WRITERS_LABEL}=shared, or remove ${AUTOSCALE_LABEL}`,
       )
-}
-
-/** Checks that all nodes that are up report usage. @throws conflict `managersTooOld` | `nodesTooOld` */
-export function requireNodesForAutoscale(view: ReadView): void {
-  requireManagers(view, FEATURE, 'autoscaling')
-  const old = view
-    .list('node')
-    .filter((n) => n.status?.state === NodeState.NODE_READY && n.description !== null && !hasFeature(n, FEATURE))
-    .map(hostnameOf)
-  if (old.length === 0) return
-  throw conflict(
-    'nodesTooOld',
-    `autoscaling needs ${versionNeededFor(FEATURE)} on all nodes, since they report the usage: upgrade ${someOf(old, NAMES_MAX)}`,
-  )
 }
 
 /** What a user may not expect of autoscaling with this spec. */

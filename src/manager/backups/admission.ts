@@ -3,7 +3,7 @@
 import type { BackupRun, Task } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
-import { hasMinAvailable, hostnameOf, managersSupport, millis, stopRefusal, volumeJobId } from '../objects/index.js'
+import { hasMinAvailable, hostnameOf, millis, stopRefusal, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { serviceFailure } from '../problems/problem-key.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -11,7 +11,7 @@ import { findVolume } from '../volume-model/index.js'
 import { backupBlockers, repeatOverlappedBackups } from './deploy-overlap.js'
 import { activeRun, endRun, isRestoreSource, updateRun, volumeOfJob } from './jobs.js'
 import { BLOCKED_MS } from './options.js'
-import { REPLICA_BACKUPS, VolumeCatalog } from './volume-catalog.js'
+import { VolumeCatalog } from './volume-catalog.js'
 
 interface Backup {
   readonly volume: string
@@ -30,7 +30,6 @@ const activeBackups = (view: ReadView): Backup[] =>
 
 /** Admits the backups that need not wait any longer, and ends those whose tasks have become indispensable. */
 export function reconcileAdmissions(tx: Transaction, catalog: VolumeCatalog, nowMs: number): void {
-  if (!managersSupport(tx, REPLICA_BACKUPS)) return
   repeatOverlappedBackups(tx, nowMs)
   for (const backup of activeBackups(tx)) if (backup.run.waitingFor === '') recheck(tx, catalog, backup, nowMs)
   for (const backup of activeBackups(tx)) if (backup.run.waitingFor !== '') admit(tx, catalog, backup, nowMs)
@@ -38,7 +37,6 @@ export function reconcileAdmissions(tx: Transaction, catalog: VolumeCatalog, now
 
 /** Stores why a new or waiting backup has to wait, or else the tasks that it may pause. */
 export function admit(tx: Transaction, catalog: VolumeCatalog, { volume, run }: Backup, nowMs: number): void {
-  if (!managersSupport(tx, REPLICA_BACKUPS)) return
   const jobId = volumeJobId(volume)
   if (catalog.isMoving(volume) || isRestoreSource(tx, volume)) {
     updateRun(tx, jobId, run.id, { waitingFor: 'the volume is being moved or restored' })

@@ -34,15 +34,14 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { repositoryName } from '../../common/rules/backup-members.js'
-import { RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { lastBackupOf, lookUp, requireManagers, restorableBackupOf } from '../objects/index.js'
+import { lastBackupOf, lookUp, restorableBackupOf } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { volumeName, volumeObject } from '../volume-model/index.js'
 import { BackupCoordinator, type CoordinatorModules } from './coordinator.js'
-import { BACKUP_REPAIR, recordFinding } from './damage.js'
+import { recordFinding } from './damage.js'
 import { checkBackupId, findBackup } from './find-backup.js'
 import { groupsInStates, groupsOf, volumeBackups } from './group-backups.js'
 import { chooseMembers } from './group-restores.js'
@@ -50,7 +49,7 @@ import { backupId, chooseSnapshot, jobOf, stateJobId, volumeOfJob } from './jobs
 import { callNode } from './node-client.js'
 import { LISTINGS_MAX, RECONNECT_DELAY_MS, RESTIC_CALL_MS, STATE_WAIT_MS, TARGETS_MAX } from './options.js'
 import { inJobOrder } from './order.js'
-import { BACKUP_REMOVAL, startRemoval } from './removal-requests.js'
+import { startRemoval } from './removal-requests.js'
 import { startRepair } from './repair-requests.js'
 import { replicaWithLaterBackup, restoreFromReplica } from './replicas.js'
 import {
@@ -66,7 +65,6 @@ import {
 } from './requests.js'
 import { listAndRecord } from './restorable.js'
 import { writableTarget } from './schedules.js'
-import { BACKUP_IMAGES } from './service-images.js'
 import { findDirectories, targetDirectory } from './target-directories.js'
 import {
   accessOf,
@@ -83,7 +81,7 @@ import {
 } from './targets.js'
 import { VerificationCoordinator } from './verification-coordinator.js'
 import { startVerification } from './verification-requests.js'
-import { BACKUP_RETENTION, BACKUPS, RESTORE_INTO, VolumeCatalog } from './volume-catalog.js'
+import { VolumeCatalog } from './volume-catalog.js'
 
 /** What backups need of the manager. */
 export type BackupModules = CoordinatorModules & LeaderCallModules
@@ -149,8 +147,6 @@ export class BackupService {
   /** Starts backups, and returns when their runs are in the store. `status` shows their progress. */
   startBackup = (r: StartBackupRequest) => this.#calls.call('StartBackup', r)
   startRestore = async (r: StartRestoreRequest) => {
-    if (r.mayReplace) requireManagers(this.modules.store.view(), RESTORE_INTO, '--into')
-    if (r.mayCreateGroup) requireManagers(this.modules.store.view(), RESTORE_POINTS, '--create')
     return this.#calls.call('StartRestore', r)
   }
   cancelRun = (r: BackupNameRequest) => this.#calls.call('CancelRun', r)
@@ -158,12 +154,9 @@ export class BackupService {
   startVerification = (r: StartVerificationRequest) => this.#calls.call('StartVerification', r)
   pin = (r: PinBackupRequest) => this.#calls.call('PinBackup', r)
   startRepair = async (r: StartRepairRequest) => {
-    // An older leader does not know the call.
-    requireManagers(this.modules.store.view(), BACKUP_REPAIR, 'repairing backups')
     return this.#calls.call('StartRepair', r)
   }
   startRemoval = async (r: StartRemovalRequest) => {
-    requireManagers(this.modules.store.view(), BACKUP_REMOVAL, 'removing backups')
     return this.#calls.call('StartRemoval', r)
   }
   /** Stores damage that this manager's own restic has found. Never rejects: the caller has its own error to report. */
@@ -377,8 +370,6 @@ export class BackupService {
   async #pin({ volume, target, snapshot: id, isPinned }: PinBackupRequest): Promise<Empty> {
     const { store } = this.modules
     checkBackupId(id)
-    // An older leader would have nodes apply the retention to all backups.
-    if (isPinned) requireManagers(store.view(), BACKUP_RETENTION, 'pinning a backup')
     const { listings } = await this.#list({ volume, target })
     const { listing, backup } = findBackup(listings, { volume, id })
     const access = accessOf(store.view(), writableTarget(store.view(), listing.target))
@@ -472,8 +463,6 @@ const localTargetWarning = ({ id, url }: BackupTarget, hostname: string): string
   `${url} is on a local file system of ${hostname}, so the backups would be lost with that host. To keep them elsewhere, run "shoal backup target rm ${id}", and add an S3 bucket or a network file system that every node mounts`
 
 function checkCanAdd(view: ReadView, target: BackupTarget): void {
-  requireManagers(view, BACKUPS, 'a backup target')
-  if (target.includesAllImages) requireManagers(view, BACKUP_IMAGES, '--all-images')
   if (target.includesAllImages && target.isReadOnly)
     throw invalid('conflictingOptions', 'a read-only target takes no images: omit --all-images or --read-only')
   const all = view.list('backupTarget')

@@ -1,12 +1,10 @@
 // Damage to repositories, as the store has it. Pure.
 
-import { BackupDamage, type BackupJob, type BackupRun, type RepositoryFinding } from '#proto'
-import { conflict } from '../../common/index.js'
+import { BackupDamage, type BackupJob, type RepositoryFinding } from '#proto'
 import { printable } from '../../common/printable.js'
 import { backupStatus, damageText, withReadError } from '../../common/rules/backup-damage.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { discarding, type Remedy, remedy, step } from '../../common/rules/remedy.js'
-import { hasFeature, managersSupport, millis, timestamp, volumeJobId } from '../objects/index.js'
+import { millis, timestamp, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
@@ -14,9 +12,6 @@ import { DAMAGE_CAUSE_CHARS_MAX, DAMAGED_BACKUPS_MAX } from './options.js'
 import { locateRepository } from './targets.js'
 
 export { backupStatus }
-
-/** The name in `common/rules/features.ts`. */
-export const BACKUP_REPAIR = 'backup-repair'
 
 /** That of the job's own repository on a target, or of the images. */
 export const damageOf = (job: BackupJob | null, target: string, isImages = false): BackupDamage | null =>
@@ -36,7 +31,7 @@ export function damageAt(view: ReadView, url: string): BackupDamage | null {
 /** Stores what an operation has found. It can be repeated. */
 export function recordFinding(tx: Transaction, finding: RepositoryFinding, nowMs: number): void {
   const owner = ownerOf(tx, finding.url)
-  if (!owner || !managersSupport(tx, BACKUP_REPAIR)) return
+  if (!owner) return
   const { job, target, isImages } = owner
   const known = damageOf(job, target, isImages)
   const next = damageAfter(known, finding)
@@ -76,16 +71,6 @@ export function repairRemedy(jobId: string, { target, needsCheck }: BackupDamage
           step`then: shoal backup repair --remove-damaged ${subject}`,
         ),
   )
-}
-
-/** An older node would reuse damaged data, and apply the retention. @throws conflict `nodeTooOld` */
-export function requireSafeBackup(view: ReadView, jobId: string, { nodeId, hostname, target }: BackupRun): void {
-  const [node, damage] = [view.get('node', nodeId), damageOf(jobOf(view, jobId), target)]
-  if (damage && node && !hasFeature(node, BACKUP_REPAIR))
-    throw conflict(
-      'nodeTooOld',
-      `the repository is damaged: upgrade ${hostname} to ${versionNeededFor(BACKUP_REPAIR)}; or ${repairRemedy(jobId, damage).remedy}`,
-    )
 }
 
 /** One for each damaged repository, however old the damage is, and also if its volume was removed. */

@@ -5,9 +5,7 @@ import {
   claimHolders,
   clusterMs,
   deploymentParts,
-  managersSupport,
   millis,
-  OPERATION_SCOPES,
   type Operation,
   type OperationClaim,
   RELEASE_CHANGES,
@@ -47,7 +45,7 @@ export function backupBlockers(tx: Transaction, volume: string, run: BackupRun |
  */
 export function repeatOverlappedBackups(tx: Transaction, nowMs: number): void {
   const isReleaseChange = ({ kind }: Operation): boolean => RELEASE_CHANGES.includes(kind)
-  const mayOverlap = managersSupport(tx, OPERATION_SCOPES) && deploymentParts(tx).some(isReleaseChange)
+  const mayOverlap = deploymentParts(tx).some(isReleaseChange)
   for (const job of tx.list('backupJob')) {
     const [volume, run] = [volumeOfJob(job.id), activeRun(job)]
     if (volume === null || run?.restore || run?.repair || run?.waitingFor) continue

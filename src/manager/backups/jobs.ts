@@ -6,7 +6,6 @@ import {
   activeBackupRun as activeRun,
   equal,
   isSameRepository,
-  managersSupport,
   millis,
   restorableEntries,
   restorableFromRun,
@@ -19,9 +18,6 @@ import {
 import type { ReadView, Transaction } from '../store/index.js'
 import { afterRestore, failedRestoreAfter } from './failed-restores.js'
 import { ATTEMPTS_MAX, LOCK_EXPIRY_MS, RETRY_DELAY_MS, RUNS_KEPT } from './options.js'
-
-/** The name in `common/rules/features.ts` for `restorable` and `failedRestore` of jobs. */
-export const RESTORABLE_BACKUPS = 'restorable-backups'
 
 /** The volume of a job; null if it is that of the swarm's state. */
 export const volumeOfJob = (jobId: string): string | null =>
@@ -112,7 +108,7 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
   if (!run) return
   const job = jobOf(tx, jobId)
   if (run.restore) {
-    const failedRestore = isCancelled || !managersSupport(tx, RESTORABLE_BACKUPS) ? null : failedRestoreAfter(job, run)
+    const failedRestore = isCancelled ? null : failedRestoreAfter(job, run)
     saveJob(tx, afterRestore(tx, volumeOfJob(jobId)!, { ...job, failedRestore }, nowMs))
     return
   }
@@ -125,7 +121,7 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
   if (!outcome.error) {
     // With `backup run`, the operator accepts the present data.
     const failedRestore = run.due || run.isForRepair ? job.failedRestore : null
-    const restorable = volumeOfJob(jobId) === null ? [] : restorableAfter(tx, job, run)
+    const restorable = volumeOfJob(jobId) === null ? [] : restorableAfter(job, run)
     saveJob(tx, { ...job, lastBackup: run, restorable, failedRestore, shrinkage: shrinkageAfter(job, run) })
     recordMembers(tx, run)
     if (volumeOfJob(jobId) !== null) requestStateBackup(tx, run.target, nowMs)
@@ -142,8 +138,7 @@ export const needsNewBackup = ({ repair, error, dataWarnings }: BackupRun): bool
   Boolean(repair?.readsData) && error === '' && dataWarnings.length > 0
 
 /** Returns `BackupJob.restorable` after a backup has succeeded. A repair's backup replaces no entry. */
-function restorableAfter(view: ReadView, job: BackupJob, run: BackupRun): BackupJob['restorable'] {
-  if (!managersSupport(view, RESTORABLE_BACKUPS)) return []
+function restorableAfter(job: BackupJob, run: BackupRun): BackupJob['restorable'] {
   const entries = restorableEntries(job)
   if (!run.snapshot || run.isForRepair) return entries
   const added = restorableFromRun(run)
@@ -156,7 +151,7 @@ function recordMembers(tx: Transaction, run: BackupRun): void {
     const job = jobOf(tx, volumeJobId(member))
     saveJob(tx, {
       ...job,
-      restorable: restorableAfter(tx, job, run),
+      restorable: restorableAfter(job, run),
       groupBackups: [...job.groupBackups.filter((r) => r.snapshot?.group !== group), run],
     })
   }

@@ -3,10 +3,9 @@ import { BackupOperation, BackupOperationStatus, type BackupProgress, BackupResu
 import { FrameStream, FrameType } from '../../common/frame-stream.js'
 import { type Clock, type ErrorKind, isKind, ShoalError, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { withReadError } from '../../common/rules/backup-damage.js'
-import { hasFeature, hostnameOf, limitSize, truncateStrings } from '../objects/index.js'
+import { limitSize, truncateStrings } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
-import { BACKUP_REPAIR, damageAt, recordFinding } from './damage.js'
+import { damageAt, recordFinding } from './damage.js'
 import { NODE_LOST_MS, RECONNECT_DELAY_MS, RESULT_BYTES_MAX, RESULT_TEXT_LENGTH_MAX } from './options.js'
 
 /** How the leader reaches nodes. */
@@ -45,9 +44,7 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
       const tunnel = await access.connect(call.nodeId)
       operation = withKnownDamage(access.store.view(), call.operation(isRepeated))
       isRepeated = true
-      const node = access.store.view().get('node', call.nodeId)
-      const isOlder = !node || !hasFeature(node, 'frames')
-      const frames = new FrameStream(tunnel, { clock, side: 'backupManager', isOlder, signal: call.signal })
+      const frames = new FrameStream(tunnel, { clock, side: 'backupManager', signal: call.signal })
       status = await exchange(frames, operation, (progress) => {
         contactMs = clock.monotonic()
         call.onProgress?.(progress)
@@ -57,12 +54,7 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
       // Anything else may pass: the node is changing managers, or its daemon restarts.
     }
     call.signal.throwIfAborted()
-    if (status)
-      await storeFindings(
-        access,
-        operation!,
-        withOlderNodeFinding(access.store.view(), call.nodeId, operation!, status),
-      )
+    if (status) await storeFindings(access, operation!, status)
     if (status?.result) return isResultStored(operation!) ? acceptedResult(status.result) : status.result
     if (status?.failure) {
       const { kind, code, message } = status.failure
@@ -108,20 +100,6 @@ async function storeFindings(
   await store.update((tx) => {
     for (const finding of findings) recordFinding(tx, finding, clock.now())
   })
-}
-
-/** An older node reports damage only by its error. */
-function withOlderNodeFinding(
-  view: ReadView,
-  nodeId: string,
-  { repository }: BackupOperation,
-  status: BackupOperationStatus,
-): BackupOperationStatus {
-  const node = view.get('node', nodeId)
-  if (status.failure?.code !== 'repositoryDamaged' || !repository || !node || hasFeature(node, BACKUP_REPAIR))
-    return status
-  const damage = withReadError(null, `reported by ${hostnameOf(node)}`, [])
-  return { ...status, findings: [{ url: repository.url, damage, hasReadData: false }] }
 }
 
 /** The operations on a volume, which a worker may run, and whose results go into the store. */

@@ -14,9 +14,6 @@ import { isBusy, newRun, type PlanContext, writableTarget } from './schedules.js
 import { activeVerification } from './verifications.js'
 import { VolumeCatalog } from './volume-catalog.js'
 
-/** The name in `common/rules/features.ts`. */
-export const BACKUP_REMOVAL = 'backup-removal'
-
 /** The backups of one request. They are in one repository, since a job has one run at a time. */
 interface Removal {
   /** The volume or group; "" for the swarm's state. */

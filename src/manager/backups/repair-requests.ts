@@ -1,9 +1,8 @@
 import { type BackupJob, BackupRepair, StartedRuns, type StartRepairRequest } from '#proto'
 import { notFound } from '../../common/index.js'
-import { requireManagers, volumeJobId } from '../objects/index.js'
+import { volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { homeName } from '../volume-model/index.js'
-import { BACKUP_REPAIR } from './damage.js'
 import { groupsOf } from './group-backups.js'
 import { activeRun, jobOf, saveJob, stateJobId, volumeOfJob, withRun } from './jobs.js'
 import { checkVolumeName, inProgress, stateInProgress } from './requests.js'
@@ -11,7 +10,6 @@ import { isBusy, newRun, type PlanContext, writableTarget } from './schedules.js
 
 /** `backup repair`. The runs are on the leader, so that they need neither the volume nor its node. Pure. */
 export function startRepair(tx: Transaction, ctx: PlanContext, request: StartRepairRequest): StartedRuns {
-  requireManagers(tx, BACKUP_REPAIR, 'repairing backups')
   const repair = request.repair ?? BackupRepair.create()
   const runs = [...chooseRepositories(tx, request)].map(([jobId, target]) => {
     const [job, volume] = [jobOf(tx, jobId), volumeOfJob(jobId)]

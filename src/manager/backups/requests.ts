@@ -16,16 +16,13 @@ import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { damageText, isDamaged } from '../../common/rules/backup-damage.js'
 import { repositoryName } from '../../common/rules/backup-members.js'
-import { VOLUME_GROUPS } from '../../common/rules/volume-group.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import {
   afterMaintenance,
   hostnameOf,
   lastBackupOf,
   lookUp,
-  managersSupport,
   millis,
-  requireManagers,
   restorableBackupOf,
   volumeJobId,
 } from '../objects/index.js'
@@ -33,7 +30,6 @@ import type { ReadView, Transaction } from '../store/index.js'
 import {
   findVolume,
   homeName,
-  requireGroupNode,
   requireHomeAllowed,
   requireNoMove,
   requireSizeSupport,
@@ -73,11 +69,10 @@ import type { Policy } from './policy.js'
 import { replicaVolumes, replicaWithLaterBackup, restoreFromReplica } from './replicas.js'
 import { checkRestorePlacement } from './restore-placement.js'
 import { beginBackup, isBusy, newRun, type PlanContext, requireComplete, writableTarget } from './schedules.js'
-import { BACKUP_IMAGES } from './service-images.js'
 import { shrinkageText } from './shrinkage.js'
 import { findTarget, isVolumeName } from './targets.js'
 import { cancelVerification, forgetVerifications } from './verifications.js'
-import { REPLICA_BACKUPS, requireBackupNode, VolumeCatalog } from './volume-catalog.js'
+import { requireBackupNode, VolumeCatalog } from './volume-catalog.js'
 
 /** The name becomes part of a repository's path. */
 export function checkVolumeName(name: string): void {
@@ -103,7 +98,6 @@ export function startBackup(tx: Transaction, ctx: PlanContext, given: StartBacku
   const request = { ...given, volumes: given.volumes.map((name) => homeName(tx, name)) }
   const catalog = new VolumeCatalog(tx)
   const { removeLocks, includesAllImages } = request
-  if (includesAllImages) requireManagers(tx, BACKUP_IMAGES, '--all-images')
   if (request.node !== '' && request.volumes.length === 0)
     throw invalid('noVolume', '--node needs the name of a volume')
   if (request.resume && request.volumes.length === 0) throw invalid('noVolume', '--resume needs the name of a volume')
@@ -120,7 +114,7 @@ export function startBackup(tx: Transaction, ctx: PlanContext, given: StartBacku
     return isNamed && replicas.some((v) => catalog.exists(v) && !request.volumes.includes(v)) ? [] : replicas
   }
   const isFirstReplica = (name: string): boolean => (replicasOf(name).find((v) => catalog.exists(v)) ?? name) === name
-  const isForced = request.force && managersSupport(tx, REPLICA_BACKUPS)
+  const isForced = request.force
   const volumes = isNamed
     ? [...new Set(request.volumes)]
     : catalog.names().filter((name) => catalog.hasBackupLabels(name) || findVolume(tx, name))
@@ -223,8 +217,6 @@ export function startRestore(
   const members = pairs?.map(({ from, to }) => RestoredMember.create({ name: to, volume: from, target, snapshot })) ?? [
     ...allMembers,
   ]
-  const hasGroup = members.length > 0 || snapshot.group !== ''
-  if (hasGroup) requireManagers(tx, VOLUME_GROUPS, "restoring a group's backup")
   if (allMembers.length > 0 && catalog.exists(name) && !isGroup(volumeObject(tx, name)))
     throw conflict('volumeExists', `${name} is a volume, and its backup is a group's: remove the volume, or use --as`)
   const sources = restoreSources({ snapshot, restore: RestoreSource.create({ volume, members }) })
@@ -233,7 +225,7 @@ export function startRestore(
   if (newName === '' && request.atMs === 0 && request.snapshot === '') requireNoLaterDefault(tx, name, snapshot)
   const known = findVolume(tx, name)
   if (known) requireNoMove(tx, known)
-  else requireHomeAllowed(tx, catalog.index, name)
+  else requireHomeAllowed(catalog.index, name)
   const others = otherMembers(tx, name, members, request.force)
   if (pairs) requireOthersKept(name, destination, others)
   const replaced = members.length > 0 ? members : newName === '' || mayReplace ? [{ name, volume, snapshot }] : []
@@ -261,7 +253,6 @@ export function startRestore(
   const node = afterMaintenance(tx, chosen)
   requireVolumeNode(node)
   requireBackupNode(node)
-  if (hasGroup) requireGroupNode(node)
   requireSizeSupport(node, catalog.sizeBytes(name))
   const warnings = [...checkRestorePlacement(tx, catalog, name, node), ...misdatedWarnings(snapshot, ctx.nowMs)]
   if (mapping) warnings.push(...mapping.warnings)
@@ -397,7 +388,6 @@ export function acknowledgeShrinkage(tx: Transaction, volume: string, backup: Ba
 /** `backup target update`. */
 export function updateTarget(tx: Transaction, { name, includesAllImages }: UpdateBackupTargetRequest): void {
   if (name === '') throw invalid('noTarget', 'a target name is required')
-  if (includesAllImages) requireManagers(tx, BACKUP_IMAGES, '--all-images')
   tx.update('backupTarget', { ...writableTarget(tx, name), includesAllImages })
 }
 

@@ -4,13 +4,13 @@ import type { BackupJob, BackupSnapshot, RestorableBackup } from '#proto'
 import { ShoalError, timeText } from '../../common/index.js'
 import { isDamaged } from '../../common/rules/backup-damage.js'
 import { remedy, step } from '../../common/rules/remedy.js'
-import { equal, lastBackupOf, managersSupport, restorableEntries, volumeJobId } from '../objects/index.js'
+import { equal, lastBackupOf, restorableEntries, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
 import { homeName } from '../volume-model/index.js'
 import { damageOf } from './damage.js'
 import { backedUpMembers, fromRepository } from './group-backups.js'
-import { backupId, jobOf, RESTORABLE_BACKUPS, saveJob, volumeOfJob } from './jobs.js'
+import { backupId, jobOf, saveJob, volumeOfJob } from './jobs.js'
 import type { NodeAccess } from './node-client.js'
 import { VolumeCatalog } from './volume-catalog.js'
 
@@ -53,7 +53,7 @@ function changedJobs(
   nowMs: number,
 ): BackupJob[] {
   const damage = damageOf(jobOf(view, volumeJobId(name)), target)
-  if (damage?.needsCheck || !managersSupport(view, RESTORABLE_BACKUPS)) return []
+  if (damage?.needsCheck) return []
   const intact = backups.filter((backup) => !isDamaged(damage, backup))
   return [name, ...backedUpMembers(view, name)].flatMap((volume) => {
     const job = jobOf(view, volumeJobId(volume))

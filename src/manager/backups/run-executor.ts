@@ -23,22 +23,11 @@ import { conflict, newObjectId, ShoalError, STACK_LABEL, unavailable, withSizeLa
 import { printable } from '../../common/printable.js'
 import { imageKey } from '../../common/rules/backup-images.js'
 import { memberIn, repositoryName } from '../../common/rules/backup-members.js'
-import { GROUP_DUMPS } from '../../common/rules/dumps.js'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { findPipelines } from '../../common/shell-pipeline.js'
-import { endReason, hasFeature, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
+import { endReason, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import {
-  copyIdFor,
-  findVolume,
-  homeName,
-  requireGroupNode,
-  switchToStagedCopy,
-  volumeObject,
-} from '../volume-model/index.js'
+import { copyIdFor, findVolume, homeName, switchToStagedCopy, volumeObject } from '../volume-model/index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
-import { requireSafeBackup } from './damage.js'
 import { attemptId, isReplacedAttempt } from './deploy-overlap.js'
 import { runDumps } from './dump-run.js'
 import { dumpCommands } from './dumps.js'
@@ -93,7 +82,6 @@ export interface RunModules extends NodeAccess {
 }
 
 const DEFAULT_STOP_GRACE_NANOS = 10e9
-const OLD_PIPELINE_WARNING = `a failure within the pipeline of the command would go unnoticed: upgrade the node to ${SHOAL_0_2_0}`
 
 /** Carries out one run of the store. Each step can be repeated, so the next leader continues with a new executor. */
 export class RunExecutor {
@@ -184,7 +172,6 @@ export class RunExecutor {
     const view = store.view()
     // An older leader may have begun the run.
     requireComplete(view, volume)
-    requireSafeBackup(view, this.jobId, this.run)
     const catalog = new VolumeCatalog(view)
     const {
       mode,
@@ -201,11 +188,8 @@ export class RunExecutor {
     const followsRepair = isForRepair || job?.runs.slice(-2, -1).some(needsNewBackup)
     const unrestored = outstandingRestore(view, volume)?.snapshot
     const dumpedServices = [...dumpCommands(view, volume).keys()]
-    const node = view.get('node', nodeId)
-    // An older node would let the last dump's backup expire.
-    const ignoresDumps = dumpedServices.length > 0 && node !== null && !hasFeature(node, GROUP_DUMPS)
     const retention = BackupRetention.create({
-      keep: followsRepair || ignoresDumps ? {} : { ...keep },
+      keep: followsRepair ? {} : { ...keep },
       dumpedServices,
       isManual: !due,
       nodeId,
@@ -228,13 +212,11 @@ export class RunExecutor {
       stopTimeoutSeconds: Math.ceil(stopGraceMs(tasks) / 1000),
     })
     const repository = volumeRepository(this.#access(), volume)
-    let answer = await this.#call(() => ({ repository, backupVolume })).catch((e: unknown) => {
+    const answer = await this.#call(() => ({ repository, backupVolume })).catch((e: unknown) => {
       const { code, message } = ShoalError.from(e)
       throw ambiguity !== null && code === 'commandFailed' ? unavailable(code, `${message}; ${ambiguity}`) : e
     })
     if (isForRepair) {
-      // An older node does not add the tag.
-      if (answer.snapshots[0]?.isForRepair === false) answer = await this.#applyRetention(repository, answer, retention)
       // Earlier backups may be complete again.
       const list = (): Promise<BackupResult> =>
         this.#call(() => ({ id: `${attemptId(this.run)}-list`, repository, list: {} }))
@@ -247,10 +229,7 @@ export class RunExecutor {
     }))
     const result = { ...answer, snapshots }
     const warnings = ambiguity === null ? [] : [ambiguity]
-    if (!isOfOlderNode(result)) return { ...result, dataWarnings: [...result.dataWarnings, ...warnings] }
-    const { scriptIndex, hasNested } = findPipelines(command)
-    const dataWarnings = scriptIndex !== null || hasNested ? [OLD_PIPELINE_WARNING, ...warnings] : warnings
-    return { ...(await this.#applyRetention(repository, result, retention)), dataWarnings }
+    return { ...result, dataWarnings: [...result.dataWarnings, ...warnings] }
   }
 
   async #backUpState(): Promise<BackupResult> {
@@ -289,8 +268,7 @@ export class RunExecutor {
       removeLocks,
     })
     const repository = stateRepository(this.#access(), view.cluster()?.id ?? '')
-    const result = await this.#call(() => ({ repository, backupState }))
-    const saved = isOfOlderNode(result) ? await this.#applyRetention(repository, result, retention) : result
+    const saved = await this.#call(() => ({ repository, backupState }))
     if (images.length === 0) return saved
     const includesAll = [findTarget(view, this.run.target), this.run, ...causes].some((o) => o.includesAllImages)
     return this.#backUpImages(
@@ -317,25 +295,6 @@ export class RunExecutor {
     } catch (e) {
       this.signal.throwIfAborted()
       return { ...state, imageErrors: [ShoalError.from(e).message] }
-    }
-  }
-
-  /** An older node knows neither pins nor manual backups. It is sent no counts, and the leader's node applies them. */
-  async #applyRetention(
-    repository: BackupRepository,
-    result: BackupResult,
-    retention: BackupRetention,
-  ): Promise<BackupResult> {
-    this.#step('Applying the retention')
-    const applyRetention = { snapshotId: result.snapshots[0]!.id, retention }
-    const operation = BackupOperation.create({ id: `${attemptId(this.run)}-retention`, repository, applyRetention })
-    try {
-      const call = { nodeId: this.modules.selfId(), operation: () => operation, signal: this.signal }
-      const { snapshots, warning, shrinkage } = await callNode(this.modules, call)
-      return { ...result, snapshots, warning: warning || result.warning, shrinkage }
-    } catch (e) {
-      this.signal.throwIfAborted()
-      return { ...result, warning: `the retention did not finish: ${ShoalError.from(e).message}` }
     }
   }
 
@@ -397,12 +356,9 @@ export class RunExecutor {
   }
 
   async #stage(name: string, labels: Readonly<Record<string, string>>, isLoaded: boolean): Promise<void> {
-    const { nodeId, target } = this.run
+    const { target } = this.run
     const snapshot = this.run.snapshot!
     const { volume, members } = this.run.restore!
-    const node = this.modules.store.view().get('node', nodeId)
-    // An older node would restore all of a group's backup.
-    if (node && snapshot.group !== '') requireGroupNode(node)
     const staged = members.map((member) => ({
       name: member.name,
       repository: this.#repositoryOf(member),
@@ -613,9 +569,6 @@ function startError(tasks: readonly Task[], volume: string, copyId: string): str
 
 const stopGraceMs = (tasks: readonly Task[]): number =>
   Math.max(0, ...tasks.map((t) => Number(t.spec?.container?.stopGracePeriod ?? DEFAULT_STOP_GRACE_NANOS))) / 1e6
-
-/** A node that knows `BackupRetention` records the node's id from it. */
-const isOfOlderNode = ({ snapshots }: BackupResult): boolean => snapshots[0]?.nodeId === ''
 
 /** Whether `backup` is one of those that made the state's `run` due. */
 const isAfter = (backup: BackupRun, run: BackupRun): boolean =>

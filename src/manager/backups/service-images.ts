@@ -14,9 +14,6 @@ import { hostnameOf, isTerminal, isWanted, retainedProjectFiles, retainedSpecs }
 import type { ReadView } from '../store/index.js'
 import { IMAGE_LOOKUPS_MAX } from './options.js'
 
-/** The name in `common/rules/features.ts`. */
-export const BACKUP_IMAGES = 'backup-images'
-
 /** Asks all nodes for the image that they have under a name. The digest is "" if none has it. */
 export type ImageLookup = (reference: string) => Promise<{ readonly digest: string; readonly isPublished: boolean }>
 

@@ -2,9 +2,6 @@ import { Schedule } from '#proto'
 import { invalid, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { checkSchedule } from '../objects/index.js'
-
-/** The name in `common/rules/features.ts`. */
-export const BACKUP_VERIFY = 'backup-verify'
 export const VERIFY_LABEL = 'shoal.backup.verify'
 export const VERIFY_COMMAND_LABEL = 'shoal.backup.verify-command'
 

@@ -1,14 +1,13 @@
 import { type BackupRepository, type BackupSnapshot, StartedRuns, type StartVerificationRequest } from '#proto'
 import { invalid, notFound } from '../../common/index.js'
 import { memberIn, repositoryName } from '../../common/rules/backup-members.js'
-import { lastBackupOf, lookUp, requireManagers, volumeJobId } from '../objects/index.js'
+import { lastBackupOf, lookUp, volumeJobId } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import type { BackupLister } from './group-backups.js'
 import { chooseSnapshot, jobOf, stateJobId, volumeOfJob } from './jobs.js'
 import { checkVolumeName, sourceTarget } from './requests.js'
 import type { PlanContext } from './schedules.js'
 import { accessOf, findTarget, stateRepository } from './targets.js'
-import { BACKUP_VERIFY } from './verification-policy.js'
 import { activeVerification, beginVerification } from './verifications.js'
 
 /** What a request for verifications needs of the leader. */
@@ -34,7 +33,6 @@ export async function startVerification(
 ): Promise<StartedRuns> {
   const { store } = modules
   const volumes = [...new Set(request.volumes)]
-  requireManagers(store.view(), BACKUP_VERIFY, 'verifying backups')
   if (request.atMs !== 0 && request.snapshot !== '')
     throw invalid('conflictingOptions', 'give either a time or a snapshot')
   if ((request.atMs !== 0 || request.snapshot !== '') && volumes.length !== 1)

@@ -3,14 +3,11 @@
 import { type BackupJob, type BackupRun, BackupVerification, JobResult, type Node, NodeState } from '#proto'
 import { conflict } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { equal, hasFeature, hostnameOf, millis, nextDue, timestamp } from '../objects/index.js'
+import { equal, hostnameOf, millis, nextDue, timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { requireGroupNode } from '../volume-model/index.js'
 import { activeRun, backupId, isOnNode, jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
 import { RUNS_KEPT, STATE_VERIFY_INTERVAL_MS, VERIFY_ATTEMPTS_MAX } from './options.js'
 import { newRun, type PlanContext, storedDue } from './schedules.js'
-import { BACKUP_VERIFY } from './verification-policy.js'
 import { VolumeCatalog } from './volume-catalog.js'
 
 /** The error of a verification that a user has ended. */
@@ -64,7 +61,6 @@ export function beginVerification(
       `a verification of ${volume === null ? "the swarm's state" : `volume ${volume}`} is in progress: see "shoal backup runs"`,
     )
   if (node) requireVerifyNode(node)
-  if (node && (fields.snapshot ?? job.lastBackup?.snapshot)?.group) requireGroupNode(node)
   const run = newRun(ctx, node ?? defaultNode(tx, ctx, volume), { ...fields, isVerification: true })
   save(tx, jobId, { runs: [...(job.verification?.runs ?? []), run].slice(-RUNS_KEPT) })
   return run
@@ -72,17 +68,12 @@ export function beginVerification(
 
 function requireVerifyNode(node: Node): void {
   if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${hostnameOf(node)} is down`)
-  if (!hasFeature(node, BACKUP_VERIFY))
-    throw conflict(
-      'nodeTooOld',
-      `node ${hostnameOf(node)} runs a Shoal that cannot verify backups: upgrade it to ${versionNeededFor(BACKUP_VERIFY)}`,
-    )
 }
 
 /** The volume's node, which has restic, the target and the service's image; else the leader's. */
 function defaultNode(view: ReadView, ctx: PlanContext, volume: string | null): Node | null {
   const own = volume === null ? [] : new VolumeCatalog(view).authorizedNodes(volume).map((id) => view.get('node', id))
-  const usable = own.find((node) => node?.status?.state === NodeState.NODE_READY && hasFeature(node, BACKUP_VERIFY))
+  const usable = own.find((node) => node?.status?.state === NodeState.NODE_READY)
   return usable ?? view.get('node', ctx.selfId)
 }
 

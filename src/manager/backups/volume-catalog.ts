@@ -11,11 +11,9 @@ import {
 import { conflict, labelledSizeBytes, notFound, STACK_LABEL } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { isGroup, isMember } from '../../common/rules/volume-kind.js'
 import {
   desiredReplicas,
-  hasFeature,
   hostnameOf,
   isJob,
   isManager,
@@ -32,7 +30,6 @@ import {
   BACKUP_LABEL,
   backupLabels,
   findVolume,
-  groupObstacle,
   homeName,
   homeUses,
   labelsOf,
@@ -49,24 +46,11 @@ import {
 import { activeRun, jobOf } from './jobs.js'
 import { checkGroupLabels, type Policy, parsePolicy } from './policy.js'
 
-/** The name in `common/rules/features.ts`. */
-export const BACKUPS = 'backups'
-/** Pins, and manual backups that are counted apart. */
-export const BACKUP_RETENTION = 'backup-retention'
-/** The label shoal.backup.replicas, and backups that wait in the store. */
-export const REPLICA_BACKUPS = 'replica-backups'
-export const RESTORE_INTO = 'restore-into'
-
 const isReady = (node: Node | null): node is Node => node?.status?.state === NodeState.NODE_READY
 
-/** @throws conflict `nodeDown` or `nodeTooOld` */
+/** @throws conflict `nodeDown` */
 export function requireBackupNode(node: Node): void {
   if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${hostnameOf(node)} is down`)
-  if (!hasFeature(node, BACKUPS))
-    throw conflict(
-      'nodeTooOld',
-      `node ${hostnameOf(node)} runs a Shoal without backups: upgrade it to ${versionNeededFor(BACKUPS)}`,
-    )
 }
 
 /** What backups need to know of the cluster's volumes, in one view of the store. */
@@ -247,9 +231,8 @@ export class VolumeCatalog {
     const uses = this.index.services(name)
     const nodes = this.view
       .list('node')
-      .filter((n) => isReady(n) && n.spec?.availability === NodeAvailability.ACTIVE && hasFeature(n, BACKUPS))
+      .filter((n) => isReady(n) && n.spec?.availability === NodeAvailability.ACTIVE)
       .filter((n) => uses.every((use) => this.canRun(use, n)) && !sizeObstacle(n, this.sizeBytes(name)))
-      .filter((n) => !isGroup(volumeObject(this.view, name)) || !groupObstacle(n))
     const siblings = uses.flatMap(({ task }) => homeUses(this.view, task).filter((use) => use.name !== name))
     const shared = new Set(siblings.map((use) => this.placeOf(use.name)))
     return (

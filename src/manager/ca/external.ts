@@ -169,6 +169,3 @@ export class ExternalCaClient {
 const isCa = (certificate: X509Certificate): boolean =>
   certificate.ca ||
   new x509.X509Certificate(certificate.toString()).getExtension(x509.BasicConstraintsExtension)?.ca === true
-
-/** The earlier name, which scripts outside the project import. */
-export { ExternalCaClient as ExternalAuthority }

@@ -24,7 +24,7 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { type Rate, TokenBuckets } from '../../common/token-bucket.js'
-import { checkJoiningHost, requireEgressSupportToJoin, requireStoredFeatures } from '../objects/index.js'
+import { checkJoiningHost, requireStoredFeatures, requireSupportedRelease } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { isRemoved } from './authorization.js'
 import { publicKeyOf, type RootKeyPair, signLeaf } from './certificates.js'
@@ -105,6 +105,7 @@ export class CertificateAuthority {
 
   async #admit(request: IssueNodeCertificateRequest, cluster: Cluster): Promise<IssueNodeCertificateResponse> {
     const role = roleOfToken(cluster, request.token)
+    requireSupportedRelease(request.features)
     checkJoiningHost(cluster, role, request)
     if (request.nodeId !== '') this.#checkRejoin(request, role, cluster)
     const nodeId = request.nodeId || this.#findPendingJoin(request.csr, role) || newObjectId()
@@ -114,7 +115,6 @@ export class CertificateAuthority {
       const now = tx.cluster()
       if (!now || roleOfToken(now, request.token) !== role) throw wrongToken()
       if (role === NodeRole.MANAGER) requireStoredFeatures(tx, 'this node', request.features)
-      requireEgressSupportToJoin(tx, request.features)
       const known = tx.get('node', nodeId)
       if (known) tx.update('node', { ...known, certificate: Buffer.from(certificate) })
       else tx.create('node', newNode(nodeId, role, request.availability, certificate, freeIngressIndex(tx)))

@@ -1,21 +1,11 @@
 import { CAConfig, Cluster, type ClusterSpec, RaftConfig, RootCA, type UpdateRequest } from '#proto'
 import type { Clock } from '../../common/index.js'
-import { HEARTBEAT_PERIODS } from '../../common/rules/heartbeat.js'
 import { isValidLogRetention, LOG_BUDGET_BYTES_MAX, LOG_BUDGET_BYTES_MIN } from '../../common/rules/log-retention.js'
 import { type ExternalCaClient, newJoinToken, prepareRootUpdate, rootDigest } from '../ca/index.js'
 import type { ClusterInit } from '../contract.js'
 import type { Admission } from '../feature/index.js'
 import { newUnlockKey } from '../keys/index.js'
-import {
-  badSpec,
-  checkSchedule,
-  objectNotFound,
-  parseDeniedEgress,
-  parseScheduleText,
-  ROOT_KEY_TYPES,
-  requireManagers,
-  usesRootKeyTypes,
-} from '../objects/index.js'
+import { badSpec, checkSchedule, objectNotFound, parseDeniedEgress, parseScheduleText } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { ingressSubnet } from './networks.js'
 
@@ -154,10 +144,7 @@ export class ClusterControl {
       const logRetentionSeconds = spec.logRetentionSeconds ?? cluster.spec?.logRetentionSeconds ?? null
       const logRetentionBytes = spec.logRetentionBytes ?? cluster.spec?.logRetentionBytes ?? null
       const heartbeatScaling = spec.heartbeatScaling ?? cluster.spec?.heartbeatScaling ?? null
-      if (heartbeatScaling && !cluster.spec?.heartbeatScaling)
-        requireManagers(tx, HEARTBEAT_PERIODS, '--heartbeat-scaling')
       for (const admission of this.admissions) admission.requireManagers?.(tx, request.spec!)
-      if (usesRootKeyTypes(rootUpdate)) requireManagers(tx, ROOT_KEY_TYPES, 'a CA key other than ECDSA P-256')
       const root = { ...cluster.rootCa, ...rootUpdate }
       const token = (): string => newJoinToken(root.cert)
       const next: Cluster = {

@@ -1,14 +1,6 @@
 // Updates of NAME.vN after the stack's file has got another content (docs/internals/secrets.md).
 import { newObjectId } from '../../common/index.js'
-import {
-  FILE_NUMBERS,
-  type Payload,
-  type PayloadKind,
-  payloadName,
-  requireManagers,
-  resolveVersion,
-  versionsOf,
-} from '../objects/index.js'
+import { type Payload, type PayloadKind, payloadName, resolveVersion, versionsOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { renamedPayload, updateUsers, updateValue } from './secret-config-versions.js'
 
@@ -30,7 +22,6 @@ export function updateEarlierContent(
   const value: Payload = tx.get(kind, id)!
   if ('data' in next && Buffer.from(next.data).equals(value.spec!.data))
     return { id, warnings: [`${kind} ${reference} already has this value: nothing changed`] }
-  requireManagers(tx, FILE_NUMBERS, `an update of ${reference}`)
   const ofSameFile = versionsOf(tx, kind, payloadName(value)).filter((v) => v.fileNumber === value.fileNumber)
   const superseded = value.fileNumber > 0 && ofSameFile.every((v) => v.replaced !== '') ? ofSameFile : [value]
   for (const [i, version] of superseded.entries()) {

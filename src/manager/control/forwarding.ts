@@ -22,8 +22,6 @@ import {
   type WatchRequest,
 } from '#proto'
 import { callUnary, openServerStream } from '../../common/grpc/index.js'
-import { conflict, ShoalError } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import type { ControlApi } from '../contract.js'
 import type { LeaderConnection } from '../leader/index.js'
 import { readStream } from '../logs/read-stream.js'
@@ -31,9 +29,6 @@ import { applyUserChange } from './user-control.js'
 
 /** How long the leader may take for one forwarded call, in ms. */
 const CALL_DEADLINE_MS = 60_000
-
-/** The codes with which a leader that has the call refuses a change as unimplemented. */
-const UNSUPPORTED_CHANGES = ['renameService', 'changeMode']
 
 /** The control API on any manager: the leader serves calls locally, and a follower forwards them. */
 export class ForwardingControl implements ControlApi {
@@ -97,20 +92,9 @@ export class ForwardingControl implements ControlApi {
     yield* source
   }
 
-  /** An older leader does not have this call, so it cannot make the change without checking the caller. */
   async #callAsUser(change: Partial<UserChangeRequest>): Promise<UserChangeResponse> {
     const request = UserChangeRequest.create(change)
-    try {
-      return await this.#call(UserControl.Change, request, () => applyUserChange(this.local, request))
-    } catch (e) {
-      const isUnknownCall =
-        e instanceof ShoalError && e.kind === 'unimplemented' && !UNSUPPORTED_CHANGES.includes(e.code)
-      if (!isUnknownCall) throw e
-      throw conflict(
-        'managersTooOld',
-        `changes by users need ${versionNeededFor('stack-policy')} on the leader: upgrade all managers`,
-      )
-    }
+    return await this.#call(UserControl.Change, request, () => applyUserChange(this.local, request))
   }
 
   #read<Q, S>(method: Method<Q, S>, request: Q, local: () => Promise<S>): Promise<S> {

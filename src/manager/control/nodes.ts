@@ -66,7 +66,6 @@ export class NodeControl {
       const isPromoted = node.spec?.desiredRole !== NodeRole.MANAGER && spec.desiredRole === NodeRole.MANAGER
       if (isPromoted) checkPromotion(node)
       if (isPromoted && node.description) requireStoredFeatures(tx, hostnameOf(node), node.description.features)
-      if (isPromoted) for (const admission of this.admissions) admission.validatePromotion?.(tx, node)
       const isDrained = spec.availability === NodeAvailability.DRAIN
       const before = node.spec?.availability === NodeAvailability.DRAIN ? node.spec.drainOrder : null
       // Clients that do not know the order leave it out when they change something else, so it stays.

@@ -4,10 +4,8 @@ import { labelReference, TLS_LABEL } from '../../common/rules/domain-labels.js'
 import {
   deployedFileNumber,
   equal,
-  FILE_NUMBERS,
   findVersion,
   isAddressJob,
-  managersSupport,
   mapReferences,
   type Payload,
   type PayloadKind,
@@ -83,7 +81,7 @@ export function deployValue(tx: Transaction, kind: PayloadKind, spec: SecretSpec
   )
   const version = same ?? newVersion(tx, kind, present, spec)
   if (version === present) return version.id
-  const fileNumber = managersSupport(tx, FILE_NUMBERS) ? deployedFileNumber(tx, kind, version) : 0
+  const fileNumber = deployedFileNumber(tx, kind, version)
   makeCurrent(tx, kind, present, { ...version, isDeployed: true, fileNumber })
   return version.id
 }

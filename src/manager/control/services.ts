@@ -43,7 +43,6 @@ import {
   objectNotFound,
   payloadName,
   refused,
-  requireManagers,
   specToValidate,
   splitVersion,
   withStableSpec,
@@ -54,7 +53,6 @@ import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { sampleTask } from '../volume-model/index.js'
-import { checkAlternativeSyntax } from './alternative-syntax.js'
 import { checkManagerPorts } from './manager-ports.js'
 import { presentIngress } from './networks.js'
 import { otherServices } from './other-services.js'
@@ -426,9 +424,6 @@ function resolveNetworks(tx: Transaction, spec: ServiceSpec, old: ServiceSpec | 
 function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): void {
   checkPortConflicts(view, spec, ownId)
   checkManagerPorts(view, spec, view.get('service', ownId)?.spec ?? null)
-  checkAlternativeSyntax(view, spec, view.get('service', ownId)?.spec ?? null)
-  if (spec.task?.container?.host?.deviceRequests.length)
-    requireManagers(view, 'device-requests', 'a request for all or named GPUs')
   if (ingressPortsOf(spec.endpoint?.ports).length > 0 && !presentIngress(view))
     throw refused('noIngress', 'service needs ingress network, but no ingress network is present')
   const container = spec.task?.container

@@ -19,10 +19,9 @@ import {
 import { type Peer, peerOf, serviceDefinition, toServiceError } from '../../common/grpc/index.js'
 import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import { heartbeatPeriodMs } from '../../common/rules/heartbeat.js'
 import { isRemoved } from '../ca/index.js'
-import { requireDataPathSupport } from '../objects/index.js'
+import { requireSupportedRelease } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { encodeOnce } from './encoding.js'
 import { catchUpMs, extraPingTimeoutMs, grantedPeriodMs, nodeDownMs } from './heartbeat-times.js'
@@ -131,11 +130,6 @@ export class Dispatcher {
   call(nodeId: string, reach: ReachCall): Pick<DispatcherSession, 'ended'> {
     const session = this.#sessions.get(nodeId)
     if (!session) throw unavailable('sessionLost', `node ${nodeId} has no session with this manager`)
-    if (!session.isReachable)
-      throw unavailable(
-        'oldNode',
-        `node ${nodeId} runs a version of Shoal that does not support remote access: upgrade it to ${SHOAL_0_2_0}`,
-      )
     session.send(ManagerMessage.create({ reach }))
     return session
   }
@@ -271,7 +265,7 @@ export class Dispatcher {
     if (this.#isPartitioned()) throw cannotReport()
     const node = this.#findNode(peer.nodeId)
     if (!node) throw unavailable('stateReplaced', "this manager's state was replaced; register again")
-    requireDataPathSupport(this.modules.store.view().cluster(), register.description!.features)
+    requireSupportedRelease(register.description!.features)
     const { index, clusterInfo } = this.#feed
     this.#sessions.get(peer.nodeId)?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
     const onEnd = (session: DispatcherSession, error: ShoalError | null): void => this.#onEnd(session, error)

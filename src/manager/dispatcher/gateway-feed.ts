@@ -1,5 +1,4 @@
-import { type Domain, GatewayAssignment, GatewayUpdate, ManagerMessage, type Node, ServedDomain } from '#proto'
-import { routeFor } from '../gateway/closures.js'
+import { type Domain, GatewayAssignment, GatewayUpdate, ManagerMessage, ServedDomain } from '#proto'
 import { isGatewayNode } from '../gateway/gateway-nodes.js'
 import { gatewayAttachment } from '../gateway/network.js'
 import { DOMAINS_PER_MESSAGE } from '../gateway/options.js'
@@ -81,7 +80,7 @@ export class GatewayFeed {
       const gateway = GatewayUpdate.create()
       for (const name of names.slice(from, from + DOMAINS_PER_MESSAGE)) {
         const domain = view.get('domain', name)
-        if (domain && isInUse(domain)) gateway.domains.push(toServedDomain(domain, view.get('node', session.nodeId)))
+        if (domain && isInUse(domain)) gateway.domains.push(toServedDomain(domain))
         else gateway.removedDomains.push(name)
       }
       updates.push(gateway)
@@ -111,11 +110,11 @@ function assignmentOf(view: ReadView, nodeId: string): GatewayAssignment | null 
   })
 }
 
-const toServedDomain = ({ id, meta, routes, redirectTo, tls, certificate }: Domain, node: Node | null): ServedDomain =>
+const toServedDomain = ({ id, meta, routes, redirectTo, tls, certificate }: Domain): ServedDomain =>
   ServedDomain.create({
     name: id,
     version: meta?.version?.index ?? 0,
-    routes: routes.map((route) => routeFor(node, route)),
+    routes,
     redirectTo: redirectTo && `${tls === 'none' ? 'http' : 'https'}://${redirectTo}`,
     https: tls !== 'none',
     acme: tls === 'acme',

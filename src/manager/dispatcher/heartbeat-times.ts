@@ -4,11 +4,9 @@ import {
   extraPeriodMs,
   HEARTBEAT_PERIOD_MAX_MS,
   HEARTBEAT_PERIOD_MIN_MS,
-  HEARTBEAT_PERIODS,
   heartbeatPeriodMs,
   PING_TIMEOUT_MS,
 } from '../../common/rules/heartbeat.js'
-import { managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
 /**
@@ -49,14 +47,14 @@ export const missedHeartbeatMs = (periodMs: number): number => periodMs + 1_000
 
 /**
  * The period that managers grant. Without `--heartbeat-scaling` it is only as long as the times of
- * `--dispatcher-heartbeat` allow. An older manager would expect a heartbeat every second when it becomes the leader.
+ * `--dispatcher-heartbeat` allow.
  */
 export function grantedPeriodMs(view: Pick<ReadView, 'list' | 'cluster'>): number {
   const cluster = view.cluster()
   let periodMs = heartbeatPeriodMs(view.list('node').length)
   if (!cluster?.spec?.heartbeatScaling)
     while (unresponsiveMs(cluster, periodMs) > unresponsiveMs(cluster)) periodMs -= 1000
-  return extraPeriodMs(periodMs) > 0 && managersSupport(view, HEARTBEAT_PERIODS) ? periodMs : HEARTBEAT_PERIOD_MIN_MS
+  return extraPeriodMs(periodMs) > 0 ? periodMs : HEARTBEAT_PERIOD_MIN_MS
 }
 
 /**

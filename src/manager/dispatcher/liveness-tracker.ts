@@ -33,7 +33,6 @@ import {
   isStable,
   LEADERSHIP_CHANGE,
   maintenanceDeadlineMs,
-  managersSupport,
   mayStillRun,
   stateOf,
   storedEndReason,
@@ -312,9 +311,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return null
     const isStable = stored.isStable || (reported.isStable && reported.state >= TaskState.TASK_RUNNING)
     const endReason = storedEndReason(task, reported)
-    // An older leader would not store the later reports, and the gateways would keep a port closed.
-    const listening =
-      reported.listening && managersSupport(this.store.view(), 'listening-ports') ? reported.listening : null
+    const listening = reported.listening ? reported.listening : null
     const next = { ...reported, isStable, endReason, listening, appliedBy: this.selfId, appliedAt: this.store.now() }
     const isSame =
       next.state === stored.state &&

@@ -19,7 +19,6 @@ import {
 } from '#proto'
 import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, type Peer, toServiceError } from '../../common/grpc/index.js'
 import { BoundedQueue, newObjectId, type ShoalError, unavailable } from '../../common/index.js'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../../common/rules/heartbeat.js'
 import type { ReadView } from '../store/index.js'
 import { AssignmentSet } from './assignments.js'
@@ -126,7 +125,7 @@ export class DispatcherSession {
   #tooLarge(bytes: number): ShoalError {
     const limit = this.#acceptsParts
       ? `the limit is ${JOINED_BYTES_MAX}: give it fewer tasks, secrets and configs`
-      : `its version of Shoal accepts ${MESSAGE_BYTES_MAX}: upgrade it to ${SHOAL_0_2_0}`
+      : `it accepts ${MESSAGE_BYTES_MAX}`
     return unavailable('stateTooLarge', `node ${this.nodeId} needs a message of ${bytes} bytes, and ${limit}`)
   }
 

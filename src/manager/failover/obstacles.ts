@@ -2,14 +2,11 @@
 
 import type { Node, Volume } from '#proto'
 import { failoverMaxLossMs, MAX_LOSS_LABEL } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { hasFeature, hostnameOf } from '../objects/index.js'
+import { hostnameOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { nodeObstacle, standbyStatus, VolumeIndex } from '../volume-model/index.js'
 import { commitObstacle, fullQuorumText } from './quorum.js'
 import { grantReport, reportedText } from './reports.js'
-
-export const VOLUME_FAILOVER = 'volume-failover'
 
 export const wantsFailover = (volume: Volume): boolean => failoverMaxLossMs(volume.spec?.annotations?.labels) > 0
 
@@ -18,8 +15,6 @@ export function armingObstacle(view: ReadView, volume: Volume): string {
   if (!wantsFailover(volume)) return `its label ${MAX_LOSS_LABEL} was removed`
   const [home, standby] = [view.get('node', volume.home), view.get('node', volume.standby?.nodeId ?? '')]
   if (!home || !standby) return `its ${home ? 'standby' : 'home'} was removed from the swarm`
-  const older = [home, standby].find((node) => !hasFeature(node, VOLUME_FAILOVER))
-  if (older) return `node ${hostnameOf(older)} needs ${versionNeededFor(VOLUME_FAILOVER)}`
   // Rule 7.
   const uncommitted = managersObstacle(view, 'failover', home) || managersObstacle(view, 'disarm', standby)
   if (uncommitted) return uncommitted

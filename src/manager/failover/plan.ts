@@ -1,10 +1,10 @@
 // What the leader decides. The numbers are those of docs/internals/failover.md, "Rules". Pure.
 
 import { FailoverRequest, type GrantReport, type Volume, type VolumeFailover, VolumeLease } from '#proto'
-import { dataPathAddressOf, equal, hostnameOf, isLostNode, managersSupport } from '../objects/index.js'
+import { dataPathAddressOf, equal, hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { standbyObstacle, standbyStatus, VolumeIndex } from '../volume-model/index.js'
-import { armingObstacle, VOLUME_FAILOVER, wantsFailover } from './obstacles.js'
+import { armingObstacle, wantsFailover } from './obstacles.js'
 import { fenceReport, grantReport, reportedText } from './reports.js'
 
 export type FailoverStep =
@@ -29,7 +29,6 @@ export function planFailover(
   const { lease, isArmed, failoverEpoch } = volume
   if (!isArmed && !(volume.standby && wantsFailover(volume)))
     return lease && { action: 'update', volume: { ...volume, lease: null } }
-  if (lease === null && !managersSupport(view, VOLUME_FAILOVER)) return null
 
   const expired = expiredGrant(view, volume)
   const refusal = expired ? refusalOf(view, volume, expired) : ''

@@ -1,9 +1,8 @@
 import type { Volume } from '#proto'
-import { FAILOVER_AFTER, FAILOVER_AFTER_LABEL, failoverAfterMs, MAX_LOSS_LABEL } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
+import { MAX_LOSS_LABEL } from '../../common/index.js'
 import { remedy } from '../../common/rules/remedy.js'
 import { LEASE_PORT } from '../../common/rules/volume-failover.js'
-import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
+import { isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure } from '../problems/problem-key.js'
@@ -15,9 +14,7 @@ import { fenceReport, reportedText } from './reports.js'
 
 /** Volumes that do not fail over, or would not. A standby that is missing or still copying has problems of its own. */
 export const failoverProblems: ProblemRule = (view) =>
-  view
-    .list('volume')
-    .flatMap((volume) => refused(view, volume) ?? unarmed(view, volume) ?? ignoredWait(view, volume) ?? [])
+  view.list('volume').flatMap((volume) => refused(view, volume) ?? unarmed(view, volume) ?? [])
 
 function refused(view: ReadView, volume: Volume): Problem | null {
   const { lease, isArmed, home, homeHostname } = volume
@@ -57,16 +54,4 @@ function armingRemedy(view: ReadView, volume: Volume): string {
   if (volume.standby!.failingSince) return 'correct that, or wait until the standby is replaced'
   const place = isProjectData(view, volumeName(volume)) ? ' from compose.shoal.yaml, and deploy again' : ''
   return `it needs a quorum that survives the loss of either copy's node and has free disk space, port ${LEASE_PORT}/udp open between them, and containers that can be fenced; or remove the label ${MAX_LOSS_LABEL}${place}`
-}
-
-/** The volume stays armed, since a later failover is better than none. */
-function ignoredWait(view: ReadView, volume: Volume): Problem | null {
-  const standby = view.get('node', volume.standby?.nodeId ?? '')
-  if (!standby || !failoverAfterMs(volume.spec?.annotations?.labels) || hasFeature(standby, FAILOVER_AFTER)) return null
-  return {
-    kind: 'label_ignored',
-    subject: { type: 'volume', name: volumeName(volume) },
-    cause: `label ${FAILOVER_AFTER_LABEL} has no effect on its standby ${hostnameOf(standby)}, which waits a minute`,
-    remedy: `upgrade ${hostnameOf(standby)} to ${versionNeededFor(FAILOVER_AFTER)}`,
-  }
 }

@@ -50,7 +50,6 @@ export interface Admission {
   validatePayloadRemoval?(view: ReadView, kind: 'secret' | 'config', name: string): void
   /** Checks an update of a node's spec. */
   validateNode?(old: Node, next: Node): void
-  validatePromotion?(view: ReadView, node: Node): void
   /** Not called for a forced removal. */
   validateNodeRemoval?(view: ReadView, node: Node): void
 }

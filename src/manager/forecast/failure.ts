@@ -1,6 +1,6 @@
 // Which nodes fail, and how long the cluster takes to react.
 import type { Node, Task, Volume } from '#proto'
-import { FAILOVER_AFTER, failoverAfterMs } from '../../common/index.js'
+import { failoverAfterMs } from '../../common/index.js'
 import { CLAIM_AFTER_MS } from '../../common/rules/volume-failover.js'
 import { grantedPeriodMs, nodeDownMs } from '../dispatcher/heartbeat-times.js'
 import { MAINTENANCE_GRACE_MS, RESTART_GRACE_MS, reconnectGraceMs } from '../dispatcher/options.js'
@@ -8,7 +8,6 @@ import { type CommitObstacle, commitObstacle } from '../failover/quorum.js'
 import {
   clusterMs,
   createdMs,
-  hasFeature,
   isDaemonRestarting,
   isLostNode,
   maintenanceDeadlineMs,
@@ -55,7 +54,7 @@ const announcedAbsenceMs = (node: Node): number =>
 /** Until the standby claims the volume. */
 export function failoverWaitMs({ view }: Failure, { spec, standby }: Volume): number {
   const node = view.get('node', standby?.nodeId ?? '')
-  return (node && hasFeature(node, FAILOVER_AFTER) && failoverAfterMs(spec?.annotations?.labels)) || CLAIM_AFTER_MS
+  return (node && failoverAfterMs(spec?.annotations?.labels)) || CLAIM_AFTER_MS
 }
 
 /** How long a replacement takes until it is ready, by the slowest of these running tasks. */

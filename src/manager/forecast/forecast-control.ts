@@ -10,10 +10,9 @@ import {
   TunnelEndpoint,
   UserRole,
 } from '#proto'
-import { FORECAST, type Forecast } from '../../common/api/forecast.js'
+import type { Forecast } from '../../common/api/forecast.js'
 import { matchesAnyStack, runInSlices } from '../../common/index.js'
 import { digestIn } from '../../common/rules/backup-images.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { type DirectoryReports, findDirectories } from '../backups/target-directories.js'
 import type { ApiModules } from '../feature/index.js'
 import { SampleStore } from '../history/index.js'
@@ -47,13 +46,9 @@ export class ForecastControl {
   readonly #calls: LeaderCalls<typeof Forecasts>
 
   constructor(private readonly modules: ApiModules) {
-    this.#calls = new LeaderCalls(
-      modules,
-      Forecasts,
-      { LocateImage: async (request) => ({ answers: await this.#locate(request) }) },
-      undefined,
-      versionNeededFor(FORECAST),
-    )
+    this.#calls = new LeaderCalls(modules, Forecasts, {
+      LocateImage: async (request) => ({ answers: await this.#locate(request) }),
+    })
   }
 
   /**

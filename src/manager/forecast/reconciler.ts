@@ -1,10 +1,10 @@
 import type { Service, SurvivalRisk } from '#proto'
-import { FORECAST, type Forecast, type Reason } from '../../common/api/forecast.js'
+import type { Forecast, Reason } from '../../common/api/forecast.js'
 import { runInSlices, ShoalError, type Timer } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import type { LoopModules } from '../feature/index.js'
-import { equal, isUpdating, managersSupport } from '../objects/index.js'
+import { equal, isUpdating } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import type { Commit, Kind } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
@@ -151,7 +151,7 @@ export class SurvivalReconciler {
     const view = store.view()
     const confirmMs = view.list('service').some(isUpdating) ? CONFIRM_IN_UPDATE_MS : CONFIRM_MS
     const differing = new Map<string, number>()
-    for (const id of managersSupport(view, FORECAST) ? [...this.#watched] : []) {
+    for (const id of [...this.#watched]) {
       const service = view.get('service', id)
       if (!service || !mustSurvive(service)) {
         if (service?.survivalRisk) await this.#write(id, null)

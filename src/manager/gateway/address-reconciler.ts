@@ -1,6 +1,6 @@
 import type { Timer } from '../../common/index.js'
 import type { LoopModules } from '../feature/index.js'
-import { activeAddressJobs, clusterMs, equal, isAddressJob, managersSupport, WorkLoop } from '../objects/index.js'
+import { activeAddressJobs, clusterMs, equal, isAddressJob, WorkLoop } from '../objects/index.js'
 import type { StoreEvent } from '../store/index.js'
 import { planAddressJob } from './address-plan.js'
 
@@ -33,7 +33,7 @@ export class AddressReconciler {
     const { store, clock } = this.modules
     this.#timer?.cancel()
     this.#jobIds = new Set(activeAddressJobs(store.view()).map(({ id }) => id))
-    if (this.#jobIds.size === 0 || !managersSupport(store.view(), 'address-jobs')) return
+    if (this.#jobIds.size === 0) return
     let nextMs = Number.POSITIVE_INFINITY
     await store.update((tx) => {
       for (const service of activeAddressJobs(tx)) {

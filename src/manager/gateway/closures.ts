@@ -1,9 +1,7 @@
 // Closes a stack's routes during its cutover (docs/internals/rehearsals.md, "Requests"). Pure.
 import type { DomainRoute, Node } from '#proto'
-import { REHEARSALS } from '../../common/api/rehearsal.js'
-import { RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
 import { DEFAULT_HOLD_MS, isNoHold } from '../../common/rules/request-hold.js'
-import { closingDeployment, equal, hasFeature, holdLabelOf, stackOf } from '../objects/index.js'
+import { closingDeployment, equal, holdLabelOf, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { gatewayError, nodeName, selectedNodes } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
@@ -50,9 +48,3 @@ export function closureStatus(view: ReadView, id: string): { readonly open: Node
     isDrained: nodes.every(({ description }) => description?.gateway?.drainedHoldIds.includes(id)),
   }
 }
-
-/** Returns the route as a node gets it. An older one would ignore a closure, so it gets a route without tasks. */
-export const routeFor = (node: Node | null, route: DomainRoute): DomainRoute =>
-  route.closure && !(node && hasFeature(node, REHEARSALS))
-    ? { ...route, serviceId: RESTRICTED_SERVICE_ID, access: null }
-    : route

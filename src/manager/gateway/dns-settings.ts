@@ -7,9 +7,6 @@ import type { ReadView } from '../store/index.js'
 import { hasSuffix, internalSuffixes, isDomainName, normalName, quoted } from './labels.js'
 import { DNS_CREDENTIALS_BYTES_MAX, MINUTE_MS, PROPAGATION_WAIT_MS_MAX, SETTINGS_LIST_MAX } from './options.js'
 
-/** The feature of managers that store the settings (`common/rules/features.ts`). */
-export const DNS_FEATURE = 'acme-dns'
-
 /** lego also reads its flags from variables, and Shoal sets those. */
 const RESERVED_VARIABLE = /^(PATH$|LD_|LEGO_(?!DISABLE_CNAME_SUPPORT$|EXPERIMENTAL_))/
 

@@ -4,9 +4,6 @@ import { invalid, type ShoalError } from '../../common/index.js'
 import { newKey } from './certificate.js'
 import { quoted } from './labels.js'
 
-/** The feature of managers that store the binding (`common/rules/features.ts`). */
-export const EAB_FEATURE = 'acme-eab'
-
 const badBinding = (message: string): ShoalError => invalid('badGatewaySetting', message)
 
 /**

@@ -15,16 +15,16 @@ import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, conflict, notFound, unavailable } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { equal, holdsNode, requireManagers } from '../objects/index.js'
+import { equal, holdsNode } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { thumbprintOf } from './acme-client.js'
 import { bindingFor, constraintsOf, isSelected, unboundNodes } from './binding.js'
 import { newKey } from './certificate.js'
 import type { DnsChecks } from './dns-checks.js'
 import { passedCheck } from './dns-credentials.js'
-import { checkOutsideStacks, DNS_FEATURE, dnsProviderOf, validatedName } from './dns-settings.js'
-import { EAB_FEATURE, withExternalAccount } from './external-account.js'
-import { GATEWAY_FEATURE, selectedNodes } from './gateway-nodes.js'
+import { checkOutsideStacks, dnsProviderOf, validatedName } from './dns-settings.js'
+import { withExternalAccount } from './external-account.js'
+import { selectedNodes } from './gateway-nodes.js'
 import { internalSuffixes, normalName, quoted, secretOf } from './labels.js'
 import { ensureGatewayNetwork } from './network.js'
 import { ENABLE_TIMEOUT_MS } from './options.js'
@@ -175,8 +175,6 @@ export class GatewayControl {
 
   async #configure(fields: Partial<ConfigureGatewayRequest>): Promise<void> {
     const request = ConfigureGatewayRequest.create(fields)
-    // An older leader does not know the call.
-    if (request.enabled) requireFeatures(this.modules.store.view(), request)
     await this.#calls.call('Configure', request)
   }
 
@@ -218,7 +216,6 @@ export class GatewayControl {
         dnsCredentialsCheck: isSameProvider ? (cluster.gateway?.dnsCredentialsCheck ?? null) : passedCheck(tx, gateway),
       }
       if (request.enabled) {
-        requireFeatures(tx, request)
         checkPlacement(tx, next)
         checkDns(tx, spec)
         ensureGatewayNetwork(tx, request.subnet)
@@ -239,11 +236,6 @@ export class GatewayControl {
   }
 }
 
-function requireFeatures(view: ReadView, { spec, eabHmacKey }: ConfigureGatewayRequest): void {
-  requireManagers(view, GATEWAY_FEATURE, 'the gateway')
-  if (spec?.acmeEabKeyId || eabHmacKey) requireManagers(view, EAB_FEATURE, 'external account binding')
-}
-
 /** The settings whose change is tested with all domains. */
 const providerOf = ({ dns, resolvers }: GatewaySpec): object => ({ ...dns, domains: [], resolvers })
 
@@ -252,7 +244,6 @@ function checkDns(view: ReadView, spec: GatewaySpec): void {
   const old = view.cluster()?.gateway?.spec?.dns ?? null
   if (equal(old, spec.dns)) return
   if (spec.dns) {
-    requireManagers(view, DNS_FEATURE, 'DNS-01')
     const { secretName } = dnsProviderOf(view, spec)
     if (secretName !== old?.credentialsSecret) checkOutsideStacks(view, secretName)
   }

@@ -1,15 +1,6 @@
-import { type Domain, type GatewayStatus, type Node, NodeState } from '#proto'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { isWildcard } from '../../common/rules/gateway.js'
-import { hasFeature } from '../objects/index.js'
+import { type GatewayStatus, type Node, NodeState } from '#proto'
 import type { ReadView } from '../store/index.js'
 import { isSelected } from './binding.js'
-
-/** The name in `common/rules/features.ts`. */
-export const GATEWAY_FEATURE = 'gateway'
-/** Wildcards, h2c, access rules and error pages. */
-export const ROUTE_OPTIONS_FEATURE = 'gateway-route-options'
-export const CHECKS_FEATURE = 'domain-checks'
 
 /** The nodes that are to run the gateway, whether they can or not. */
 export function selectedNodes(view: ReadView): readonly Node[] {
@@ -20,7 +11,7 @@ export function selectedNodes(view: ReadView): readonly Node[] {
 /** Whether the node runs the gateway, and so gets the certificates' keys. */
 export function isGatewayNode(view: ReadView, node: Node): boolean {
   const gateway = view.cluster()?.gateway
-  return !!gateway?.enabled && hasFeature(node, GATEWAY_FEATURE) && isSelected(gateway, node)
+  return !!gateway?.enabled && node.description !== null && isSelected(gateway, node)
 }
 
 /** What the node has reported for the current settings; null if it has not yet. */
@@ -33,17 +24,11 @@ export function currentStatus(view: ReadView, node: Node): GatewayStatus | null 
 export const isServing = (view: ReadView, node: Node): boolean =>
   node.status?.state === NodeState.NODE_READY && isGatewayNode(view, node) && currentStatus(view, node)?.error === ''
 
-/** Whether the node's version can serve the domain. Without its own error page, a domain is still served. */
-export const supportsDomain = (node: Node, { id, routes }: Pick<Domain, 'id' | 'routes'>): boolean =>
-  hasFeature(node, ROUTE_OPTIONS_FEATURE) || !(isWildcard(id) || routes.some((r) => r.h2c || r.access))
-
 /** The node's name for messages. */
 export const nodeName = (node: Node): string => node.description?.hostname || node.id
 
 /** Why a selected node does not serve; "" if it does, and null while its gateway starts. */
 export function gatewayError(view: ReadView, node: Node): string | null {
   if (node.status?.state !== NodeState.NODE_READY) return 'the node is not connected to a manager'
-  if (!hasFeature(node, GATEWAY_FEATURE))
-    return `its version of Shoal has no gateway: upgrade it to ${versionNeededFor(GATEWAY_FEATURE)}`
   return currentStatus(view, node)?.error ?? null
 }

@@ -1,10 +1,9 @@
 // Describes what keeps the label shoal.domain.hold from working.
 import type { DomainRoute, Service } from '#proto'
 import { badLabel } from '../../common/rules/domain-route.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { remedy } from '../../common/rules/remedy.js'
-import { checkHoldValue, HOLD_LABEL, isNoHold, REQUEST_HOLDS } from '../../common/rules/request-hold.js'
-import { hasFeature, holdLabelOf, usesGateway } from '../objects/index.js'
+import { checkHoldValue, HOLD_LABEL, isNoHold } from '../../common/rules/request-hold.js'
+import { holdLabelOf, usesGateway } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeName, selectedNodes } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
@@ -26,16 +25,13 @@ export const holdProblems: ProblemRule = (view) => {
   if (!domain) return []
   return selectedNodes(view).flatMap((node): Problem[] => {
     const status = node.description?.gateway
-    if (!status || (hasFeature(node, REQUEST_HOLDS) && !status.lacksLua)) return []
-    const [cause, fix] = status.lacksLua
-      ? ['its HAProxy was built without Lua', "install the distribution's package haproxy there"]
-      : ['it has an older Shoal', `upgrade it to ${versionNeededFor(REQUEST_HOLDS)}`]
+    if (!status?.lacksLua) return []
     return [
       {
         kind: 'gateway_cannot_hold',
         subject: { type: 'node', name: nodeName(node), id: node.id },
-        cause: `cannot hold the requests of ${domain.id} in a restart because ${cause}`,
-        ...remedy(fix),
+        cause: `cannot hold the requests of ${domain.id} in a restart because its HAProxy was built without Lua`,
+        ...remedy("install the distribution's package haproxy there"),
       },
     ]
   })

@@ -1,10 +1,8 @@
 // When the leader begins and ends the hold of a route, and when a task that waits for one may be stopped. Pure.
 import type { DomainRoute, RouteHold, Service, Task } from '#proto'
-import { REQUEST_HOLDS } from '../../common/rules/request-hold.js'
 import {
   clusterMs,
   equal,
-  hasFeature,
   holdLimitMs,
   isAwaitedInHolds,
   isLostNode,
@@ -116,7 +114,7 @@ function hasHealthCheck({ spec }: Task): boolean {
 const isDrained = (view: ReadView, { id }: RouteHold): boolean =>
   selectedNodes(view).every((node) => {
     const status = currentStatus(view, node)
-    if (isLostNode(node) || node.status?.unresponsive || !hasFeature(node, REQUEST_HOLDS)) return true
+    if (isLostNode(node) || node.status?.unresponsive || node.description === null) return true
     return status !== null && (status.error !== '' || status.lacksLua || status.drainedHoldIds.includes(id))
   })
 

@@ -1,30 +1,13 @@
 import type { Domain, Node } from '#proto'
 import { timeText } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { remedy, step } from '../../common/rules/remedy.js'
-import {
-  activeAddressJobs,
-  clusterMs,
-  hasFeature,
-  holdsNode,
-  isLostNode,
-  isManager,
-  joinsGateway,
-  usesGateway,
-} from '../objects/index.js'
+import { activeAddressJobs, clusterMs, isLostNode, isManager, usesGateway } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure } from '../problems/problem-key.js'
 import { inProject, projectOf } from '../problems/projects.js'
 import type { ReadView } from '../store/index.js'
 import { constraintsOf, unboundNodes } from './binding.js'
-import {
-  GATEWAY_FEATURE,
-  gatewayError,
-  nodeName,
-  ROUTE_OPTIONS_FEATURE,
-  selectedNodes,
-  supportsDomain,
-} from './gateway-nodes.js'
+import { gatewayError, nodeName, selectedNodes } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
 import { EXPIRY_WARNING_MS, START_OVERDUE_MS } from './options.js'
 import { RoutingTable, serviceName } from './routing-table.js'
@@ -37,7 +20,7 @@ export const gatewayProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
   if (!isEnabled && !view.list('service').some(usesGateway)) return []
   const domains = view.list('domain').filter(isInUse)
   const nodes = selectedNodes(view)
-  const problems = [...labelProblems(view), ...isolationProblems(view)]
+  const problems = labelProblems(view)
   if (nodes.length === 0 && (isEnabled || domains.length > 0))
     problems.push({
       kind: 'gateway_missing',
@@ -53,7 +36,6 @@ export const gatewayProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
     ...problems,
     ...unboundProblems(view),
     ...nodes.flatMap((node) => nodeProblems(view, node, clusterNowMs)),
-    ...nodes.flatMap((node) => versionProblems(node, domains)),
     ...legoProblems(view),
     ...credentialsProblems(view),
     ...view
@@ -122,32 +104,6 @@ function credentialsProblems(view: ReadView): Problem[] {
     },
   ]
 }
-
-function versionProblems(node: Node, domains: readonly Domain[]): Problem[] {
-  const domain = hasFeature(node, GATEWAY_FEATURE) ? domains.find((d) => !supportsDomain(node, d)) : null
-  if (!domain) return []
-  return [
-    {
-      kind: 'gateway_outdated',
-      subject: { type: 'node', name: nodeName(node) },
-      cause: `does not serve domains with a wildcard, h2c or access rules, such as ${domain.id}`,
-      remedy: `upgrade it to ${versionNeededFor(ROUTE_OPTIONS_FEATURE)}, or take its address out of DNS`,
-    },
-  ]
-}
-
-const isolationProblems = (view: ReadView): Problem[] =>
-  view
-    .list('node')
-    .filter((node) => node.description && !hasFeature(node, GATEWAY_FEATURE))
-    .filter((node) => view.tasksOfNode(node.id).some((t) => holdsNode(t) && joinsGateway(t)))
-    .map((node) => ({
-      kind: 'gateway_isolation_missing',
-      subject: { type: 'node', name: nodeName(node) },
-      cause:
-        'runs tasks with domains on an older Shoal, which neither isolates them from other services nor drains them',
-      remedy: `upgrade it to ${versionNeededFor(GATEWAY_FEATURE)}, then restart those services`,
-    }))
 
 function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
   const changedMs = Math.max(...[node, view.cluster()].map((object) => clusterMs(object?.meta?.updatedAt)))

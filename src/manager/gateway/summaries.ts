@@ -16,7 +16,7 @@ import type { ReadView } from '../store/index.js'
 import { publicAddresses } from './address-set.js'
 import { addressStates } from './address-states.js'
 import { usesDns } from './dns-settings.js'
-import { currentStatus, gatewayError, isServing, nodeName, selectedNodes, supportsDomain } from './gateway-nodes.js'
+import { currentStatus, gatewayError, isServing, nodeName, selectedNodes } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
 import { healthIdOf, type Reachability } from './reachability.js'
 import { serviceIdOf, serviceName } from './routing-table.js'
@@ -133,7 +133,7 @@ export function summarizeDomain(
   const attemptMs = gateway ? nextAttemptMs(owner, gateway, now) : null
   const certificate = domain.tls === 'none' ? null : domain.certificate
   const servedBy = nodes.filter((node) => {
-    const status = isServing(view, node) && supportsDomain(node, domain) ? currentStatus(view, node) : null
+    const status = isServing(view, node) ? currentStatus(view, node) : null
     const isApplied = !!status && sent.every((d) => status.domainsVersion >= (d.meta?.version?.index ?? 0))
     return isApplied && !Object.hasOwn(status.rejected, domain.id) && (certificate !== null || domain.tls === 'none')
   })

@@ -14,10 +14,9 @@ export function reachesFewerRoutes(view: ReadView, node: Node | null): boolean {
   return own > 0 && selectedNodes(view).some((other) => canTakeOver(other) && unreachableRoutes(other) < own)
 }
 
-/** The report of a silent node may be out of date, and an older version reports no unreachable routes. */
+/** The report of a silent node may be out of date. */
 const canTakeOver = (node: Node): boolean =>
   node.status?.state === NodeState.NODE_READY &&
   !node.status.unresponsive &&
   !isDraining(node) &&
-  node.description?.gateway?.error === '' &&
-  node.description.features.includes('gateway-health')
+  node.description?.gateway?.error === ''

@@ -2,19 +2,10 @@
 
 import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, type ServiceSpec } from '#proto'
 import { invalid, ShoalError } from '../../common/index.js'
-import {
-  ALLOW_LABEL,
-  AUTH_LABEL,
-  CHECK_LABEL,
-  DOMAIN_LABEL,
-  hasRouteOptions,
-  TLS_LABEL,
-} from '../../common/rules/domain-labels.js'
-import { versionNeededFor } from '../../common/rules/features.js'
+import { ALLOW_LABEL, AUTH_LABEL, DOMAIN_LABEL, hasRouteOptions, TLS_LABEL } from '../../common/rules/domain-labels.js'
 import {
   badSpec,
   equal,
-  hasFeature,
   isDnsCredentials,
   networksOf,
   payloadReferences,
@@ -25,7 +16,6 @@ import type { ReadView, Transaction } from '../store/index.js'
 import { allowListWarnings } from './allow-warnings.js'
 import { certificateOfSecret, hasIntermediate, secretLacksIssuer } from './certificate.js'
 import { dnsProviderOf, sharedWildcards } from './dns-settings.js'
-import { CHECKS_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
 import {
   type DomainLabels,
   hasSuffix,
@@ -117,9 +107,8 @@ export function domainWarnings(view: ReadView, serviceId: string): string[] {
   if (!gateway?.enabled)
     return ['the gateway is not enabled, so the domains are not served: shoal gateway enable --email ADDRESS']
   const warnings = [
-    ...routeOptionWarnings(view, service),
+    ...routeOptionWarnings(service),
     ...allowListWarnings(view, service),
-    ...checkWarnings(view, service),
     ...chainWarnings(view, service),
   ]
   if (gateway.spec?.acmeDirectory) return warnings
@@ -147,28 +136,11 @@ function chainWarnings(view: ReadView, { spec }: Service): string[] {
   return secret && secretLacksIssuer(secret) ? [`secret ${secret.spec?.annotations?.name} ${NO_INTERMEDIATE}`] : []
 }
 
-const hasCheck = (labels: DomainLabels): boolean => labels.routes.some((route) => route.checkPath)
-
-function checkWarnings(view: ReadView, { spec }: Service): string[] {
-  const labels = spec && storedDomainLabels(spec)
-  if (!labels || labels instanceof ShoalError || !hasCheck(labels)) return []
-  const old = selectedNodes(view).filter((node) => node.description && !hasFeature(node, CHECKS_FEATURE))
-  if (old.length === 0) return []
-  return [
-    `label ${CHECK_LABEL} needs ${versionNeededFor(CHECKS_FEATURE)} on the gateways: upgrade Shoal on ${old.map(nodeName).join(', ')}`,
-  ]
-}
-
-function routeOptionWarnings(view: ReadView, { spec }: Service): string[] {
+function routeOptionWarnings({ spec }: Service): string[] {
   const labels = spec && storedDomainLabels(spec)
   if (!labels || labels instanceof ShoalError) return []
   if (!hasRouteOptions({ ...spec.task?.container?.labels, ...spec.annotations?.labels })) return []
   const warnings: string[] = []
-  const old = selectedNodes(view).filter((node) => node.description && !hasFeature(node, ROUTE_OPTIONS_FEATURE))
-  if (old.length > 0)
-    warnings.push(
-      `domains with a wildcard, h2c or access rules, and error pages, need ${versionNeededFor(ROUTE_OPTIONS_FEATURE)} on the gateways: upgrade Shoal on ${old.map(nodeName).join(', ')}`,
-    )
   const label = labels.allow.length > 0 ? ALLOW_LABEL : labels.authSecret ? AUTH_LABEL : null
   const port = spec.endpoint?.ports.find((p) => labels.routes.some((r) => r.port === p.targetPort))
   if (label && port)

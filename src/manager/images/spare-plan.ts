@@ -4,7 +4,6 @@ import { digestOf, type Steps } from '../../common/index.js'
 import { isProjectFiles } from '../../common/rules/project-files.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
 import {
-  hasFeature,
   isAddressJob,
   isGlobal,
   isLostNode,
@@ -94,7 +93,7 @@ const hasRun = (service: Service, task: Task): boolean =>
 const takesSpareImages = (node: Node): boolean =>
   !isLostNode(node) &&
   node.spec?.availability === NodeAvailability.ACTIVE &&
-  hasFeature(node, 'spare-images') &&
+  node.description !== null &&
   !node.description?.disk?.isNearlyFull
 
 /** Returns the next node on the ring that could run the task. It prefers the architecture whose layers the task's node has. */

@@ -1,14 +1,11 @@
 // The names of images that no registry has, as the store keeps them (docs/internals/image-distribution.md). Pure.
 import { ImageTag, type NodeAnswer } from '#proto'
 import { isImageReference, splitDomain, splitTag } from '../../common/image-reference.js'
-import { equal, managersSupport } from '../objects/index.js'
+import { equal } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { STORED_TAGS_MAX } from './options.js'
 import { imagesOfServices } from './service-images.js'
 import { hasLabel, isTrusted, namedMs, platformsOf, present, resolveTag } from './tag-resolution.js'
-
-/** The name in `common/rules/features.ts`. */
-export const IMAGE_TAGS = 'image-tags'
 
 const PROJECT_LENGTH_MAX = 255
 
@@ -70,8 +67,7 @@ function ownerOf(
 export function wantedTag(view: ReadView, reference: string, answers: readonly NodeAnswer[]): ImageTag | null {
   const id = fullTag(reference)
   const stored = view.get('imageTag', id)
-  if (!isImageReference(reference) || !managersSupport(view, IMAGE_TAGS) || tagOfAbsentNode(view, reference, answers))
-    return stored
+  if (!isImageReference(reference) || tagOfAbsentNode(view, reference, answers)) return stored
   const resolved = resolveTag(view, { nodeId: '' }, answers)
   const hasTrustedImage = resolved && !resolved.isFallback
   if (stored && !hasTrustedImage && isStillTrusted(stored, answers)) return stored
@@ -85,7 +81,7 @@ export function wantedTag(view: ReadView, reference: string, answers: readonly N
     namedMs: namedMs(owner.answer!),
     nodeId: owner.nodeId,
     isTrusted: !resolved.isFallback,
-    project: managersSupport(view, 'image-owners') ? owner.answer!.project.slice(0, PROJECT_LENGTH_MAX) : '',
+    project: owner.answer!.project.slice(0, PROJECT_LENGTH_MAX),
   })
   return equal(wanted, stored) ? stored : wanted
 }

@@ -1,8 +1,7 @@
 import type { Timer } from '../../common/index.js'
 import type { ApiModules, Loop, LoopModules } from '../feature/index.js'
-import { managersSupport } from '../objects/index.js'
 import { RECORD_DELAY_MS } from './options.js'
-import { fullTag, IMAGE_TAGS } from './stored-tags.js'
+import { fullTag } from './stored-tags.js'
 
 /**
  * Looks up the names of services' images once in each term, which stores those that were built in the cluster. A client may
@@ -39,7 +38,6 @@ export class TagRecorder implements Loop {
   async #record(): Promise<void> {
     const { store, logger, lookUpImage } = this.modules
     const view = store.view()
-    if (!managersSupport(view, IMAGE_TAGS)) return
     const before = this.#recorded
     this.#recorded = new Set(view.list('service').flatMap(({ spec }) => spec?.task?.container?.image || []))
     for (const reference of this.#recorded) {

@@ -1,7 +1,6 @@
-import { IPAMConfig, type Network, type Node } from '#proto'
+import { IPAMConfig, type Network } from '#proto'
 import { conflict } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { badSpec, hasFeature } from '../objects/index.js'
+import { badSpec } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { AddressPool } from './address-pool.js'
 import { type Cidr, covers, formatCidr, overlaps, parseCidr } from './cidr.js'
@@ -16,10 +15,6 @@ const PREFIX_MIN = 8
 const PREFIX_MAX = 30
 /** Each subnet costs every node a bridge and a VXLAN device. */
 const SUBNETS_MAX = 16
-
-/** The nodes that would not route a subnet that is added to the ingress network. */
-export const nodesWithoutResize = (view: ReadView): Node[] =>
-  view.list('node').filter((n) => n.description !== null && !hasFeature(n, 'ingress-resize'))
 
 /**
  * The ingress network with these subnets. One that contains a current subnet replaces it, and any other is added: the
@@ -56,12 +51,6 @@ export function resizeIngress(view: ReadView, network: Network, wanted: readonly
   }
   if (configs.length > Math.max(SUBNETS_MAX, ipam.configs.length))
     throw badSpec(`network ${name} can have at most ${SUBNETS_MAX} subnets: widen one of them`)
-  const old = nodesWithoutResize(view).map((n) => n.description?.hostname || n.id)
-  if (old.length > 0)
-    throw conflict(
-      'nodesTooOld',
-      `resizing network ${name} needs ${versionNeededFor('ingress-resize')} on all nodes: upgrade or remove ${old.join(', ')}`,
-    )
   const options = { ...driverState.options, [VNI_OPTION]: vnis.join(',') }
   return { ...network, ipam: { ...ipam, configs }, vnis, driverState: { ...driverState, options } }
 }

@@ -1,9 +1,8 @@
 import type { Network } from '#proto'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
-import { freeIngressSubnet, nodesWithoutResize } from './ingress-resize.js'
+import { freeIngressSubnet } from './ingress-resize.js'
 import { nameOf } from './networks.js'
 import { capacityOf, usedAbove } from './usage.js'
 
@@ -15,7 +14,7 @@ export const networkProblems: ProblemRule = (view) =>
   view
     .list('network')
     .filter((network) => !network.pendingDelete)
-    .flatMap((network) => [...nearlyFull(view, network), ...outdatedNodes(view, network)])
+    .flatMap((network) => [...nearlyFull(view, network)])
 
 function nearlyFull(view: ReadView, network: Network): Problem[] {
   const capacity = capacityOf(network)
@@ -39,15 +38,4 @@ export function remedyFor(view: ReadView, network: Network): Remedy {
     return remedy(step`give it a subnet that contains the current one: shoal network resize ${name} SUBNET`)
   const subnet = freeIngressSubnet(view, network) ?? 'SUBNET'
   return remedy(step`add a subnet: shoal network resize ${name} ${subnet}`)
-}
-
-/** Resizing is refused while there are such nodes, but they can join later. */
-function outdatedNodes(view: ReadView, network: Network): Problem[] {
-  if (!network.spec?.ingress || (network.ipam?.configs.length ?? 0) < 2) return []
-  return nodesWithoutResize(view).map((node) => ({
-    kind: 'ingress_subnet_unsupported',
-    subject: { type: 'node', name: node.description?.hostname || node.id, id: node.id },
-    cause: `runs an older Shoal: other nodes reach its tasks only in the first subnet of network ${nameOf(network)}`,
-    remedy: `upgrade the node to ${versionNeededFor('ingress-resize')}, or drain it`,
-  }))
 }

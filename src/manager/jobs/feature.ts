@@ -1,14 +1,7 @@
 import { invalid } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Feature } from '../feature/index.js'
-import {
-  isJob,
-  isJobTimeoutIgnored,
-  JOB_TIMEOUT_LABEL,
-  jobTimeoutLabel,
-  jobTimeoutMs,
-  managersSupport,
-} from '../objects/index.js'
+import { isJob, JOB_TIMEOUT_LABEL, jobTimeoutLabel, jobTimeoutMs } from '../objects/index.js'
 import { blockedJobProblems } from './problems.js'
 
 /** Validates the time limits of jobs, which the orchestrator applies, and reports runs that do not end. */
@@ -22,10 +15,6 @@ export const jobs: Feature = {
       if (jobTimeoutMs(next.spec) === null)
         throw refuse('give a duration of at least 1s, such as 90s, 30m or 2h, or remove the label for no limit')
       if (!isJob(next)) throw refuse('it is for services of the modes replicated-job and global-job')
-    },
-    mutateService(view, { next }) {
-      const applies = isJobTimeoutIgnored(next) && managersSupport(view, 'extended-units')
-      return { service: applies ? { ...next, appliesExtendedTimeout: true } : next, warnings: [] }
     },
   },
   problems: [blockedJobProblems],

@@ -2,7 +2,6 @@ import type * as grpc from '@grpc/grpc-js'
 import type { Method } from '#proto'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
 import { conflict, isKind, ShoalError, unavailable } from '../../common/index.js'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import type { LeaderConnection } from './connection.js'
 
 /** How long the leader may take for a forwarded call, in ms. */
@@ -30,8 +29,6 @@ export class LeaderCalls<Service extends object> {
     private readonly implementation: Implementation<Service>,
     /** The methods that may take longer than `DEADLINE_MS`, and their deadline. */
     private readonly slow?: { readonly methods: readonly (keyof Service)[]; readonly ms: number },
-    /** For the message if the leader lacks a method. A service that gets one after 0.2.0 passes `versionNeededFor` it. */
-    private readonly neededVersion: string = SHOAL_0_2_0,
   ) {}
 
   /** Runs the method here if this manager leads, and otherwise on the leader. */
@@ -59,9 +56,13 @@ export class LeaderCalls<Service extends object> {
       )
     } catch (e) {
       if (!isKind(e, 'unimplemented')) throw e
-      throw conflict('managersTooOld', `this needs ${this.neededVersion} on the leader: upgrade all managers`, {
-        unknownMethod: name,
-      })
+      throw conflict(
+        'managersTooOld',
+        'the leader runs an older version of Shoal, which lacks this call: upgrade all managers',
+        {
+          unknownMethod: name,
+        },
+      )
     }
   }
 

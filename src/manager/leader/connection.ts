@@ -1,14 +1,6 @@
 import type * as grpc from '@grpc/grpc-js'
-import {
-  connected,
-  type DialGrpc,
-  dialGrpc,
-  isAboveMessageLimit,
-  type TlsIdentity,
-  writeError,
-} from '../../common/grpc/index.js'
+import { connected, type DialGrpc, dialGrpc, type TlsIdentity, writeError } from '../../common/grpc/index.js'
 import { type Clock, Emitter, isKind, ShoalError, unavailable } from '../../common/index.js'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import type { RaftNode } from '../../raft/index.js'
 import { noLeader } from '../objects/index.js'
 
@@ -104,13 +96,7 @@ export class LeaderConnection {
         return await remote(client, gone.signal)
       } catch (e) {
         if (gone.signal.aborted && !this.#closed) throw unavailable('notLeader', 'the leader has changed')
-        if (!isAboveMessageLimit(e)) throw e
-        throw unavailable(
-          'replyTooLarge',
-          `${this.#leaderName()} runs a version of Shoal that cannot send so long a reply: upgrade it to ${SHOAL_0_2_0}, or run the command there`,
-          {},
-          { cause: e },
-        )
+        throw e
       } finally {
         off()
       }

@@ -11,12 +11,11 @@ import {
 } from '#proto'
 import type { LogDeletionJson, LogSearchItemJson } from '../../common/api/log-search.js'
 import { conflict, Limiter, notFound } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { LOG_RETENTION, LOG_RETENTION_SECONDS_MAX } from '../../common/rules/log-retention.js'
+import { LOG_RETENTION_SECONDS_MAX } from '../../common/rules/log-retention.js'
 import type { ApiModules, FeatureApi, Loop } from '../feature/index.js'
 import { LOGS } from '../history/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import { hostnameOf, requireManagers } from '../objects/index.js'
+import { hostnameOf } from '../objects/index.js'
 import { NodeClient } from './node-client.js'
 import { CONNECTS_MAX, DELETIONS_MAX } from './options.js'
 import { deletionsOf, policyFor, supportsLogs } from './policy.js'
@@ -29,7 +28,7 @@ export class LogRetentionControl implements FeatureApi {
 
   constructor(private readonly modules: ApiModules) {
     const implementation = { Delete: (request: LogDeletion) => this.#recordDeletion(request).then(() => ({})) }
-    this.#calls = new LeaderCalls(modules, LogRetention, implementation, undefined, versionNeededFor(LOG_RETENTION))
+    this.#calls = new LeaderCalls(modules, LogRetention, implementation)
   }
 
   handlers(): ReturnType<FeatureApi['handlers']> {
@@ -91,7 +90,6 @@ export class LogRetentionControl implements FeatureApi {
   async #recordDeletion({ service }: LogDeletion): Promise<void> {
     const { store, clock, history } = this.modules
     await store.update((tx) => {
-      requireManagers(tx, LOG_RETENTION, 'deleting kept logs')
       const cluster = tx.cluster()!
       const previous = cluster.logDeletions.find((deletion) => deletion.service === service)
       const expiredMs = clock.now() - LOG_RETENTION_SECONDS_MAX * 1000

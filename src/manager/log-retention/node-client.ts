@@ -2,7 +2,6 @@ import { LogCall, LogReply, TunnelEndpoint } from '#proto'
 import { FrameStream, FrameType } from '../../common/frame-stream.js'
 import { ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
-import { hasFeature } from '../objects/index.js'
 import { CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, RECONNECT_MS } from './options.js'
 import { mayAnswer } from './policy.js'
 
@@ -69,8 +68,7 @@ export class NodeClient {
       if (this.isClosed || !node || !mayAnswer(node)) throw nodeDown()
       try {
         const tunnel = await openTunnel(this.nodeId, TunnelEndpoint.ENDPOINT_LOGS)
-        const isOlder = !hasFeature(node, 'frames')
-        const frames = new FrameStream(tunnel, { clock, side: 'logManager', isOlder, signal: this.#closed.signal })
+        const frames = new FrameStream(tunnel, { clock, side: 'logManager', signal: this.#closed.signal })
         void this.#receive(frames)
         return frames
       } catch (caught) {

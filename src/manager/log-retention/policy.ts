@@ -32,6 +32,7 @@ export const deletionsOf = (view: ReadView, nowMs: number): LogDeletions => ({
 export const hasUsedRetention = (view: ReadView): boolean =>
   (view.cluster()?.spec?.logRetentionSeconds ?? null) !== null
 
+/** Whether the node answers calls about logs. A simulated worker does not, and omits the feature for that reason. */
 export const supportsLogs = (node: Node): boolean => node.description?.features.includes(LOG_RETENTION) ?? false
 
 /** Whether a node is worth calling. That includes the state "unknown", which all nodes have after an election. */

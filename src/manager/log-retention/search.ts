@@ -1,8 +1,6 @@
 import type { LogListing, LogPosition, LogSelector, Node, Service } from '#proto'
 import type { LogGapJson, LogLineJson, LogSearchItemJson } from '../../common/api/log-search.js'
 import { Limiter, notFound, ShoalError, unavailable } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { LOG_RETENTION } from '../../common/rules/log-retention.js'
 import { MergedScan } from './merged-scan.js'
 import { type ClientModules, NodeClient, nodeDown } from './node-client.js'
 import { CONNECTS_MAX, FOLLOW_INTERVAL_MS } from './options.js'
@@ -126,7 +124,7 @@ export class LogSearch {
       // Earlier lines of a node that was down have come from their copies.
       const sinceMs = Math.max(this.request.sinceMs, isFollowing && !positions ? this.#startedMs : 0)
       try {
-        if (!supportsLogs(node)) throw unavailable('oldNode', `a search needs ${versionNeededFor(LOG_RETENTION)} there`)
+        if (!supportsLogs(node)) throw unavailable('noLogs', 'the node keeps no logs')
         const { listing } = await client.call({
           deletions: deletionsOf(store.view(), clock.now()),
           list: {

@@ -1,11 +1,6 @@
 const MINUTE_MS = 60_000
 const DAY_MS = 24 * 60 * MINUTE_MS
 
-/** The name in `common/rules/features.ts`. */
-export const MAINTENANCE_FEATURE = 'maintenance'
-/** The feature name of upgrades with uploaded packages. */
-export const PACKAGE_FEATURE = 'package-upgrade'
-
 /** How long a node may take for one phase of its step, in ms: to download, to be drained, to return. */
 export const PHASE_TIMEOUT_MS = 15 * MINUTE_MS
 /** How long the operation waits before a step for the other nodes to be ready, in ms. */

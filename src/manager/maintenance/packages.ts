@@ -1,18 +1,16 @@
 // Chooses each node's package for `shoal swarm upgrade --package`. Pure.
 import type { MaintenanceStep, Node, StartMaintenanceRequest, UpgradePackage } from '#proto'
 import { invalid } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { toDebianVersion } from '../../common/shoal-version.js'
-import { hasFeature, hostnameOf, isManager, normalArch, requireManagers } from '../objects/index.js'
+import { normalArch } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { PlannedSteps } from './contract.js'
-import { PACKAGE_FEATURE } from './options.js'
 import { nodeText, summary } from './readiness.js'
 
 /**
  * Gives each step the package for its node's architecture. A worker that is too old to receive one gets a manual step.
  *
- * @throws invalid `badPackages`; conflict `upgradeNotFinalized`
+ * @throws invalid `badPackages`
  */
 export function assignPackages(view: ReadView, request: StartMaintenanceRequest, plan: PlannedSteps): PlannedSteps {
   const { packages, version } = request
@@ -22,9 +20,7 @@ export function assignPackages(view: ReadView, request: StartMaintenanceRequest,
     packages.find(({ architecture }) => architecture === architectureOf(nodeOf(step)))
   const steps = plan.steps.map((step): MaintenanceStep => {
     if (step.isManual) return step
-    if (hasFeature(nodeOf(step), PACKAGE_FEATURE)) return { ...step, packageDigest: packageOf(step)?.digest ?? '' }
-    const note = `--package needs ${versionNeededFor(PACKAGE_FEATURE)} on the node: install ${version} on it by hand`
-    return { ...step, isManual: true, note }
+    return { ...step, packageDigest: packageOf(step)?.digest ?? '' }
   })
   // A manual step needs no package, but packages that fit no node at all are a mistake.
   const architectures = new Set(view.list('node').map(architectureOf))
@@ -42,7 +38,7 @@ export function assignPackages(view: ReadView, request: StartMaintenanceRequest,
     ([architecture, names]) =>
       `${given}, but the architecture of ${summary(names, ', ')} is ${architecture}: add --package ${fileName(version, architecture)}`,
   )
-  return { steps, blockers: [...plan.blockers, ...managerBlockers(view, version), ...missingPackages] }
+  return { steps, blockers: [...plan.blockers, ...missingPackages] }
 }
 
 /** Checks that the packages have the request's version, and different architectures. */
@@ -57,19 +53,6 @@ function checkPackages({ packages, version }: StartMaintenanceRequest): void {
         `${name} and ${other.name} are both for ${architecture}: give one package for each architecture`,
       )
   }
-}
-
-/** Names the managers that would drop the digests from their copy of the store. */
-function managerBlockers(view: ReadView, version: string): string[] {
-  const old = view
-    .list('node')
-    .filter((node) => isManager(node) && node.description && !hasFeature(node, PACKAGE_FEATURE))
-  // An upgrade that is not finalized may still return to such a version.
-  if (old.length === 0) requireManagers(view, PACKAGE_FEATURE, '--package')
-  return old.map(
-    (node) =>
-      `--package needs ${versionNeededFor(PACKAGE_FEATURE)} on all managers: copy the package to ${hostnameOf(node)}, and run sudo apt install ./${fileName(version, architectureOf(node))} there`,
-  )
 }
 
 const architectureOf = (node: Node): string => nodeText(normalArch(node.description?.platform?.architecture ?? ''))

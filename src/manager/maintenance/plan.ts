@@ -12,14 +12,13 @@ import {
 } from '#proto'
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
+import { UPGRADE_REMEDY } from '../../common/rules/features.js'
 import { shellWord } from '../../common/shell-word.js'
-import { compareShoalVersions, isShoalVersion } from '../../common/shoal-version.js'
-import { hasFeature, hostnameOf, isLostNode, isManager, lookUp } from '../objects/index.js'
+import { compareShoalVersions, isShoalVersion, skipsRelease } from '../../common/shoal-version.js'
+import { hostnameOf, isLostNode, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { volumeName } from '../volume-model/index.js'
 import type { MaintenancePlan, PlannedSteps } from './contract.js'
-import { MAINTENANCE_FEATURE } from './options.js'
 import { assignPackages } from './packages.js'
 import { bootIdOf, clusterBlockers, nodeText, summary, versionOf } from './readiness.js'
 import { type RebootImpact, RebootImpacts } from './reboot-impact.js'
@@ -35,7 +34,6 @@ export function planOperation(view: ReadView, request: StartMaintenanceRequest):
   return {
     operation,
     blockers: [
-      ...oldManagers(view, request),
       ...otherOperation(view, operation),
       ...unresolvedFailure(view, operation),
       ...blockers,
@@ -90,6 +88,11 @@ function planUpgrade(view: ReadView, request: StartMaintenanceRequest): PlannedS
     blockers.push(`${version} is older than the version of ${summary(names, ', ')}: ${remedy}`)
   } else if (unfinalized && unfinalized.version !== version && unfinalized.finalizeMs > 0)
     blockers.push(`the upgrade to ${unfinalized.version} is not finalized: run shoal swarm upgrade --finalize first`)
+  const distant = nodes.filter((node) => versionOf(node) !== '' && skipsRelease(versionOf(node), version))
+  if (distant.length > 0) {
+    const names = distant.map((node) => `${hostnameOf(node)} (${versionOf(node)})`)
+    blockers.push(`${version} cannot work together with the version of ${summary(names, ', ')}: ${UPGRADE_REMEDY}`)
+  }
   const steps = nodes
     .filter((node) => !newer.includes(node) && versionOf(node) !== version)
     .map((node) => installStep(view, node, version))
@@ -111,9 +114,7 @@ function planRollback(view: ReadView, { kind }: StartMaintenanceRequest): Planne
 }
 
 function installStep(view: ReadView, node: Node, toVersion: string): MaintenanceStep {
-  // The daemon of 0.1.0 does not tell the installation that it is ready, so the node would undo it.
-  const unsupported =
-    toVersion === '0.1.0' ? 'a node cannot return to 0.1.0 by itself' : whyUnsupported(node, 'upgradeUnsupported')
+  const unsupported = whyUnsupported(node, 'upgradeUnsupported')
   if (unsupported !== '')
     return stepOf(node, { toVersion, isManual: true, note: `${unsupported}: install ${toVersion} on it by hand` })
   const notes = [
@@ -132,7 +133,7 @@ function isQuorumAtRisk(view: ReadView): boolean {
 
 function whyUnsupported(node: Node, field: 'upgradeUnsupported' | 'rebootUnsupported'): string {
   const reported = node.description?.maintenance
-  return reported ? nodeText(reported[field]) : `this needs ${versionNeededFor(MAINTENANCE_FEATURE)} on the node`
+  return reported ? nodeText(reported[field]) : 'the node has not reported whether it supports this'
 }
 
 const isLockedAtStart = (view: ReadView, node: Node): boolean =>
@@ -204,19 +205,6 @@ function commandOf(view: ReadView, request: StartMaintenanceRequest): string {
   const nameOf = (node: Node): string => (view.byName('node', hostnameOf(node)) === node ? hostnameOf(node) : node.id)
   const names = new Set(nodes.map((reference) => nameOf(lookUp(view, 'node', reference))))
   return [`shoal swarm reboot${flags}`, ...[...names].sort()].join(' ')
-}
-
-/** An older manager would drop the operation from its copy of the store. */
-function oldManagers(view: ReadView, { kind, version }: StartMaintenanceRequest): string[] {
-  const old = view.list('node').filter((n) => isManager(n) && n.description && !hasFeature(n, MAINTENANCE_FEATURE))
-  if (old.length === 0) return []
-  const steps =
-    kind === MaintenanceKind.KIND_UPGRADE
-      ? `run shoal swarm backup; then, on one after the other, install the package of ${version} (sudo apt install shoal=${version}) and wait until shoal node ls shows the node as Ready`
-      : 'see "Upgrade by hand" in the manual'
-  return [
-    `this needs ${versionNeededFor(MAINTENANCE_FEATURE)} on all managers. Upgrade ${old.map(hostnameOf).join(', ')} by hand: ${steps}`,
-  ]
 }
 
 /** A paused operation is replaced only by one of its own group, so that its alert is not lost. */

@@ -1,14 +1,11 @@
 import type { Task } from '#proto'
-import { conflict } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { hasFeature, hostnameOf, isLostNode, isRunning, isUnready, isWanted } from '../objects/index.js'
+import { isLostNode, isRunning, isUnready, isWanted } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
 /**
  * Chooses the task for a connection of `service forward`: a ready one if there is any, and of those the lowest slot, so
  * that a client's connections reach the same replica. Null if none runs. `slot` 0 allows any.
  *
- * @throws conflict `nodeTooOld`
  */
 export function forwardTarget(view: ReadView, serviceId: string, slot: number): Task | null {
   const running = view.tasksOfService(serviceId).flatMap((task) => {
@@ -18,12 +15,5 @@ export function forwardTarget(view: ReadView, serviceId: string, slot: number): 
     return { task, node, rank: node.status?.unresponsive ? 2 : Number(isUnready(task)) }
   })
   running.sort((a, b) => a.rank - b.rank || a.task.slot - b.task.slot)
-  const [first] = running
-  if (!first) return null
-  const chosen = running.find(({ node }) => hasFeature(node, 'service-access'))
-  if (chosen) return chosen.task
-  throw conflict(
-    'nodeTooOld',
-    `shoal service forward needs ${versionNeededFor('service-access')} on the task's node: upgrade ${hostnameOf(first.node)}`,
-  )
+  return running[0]?.task ?? null
 }

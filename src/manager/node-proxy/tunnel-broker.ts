@@ -31,7 +31,6 @@ import {
   unavailable,
   unlessAborted,
 } from '../../common/index.js'
-import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import { type Dispatcher, NodeDeadlines } from '../dispatcher/index.js'
 import type { LeaderConnection } from '../leader/index.js'
 import type { Store } from '../store/index.js'
@@ -105,11 +104,7 @@ export class TunnelBroker {
       return tunnel.once('close', () => client.close())
     } catch (e) {
       client.close()
-      if (!isKind(e, 'unimplemented')) throw e
-      throw unavailable(
-        'oldManager',
-        `node ${nodeId} is connected to a manager of an earlier version: upgrade that manager to ${SHOAL_0_2_0}`,
-      )
+      throw e
     }
   }
 

@@ -4,13 +4,10 @@ import type { Service, ServiceSpec, Task, TaskSpec } from '#proto'
 import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
 import { isOfProject } from '../../common/rules/listening.js'
 import { COPY_OF_LABEL } from '../../common/rules/sealed-copy.js'
-import { managersSupport } from './nodes.js'
 import { maxReplicas } from './replicas.js'
 import type { ReadView } from './store-contract.js'
 import { byCreation, networksOf } from './task.js'
 import { isRunning } from './task-health.js'
-
-export const CONSTANT_HOSTNAMES = 'constant-hostnames'
 
 type View = Pick<ReadView, 'list' | 'cluster' | 'tasksOfService'>
 
@@ -32,7 +29,6 @@ const usesHostNetwork = (spec: ServiceSpec): boolean => networksOf(spec).some(({
 export function constantHostname(view: View, service: Service): string {
   if (!isOfProject(service.spec?.task) || !hasGeneratedHostname(service)) return ''
   if (service.hostname !== '') return service.hostname
-  if (!managersSupport(view, CONSTANT_HOSTNAMES)) return ''
   return presentHostname(view.tasksOfService(service.id)) ?? derivedHostname(service.spec?.annotations?.name ?? '')
 }
 

@@ -1,30 +1,15 @@
 // The rules for nodes that follow from the cluster's data path (docs/internals/overlay-networks.md, "The data path").
 import { type Cluster, DataPathMode, type IssueNodeCertificateRequest, type Node, NodeRole } from '#proto'
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
-import { canonicalIp, isV6 } from '../../common/ip.js'
+import { canonicalIp } from '../../common/ip.js'
 import { INSTALL_WIREGUARD, isDataPathAddress } from '../../common/rules/data-path.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { hasFeature, hostnameOf } from './nodes.js'
-
-/** A node without this feature would send overlay traffic in clear text. */
-const WIREGUARD_DATA_PATH = 'wireguard-data-path'
+import { hostnameOf } from './nodes.js'
 
 export const usesWireGuard = (cluster: Cluster | null): boolean =>
   cluster?.dataPath?.mode === DataPathMode.DATA_PATH_WIREGUARD
 
-/** @throws conflict `nodeTooOld` if a node with these features would ignore the cluster's data path */
-export function requireDataPathSupport(cluster: Cluster | null, features: readonly string[]): void {
-  if (!cluster?.dataPath || features.includes(WIREGUARD_DATA_PATH)) return
-  const option = usesWireGuard(cluster) ? '--data-path wireguard' : '--data-path-mtu'
-  throw conflict(
-    'nodeTooOld',
-    `this swarm was created with ${option}, which this node's version of Shoal does not support: upgrade Shoal on this node. It needs ${versionNeededFor(WIREGUARD_DATA_PATH)}`,
-  )
-}
-
 /** @throws invalid or conflict, with the remedy, if the host cannot take part in the cluster's data path */
 export function checkJoiningHost(cluster: Cluster, role: NodeRole, host: IssueNodeCertificateRequest): void {
-  requireDataPathSupport(cluster, host.features)
   if (host.isBehindNat && !usesWireGuard(cluster)) throw natNeedsWireGuard()
   if (host.isBehindNat && role === NodeRole.MANAGER)
     throw invalid(
@@ -58,9 +43,6 @@ export function checkPromotion(node: Node): void {
 export const directAddressOf = (node: Node | null | undefined): string =>
   node?.description?.isBehindNat ? '' : (node?.status?.address ?? '')
 
-/** A node without this feature has no firewall rules for VXLAN over IPv6. */
-export const IPV6_DATA_PATH = 'ipv6-data-path'
-
 /**
  * The address at which a node takes the data plane's packets; "" if it has reported none that can be used. Each node
  * writes all of them into its tables in one transaction, so a single bad address would stop the networks of all.
@@ -68,7 +50,6 @@ export const IPV6_DATA_PATH = 'ipv6-data-path'
 export function dataPathAddressOf(node: Node | null): string {
   if (!node?.description) return ''
   const reported = node.description.dataPathAddress
-  if (isV6(reported) && !hasFeature(node, IPV6_DATA_PATH)) return ''
   const address = canonicalIp(reported)
   return isDataPathAddress(address) ? address : ''
 }

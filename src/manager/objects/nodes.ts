@@ -2,12 +2,26 @@ import { MaintenanceAction, type Node, NodeRole, NodeState } from '#proto'
 import { normalArch } from '../../common/architecture.js'
 import { conflict } from '../../common/index.js'
 import type { FeatureName } from '../../common/rules/features.js'
-import { versionNeededFor } from '../../common/rules/features.js'
+import { isSupportedRelease, PREVIOUS_RELEASE, UPGRADE_REMEDY, versionNeededFor } from '../../common/rules/features.js'
 import type { ReadView } from './store-contract.js'
 
 /** Whether the node's daemon has reported the feature (`common/rules/features.ts`). */
 export const hasFeature = (node: Node, feature: FeatureName): boolean =>
   node.description?.features.includes(feature) ?? false
+
+/**
+ * Refuses a node that is older than the previous release. Pass what it has just sent, since a stored description is
+ * outdated after all hosts were upgraded together.
+ *
+ * @throws conflict `nodeTooOld`
+ */
+export function requireSupportedRelease(features: readonly string[]): void {
+  if (isSupportedRelease(features)) return
+  throw conflict(
+    'nodeTooOld',
+    `this node runs a Shoal before ${PREVIOUS_RELEASE}, which the swarm's managers do not support: upgrade it. In a cluster, ${UPGRADE_REMEDY}`,
+  )
+}
 
 /**
  * Checks that every manager stores the state of a feature. An older one drops fields that it does not know. So would

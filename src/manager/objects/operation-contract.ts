@@ -3,9 +3,6 @@ import type { Task, Timestamp } from '#proto'
 import type { Remedy } from '../../common/rules/remedy.js'
 import { clusterMs } from './time.js'
 
-/** The name in `common/rules/features.ts` for the fields that operations have stored since 0.7.0. */
-export const OPERATION_SCOPES = 'operation-scopes'
-
 /** The kinds that the API lists. A move may also be a conversion, or a restore from a restore point. */
 export type ListedKind = 'deploy' | 'move' | 'restore' | 'rebalance' | 'reboot' | 'upgrade'
 

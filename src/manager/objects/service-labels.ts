@@ -1,6 +1,5 @@
 import type { ServiceSpec } from '#proto'
 import type { ServiceLabels } from '../../common/rules/label-gates.js'
-import { mountedImages } from '../../common/rules/task-images.js'
 
 /** Returns the labels of a service, its containers and its mounts, as the table of label gates reads them. */
 export function serviceLabelsOf(spec: Pick<ServiceSpec, 'annotations' | 'task'> | null): ServiceLabels {
@@ -10,6 +9,5 @@ export function serviceLabelsOf(spec: Pick<ServiceSpec, 'annotations' | 'task'> 
     service: spec?.annotations?.labels ?? {},
     container: container?.labels ?? {},
     volumes: (container?.mounts ?? []).map((mount) => ({ name: mount.source, labels: mount.volumeLabels })),
-    mountsImage: mountedImages(spec?.task).length > 0,
   }
 }

@@ -13,8 +13,6 @@ import {
 import { stackOf } from './stack.js'
 import type { ReadView } from './store-contract.js'
 
-export const FILE_NUMBERS = 'file-numbers'
-
 /** For a name in a request. Null if it names no version. @throws invalid `ambiguous` */
 export function resolveVersion(view: ReadView, kind: PayloadKind, reference: string): Payload | null {
   const found = candidates(view, kind, reference)

@@ -1,18 +1,9 @@
 import type * as grpc from '@grpc/grpc-js'
 import { CreateOneOffRequest, Empty, OneOffTasks, TaskState } from '#proto'
 import { conflict, invalid } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import {
-  isTerminal,
-  isWanted,
-  lookUp,
-  objectNotFound,
-  oneOffQuotaSpec,
-  oneOffTasks,
-  requireManagers,
-} from '../objects/index.js'
+import { isTerminal, isWanted, lookUp, objectNotFound, oneOffQuotaSpec, oneOffTasks } from '../objects/index.js'
 import { projectOf } from '../problems/projects.js'
 import { checkQuotas } from '../quotas/index.js'
 import { authorizeService } from '../stack-policy/index.js'
@@ -35,17 +26,11 @@ export class OneOffControl {
   constructor(private readonly modules: Modules) {
     const update = (write: (tx: Transaction) => void): Promise<Empty> =>
       modules.store.update(write).then(() => Empty.create())
-    this.#calls = new LeaderCalls(
-      modules,
-      OneOffTasks,
-      {
-        Create: (request) => update((tx) => createOneOff(tx, request)),
-        Start: ({ taskId }) => update((tx) => startOneOff(tx, taskId)),
-        Remove: ({ taskId }) => update((tx) => removeOneOff(tx, taskId)),
-      },
-      undefined,
-      versionNeededFor('service-access'),
-    )
+    this.#calls = new LeaderCalls(modules, OneOffTasks, {
+      Create: (request) => update((tx) => createOneOff(tx, request)),
+      Start: ({ taskId }) => update((tx) => startOneOff(tx, taskId)),
+      Remove: ({ taskId }) => update((tx) => removeOneOff(tx, taskId)),
+    })
   }
 
   /**
@@ -79,7 +64,6 @@ export class OneOffControl {
 
 export function createOneOff(tx: Transaction, request: CreateOneOffRequest): void {
   if (tx.get('task', request.taskId)) return
-  requireManagers(tx, 'service-access', 'shoal service run')
   const service = lookUp(tx, 'service', request.service)
   if (service.pendingDelete) throw objectNotFound('service', request.service)
   authorizeService(tx, request.caller, service.spec!, 'run a command of')

@@ -2,7 +2,6 @@ import type * as grpc from '@grpc/grpc-js'
 import { DeploymentState, Empty, Operations } from '#proto'
 import { conflict, notFound, runInSlices } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { cancelRun } from '../backups/requests.js'
 import { interrupt } from '../deploys/index.js'
 import type { ApiModules } from '../feature/index.js'
@@ -19,13 +18,7 @@ export class OperationControl {
   readonly #calls: LeaderCalls<typeof Operations>
 
   constructor(private readonly modules: LeaderCallModules & Pick<ApiModules, 'store' | 'clock' | 'readBarrier'>) {
-    this.#calls = new LeaderCalls(
-      modules,
-      Operations,
-      { Cancel: ({ id }) => this.#cancel(id) },
-      undefined,
-      versionNeededFor('operations'),
-    )
+    this.#calls = new LeaderCalls(modules, Operations, { Cancel: ({ id }) => this.#cancel(id) })
   }
 
   /** Lists the operations that are running or paused. */

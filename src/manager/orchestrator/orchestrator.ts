@@ -9,13 +9,11 @@ import {
   clusterMs,
   desiredReplicas,
   equal,
-  hasFeature,
   hasMinAvailable,
   holdsNode,
   isDrained,
   isGlobal,
   isLostNode,
-  isManager,
   isStable,
   isUpdating,
   isWaitingForVolume,
@@ -190,9 +188,6 @@ export class Orchestrator {
       case 'node':
         if (event.action === 'update' && !concernsPlacement(event.old, event.object)) break
         this.#dirtyNodes.add(event.object.id)
-        // The node may have been the last manager that would drop stable specifications.
-        if (event.old && isManager(event.old) && !hasFeature(event.old, 'stable-releases'))
-          for (const service of this.#modules.store.view().list('service')) this.#dirtyServices.add(service.id)
         break
       case 'serviceRelease':
         if (event.object.limitCheck !== ErrorLimitCheck.LIMIT_PENDING) this.#dirtyServices.add(event.object.id)

@@ -44,7 +44,7 @@ export function* planService(input: {
   else if (mode?.replicatedJob || mode?.globalJob) {
     const nodes = view.list('node')
     const plan = (): Steps<Outcome> =>
-      planWithinTimeout(draft, view, () => (mode.globalJob ? planGlobalJob(draft, nodes) : planReplicatedJob(draft)))
+      planWithinTimeout(draft, () => (mode.globalJob ? planGlobalJob(draft, nodes) : planReplicatedJob(draft)))
     if (service.spec?.schedule) yield* planSchedule(draft, nodes, plan)
     else if (service.jobStatus?.imported) yield* planOldIterations(draft)
     else if (!awaitsAddresses(service)) yield* plan()

@@ -4,10 +4,8 @@ import type { Logger } from '../../common/log.js'
 import { MONITOR_MAX_MS } from '../../common/rules/service-condition.js'
 import {
   clusterMs,
-  hasFeature,
   isCrashLoop,
   isDirty,
-  isManager,
   isPaused,
   isReady,
   isResponsive,
@@ -21,15 +19,15 @@ import {
 } from '../objects/index.js'
 import type { ReadView, Store, StoreEvent, Transaction } from '../objects/store-contract.js'
 
-/** How long an agent's report may be overdue, in ms. It is lost if an older manager has handled it. */
+/** How long an agent's report may be overdue, in ms. */
 const REPORT_TIMEOUT_MS = 60_000
 /** How long a failure's report may take once the store accepts writes, in ms. It is retried sooner than that. */
 const REPORT_DELAY_MS = 1000
 const WRITES_PER_PASS = 1000
 
 /**
- * Times the monitor period of the tasks for which no agent does: those of older nodes and leaders, and all of them while
- * an older manager would drop the agents' reports. A new leader starts each period again.
+ * Times the monitor period of the tasks for which no agent does, or whose report is overdue.
+ * A new leader starts each period again.
  */
 export class StabilityTracker {
   readonly #loop: WorkLoop
@@ -37,7 +35,6 @@ export class StabilityTracker {
   readonly #timers = new Map<string, Timer>()
   /** The tasks whose period is over, and whether a report of a failure within it would have been stored by now. */
   readonly #due = new Map<string, boolean>()
-  readonly #olderManagers = new Set<string>()
 
   constructor(private readonly modules: { readonly store: Store; readonly clock: Clock; readonly logger: Logger }) {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
@@ -61,7 +58,6 @@ export class StabilityTracker {
   /** This also follows a failed write. Nodes could not report failures either then, so periods that are over start again. */
   *#read(view: ReadView): Steps {
     for (const id of this.#due.keys()) this.#forget(id)
-    for (const node of view.list('node')) this.#noteVersion(node)
     yield* forEachInSteps(view.iterate('task'), (task) => this.#track(task))
   }
 
@@ -69,10 +65,8 @@ export class StabilityTracker {
     const { store } = this.modules
     if (event.action === 'remove') {
       this.#forget(event.object.id)
-      this.#olderManagers.delete(event.object.id)
     } else if (event.kind === 'task') this.#track(event.object)
     else if (event.kind === 'node') {
-      this.#noteVersion(event.object)
       if (isResponsive(event.old) !== isResponsive(event.object))
         for (const task of store.view().tasksOfNode(event.object.id)) this.#track(task)
     } else if (event.kind === 'service' && event.old && monitorMsOf(event.object) < monitorMsOf(event.old))
@@ -80,11 +74,6 @@ export class StabilityTracker {
         this.#forget(task.id)
         this.#track(task)
       }
-  }
-
-  #noteVersion(node: Node): void {
-    if (isManager(node) && !hasFeature(node, 'task-health')) this.#olderManagers.add(node.id)
-    else this.#olderManagers.delete(node.id)
   }
 
   #track(task: Task): void {
@@ -116,7 +105,7 @@ export class StabilityTracker {
     const taskMs = task.monitor / NANOS_PER_MS
     // An update that shortens the period does not replace the task. After a crash loop, the period is meant to be longer.
     if (serviceMs < taskMs && !isCrashLoop(task.earlierFailures) && !isDirty(task, service, node)) return serviceMs
-    return hasFeature(node, 'task-health') && this.#olderManagers.size === 0 ? taskMs + REPORT_TIMEOUT_MS : taskMs
+    return taskMs + REPORT_TIMEOUT_MS
   }
 
   #forget(taskId: string): void {

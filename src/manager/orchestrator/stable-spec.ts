@@ -25,8 +25,7 @@ export function* recordStableSpec(draft: ServiceDraft, keys: readonly string[]):
       if (--tolerated < 0) return
     }
   }
-  if (hasStableTask && (service.stableSpec !== null || draft.managersSupport('stable-releases')))
-    draft.changeService(withStableSpec)
+  if (hasStableTask) draft.changeService(withStableSpec)
 }
 
 /** Where a failed update returns to. Null if there is nothing, or if the stable specification itself has failed. */

@@ -296,7 +296,6 @@ export const FILTERS: readonly Filter[] = [
   maxTasks,
   disk,
   ...NODE_GATES.map((gate) => versionFilter(gate.feature, (task) => gatedUse(gate, task))),
-  versionFilter('service-access', (task) => (task.oneOff ? 'shoal service run' : undefined)),
 ]
 
 /** `FILTERS`, and after them those for the affinity labels of the task's service. */

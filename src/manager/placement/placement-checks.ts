@@ -1,8 +1,8 @@
-import type { AnySpec, Service, ServiceSpec } from '#proto'
+import type { Service, ServiceSpec } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { labelGroup } from '../../common/rules/label-table.js'
 import { WITH_STACK_LABEL } from '../../common/rules/stack-affinity-label.js'
-import { badSpec, requireManagers } from '../objects/index.js'
+import { badSpec } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { AffinityGraph, candidateNames, type Member } from './affinity-graph.js'
 import {
@@ -10,7 +10,6 @@ import {
   hasPlacementLabels,
   labelOf,
   namesIn,
-  PLACEMENT_FEATURE,
   REBALANCE_LABEL,
   STRATEGY_LABEL,
   serviceName,
@@ -30,7 +29,7 @@ const isPlacementKey = (key: string): boolean => key === STRATEGY_LABEL || key.s
  * Checks the placement labels of a service that is about to be stored, and what they mean together with those of the
  * other services.
  *
- * @throws invalid `badSpec`; conflict `managersTooOld`
+ * @throws invalid `badSpec`
  */
 export function checkPlacement(view: ReadView, service: Member & { readonly spec: ServiceSpec }): void {
   checkLabels(service)
@@ -51,16 +50,6 @@ export function checkPlacement(view: ReadView, service: Member & { readonly spec
     const contradiction = graph.contradiction(member)
     if (contradiction !== null) throw badSpec(contradiction)
   }
-}
-
-/**
- * Refuses what an older leader would ignore. A follower checks that too, since the leader may be the older one.
- *
- * @throws conflict `managersTooOld`
- */
-export function requirePlacementManagers(view: ReadView, spec: Pick<AnySpec, 'cluster'> | null): void {
-  if (spec?.cluster?.autoRebalance && !view.cluster()?.spec?.autoRebalance)
-    requireManagers(view, PLACEMENT_FEATURE, '--auto-rebalance')
 }
 
 /** Warns of names that no service has. A stack's services are created in any order, so their creation does not warn. */

@@ -1,8 +1,5 @@
 import type { Service, ServiceSpec } from '#proto'
 
-/** The feature of managers that know these labels and the moves of tasks (`common/rules/features.ts`). */
-export const PLACEMENT_FEATURE = 'placement'
-
 /** `spread` or `binpack`: ranks nodes by their reservations. */
 export const STRATEGY_LABEL = 'shoal.placement'
 /** Services that each need a task on the node. */

@@ -4,9 +4,8 @@ import type { Cluster, Node } from '#proto'
 import { isV6 } from '../../common/ip.js'
 import { printable } from '../../common/printable.js'
 import { addressFamily, INSTALL_WIREGUARD, isDataPathAddress } from '../../common/rules/data-path.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { onHost, remedy, step } from '../../common/rules/remedy.js'
-import { dataPathAddressOf, dataPathKeysOf, IPV6_DATA_PATH, millis, usesWireGuard } from '../objects/index.js'
+import { dataPathKeysOf, millis, usesWireGuard } from '../objects/index.js'
 import type { Finding, Problem } from './contract.js'
 import { nodeNames } from './node-names.js'
 import { nodeName } from './node-rules.js'
@@ -57,11 +56,7 @@ function addressReason(node: Node, majority: Majority | null): Finding | null {
       cause: `${its} is ${family}, and ${majority.family} is used by ${nodeNames(majority.nodes)}`,
       ...remedy(change(), `if it has none, change the others to ${family}`),
     }
-  if (dataPathAddressOf(node) !== '') return null
-  return {
-    cause: `${its} is IPv6, which needs ${versionNeededFor(IPV6_DATA_PATH)}`,
-    remedy: `upgrade Shoal on ${nodeName(node)}`,
-  }
+  return null
 }
 
 function hostReason(node: Node, cluster: Cluster | null): Finding | null {

@@ -1,14 +1,11 @@
 import { Incident } from '#proto'
 import { type Clock, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { clusterMs, managersSupport } from '../objects/index.js'
+import { clusterMs } from '../objects/index.js'
 import type { ReplicatedStore, Transaction } from '../store/index.js'
 import type { ClusterStatus } from './contract.js'
 import { POWER_FAILURE_KEY } from './power-failure.js'
 import { COMMITS_FAILING } from './swarm-rules.js'
-
-/** The name in `common/rules/features.ts`. */
-export const STORED_INCIDENTS = 'stored-incidents'
 
 /** The age at which an incident is stored, and the least time between two writes, in ms. Most starts take less. */
 const WRITE_INTERVAL_MS = 4000
@@ -40,7 +37,6 @@ export class IncidentWriter {
   observe({ incidents }: ClusterStatus): void {
     const { store, clock, isLeader } = this.modules
     if (!incidents || !isLeader() || clock.monotonic() < this.#notBeforeMs) return
-    if (!managersSupport(store.view(), STORED_INCIDENTS)) return
     const wanted = toStore(incidents, clusterMs(store.now()))
     const writes = this.#writes(wanted).slice(0, INCIDENTS_PER_WRITE_MAX)
     if (writes.length > 0) void this.#write(writes)

@@ -5,12 +5,11 @@ import { severityOf } from '../../common/rules/problem-kinds.js'
 import { remedy } from '../../common/rules/remedy.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
-import { clusterMs, managersSupport, millis } from '../objects/index.js'
+import { clusterMs, millis } from '../objects/index.js'
 import type { Commit, ReadView, ReplicatedStore } from '../store/index.js'
 import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
 import { copyWithProblem } from './copy-problems.js'
 import { nextIncidents, withStored } from './incident-state.js'
-import { STORED_INCIDENTS } from './incident-writer.js'
 import { nodeProblems } from './node-rules.js'
 import {
   type FirstTerm,
@@ -279,8 +278,7 @@ export class StatusMonitor implements StatusSource {
     const { leading, term } = this.modules.raft.status()
     const changed = view.list('incident').filter((incident) => !this.#seenStored.has(incident))
     for (const incident of changed) this.#seenStored.add(incident)
-    if (changed.length > 0 && this.#ledTerm !== term && managersSupport(view, STORED_INCIDENTS))
-      this.#incidents = withStored(this.#incidents, changed)
+    if (changed.length > 0 && this.#ledTerm !== term) this.#incidents = withStored(this.#incidents, changed)
     this.#ledTerm = leading ? term : null
   }
 

@@ -1,7 +1,7 @@
 import type { Service } from '#proto'
 import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
 import type { ServiceChange } from '../feature/index.js'
-import { badSpec, CONSTANT_HOSTNAMES, constantHostname, managersSupport, stackOf } from '../objects/index.js'
+import { badSpec, constantHostname, stackOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 
 /**
@@ -13,7 +13,7 @@ export function withStoredHostname(view: ReadView, { old, next }: ServiceChange)
   if (initial !== '' && !isGeneratedHostname(initial))
     throw badSpec(`invalid InitialHostname ${JSON.stringify(initial)}: use 12 hexadecimal digits, or set Hostname`)
   const service = initial === '' ? next : withoutInitialHostname(next)
-  if (service.hostname !== '' || !managersSupport(view, CONSTANT_HOSTNAMES)) return service
+  if (service.hostname !== '') return service
   const copy = old ? null : view.get('projectRecord', stackOf(service.spec))?.copy
   const copied = copy?.hostnames[service.spec?.annotations?.name ?? '']
   if (copied) return { ...service, hostname: copied, hostnameSource: copy.source }

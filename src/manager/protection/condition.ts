@@ -2,24 +2,14 @@
 // ../failover. Pure.
 
 import { FailoverRequest, type Node, ProtectionState, type Timestamp, type Volume, VolumeProtection } from '#proto'
-import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyAgeMaxMs } from '../../common/index.js'
+import { MAX_LOSS_LABEL } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { expectedRefusal } from '../../common/rules/failover-loss.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { isMember } from '../../common/rules/volume-kind.js'
 import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
-import {
-  claimHolders,
-  clusterMs,
-  hostnameOf,
-  isLostNode,
-  lastBackupMs,
-  managersSupport,
-  stackOf,
-} from '../objects/index.js'
+import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, stackOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import {
   isHomeWorking,
@@ -33,9 +23,6 @@ import {
 } from '../volume-model/index.js'
 import { standbyProblem } from '../volumes/standby-problems.js'
 
-/** The name in `common/rules/features.ts`. */
-const VOLUME_PROTECTION = 'volume-protection'
-
 /** A home whose lease has not expired this long after it went down still runs, in ms. */
 const FAILOVER_MAX_MS = 3 * 60_000
 /** How long a new standby may take for the writes that were made during its first copy, in ms. */
@@ -45,8 +32,6 @@ const CATCH_UP_MS = 30 * 60_000
  * cause ends.
  */
 const LASTING_LOSS_MS = 30_000
-/** How late a standby of Shoal 0.3.0 reports that it is behind, in ms. */
-const OLD_REPORT_DELAY_MS = 10_000
 const REASON_CHARS_MAX = 500
 
 const {
@@ -70,27 +55,21 @@ interface Context {
   readonly view: ReadView
   readonly index: VolumeIndex
   readonly now: Timestamp
-  /**
-   * Whether the leader stores conditions. It does not until an upgrade is finalized, or while a manager would drop
-   * them.
-   */
-  readonly isStored: boolean
 }
 
 export const protectionContext = ({ view, now }: Pick<Context, 'view' | 'now'>): Context => ({
   view,
   now,
   index: new VolumeIndex(view),
-  isStored: managersSupport(view, VOLUME_PROTECTION),
 })
 
 /** Returns a volume's stored condition. If there is none, it is decided here, without `since`. */
 export const protectionOf = (context: Context, volume: Volume): VolumeProtection =>
-  (context.isStored && volume.protection) || { ...decideProtection(context, volume), since: null }
+  volume.protection ?? { ...decideProtection(context, volume), since: null }
 
 /** The condition that the leader stores; null if it may not store one yet. */
 export const protectionToStore = (context: Context, volume: Volume): VolumeProtection | null =>
-  !isMember(volume) && context.isStored ? decideProtection(context, volume) : null
+  isMember(volume) ? null : decideProtection(context, volume)
 
 function decideProtection(context: Context, volume: Volume): VolumeProtection {
   const { now } = context
@@ -208,7 +187,7 @@ function failoverObstacle({ view, index, now }: Context, volume: Volume, standby
   if (unfit) return manual(`its tasks could not run on ${host}: ${unfit}`, volume.move === null)
   const unarmed = armingObstacle(view, volume) || reportedText(fenceReport(view, volume)?.obstacle ?? '')
   if (unarmed) return manual(unarmed)
-  const { failoverRefusal, isBehind, error } = standbyStatus(view, volume)!
+  const { failoverRefusal, error } = standbyStatus(view, volume)!
   if (failoverRefusal) {
     const last = volume.protection
     const isCatchingUp =
@@ -221,15 +200,7 @@ function failoverObstacle({ view, index, now }: Context, volume: Volume, standby
     return manual(reason, !isCatchingUp && volume.move === null)
   }
   if (!volume.isArmed) return manual(BEING_ARMED, false)
-  if (failoverRefusal === '') return null
-  // An older standby reports only whether it is behind.
-  const labels = volume.spec?.annotations?.labels
-  if (!isBehind && !expectedRefusal(standbyAgeMaxMs(labels) + OLD_REPORT_DELAY_MS, failoverMaxLossMs(labels)))
-    return null
-  return manual(
-    `${host} does not report whether it is within ${MAX_LOSS_LABEL}, which needs ${versionNeededFor(VOLUME_PROTECTION)}`,
-    isBehind,
-  )
+  return null
 }
 
 /** The standby's node, if `shoal volume failover` could use it. */

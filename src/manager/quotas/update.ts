@@ -10,7 +10,6 @@ import {
   isWanted,
   matchesConstraints,
   parseConstraint,
-  requireManagers,
   specName,
   stackOf,
 } from '../objects/index.js'
@@ -27,7 +26,6 @@ const WARNINGS_MAX = 20
 /** Returns warnings. A quota without limits is removed. @throws invalid `badQuota`; conflict `quotaExcludesNode` */
 export function updateQuota(tx: Transaction, request: UpdateQuotaRequest): string[] {
   const { stack, unset } = request
-  requireManagers(tx, 'quotas', 'a quota')
   checkRequest(tx, request)
   const stored = tx.get('stackQuota', stack)
   const limits = QUOTA_RESOURCES.map(

@@ -1,6 +1,6 @@
 import { Rebalance } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
-import { checkPlacement, placementWarnings, requirePlacementManagers } from '../placement/placement-checks.js'
+import { checkPlacement, placementWarnings } from '../placement/placement-checks.js'
 import { AutoRebalancer } from './auto-rebalancer.js'
 import { MoveExecutor } from './move-executor.js'
 import { RebalanceControl } from './rebalance-control.js'
@@ -8,7 +8,6 @@ import { RebalanceControl } from './rebalance-control.js'
 /** Moves of running tasks, and the placement labels that they follow. */
 export const rebalance: Feature<RebalanceControl> = {
   admission: {
-    requireManagers: requirePlacementManagers,
     validateService(tx, { next, isRollback }) {
       if (!isRollback) checkPlacement(tx, { id: next.id, spec: next.spec! })
     },

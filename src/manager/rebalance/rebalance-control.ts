@@ -2,9 +2,8 @@ import type * as grpc from '@grpc/grpc-js'
 import { CancelMovesResponse, Empty, QueueMovesResponse, Rebalance } from '#proto'
 import { type Clock, newObjectId, runInSlices } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { clusterMs, lookUp, requireManagers } from '../objects/index.js'
+import { clusterMs, lookUp } from '../objects/index.js'
 import type { Store } from '../objects/store-contract.js'
-import { PLACEMENT_FEATURE } from '../placement/placement-labels.js'
 import type { MoveStatus, RebalanceApi, RebalancePlan, RebalanceRequest } from './contract.js'
 import { cancelMoves, listMoves, queueMoves } from './move-records.js'
 import { planRebalance } from './plan.js'
@@ -26,7 +25,6 @@ export class RebalanceControl implements RebalanceApi {
     const { store, clock } = modules
     this.#calls = new LeaderCalls(modules, Rebalance, {
       Queue: async ({ id, moves }) => {
-        this.#requireManagers()
         return QueueMovesResponse.create({ taskIds: await queueMoves(store, id, moves) })
       },
       Cancel: async () => CancelMovesResponse.create({ count: await cancelMoves(store, clock, '') }),
@@ -57,7 +55,6 @@ export class RebalanceControl implements RebalanceApi {
   async #start(request: RebalanceRequest): Promise<RebalancePlan & { readonly id: string }> {
     const { store, clock } = this.modules
     await this.#catchUp()
-    if (!request.isDryRun) this.#requireManagers()
     const view = store.view()
     const services =
       request.services.length === 0
@@ -89,9 +86,5 @@ export class RebalanceControl implements RebalanceApi {
   #catchUp(): Promise<void> {
     const { link, readBarrier } = this.modules
     return link.read(readBarrier, () => readBarrier())
-  }
-
-  #requireManagers(): void {
-    requireManagers(this.modules.store.view(), PLACEMENT_FEATURE, 'rebalancing')
   }
 }

@@ -1,15 +1,7 @@
 // The label that makes an update wait for the responses of its tasks, and roll back if too many are errors.
 import { DeploymentState, ErrorLimitCheck, ReleaseState, type Service, type ServiceSpec, UpdateState } from '#proto'
 import { badLabel, quoted } from '../../common/rules/domain-route.js'
-import {
-  activeCutover,
-  clusterMs,
-  isDeploying,
-  isPhaseRunning,
-  managersSupport,
-  stackOf,
-  usesGateway,
-} from '../objects/index.js'
+import { activeCutover, clusterMs, isDeploying, isPhaseRunning, stackOf, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Counts, rateOf, totalOf } from './statistics.js'
 
@@ -68,7 +60,7 @@ export interface ErrorLimitResult {
 
 /** Reads the stored result for the service's update in progress. */
 export function errorLimitResult(view: Pick<ReadView, 'get' | 'list' | 'cluster'>, service: Service): ErrorLimitResult {
-  if (!hasLimitedUpdate(view, service) || !managersSupport(view, 'release-errors')) return { isPending: false }
+  if (!hasLimitedUpdate(view, service)) return { isPending: false }
   const release = view.get('serviceRelease', service.id)
   if (!release || clusterMs(release.startedAt) !== clusterMs(service.updateStatus?.startedAt))
     return { isPending: true }

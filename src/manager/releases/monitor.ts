@@ -16,7 +16,6 @@ import {
   isDirty,
   isResponsive,
   isRunning,
-  managersSupport,
   throwUnavailable,
   usesGateway,
   WorkLoop,
@@ -116,7 +115,7 @@ export class ReleaseMonitor {
         if (stored) writes.push((tx) => tx.remove('serviceRelease', id))
       }
     }
-    if (writes.length > 0 && managersSupport(view, 'release-errors')) throwUnavailable(await store.batch(writes))
+    if (writes.length > 0) throwUnavailable(await store.batch(writes))
   }
 }
 

@@ -1,13 +1,12 @@
 import { NodeState, type Task } from '#proto'
 import { BIND_SOURCE_MISSING } from '../../common/rules/bind-source.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
+import { holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { Explanation } from '../placement/filters.js'
 import type { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { placeGroup } from '../placement/placement.js'
 import type { StackAffinity, TaskCount, VolumeConstraint } from '../volume-model/index.js'
-import { groupHomeObstacle, lackOfSpace, sizeObstacle, VOLUME_HOMES } from '../volume-model/index.js'
+import { groupHomeObstacle, lackOfSpace, sizeObstacle } from '../volume-model/index.js'
 import { newHomeCandidates } from './new-home.js'
 
 /** The nodes as the scheduler sees them at one moment. */
@@ -61,7 +60,7 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
         (groupConstraints && groupHomeObstacle(node, groupConstraints)) ??
         sizeObstacle(node, constraint.sizeBytes) ??
         lackOfSpace(node, constraint.sizeBytes, constraint.volumes)
-      const possible = all.filter((n) => hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !obstacleOn(n))
+      const possible = all.filter((n) => !excluded.has(n.node.id) && !obstacleOn(n))
       const colocated = state.affinity ? constraint.preference().tasks.map((other) => other.task) : []
       const preferredNodes = nodesOfSet(possible, [task, ...colocated], state)
       for (const candidates of newHomeCandidates(possible, constraint, preferredNodes)) {
@@ -72,14 +71,9 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
       if (any.node === null) return any
       const obstacle = obstacleOn(any.node)
       if (obstacle !== null) return { node: null, reason: `volume ${constraint.name}: ${obstacle}` }
-      if (excluded.has(any.node.node.id))
-        return {
-          node: null,
-          reason: `volume ${constraint.name} needs a home, but ${hostnameOf(any.node.node)} has a volume of that name with a plugin or driver options: remove it there, or use another name`,
-        }
       return {
         node: null,
-        reason: `volume ${constraint.name} needs a home, but the nodes that fit run a Shoal without volume homes: upgrade ${hostnameOf(any.node.node)} to ${versionNeededFor(VOLUME_HOMES)}`,
+        reason: `volume ${constraint.name} needs a home, but ${hostnameOf(any.node.node)} has a volume of that name with a plugin or driver options: remove it there, or use another name`,
       }
     }
     case 'prefer':

@@ -1,6 +1,5 @@
 import { StackPolicy } from '#proto'
 import type { Feature } from '../feature/index.js'
-import { requireEgressSupport } from '../objects/index.js'
 import { OwnerRecorder } from './owner-recorder.js'
 import { foreignVolumeWarnings, recordOwnership } from './ownership.js'
 import { StackPolicyControl } from './policy-control.js'
@@ -8,7 +7,6 @@ import { StackPolicyControl } from './policy-control.js'
 /** The grants of stacks, the owners of volumes, and the checks of deployers that store nothing. The control API calls authorize.ts itself. */
 export const stackPolicy: Feature<StackPolicyControl> = {
   admission: {
-    requireManagers: (view, spec) => requireEgressSupport(view, spec.cluster),
     mutateService: recordOwnership,
     serviceWarnings: foreignVolumeWarnings,
   },

@@ -10,7 +10,7 @@ import {
   type UpdateGrantsRequest,
 } from '#proto'
 import { isImageReference } from '../../common/image-reference.js'
-import { invalid, isStackPattern, matchesStack, notFound, stacksOverlap } from '../../common/index.js'
+import { invalid, matchesStack, notFound, stacksOverlap } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { parseAddressRange, RANGE_REMEDY } from '../../common/rules/address-ranges.js'
 import { CAPABILITIES, shortCapability } from '../../common/rules/capabilities.js'
@@ -19,7 +19,7 @@ import { LOCAL_MOUNT_TYPES, withoutLatest } from '../../common/rules/volume-driv
 import { shellWord } from '../../common/shell-word.js'
 import { isDomainName, normalName } from '../gateway/labels.js'
 import { fullTag } from '../images/stored-tags.js'
-import { isNodeLocalNetwork, requireManagers } from '../objects/index.js'
+import { isNodeLocalNetwork } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
 const CONTAINER_KINDS = ['sysctl', 'cap-add', 'log-driver', 'volume-driver'] as const
@@ -110,11 +110,6 @@ export function updateGrants(tx: Transaction, { stack, add, remove }: UpdateGran
       'badGrant',
       `invalid stack name "${printable(stack, 100)}": use up to 63 letters, digits, _ and -, and a final * for a pattern such as 'pr-*'`,
     )
-  if (isStackPattern(stack)) requireManagers(tx, 'stack-patterns', 'a pattern of stacks')
-  for (const kind of CONTAINER_KINDS)
-    if (add.some((grant) => grant.kind === kind)) requireManagers(tx, 'container-grants', `--${kind}`)
-  if (add.some(({ kind }) => kind === 'image')) requireManagers(tx, 'image-owners', '--image')
-  if (add.some(({ kind }) => kind === 'egress')) requireManagers(tx, 'deny-egress', '--egress')
   const stored = tx.get('stackAllowlist', stack)
   const byFlag = new Map(stored?.grants.map((grant) => [grantFlag(grant), grant]))
   for (const flag of new Set(remove.map(parseGrant).map(grantFlag)))

@@ -1,10 +1,10 @@
 import { type Node, VolumeOwner } from '#proto'
 import { runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Loop, LoopModules } from '../feature/index.js'
-import { managersSupport, WorkLoop } from '../objects/index.js'
+import { WorkLoop } from '../objects/index.js'
 import type { ReadView, StoreEvent, Transaction } from '../store/index.js'
 import { mountsNamedVolume } from '../volume-model/index.js'
-import { VOLUME_OWNERS, VolumeOwners } from './volume-owners.js'
+import { VolumeOwners } from './volume-owners.js'
 
 /** How long changes are collected before all volumes are read, in ms. */
 const RECORD_DELAY_MS = 250
@@ -13,7 +13,6 @@ const RECORD_DELAY_MS = 250
 export class OwnerRecorder implements Loop {
   readonly #loop: WorkLoop
   #timer: Timer | null = null
-  #isSupported = false
 
   constructor(private readonly modules: Pick<LoopModules, 'store' | 'clock' | 'logger'>) {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
@@ -21,7 +20,7 @@ export class OwnerRecorder implements Loop {
       modules.store,
       () => this.#loop.kick(),
       ({ events }) => {
-        if (this.#timer || (this.#isSupported && !events.some(mayChangeOwners))) return
+        if (this.#timer || !events.some(mayChangeOwners)) return
         this.#timer = modules.clock.after(RECORD_DELAY_MS, () => {
           this.#timer = null
           this.#loop.kick()
@@ -37,8 +36,6 @@ export class OwnerRecorder implements Loop {
 
   async #pass(): Promise<void> {
     const { store, clock } = this.modules
-    this.#isSupported = managersSupport(store.view(), VOLUME_OWNERS)
-    if (!this.#isSupported) return
     const changes = await runInSlices(changedOwners(store.view()), { clock })
     if (changes.size === 0) return
     const errors = await store.batch(

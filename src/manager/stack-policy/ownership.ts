@@ -2,15 +2,7 @@
 import type { ScopedName, Service } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import type { AdmittedService, ServiceChange } from '../feature/index.js'
-import {
-  adminNames,
-  clusterMs,
-  isUpdating,
-  managersSupport,
-  networksOf,
-  scopedNamesOn,
-  stackOf,
-} from '../objects/index.js'
+import { adminNames, clusterMs, isUpdating, networksOf, scopedNamesOn, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { sampleTask, volumeUses } from '../volume-model/index.js'
 import { isRestricted } from './caller.js'
@@ -23,8 +15,7 @@ import { VolumeOwners } from './volume-owners.js'
 export function recordOwnership(view: ReadView, change: ServiceChange): AdmittedService {
   const { next } = change
   const stack = stackOf(next.spec)
-  if (stack === '' || !managersSupport(view, 'name-ownership'))
-    return { service: { ...next, scopedNames: [], ownVolumes: [] }, warnings: [] }
+  if (stack === '') return { service: { ...next, scopedNames: [], ownVolumes: [] }, warnings: [] }
   // A name stays scoped while its owner is away, as between `stack rm` and the next deploy.
   const kept = next.scopedNames.filter(({ networkId, name }) =>
     [next.spec, next.previousSpec, next.stableSpec].some((spec) => namesOn(spec, networkId).includes(name)),

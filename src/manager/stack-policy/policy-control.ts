@@ -12,7 +12,6 @@ import { forbidden } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { fullTag } from '../images/stored-tags.js'
 import { LeaderCalls } from '../leader/index.js'
-import { requireManagers } from '../objects/index.js'
 import { authorizeService } from './authorize.js'
 import { isRestricted, mayDeploy, requireAdmin } from './caller.js'
 import { allowlistsOf, isGrantedTo, parseGrant, revokeCommand, updateGrants } from './grants.js'
@@ -31,7 +30,6 @@ export class StackPolicyControl {
     this.#calls = new LeaderCalls(modules, StackPolicy, {
       UpdateGrants: async (request) => {
         await modules.store.update((tx) => {
-          requireManagers(tx, 'stack-policy', 'shoal stack allow')
           updateGrants(tx, request)
         })
         return Empty.create()
@@ -45,7 +43,7 @@ export class StackPolicyControl {
     return allowlistsOf(this.modules.store.view(), stack)
   }
 
-  /** Changes the grants of a stack. @throws invalid `badGrant`; notFound `noSuchGrant`; conflict `managersTooOld` */
+  /** Changes the grants of a stack. @throws invalid `badGrant`; notFound `noSuchGrant` */
   async updateGrants(request: UpdateGrantsRequest, caller: Caller | null): Promise<void> {
     requireAdmin(caller, 'change the grants of a stack')
     await this.#calls.call('UpdateGrants', request)

@@ -14,9 +14,6 @@ import {
 import { isNameGranted } from './grants.js'
 import { listStacks, reservingStack } from './stack-names.js'
 
-/** The name in `common/rules/features.ts`. */
-export const VOLUME_OWNERS = 'volume-owners'
-
 /** The owners of volumes in one view of the store. Mounts, backups, removal, quotas and grants all use `ownerOf`. */
 export class VolumeOwners {
   readonly index: VolumeIndex

@@ -1,12 +1,12 @@
 // The format of a manager's Raft directory, by which an older version refuses it (docs/formats.md, "Downgrades").
+import type { FeatureName } from '../../common/rules/features.js'
 import { hasFeature, isManager, managersOf, managersSupport } from '../objects/nodes.js'
 import type { ReadView } from '../objects/store-contract.js'
 
-/** The feature of each format after the first, the latest first. */
-const FORMATS = [
-  [3, 'raft-format-3'],
-  [2, 'raft-format-2'],
-] as const
+/** The format of the previous release, which every manager reads. */
+const PREVIOUS_FORMAT = 3
+/** The feature of each later format, the latest first. */
+const FORMATS: readonly (readonly [number, FeatureName])[] = []
 
 /**
  * Returns the format that a member needs in this state: that of a release, once the leader may write what the versions before
@@ -18,6 +18,6 @@ export function requiredRaftFormat(view: Pick<ReadView, 'list' | 'cluster'>, raf
   // A manager joins Raft before it has reported its version.
   const [format] = FORMATS.find(
     ([, feature]) => managersSupport(view, feature) && managers.every((node) => hasFeature(node, feature)),
-  ) ?? [1]
+  ) ?? [PREVIOUS_FORMAT]
   return format
 }

@@ -14,7 +14,7 @@ import { ReadVersions } from './read-versions.js'
 import { decodeState, encodeState } from './snapshot.js'
 import { State } from './state.js'
 import { type Change, freeze, fromAction, toAction } from './tables.js'
-import { TaskChangeSupport, taskChangeOf } from './task-changes.js'
+import { taskChangeOf } from './task-changes.js'
 import { StagedTransaction } from './transaction.js'
 
 /** Provisional versions start here. No Raft index gets that far, and all of them are exact as doubles. */
@@ -67,8 +67,6 @@ class RaftStore implements ReplicatedStore {
   readonly #commits = new Emitter<Commit>()
   readonly #terms = new Emitter<number>()
   readonly #reads = new ReadVersions()
-  readonly #taskChangeSupport = new TaskChangeSupport()
-  #lastTaskChangeIndex = 0
   /** How many proposals in flight write an object, by kind and id. */
   readonly #written = new Map<string, number>()
   #sequence = 1 + randomBytes(6).readUIntBE(0, 6)
@@ -258,7 +256,7 @@ class RaftStore implements ReplicatedStore {
   #encode(changes: readonly Change[]): EncodedChange[] {
     return changes.map((change) => {
       const old = change.kind === 'task' && change.action === 'update' ? (change.old as Task) : null
-      const taskChange = old && this.#taskChangeSupport.isGiven(this.#head) && taskChangeOf(old, change.object as Task)
+      const taskChange = old && taskChangeOf(old, change.object as Task)
       const action = taskChange
         ? StoreAction.create({ kind: StoreActionKind.STORE_UPDATE, taskChange })
         : toAction(change)
@@ -361,7 +359,6 @@ class RaftStore implements ReplicatedStore {
       }
       for (const action of actions) {
         if (action.taskChange) {
-          this.#lastTaskChangeIndex = index
           state = applyTaskChange(state, action.taskChange, index, edit, events)
           continue
         }
@@ -412,10 +409,6 @@ class RaftStore implements ReplicatedStore {
     return requiredRaftFormat(this.#applied, raftId)
   }
 
-  lastTaskChangeIndex(): number {
-    return this.#lastTaskChangeIndex
-  }
-
   snapshot(): Iterable<Uint8Array> {
     return encodeState(this.#applied, this.#time.storedMs)
   }
@@ -423,8 +416,6 @@ class RaftStore implements ReplicatedStore {
   async restore(index: number, pieces: AsyncIterable<Uint8Array>): Promise<void> {
     const snapshot = await decodeState(index, pieces)
     this.#applied = snapshot.state
-    // The log may keep entries from before the snapshot.
-    this.#lastTaskChangeIndex = index
     this.#time.follow(snapshot.clusterMs, false)
     this.#reads.clear()
     const dropped = [...this.#inFlight.values()]

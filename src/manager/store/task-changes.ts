@@ -1,11 +1,9 @@
 // Most updates of a task change only its status, node or desired state. They are replicated without the rest of it.
-import { type Cluster, Meta, type Node, NodeRole, Task, type TaskChange } from '#proto'
+import { Meta, Task, type TaskChange } from '#proto'
 import { equal } from '../objects/equal.js'
-import { hasFeature, managersOf, managersSupport } from '../objects/nodes.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { withSharedStatusParts } from './shared-parts.js'
 
-const FEATURE = 'task-changes'
 const CHANGEABLE: readonly (keyof Task)[] = ['meta', 'status', 'nodeId', 'desiredState']
 const OTHER_FIELDS = (Object.keys(Task.create()) as (keyof Task)[]).filter((field) => !CHANGEABLE.includes(field))
 
@@ -31,19 +29,4 @@ export function withTaskChange(old: Task, change: TaskChange, view: Pick<ReadVie
   if (change.nodeId !== '') task.nodeId = view.get('node', change.nodeId)?.id ?? change.nodeId
   task.desiredState = change.desiredState || old.desiredState
   return task
-}
-
-/** Tells whether all managers apply a `TaskChange`. The answer is kept until a node or the cluster changes. */
-export class TaskChangeSupport {
-  #last: { readonly nodes: readonly Node[]; readonly cluster: Cluster | null; readonly result: boolean } | null = null
-
-  isGiven(view: Pick<ReadView, 'list' | 'cluster'>): boolean {
-    const [nodes, cluster] = [view.list('node'), view.cluster()]
-    if (this.#last?.nodes !== nodes || this.#last.cluster !== cluster) {
-      // A manager joins Raft before it has reported its version.
-      const isKnown = managersOf(view).every((node) => node.role !== NodeRole.MANAGER || hasFeature(node, FEATURE))
-      this.#last = { nodes, cluster, result: isKnown && managersSupport(view, FEATURE) }
-    }
-    return this.#last.result
-  }
 }

@@ -14,7 +14,6 @@ import { timeText } from '../../common/index.js'
 import { replacesData } from '../../common/rules/move-kind.js'
 import { discarding, onHost, type Remedy, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import {
-  hasFeature,
   hasMinAvailable,
   hostnameOf,
   isLostNode,
@@ -24,7 +23,6 @@ import {
   millis,
   volumeJobId,
 } from '../objects/index.js'
-import { VOLUME_HOMES } from './contract.js'
 import { latestRetiredCopy } from './former-copies.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { copiesById } from './node-reports.js'
@@ -192,7 +190,7 @@ export function isHomeWorking(index: VolumeIndex, volume: Volume): boolean {
 
 /** Whether the home has neither the current copy nor what it is to be made from. */
 export function isMissing(volume: Volume, home: Node): boolean {
-  if (!hasFeature(home, VOLUME_HOMES) || hasCurrentCopy(home, volume)) return false
+  if (home.description === null || hasCurrentCopy(home, volume)) return false
   if (volume.state === VolumeState.VOLUME_CREATED) return true
   const copies = home.description?.volumes ?? []
   if (volume.origin === VolumeOrigin.ORIGIN_COPY) return copiesById(home, volume.copyId).length === 0

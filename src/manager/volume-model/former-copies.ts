@@ -10,8 +10,7 @@ import {
   type VolumeCopy,
 } from '#proto'
 import { isMember } from '../../common/rules/volume-kind.js'
-import { clusterMs, hostnameOf, isIncompleteCopy, isLostNode, managersSupport } from '../objects/index.js'
-import { FORMER_COPIES } from './contract.js'
+import { clusterMs, hostnameOf, isIncompleteCopy, isLostNode } from '../objects/index.js'
 import { volumeName } from './lookup.js'
 import { copiesById, copiesByVolumeId } from './node-reports.js'
 import type { NodeCopy, VolumeIndex } from './volume-index.js'
@@ -36,7 +35,7 @@ export function withFormerCopy(
   volume: Volume,
   { reason, time, hasFailed }: Replacement & { readonly hasFailed: boolean },
 ): Volume {
-  if (volume.home === '' || !managersSupport(index.view, FORMER_COPIES)) return volume
+  if (volume.home === '') return volume
   const former = FormerCopy.create({
     nodeId: volume.home,
     hostname: volume.homeHostname,

@@ -1,13 +1,12 @@
 // Which group a volume is to be in, and the members that need no conversion (docs/internals/volume-groups.md). Pure.
 
 import { CopyState, type Node, type Service, type Volume, VolumeOrigin } from '#proto'
-import { conflict, labelledSizeBytes, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
+import { labelledSizeBytes, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { moveType } from '../../common/rules/move-kind.js'
-import { groupLabels, labelledGroup, memberLabels, VOLUME_GROUPS } from '../../common/rules/volume-group.js'
+import { groupLabels, labelledGroup, memberLabels } from '../../common/rules/volume-group.js'
 import { groupOf, isGroup, withKind } from '../../common/rules/volume-kind.js'
-import { hasFeature, hostnameOf, managersSupport, matchesConstraints, runsOnce, stackOf } from '../objects/index.js'
+import { hostnameOf, matchesConstraints, runsOnce, stackOf } from '../objects/index.js'
 import type { Transaction } from '../objects/store-contract.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { plannedLabels, plannedMembers } from './planned-conversions.js'
@@ -57,8 +56,7 @@ export function groupChanges(index: VolumeIndex): GroupChange[] {
     ...index.allServices.keys(),
     ...plannedMembers(index.view),
   ])
-  const changes = [...names].sort().flatMap((name) => groupChange(index, name) ?? [])
-  return changes.length > 0 && managersSupport(index.view, VOLUME_GROUPS) ? changes : []
+  return [...names].sort().flatMap((name) => groupChange(index, name) ?? [])
 }
 
 /** Why a group of this stack cannot have the name; null if it can. */
@@ -85,7 +83,7 @@ export function hasNoData(index: VolumeIndex, { name, from, to }: GroupChange): 
 /** Whether the reconciler is about to change the volume's group, so that no task may get it yet. */
 export function isChangingGroup(index: VolumeIndex, name: string): boolean {
   const change = groupChange(index, name)
-  return change !== null && hasNoData(index, change) && managersSupport(index.view, VOLUME_GROUPS)
+  return change !== null && hasNoData(index, change)
 }
 
 /** A group that is being dissolved gets no new copy, so what a new member wrote meanwhile would be lost. */
@@ -182,20 +180,8 @@ export function agreedLabels(index: VolumeIndex, group: Volume): Record<string, 
   return Object.fromEntries([...keys].flatMap((key) => (value(key) === undefined ? [] : [[key, value(key)!]])))
 }
 
-/** Why the node cannot have a copy of a group; null if it can. */
-export const groupObstacle = (node: Node): string | null =>
-  hasFeature(node, VOLUME_GROUPS)
-    ? null
-    : `${hostnameOf(node)} runs a Shoal without volume groups: upgrade it to ${versionNeededFor(VOLUME_GROUPS)}`
-
 /** The same for the home of a new group, whose services have these constraints. */
 export const groupHomeObstacle = (node: Node, constraints: readonly string[]): string | null =>
   matchesConstraints(constraints, node)
-    ? groupObstacle(node)
+    ? null
     : `${hostnameOf(node)} does not meet the constraints of the group's other services`
-
-/** @throws conflict `nodeTooOld` */
-export function requireGroupNode(node: Node): void {
-  const obstacle = groupObstacle(node)
-  if (obstacle !== null) throw conflict('nodeTooOld', obstacle, { node: node.id })
-}

@@ -15,13 +15,12 @@ import {
 } from '#proto'
 import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { moveFields } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { hasFeature, holdsNode, hostnameOf, requireManagers, requireUnclaimed } from '../objects/index.js'
+import { holdsNode, hostnameOf, requireUnclaimed } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { isHomeWorking } from './availability.js'
-import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
+import { HOME_LABEL, type StagedCopyReference } from './contract.js'
 import { type Replacement, withFormerCopy } from './former-copies.js'
 import { agreedLabels, asGroup } from './groups.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
@@ -97,7 +96,7 @@ export function volumeWithHome(view: ReadView, name: string, newId: () => string
   const known = findVolume(view, name)
   if (known !== null) return known
   const index = new VolumeIndex(view)
-  requireHomeAllowed(view, index, name)
+  requireHomeAllowed(index, name)
   const inGroup = index.dataCopies(name).find(({ copy }) => copy.members.length > 0)
   if (inGroup && index.tasks(name).length === 0)
     throw conflict(
@@ -121,10 +120,9 @@ export const hostnames = (nodes: readonly Node[]): string => listOf(nodes.map(ho
 
 /**
  * Checks that a volume may get a home. With `chosen`, the operator has named the copy on that node, so other nodes'
- * volumes do not matter. @throws conflict `volumeWithoutHome` or `managersTooOld`
+ * volumes do not matter. @throws conflict `volumeWithoutHome`
  */
-export function requireHomeAllowed(view: ReadView, index: VolumeIndex, name: string, chosen?: Node): void {
-  requireManagers(view, VOLUME_HOMES, `a home for volume ${name}`)
+export function requireHomeAllowed(index: VolumeIndex, name: string, chosen?: Node): void {
   if (chosen) requireNoExternalVolume(index, name, chosen)
   else if (index.isExternal(name))
     throw conflict('volumeWithoutHome', `volume ${name} has a plugin or driver options, so its data is not on one node`)
@@ -146,17 +144,11 @@ export function requireNoExternalVolume(index: VolumeIndex, name: string, node: 
 }
 
 /**
- * Checks that the node can make, send and receive copies of volumes now. @throws conflict `nodeDown` or `nodeTooOld`
+ * Checks that the node can make, send and receive copies of volumes now. @throws conflict `nodeDown`
  */
 export function requireVolumeNode(node: Node): void {
   const name = hostnameOf(node)
   if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${name} is down`, { node: node.id })
-  if (!hasFeature(node, VOLUME_HOMES))
-    throw conflict(
-      'nodeTooOld',
-      `node ${name} runs a Shoal without volume homes: upgrade it to ${versionNeededFor(VOLUME_HOMES)}`,
-      { node: node.id },
-    )
 }
 
 /**
@@ -184,7 +176,7 @@ export function orphanTask(tx: Transaction, { id }: Task, cause: string): void {
 /**
  * Begins to make a staged copy the volume's data. Does nothing if that has begun or ended already.
  *
- * @throws conflict `volumeMoving`, `nodeDown`, `nodeTooOld`, `volumeWithoutHome`, `groupChanged`; notFound
+ * @throws conflict `volumeMoving`, `nodeDown`, `volumeWithoutHome`, `groupChanged`; notFound
  * `nodeNotFound`
  */
 export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference, newId: () => string): void {
@@ -197,7 +189,7 @@ export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference,
     throw conflict('groupChanged', `${name} has joined or left a group meanwhile: restore it again`)
   requireVolumeNode(node)
   const index = new VolumeIndex(tx)
-  if (known === null) requireHomeAllowed(tx, index, name)
+  if (known === null) requireHomeAllowed(index, name)
   else requireNoMove(tx, known)
   requireNoExternalVolume(index, name, node)
   const phase = keptMembers?.length ? MovePhase.MOVE_COPYING : MovePhase.MOVE_SWITCHING

@@ -1,13 +1,13 @@
-import { NodeRole, type Service, type Task, TaskState, type Volume } from '#proto'
+import { type Service, type Task, TaskState, type Volume } from '#proto'
 import { labelledSizeBytes, SIZE_LABEL } from '../../common/index.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { GROUP_LABEL, labelledGroup } from '../../common/rules/volume-group.js'
 import { writersOf } from '../../common/rules/volume-writers.js'
-import { autoscalePolicy, hasFeature, stateOf } from '../objects/index.js'
+import { autoscalePolicy, stateOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { Unavailability } from './availability.js'
 import { hasBindData } from './bind-data.js'
-import { BACKUP_LABEL, HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
+import { BACKUP_LABEL, HOME_LABEL, type VolumeUse } from './contract.js'
 import { hostnames } from './homes.js'
 import { findVolume } from './lookup.js'
 import { isSoleUser, volumeUses } from './uses.js'
@@ -15,8 +15,6 @@ import { isPerNode, type VolumeIndex } from './volume-index.js'
 
 /** Decides which volumes get a home. */
 export class HomePolicy {
-  #isSupported: boolean | null = null
-
   constructor(
     private readonly view: Pick<ReadView, 'cluster' | 'list' | 'byName'>,
     private readonly index: VolumeIndex,
@@ -25,7 +23,7 @@ export class HomePolicy {
   /** Whether this mount gives a volume without a home one. */
   wantsHome(service: Service | null, use: VolumeUse): boolean {
     const label = this.index.label(use, HOME_LABEL)
-    if (!this.prefersData(use) || !this.#managersSupportHomes()) return false
+    if (!this.prefersData(use)) return false
     if (label === 'one') return true
     const hasOneWriter = use.isWritable && isSoleUser(service, use)
     if (this.requestingLabel(use) === null) return hasOneWriter && this.view.cluster()?.spec?.volumeHomes === true
@@ -74,14 +72,6 @@ export class HomePolicy {
   prefersData(use: VolumeUse): boolean {
     const isHomeRequested = this.requestingLabel(use) !== null
     return this.index.label(use, HOME_LABEL) !== 'none' && !this.index.isExternal(use.name, isHomeRequested)
-  }
-
-  /** An older manager would drop the home from its copy of the store. */
-  #managersSupportHomes(): boolean {
-    this.#isSupported ??= this.view
-      .list('node')
-      .every((n) => n.role !== NodeRole.MANAGER || n.description === null || hasFeature(n, VOLUME_HOMES))
-    return this.#isSupported
   }
 }
 

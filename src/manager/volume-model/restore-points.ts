@@ -4,17 +4,15 @@ import type { Node, RestorePoint, RestorePointReport, Service, ServiceSpec, Volu
 import { RestorePointReason } from '#proto'
 import { conflict, invalid, notFound, rfc3339, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import {
   checkRestorePointsLabel,
   POINT_REASONS,
   POINT_USAGE_PERCENT_MAX,
   pointRetentionMs,
-  RESTORE_POINTS,
   RESTORE_POINTS_LABEL,
   type RestorePointJson,
 } from '../../common/rules/restore-points.js'
-import { badSpec, hasFeature, hostnameOf, isLostNode, stackOf } from '../objects/index.js'
+import { badSpec, hostnameOf, isLostNode, stackOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { noSuchVolume } from './homes.js'
 import { findVolume, listHomed, volumeName } from './lookup.js'
@@ -68,8 +66,6 @@ export function pointObstacle(index: VolumeIndex, volume: Volume | null): string
     return `give it the label ${RESTORE_POINTS_LABEL}=1d${hasSize ? '' : `, and a size with ${SIZE_LABEL}`}`
   const home = index.view.get('node', volume.home)
   if (home === null || !currentCopy(index, volume)) return 'no node has its data; see `shoal volume ls --cluster`'
-  if (!hasFeature(home, RESTORE_POINTS))
-    return `upgrade its home ${hostnameOf(home)} to ${versionNeededFor(RESTORE_POINTS)}`
   return hasSize
     ? null
     : `it has no size yet; convert it with \`shoal volume move ${volumeName(volume)} ${hostnameOf(home)}\``
@@ -100,7 +96,7 @@ export function undoWarnings(index: VolumeIndex, volume: Volume): string[] {
   ]
 }
 
-/** Returns the node if it can take part in a restore from a point. @throws conflict `nodeDown`, `nodeTooOld` */
+/** Returns the node if it can take part in a restore from a point. @throws conflict `nodeDown` */
 export function requirePointNode(view: View, nodeId: string, name: string): Node {
   const node = view.get('node', nodeId)
   if (node === null || isLostNode(node))
@@ -108,11 +104,7 @@ export function requirePointNode(view: View, nodeId: string, name: string): Node
       'nodeDown',
       `volume ${name} needs ${node ? hostnameOf(node) : 'its home'}, which is down: see \`shoal status\``,
     )
-  if (hasFeature(node, RESTORE_POINTS)) return node
-  throw conflict(
-    'nodeTooOld',
-    `${hostnameOf(node)} runs a Shoal without restore points: upgrade it to ${versionNeededFor(RESTORE_POINTS)}`,
-  )
+  return node
 }
 
 /** Validates the label on each of a service's mounts. @throws invalid `badSpec` */

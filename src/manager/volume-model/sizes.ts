@@ -2,12 +2,10 @@
 
 import { type Node, type Volume, type VolumeCopy, VolumeOrigin, VolumeState } from '#proto'
 import { conflict, labelledSizeBytes, SIZE_LABEL, withSizeLabel } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { labelledGroup } from '../../common/rules/volume-group.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { hasFeature, hostnameOf } from '../objects/index.js'
-import { VOLUME_SIZE } from './contract.js'
+import { hostnameOf } from '../objects/index.js'
 import { mountLabels } from './homes.js'
 import { volumeName } from './lookup.js'
 import type { VolumeIndex } from './volume-index.js'
@@ -41,9 +39,7 @@ export const needsConversion = (copy: VolumeCopy | undefined, sizeBytes: number)
 /** Why the node cannot have a volume of this size, with the remedy; null if it can. The node itself checks its space. */
 export function sizeObstacle(node: Node, sizeBytes: number): string | null {
   if (sizeBytes === 0) return null
-  const obstacle = hasFeature(node, VOLUME_SIZE)
-    ? node.description?.volumeSizeObstacle
-    : `upgrade it to ${versionNeededFor(VOLUME_SIZE)}`
+  const obstacle = node.description ? node.description.volumeSizeObstacle : 'it has not connected yet'
   return obstacle ? `${SIZE_LABEL} cannot be used on ${hostnameOf(node)}: ${obstacle}` : null
 }
 

@@ -20,15 +20,9 @@ export function namedVersions(specs: readonly ServiceSpec[]): Versions {
   return Object.fromEntries([...specs.filter(runsOnce), ...specs.filter((spec) => !runsOnce(spec))].flatMap(named))
 }
 
-/** Returns a revision's versions. One from before 0.6.0 has them only in its services. */
-export const revisionVersions = ({ services, sourceVersions }: StackRevision): Versions => ({
-  ...namedVersions(services),
-  ...sourceVersions,
-})
-
 /** Whether a return to the revision changes files that the service mounts, which restarts its tasks. */
 export function changesFilesOf(view: ReadView, spec: ServiceSpec, revision: StackRevision | undefined): boolean {
-  const versions = revision ? revisionVersions(revision) : {}
+  const versions = revision ? revision.sourceVersions : {}
   return Object.keys(namedVersions([spec])).some((name) => {
     const present = volumeObject(view, name)?.source?.version
     return present !== undefined && (versions[name] ?? present) !== present
@@ -128,7 +122,7 @@ function wantedSource(view: ReadView, index: VolumeIndex, volume: Volume): Volum
   const isEarlier = stackRevisions(view)
     .filter(({ stack }) => stack === stackOf(changed.service.spec))
     .slice(0, -1)
-    .some((revision) => revisionVersions(revision)[volumeName(volume)] === version)
+    .some((revision) => revision.sourceVersions[volumeName(volume)] === version)
   const isNeeded = uses.some((use) => versionOf(use) === stored?.version && !runsOnce(use.service.spec!))
   return stored && isEarlier && isNeeded ? { ...stored, labels } : VolumeSource.create({ version, labels })
 }

@@ -1,12 +1,11 @@
 // Which node can be a volume's standby, and whether it could take over. Pure.
 
 import { type Node, NodeState, type Volume, VolumeState } from '#proto'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
+import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { isHomeWorking } from './availability.js'
-import { VOLUME_STANDBY, type VolumeUse } from './contract.js'
+import type { VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
@@ -24,10 +23,7 @@ export type StandbyChoice =
   | { readonly node: null; readonly reason: string; readonly needsConversion?: true }
 
 /** Why the node can neither send nor receive snapshots; null if it can. */
-export const standbySupportObstacle = (node: Node): string | null =>
-  hasFeature(node, VOLUME_STANDBY)
-    ? sizeObstacle(node, 1)
-    : `${hostnameOf(node)} runs a Shoal without standbys: upgrade it to ${versionNeededFor(VOLUME_STANDBY)}`
+export const standbySupportObstacle = (node: Node): string | null => sizeObstacle(node, 1)
 
 /**
  * The suitable node with the fewest homes and standbys, other than the present standby. A node that keeps an affinity set

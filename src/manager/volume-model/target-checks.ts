@@ -1,12 +1,10 @@
 // Whether a node could take volumes and their tasks, in a move or as a standby. Pure.
 
 import { type Node, NodeAvailability, type Task, type Volume } from '#proto'
-import { isGroup } from '../../common/rules/volume-kind.js'
 import { hostnameOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { hasPlacementLabels, NodeInfo, PlacementPolicies, ServiceCounts } from '../placement/index.js'
 import type { Unavailability } from './availability.js'
-import { groupObstacle } from './groups.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { assignedTo, NodeCapacity } from './node-capacity.js'
 import { type HomeChange, requiredTasks } from './required-tasks.js'
@@ -26,7 +24,7 @@ export function objectionTo(
   const isOwnData = ({ copy }: NodeCopy): boolean =>
     volumes.some((v) => volumeName(v) === copy.name && v.home === node.id)
   for (const volume of volumes) {
-    const obstacle = (isGroup(volume) ? groupObstacle(node) : null) ?? sizeObstacle(node, wantedSizeBytes(volume))
+    const obstacle = sizeObstacle(node, wantedSizeBytes(volume))
     if (obstacle !== null) return { cause: obstacle, remedy: '' }
     // An earlier generation is retired anyway.
     const name = [...new Set([volumeName(volume), ...memberNames(view, volume)])].find((own) => {

@@ -4,9 +4,9 @@ import { CopyState, type Node, NodeState, type Task, type Volume, VolumeOrigin }
 import { STACK_LABEL } from '../../common/index.js'
 import { discarding, onHost, remedy, step } from '../../common/rules/remedy.js'
 import { retirementMs } from '../../common/rules/retired-copy.js'
-import { isGroupName, VOLUME_GROUPS } from '../../common/rules/volume-group.js'
+import { isGroupName } from '../../common/rules/volume-group.js'
 import { isGroup, isMember } from '../../common/rules/volume-kind.js'
-import { hostnameOf, isLostNode, managersSupport, millis, stackOf } from '../objects/index.js'
+import { hostnameOf, isLostNode, millis, stackOf } from '../objects/index.js'
 import type { Transaction } from '../objects/store-contract.js'
 import type { Unavailability } from './availability.js'
 import type { VolumeUse } from './contract.js'
@@ -29,7 +29,7 @@ export function isUnplaced({ view }: VolumeIndex, name: string): boolean {
  */
 export function* planUnknownCopies(index: VolumeIndex, newId: () => string): Iterable<(tx: Transaction) => void> {
   const names = [...neededNames(index)].filter((name) => isMisplaced(index, name) || groupCopyToRegister(index, name))
-  if (names.length === 0 || !managersSupport(index.view, VOLUME_GROUPS)) return
+  if (names.length === 0) return
   for (const name of names)
     yield (tx) => {
       const present = new VolumeIndex(tx)

@@ -2,7 +2,6 @@ import { CopyState, type Node, type Service, type Task, type Volume, type Volume
 import { runAtOnce, type Steps } from '../../common/index.js'
 import {
   equal,
-  hasFeature,
   holdsNode,
   isGlobal,
   isLostNode,
@@ -12,7 +11,7 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
-import { backupLabels, HOME_LABEL, isBackupLabel, VOLUME_HOMES, type VolumeUse } from './contract.js'
+import { backupLabels, HOME_LABEL, isBackupLabel, type VolumeUse } from './contract.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { homeUses, mountsNamedVolume, sampleTasksByVolume, volumeUses } from './uses.js'
 
@@ -138,9 +137,9 @@ export class VolumeIndex {
     return this.copies(name).flatMap(({ node, copy }) => (copy.isExternal ? [node] : []))
   }
 
-  /** Whether the node has the volume. One of an older version does not report its volumes, so it may. */
+  /** Whether the node has the volume. One that has never connected has not reported its volumes, so it may. */
   mayHave(node: Node, name: string): boolean {
-    return !hasFeature(node, VOLUME_HOMES) || this.dataCopies(name).some((c) => c.node.id === node.id)
+    return node.description === null || this.dataCopies(name).some((c) => c.node.id === node.id)
   }
 
   /**

@@ -2,8 +2,8 @@
 import { type Mount, MountType, type Service, type ServiceSpec, type Task } from '#proto'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
-import { VOLUME_WRITERS, WRITERS_LABEL, type Writers, writersOf } from '../../common/rules/volume-writers.js'
-import { badSpec, hasFeature, isGlobal, isJob } from '../objects/index.js'
+import { WRITERS_LABEL, type Writers, writersOf } from '../../common/rules/volume-writers.js'
+import { badSpec, isGlobal, isJob } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { VolumeUse } from './contract.js'
 import { mountLabels } from './homes.js'
@@ -17,7 +17,6 @@ type View = Pick<ReadView, 'byName' | 'list' | 'get'>
 /** For a volume with a home: the label of the mount, or else of the volume, as its home reads them. */
 export function writersAtHome(view: View, use: VolumeUse): Writers | null {
   const home = view.get('node', findVolume(view, use.name)?.home ?? '')
-  if (home && !hasFeature(home, VOLUME_WRITERS)) return null
   const copy = home?.description?.volumes.find(({ name }) => name === use.name)
   return writersOf(use.labels, volumeObject(view, use.name)?.spec?.annotations?.labels, copy?.labels)
 }

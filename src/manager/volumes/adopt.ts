@@ -34,7 +34,6 @@ import {
   newVolume,
   nodesWithLaterCopy,
   type Replacement,
-  requireGroupNode,
   requireHomeAllowed,
   requireNoMove,
   requireSpaceToAdopt,
@@ -57,7 +56,7 @@ export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () =
   const node = lookUp(tx, 'node', nodeId)
   const index = new VolumeIndex(tx)
   requireVolumeNode(node)
-  requireHomeAllowed(tx, index, name, node)
+  requireHomeAllowed(index, name, node)
   const known = volumeObject(tx, name)
   const group = volumeObject(tx, groupOf(known) ?? '')
   for (const volume of [known, group]) if (volume) requireNoMove(tx, volume)
@@ -83,7 +82,6 @@ export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () =
       ? groupFromCopy(index, { node, copy }, newId())
       : newVolume(newId(), name, labelsOf(index, name, node)))
   const adoptsGroup = isGroup(bare)
-  if (adoptsGroup) requireGroupNode(node)
   const base = group ? withKind(withFormerMembership(index, bare, group, adoption(tx)), { type: 'single' }) : bare
   const volume = saveVolume(tx, withNewCopy(index, adoptsGroup ? asGroup(base) : base, { node, ...next }, adoption(tx)))
   if (adoptsGroup && copy.members.length > 0)

@@ -18,18 +18,7 @@ import {
   targetGroup,
 } from '../../common/rules/move-kind.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import {
-  afterMaintenance,
-  hasFeature,
-  hostnameOf,
-  isLostNode,
-  isWanted,
-  lookUp,
-  managersSupport,
-  moveBlocker,
-  requireManagers,
-  restoreOf,
-} from '../objects/index.js'
+import { afterMaintenance, hostnameOf, isLostNode, isWanted, lookUp, moveBlocker, restoreOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
   canTakeMove,
@@ -45,7 +34,6 @@ import {
   newerCopyNode,
   newVolume,
   objectionTo,
-  requireGroupNode,
   requireNoExternalVolume,
   requireNoMove,
   requireSizeSupport,
@@ -53,7 +41,6 @@ import {
   saveVolume,
   tasksOf,
   unavailability,
-  VOLUME_HOMES,
   VolumeIndex,
   volumeName,
   volumeWithHome,
@@ -76,7 +63,6 @@ export function beginMove(
   queuedId?: string,
 ): MoveVolumeResponse {
   const { name } = request
-  requireManagers(tx, VOLUME_HOMES, 'moving a volume')
   const index = new VolumeIndex(tx)
   const wanted = request.nodeId === '' ? null : afterMaintenance(tx, lookUp(tx, 'node', request.nodeId))
   // Without a named node, as for a drain, every volume stays in its group.
@@ -112,7 +98,6 @@ export function beginMove(
     throw conflict('volumeAtTarget', `volume ${name} is already on ${hostnameOf(source)}`)
   const target = wanted ?? chooseTarget(tx, index, volumes, source)
   requireVolumeNode(target)
-  if (volumes.some((volume) => isGroup(volume))) for (const node of [target, ...sources]) requireGroupNode(node)
   for (const volume of volumes) requireNoExternalVolume(index, volumeName(volume), target)
   const copies = parts.filter(({ kind }) => needsNewCopy(kind)).map(({ volume }) => volume)
   for (const volume of copies) requireSizeSupport(target, wantedSizeBytes(volume))
@@ -125,7 +110,7 @@ export function beginMove(
   if (objection !== null)
     throw conflict('unsuitableTarget', `cannot move volume ${name} to ${hostnameOf(target)}: ${objection}`)
   const id = queuedId ?? newId()
-  const restore = canQueue(tx) ? restoreOf(tx, volumes) : undefined
+  const restore = restoreOf(tx, volumes)
   const moving = parts.map(
     ({ volume, kind }): Volume =>
       restore
@@ -139,7 +124,7 @@ export function beginMove(
               target: target.id,
               attempt: 1,
               ...moveFields(takesStandby(volume) ? { type: 'toStandby' } : kind),
-              needsSuitableTarget: needsSuitableTarget && managersSupport(tx, 'operations'),
+              needsSuitableTarget,
             }),
           },
   )
@@ -162,8 +147,6 @@ const asCopy = (volume: Volume): MovePart => ({ volume, kind: { type: 'copy' } }
 const shownNames = (volumes: readonly Volume[]): string[] =>
   volumes.filter((v) => !isGroup(v) || (v.home !== '' && moveType(v.move) !== 'dissolve')).map(volumeName)
 
-const canQueue = (view: ReadView): boolean => managersSupport(view, 'operations')
-
 /** Not the switch to a restored copy. */
 const requestedMove = ({ move, queuedMove }: Volume): Pick<VolumeMove, 'id' | 'target'> | null =>
   queuedMove ?? (replacesData(move) ? null : move)
@@ -175,7 +158,7 @@ function requireNoOtherMove(view: ReadView, volume: Volume, queuedId: string | u
       'volumeMoving',
       `another move of volume ${name} is queued: wait, or run \`shoal volume move --cancel ${name}\``,
     )
-  if (!canQueue(view) || volume.move?.id !== restoreOf(view, [volume])?.id) requireNoMove(view, volume)
+  if (volume.move?.id !== restoreOf(view, [volume])?.id) requireNoMove(view, volume)
 }
 
 /** The volume's home, which may be drained or paused. */
@@ -247,9 +230,7 @@ function moveObjection(
 
 /** The standby if it is suitable, or else the suitable node with the fewest volumes, and then the fewest tasks. */
 function chooseTarget(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], source: Node): Node {
-  const others = view
-    .list('node')
-    .filter((n) => n.id !== source.id && n.status?.state === NodeState.NODE_READY && hasFeature(n, VOLUME_HOMES))
+  const others = view.list('node').filter((n) => n.id !== source.id && n.status?.state === NodeState.NODE_READY)
   const load = (node: Node): number =>
     view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id).length * 2 ** 20 +
     view.tasksOfNode(node.id).filter(isWanted).length

@@ -10,9 +10,8 @@ import {
 import { conflict, invalid, STACK_LABEL, withSizeLabel } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { isRestorePending, type MoveKind, moveFields } from '../../common/rules/move-kind.js'
-import { RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { hostnameOf, lookUp, requireManagers, requireUnclaimed, stackOf } from '../objects/index.js'
+import { hostnameOf, lookUp, requireUnclaimed, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
   asGroup,
@@ -60,7 +59,6 @@ export function beginPointRestore(
   newId: () => string,
 ): RestoreFromPointResponse {
   const { name, destination } = request
-  requireManagers(tx, RESTORE_POINTS, 'restoring a restore point')
   const source = request.isRetiredCopy
     ? retiredSource(tx, request)
     : { point: findPoint(new VolumeIndex(tx), name, request.point), volume: findVolume(tx, name)! }

@@ -1,9 +1,8 @@
 import { FormerCopyReason, type Node, type Volume, VolumeOrigin, type VolumeRequest } from '#proto'
 import { conflict, forbidden } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { hasFeature, hostnameOf, isLostNode, refused } from '../objects/index.js'
+import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
   findVolume,
@@ -22,7 +21,6 @@ import {
   restartUsers,
   saveVolume,
   standbyStatus,
-  VOLUME_HOMES,
   VolumeIndex,
   volumeName,
   volumeObject,
@@ -55,7 +53,7 @@ export function abandonVolume(tx: Transaction, name: string, newId: () => string
   if (known === null && index.dataNodes(name).length === 0) throw noSuchVolume(name)
   if (known?.home === '') return
   if (known) requireNoMove(tx, known)
-  else requireHomeAllowed(tx, index, name)
+  else requireHomeAllowed(index, name)
   const nodes = known ? [tx.get('node', known.home)] : index.dataCopies(name).map(({ node }) => node)
   const reachable = nodes.find(
     (node): node is Node => node !== null && !isLostNode(node) && !(known && isMissing(known, node)),
@@ -131,14 +129,4 @@ export function requireNoHomesOn(view: ReadView, node: Node): void {
     'nodeHasVolumes',
     `node ${hostnameOf(node)} is the home of volume ${listOf(names.sort())}: ${remedy}; with --force, the tasks wait for one of these`,
   )
-}
-
-/** Checks that the node would keep the homes of volumes as a manager. @throws invalid `nodeTooOld` */
-export function requireHomesFeature(view: ReadView, node: Node): void {
-  const hasHomes = view.cluster()?.spec?.volumeHomes === true || view.list('volume').length > 0
-  if (hasHomes && node.description !== null && !hasFeature(node, VOLUME_HOMES))
-    throw refused(
-      'nodeTooOld',
-      `node ${node.description.hostname} runs a Shoal without volume homes, and would drop them as a manager: upgrade it to ${versionNeededFor(VOLUME_HOMES)} first`,
-    )
 }

@@ -1,8 +1,7 @@
 import { VolumeHomes } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
-import { requireManagers } from '../objects/index.js'
 import { checkRestorePointMounts, checkWriters, deletedPointWarnings, writersWarnings } from '../volume-model/index.js'
-import { requireHomesFeature, requireNoHomesOn } from './commands.js'
+import { requireNoHomesOn } from './commands.js'
 import { checkGroups, groupProblems, groupWarnings } from './group-checks.js'
 import { missingPointWarnings, pointProblems } from './point-problems.js'
 import { volumeProblems } from './problems.js'
@@ -17,10 +16,6 @@ import { VolumeControl } from './volume-control.js'
 /** The homes of volumes, and their moves. */
 export const volumes: Feature<VolumeControl> = {
   admission: {
-    requireManagers(view, { cluster }) {
-      if (cluster?.volumeHomes && !view.cluster()?.spec?.volumeHomes)
-        requireManagers(view, 'volume-homes', '--volume-homes')
-    },
     validateService(tx, change) {
       const { old, next, isRollback } = change
       if (isRollback) return
@@ -42,7 +37,6 @@ export const volumes: Feature<VolumeControl> = {
       ...missingPointWarnings(view, service),
       ...writersWarnings(view, service),
     ],
-    validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,
   },
   problems: [

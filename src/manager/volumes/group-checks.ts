@@ -1,7 +1,7 @@
 // What a deploy and `shoal status` say about the label shoal.group.
 
 import { type Node, type Service, StepState, type Volume } from '#proto'
-import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
+import { STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { conversionStep, type PendingConversion } from '../../common/rules/conversion-remedy.js'
@@ -20,7 +20,6 @@ import {
   groupChange,
   groupChanges,
   groupNameConflict,
-  groupObstacle,
   HOME_LABEL,
   hasNoData,
   isConversionPlanned,
@@ -128,8 +127,6 @@ function requireCommonNode(view: ReadView, group: string, services: readonly Ser
       `all services of group ${group} run on one node, but no node meets the constraints of ${listOf(constrained.map((s) => `${serviceName(s)} (${printable(constraints.get(s)!.join(', '), 200)})`))}: change them, or use separate groups`,
     )
   }
-  if (common[0] && common.every(groupObstacle))
-    throw conflict('groupUnsupported', `group ${group}: ${groupObstacle(common[0])}`)
 }
 
 /** Says what a deploy leaves as it is, and suggests a group to a stack whose volumes would fail over one by one. */

@@ -1,9 +1,7 @@
 // Finds the node that a deploy asks about a volume's contents. Pure.
 import { type Node, NodeState, type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { conflict, unavailable } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
-import { hasFeature, hostnameOf, isLostNode, requireManagers } from '../objects/index.js'
+import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { ambiguousMessage, findVolume, unavailability, VolumeIndex, volumeObject } from '../volume-model/index.js'
 
@@ -18,15 +16,9 @@ export interface SourceLocation {
  * reached now
  */
 export function locateSource(view: ReadView, name: string): SourceLocation {
-  requireManagers(view, VOLUME_SOURCES, "copying a project's data")
   const node = dataNode(new VolumeIndex(view), name)
   if (node && isLostNode(node))
     throw conflict('nodeDown', `volume ${name} is on ${hostnameOf(node)}, which is down: start that host`)
-  if (node && !hasFeature(node, VOLUME_SOURCES))
-    throw conflict(
-      'nodeTooOld',
-      `volume ${name} is on ${hostnameOf(node)}: upgrade that node to ${versionNeededFor(VOLUME_SOURCES)}`,
-    )
   return { volume: volumeObject(view, name), node }
 }
 

@@ -7,9 +7,9 @@ import {
   type Timestamp,
   type Volume,
 } from '#proto'
-import { pointRetentionMs, RESTORE_POINTS } from '../../common/rules/restore-points.js'
+import { pointRetentionMs } from '../../common/rules/restore-points.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { clusterMs, equal, hasFeature, isDeploying, isPhaseRunning, managersSupport } from '../objects/index.js'
+import { clusterMs, equal, isDeploying, isPhaseRunning } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import type { VolumeUse } from '../volume-model/index.js'
 import {
@@ -46,7 +46,6 @@ export const mayNeedPoints = (view: ReadView, specs: readonly ServiceSpec[]): bo
 
 /** Requests a point of each of the stack's volumes. Its home takes it before the next task starts on the volume. */
 export function requestPoints(tx: Transaction, { specs, ...change }: StackChange): void {
-  if (!managersSupport(tx, RESTORE_POINTS)) return
   const index = new VolumeIndex(tx)
   const uses = specs.flatMap((spec) => usesOf(tx, spec))
   for (const volume of stackVolumes(index, change.stack)) {
@@ -68,12 +67,11 @@ export function requestPoints(tx: Transaction, { specs, ...change }: StackChange
  * can also change data over the network. An older home is not asked: it would count the point as a deploy's.
  */
 export function requestPointsForRun(tx: Transaction, { id, stack }: Pick<RestorePointRequest, 'id' | 'stack'>): void {
-  if (!mayNeedPoints(tx, []) || !managersSupport(tx, 'run-points')) return
+  if (!mayNeedPoints(tx, [])) return
   const index = new VolumeIndex(tx)
   for (const volume of stackVolumes(index, stack)) {
     const retentionMs = pointRetentionMs(volume.spec?.annotations?.labels)
-    if (!retentionMs || !canTakePoint(index, volume) || !hasFeature(tx.get('node', volume.home)!, 'run-points'))
-      continue
+    if (!retentionMs || !canTakePoint(index, volume)) continue
     // Runs that begin together share a point.
     if (volume.pointRequests.some(({ isForRun }) => isForRun)) continue
     const members = isGroup(volume) ? memberNames(tx, volume) : []
@@ -130,6 +128,4 @@ const usesOf = (view: ReadView, spec: Service['spec']): readonly VolumeUse[] =>
   homeUses(view, sampleTask({ id: '', spec }))
 
 const canTakePoint = (index: VolumeIndex, volume: Volume): boolean =>
-  isHomeWorking(index, volume) &&
-  Boolean(currentCopy(index, volume)?.size) &&
-  hasFeature(index.view.get('node', volume.home)!, RESTORE_POINTS)
+  isHomeWorking(index, volume) && Boolean(currentCopy(index, volume)?.size)

@@ -10,10 +10,8 @@ import {
   VolumeOrigin,
 } from '#proto'
 import { conflict, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
-import { versionNeededFor } from '../../common/rules/features.js'
-import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
-import { hasFeature, hostnameOf, isWanted, requireManagers, stackOf } from '../objects/index.js'
+import { hostnameOf, isWanted, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
 import type { VolumeUse } from '../volume-model/index.js'
@@ -47,7 +45,6 @@ import {
 
 /** Gives the services' groups a home, and adds the members that have no data anywhere. Idempotent. */
 export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, newId: () => string): void {
-  requireManagers(tx, VOLUME_SOURCES, "copying a project's data")
   const { quotaConstraints } = request
   const stack = stackOf(request.services[0])
   const tasks = request.services.map((spec) => sampleTask({ id: spec.annotations?.name ?? '', spec, quotaConstraints }))
@@ -187,7 +184,6 @@ function nodeWithData(tx: Transaction, users: readonly Task[]): Node | null {
 /** Why the node cannot have the group and all its tasks, with the remedy; null if it can. */
 export function homeObstacle(tx: ReadView, group: Volume, users: readonly Task[], node: Node): string | null {
   const host = hostnameOf(node)
-  if (!hasFeature(node, VOLUME_SOURCES)) return `upgrade ${host} to ${versionNeededFor(VOLUME_SOURCES)}`
   const sizeBytes = wantedSizeBytes(group)
   const noSpace = sizeObstacle(node, sizeBytes) ?? lackOfSpace(node, sizeBytes, tx.list('volume'))
   if (noSpace) return noSpace

@@ -2,20 +2,16 @@
 import { CopyState, type RestoreFromPointRequest, RestorePoint, type Volume } from '#proto'
 import { conflict, invalid, notFound } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { retirementMs } from '../../common/rules/retired-copy.js'
-import { hasFeature, hostnameOf, isLostNode, requireManagers } from '../objects/index.js'
+import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { findVolume, type NodeCopy, noSuchVolume, VolumeIndex } from '../volume-model/index.js'
-
-const FEATURE = 'retired-copy-restore'
 
 /** Returns the copy that the request names, and a restore point that stands for it. @throws notFound; invalid; conflict */
 export function retiredSource(
   view: ReadView,
   { name, point: id, destination }: RestoreFromPointRequest,
 ): { readonly volume: Volume; readonly point: RestorePoint; readonly retired: NodeCopy } {
-  requireManagers(view, FEATURE, 'restoring a retired copy into another volume')
   if (destination === '') throw invalid('noDestination', 'name the volume that gets the data of the retired copy')
   const volume = findVolume(view, name)
   if (!volume) throw noSuchVolume(name)
@@ -32,11 +28,6 @@ export function retiredSource(
   const host = hostnameOf(retired.node)
   if (isLostNode(retired.node))
     throw conflict('nodeDown', `that copy of volume ${name} is on ${host}, which is down: bring ${host} back`)
-  if (!hasFeature(retired.node, FEATURE))
-    throw conflict(
-      'nodeTooOld',
-      `that copy of volume ${name} is on ${host}: upgrade it to ${versionNeededFor(FEATURE)}`,
-    )
   const point = RestorePoint.create({ id, createdMs: retirementMs(id) ?? 0, members: retired.copy.members })
   return { volume, point, retired }
 }

@@ -10,7 +10,6 @@ import {
   isDrained,
   isLostNode,
   isMovedByReboot,
-  managersSupport,
   millis,
 } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
@@ -24,7 +23,6 @@ import {
   requiredTasks,
   standbyStatus,
   tasksOf,
-  VOLUME_STANDBY,
   volumeName,
   wantsStandby,
   withoutStandby,
@@ -83,7 +81,7 @@ function nextState(context: Context, stored: Volume): Volume {
   const limitMs =
     standbyStatus(view, volume)?.hasSnapshot || standby?.formerCopyId ? STANDBY_REPLACE_MS : EMPTY_STANDBY_REPLACE_MS
   if (standby && clusterMs(now) - clusterMs(standby.failingSince ?? now) < limitMs) return volume
-  const node = managersSupport(view, VOLUME_STANDBY) ? chooseStandby(view, index, volume).node : null
+  const node = chooseStandby(view, index, volume).node
   if (node === null) return volume
   return withDetails(
     context,

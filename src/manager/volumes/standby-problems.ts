@@ -1,28 +1,11 @@
 import { type Volume, type VolumeFailover, VolumeState } from '#proto'
-import {
-  MAX_INTERVAL_LABEL,
-  STANDBY_LABEL,
-  secondsText,
-  standbyAgeMaxMs,
-  standbyMaxIntervalMs,
-} from '../../common/index.js'
+import { STANDBY_LABEL, secondsText, standbyAgeMaxMs } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { conversionStep } from '../../common/rules/conversion-remedy.js'
-import { versionNeededFor } from '../../common/rules/features.js'
 import { discarding, remedy, step } from '../../common/rules/remedy.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import {
-  claimHolders,
-  clusterMs,
-  hasFeature,
-  hostnameOf,
-  isLostNode,
-  managersSupport,
-  millis,
-  stackOf,
-  volumeJobId,
-} from '../objects/index.js'
+import { claimHolders, clusterMs, hostnameOf, isLostNode, millis, stackOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
@@ -38,7 +21,6 @@ import {
   type StandbyChoice,
   standbyObstacle,
   standbyStatus,
-  VOLUME_STANDBY,
   VolumeIndex,
   volumeName,
   wantsStandby,
@@ -55,23 +37,7 @@ type Finding = Omit<Problem, 'subject'>
 /** Standbys that are missing or behind. */
 export const standbyProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
-  return listHomed(view).flatMap(
-    (volume) => standbyProblem(view, index, volume) ?? ignoredMaxInterval(view, volume) ?? [],
-  )
-}
-
-/** The problem of a volume whose interval stays fixed, since the node of one of its copies is older. */
-function ignoredMaxInterval(view: ReadView, volume: Volume): Problem | null {
-  if (!volume.standby || !standbyMaxIntervalMs(volume.spec?.annotations?.labels)) return null
-  const nodes = [volume.home, volume.standby.nodeId].flatMap((id) => view.get('node', id) ?? [])
-  const older = nodes.find((node) => !hasFeature(node, 'standby-max-interval'))
-  if (!older) return null
-  return {
-    kind: 'label_ignored',
-    subject: { type: 'volume', name: volumeName(volume) },
-    cause: `label ${MAX_INTERVAL_LABEL} has no effect on ${hostnameOf(older)}, so the interval stays fixed`,
-    remedy: `upgrade ${hostnameOf(older)} to ${versionNeededFor('standby-max-interval')}`,
-  }
+  return listHomed(view).flatMap((volume) => standbyProblem(view, index, volume) ?? [])
 }
 
 export function standbyProblem(view: ReadView, index: VolumeIndex, volume: Volume): Problem | null {
@@ -97,9 +63,7 @@ export const recentFailovers: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
 
 function withoutNode(view: ReadView, index: VolumeIndex, volume: Volume): Finding | null {
   if (volume.move || volume.state !== VolumeState.VOLUME_CREATED || !isHomeWorking(index, volume)) return null
-  const choice: StandbyChoice = managersSupport(view, VOLUME_STANDBY)
-    ? chooseStandby(view, index, volume)
-    : { node: null, reason: 'not all managers are upgraded, or the upgrade is not finalized' }
+  const choice: StandbyChoice = chooseStandby(view, index, volume)
   if (choice.node !== null) return null
   const lost = view.list('node').filter(isLostNode)
   const name = volumeName(volume)

@@ -12,27 +12,20 @@ import {
 } from '#proto'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, newObjectId } from '../../common/index.js'
-import type { FeatureName } from '../../common/rules/features.js'
-import {
-  type PointRestoreStatusJson,
-  RESTORE_POINTS,
-  type RestorePointJson,
-  type StartedPointRestoreJson,
+import type {
+  PointRestoreStatusJson,
+  RestorePointJson,
+  StartedPointRestoreJson,
 } from '../../common/rules/restore-points.js'
-import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { requireManagers } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 import {
-  ADOPT_COPY,
   type ClusterVolume,
   findPoint,
   findVolume,
   listPoints,
   listVolumes,
   pointJson,
-  VOLUME_HOMES,
-  VOLUME_STANDBY,
   VolumeIndex,
 } from '../volume-model/index.js'
 import { adoptVolume } from './adopt.js'
@@ -85,16 +78,13 @@ export class VolumeControl {
     return { view: store.view(), now: store.now() }
   }
 
-  move = async (request: MoveVolumeRequest): Promise<MoveVolumeResponse> => this.#leader().call('Move', request)
-  cancelMove = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('CancelMove', request)
-  adopt = async (request: VolumeRequest): Promise<Empty> =>
-    this.#leader(request.copyId ? ADOPT_COPY : VOLUME_HOMES).call('Adopt', request)
-  abandon = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Abandon', request)
-  failover = async (request: FailoverVolumeRequest): Promise<Empty> =>
-    this.#leader(VOLUME_STANDBY).call('Failover', request)
-  prepareGroups = async (request: PrepareGroupsRequest): Promise<Empty> =>
-    this.#leader(VOLUME_SOURCES).call('PrepareGroups', request)
-  remove = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Remove', request)
+  move = async (request: MoveVolumeRequest): Promise<MoveVolumeResponse> => this.#calls.call('Move', request)
+  cancelMove = async (request: VolumeRequest): Promise<Empty> => this.#calls.call('CancelMove', request)
+  adopt = async (request: VolumeRequest): Promise<Empty> => this.#calls.call('Adopt', request)
+  abandon = async (request: VolumeRequest): Promise<Empty> => this.#calls.call('Abandon', request)
+  failover = async (request: FailoverVolumeRequest): Promise<Empty> => this.#calls.call('Failover', request)
+  prepareGroups = async (request: PrepareGroupsRequest): Promise<Empty> => this.#calls.call('PrepareGroups', request)
+  remove = async (request: VolumeRequest): Promise<Empty> => this.#calls.call('Remove', request)
 
   /** Lists the restore points that contain a volume, member or group, the oldest first. */
   async points(name: string): Promise<RestorePointJson[]> {
@@ -109,7 +99,6 @@ export class VolumeControl {
 
   async restoreFromPoint(request: RestoreFromPointRequest): Promise<StartedPointRestoreJson> {
     const { store, clock } = this.modules
-    requireManagers(store.view(), RESTORE_POINTS, '--point')
     const { id, point, warnings } = await this.#calls.call('RestoreFromPoint', request)
     return {
       ID: id,
@@ -135,11 +124,5 @@ export class VolumeControl {
         return this.remove({ ...request, nodeId })
       }),
     } as grpc.UntypedServiceImplementation
-  }
-
-  #leader(feature: FeatureName = VOLUME_HOMES): LeaderCalls<typeof VolumeHomes> {
-    // The leader may be the one that does not have the call.
-    if (!this.modules.link.leading) requireManagers(this.modules.store.view(), feature, 'changing the home of a volume')
-    return this.#calls
   }
 }

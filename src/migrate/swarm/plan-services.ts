@@ -18,7 +18,6 @@ import {
 import { SHOAL_ROOT } from './options.js'
 import type { Inventory, Item } from './plan.js'
 import { imageOn, planTasks, type TaskOptions } from './plan-tasks.js'
-import { needsOwnSlots, olderManagers, upgradeRemedy } from './plan-versions.js'
 import { isNamedVolume, isPerTask, volumeName, volumeUses } from './plan-volumes.js'
 import type { ImportedService, TaskRecord } from './progress.js'
 import { imageName } from './translate.js'
@@ -68,20 +67,10 @@ export function planService(
     differences.push(`it mounts ${to} in place of ${from}: change that in its stack file`)
   const state = stateOf(service, tasks)
   const problems = [...problemsOf(inventory, service, tasks), ...taskPlans.flatMap((task) => task.problems)]
-  const older = olderManagers(inventory)
-  if (older.length > 0) {
-    const remedy = upgradeRemedy(older)
-    if (state === 'stopped')
-      differences.push(`no update runs it before "shoal service start ${Name}": to avoid that, ${remedy}`)
-    else if (nodeIds.length > 0 && needsOwnSlots(inventory, service, plan))
-      problems.push(`an older manager could start its tasks on the data of other slots: ${remedy}`)
-    else if (nodeIds.length > 1 && !hasHome)
-      differences.push(`its tasks start on the same nodes, possibly in other slots: to avoid that, ${remedy}`)
-  }
   const notes = [...differences]
   if (imagesDiffer) notes.push('the nodes have different images of its name, and a deploy gives all the same')
   if (state === 'completed') notes.push('it does not run again')
-  if (state === 'stopped' && older.length === 0) notes.push('its tasks have ended, and its next update runs them again')
+  if (state === 'stopped') notes.push('its tasks have ended, and its next update runs them again')
   const wanted = service.Spec.Mode.Replicated?.Replicas ?? 0
   if (state === 'running' && running.length < wanted)
     notes.push(`${running.length} of ${wanted} tasks run in Docker, and the switch waits for no more`)

@@ -5,7 +5,6 @@ import { type Cluster, hostnameOf, type Network, type Node, type Payload, type S
 import { FREE_BYTES_MIN } from './options.js'
 import { planService, type ServicePlan } from './plan-services.js'
 import { hasTaskOn } from './plan-tasks.js'
-import { olderManagers } from './plan-versions.js'
 import { planVolumes, type VolumePlan } from './plan-volumes.js'
 import { translateSettings } from './translate.js'
 
@@ -97,12 +96,9 @@ function itemOf(kind: Item['kind'], name: string, action: string, more: Partial<
   return { kind, name, action, bytes: 0, notes: [], problems: [], ...more }
 }
 
-function clusterItem({ cluster, nodes, hosts, raftError }: Inventory, { ports }: PlanOptions): Item {
+function clusterItem({ cluster, nodes, raftError }: Inventory, { ports }: PlanOptions): Item {
   const notes = [`Shoal uses the ports ${ports.manager}/tcp and ${ports.dataPath}/udp`]
   if (nodes.length > 1) notes.push('after a revert, tasks that do not depend on their node may run on another')
-  const older = olderManagers({ nodes, hosts })
-  if (older.length > 0)
-    notes.push(`with the older Shoal on ${older.join(', ')}, tasks may also change their slot or node in the switch`)
   const problems = raftError === null ? [] : [raftError]
   const dockerPort = cluster.DataPathPort || 4789
   if (dockerPort >= ports.dataPath && dockerPort <= ports.dataPath + 2)

@@ -113,7 +113,7 @@ export interface SwitchRecord {
   readonly id: string
   readonly startedMs: number
   readonly isAutolocked: boolean
-  /** Whether managers have version 0.2.0 (plan-versions.ts). */
+  /** Whether managers had version 0.2.0. Only the progress files of versions before 0.8.0 have it. */
   readonly hasOlderManagers?: boolean
   /** By Docker's node ID. */
   readonly shoalNodeIds: Readonly<Record<string, string>>

@@ -13,7 +13,6 @@ import { type NodeSpec, restartsAlways } from './objects.js'
 import { STOP_GRACE_MS } from './options.js'
 import { problemLines } from './plan.js'
 import type { ServicePlan } from './plan-services.js'
-import { olderManagers } from './plan-versions.js'
 import { type Prepared, refusal, synchronize } from './prepare.js'
 import type { Endpoint, Phase, Progress, ServiceRecord, Switching } from './progress.js'
 import { isPinned, startServices, unpin } from './shoal-tasks.js'
@@ -112,23 +111,19 @@ async function begin(modules: MigrationModules, options: MigrationOptions, store
   await copyVolumes(modules, 'precopyVolume', copy)
   // The copy may have taken hours. A volume whose task has moved meanwhile is copied in the downtime.
   const [found, prepared] = await update(progress, false)
-  const hasOlderManagers = olderManagers(found.inventory).length > 0
   return {
     ...prepared.progress,
     phase: 'draining',
     switch: {
       id,
       isAutolocked: found.inventory.cluster.Spec.EncryptionConfig?.AutoLockManagers === true,
-      hasOlderManagers,
       dockerDigests: digestsOfDocker({
         ...found.inventory,
         // Docker lists plugins only with a filter.
         services: found.inventory.services.filter(({ Spec }) => Spec.TaskTemplate.ContainerSpec),
       }),
       shoalNodeIds: Object.fromEntries(prepared.shoalNodeIds),
-      services: await Promise.all(
-        found.plan.services.map((plan) => recordOf(modules, plan, { ...prepared, hasOlderManagers })),
-      ),
+      services: await Promise.all(found.plan.services.map((plan) => recordOf(modules, plan, prepared))),
       volumes: found.plan.volumes
         .filter(({ serviceIds }) => serviceIds.length > 0)
         .map(({ name, nodeIds, home, usedOn, labels }) => ({ name, nodeIds, home, usedOn, labels })),
@@ -137,11 +132,7 @@ async function begin(modules: MigrationModules, options: MigrationOptions, store
   }
 }
 
-async function recordOf(
-  modules: MigrationModules,
-  plan: ServicePlan,
-  prepared: Prepared & { readonly hasOlderManagers: boolean },
-): Promise<ServiceRecord> {
+async function recordOf(modules: MigrationModules, plan: ServicePlan, prepared: Prepared): Promise<ServiceRecord> {
   const { service, running, nodeIds, state } = plan
   const { Name, TaskTemplate } = service.Spec
   const { shoalNodeIds } = prepared
@@ -152,8 +143,6 @@ async function recordOf(
     if (!endpoints.some((endpoint) => endpoint.port === port))
       modules.warn(`service ${Name}: port ${port} does not answer now, so the switch does not wait for it`)
   for (const difference of plan.differences) modules.warn(`service ${Name}: ${difference}`)
-  const pinned = prepared.hasOlderManagers && !plan.hasHome ? nodeIds.map((id) => shoalNodeIds.get(id)!) : []
-  const pins = spec ? pinsFor(spec, pinned, [...shoalNodeIds.values()]) : []
   const graceNs = TaskTemplate.ContainerSpec?.StopGracePeriod
   return {
     dockerId: service.ID,
@@ -168,7 +157,7 @@ async function recordOf(
     pins: pinsFor(service.Spec, nodeIds, [...shoalNodeIds.keys()]),
     forceUpdate:
       running.length > 0 && !restartsAlways(service.Spec) ? incrementUint64(TaskTemplate.ForceUpdate ?? 0) : null,
-    imported: spec && state ? { spec, state, pins, assignedPorts: assignedPortsOf(service) } : null,
+    imported: spec && state ? { spec, state, pins: [], assignedPorts: assignedPortsOf(service) } : null,
   }
 }
 

@@ -81,7 +81,8 @@ export function toWire(m: PeerMessage): RaftMessage {
     isDiskFull: m.isDiskFull ?? false,
     reserveUsedPercent: m.reserveUsedPercent ?? 0,
     hasLostEntries: m.hasLostEntries ?? false,
-    knowsTaskChanges: m.knowsTaskChanges ?? false,
+    // A leader of 0.7.0 sends a snapshot instead of its log to a member without this.
+    knowsTaskChanges: m.type === 'MsgAppResp' && m.reject,
   }
 }
 
@@ -122,7 +123,6 @@ export function fromWire(m: RaftMessage): PeerMessage | null {
     ...(m.isDiskFull && { isDiskFull: true }),
     ...(m.reserveUsedPercent > 0 && { reserveUsedPercent: m.reserveUsedPercent }),
     ...(m.hasLostEntries && { hasLostEntries: true }),
-    ...(m.knowsTaskChanges && { knowsTaskChanges: true }),
   }
 }
 

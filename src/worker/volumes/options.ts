@@ -4,8 +4,6 @@ export const REPORTED_VOLUMES_MAX = 2_000
 export const REPORT_INTERVAL_MS = 500
 /** How long to wait before a failed change on disk is tried again, in ms. */
 export const RETRY_MS = 5_000
-/** How long the sender may take to exit once an older target has closed the connection after the final pass, in ms. */
-export const SENDER_EXIT_MS = 5_000
 /** The tasks are stopped after a pass that took no longer, in ms. */
 export const SHORT_PASS_MS = 1_000
 /** They are also stopped after this many passes, since a busy volume never has a short one. */

@@ -8,7 +8,7 @@ import { dialPeer, type SwarmContext } from '../images/index.js'
 
 export const MOVE_PROTOCOL = 'shoal-volume/1'
 export const SNAPSHOT_PROTOCOL = 'shoal-snapshot/1'
-/** With this header, the request offers the present framing, and the response accepts it. */
+/** The header with which both sides name their framing. A node of 0.7.0 needs it. */
 const FRAMES_HEADER = 'shoal-frames'
 const CONNECT_TIMEOUT_MS = 15_000
 
@@ -27,10 +27,9 @@ export const peerAddress = (host: string, port: number | null): string =>
 
 /** Answers another node's request for an upgrade. */
 export function acceptPeer({ headers }: IncomingMessage, connection: Duplex, options: FrameStreamOptions): FrameStream {
-  const isOlder = headers[FRAMES_HEADER] !== '1'
-  const accepted = `Upgrade: ${headers.upgrade}\r\n${isOlder ? '' : `${FRAMES_HEADER}: 1\r\n`}`
+  const accepted = `Upgrade: ${headers.upgrade}\r\n${FRAMES_HEADER}: 1\r\n`
   connection.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n${accepted}\r\n`)
-  return new FrameStream(connection, { ...options, isOlder })
+  return new FrameStream(connection, options)
 }
 
 /** Connects to another node, and upgrades the connection. `unreachable`: as for `dialPeer`. @throws unavailable `connectionLost` */
@@ -57,10 +56,10 @@ function upgrade(connection: Duplex, remote: PeerRequest): Promise<FrameStream> 
   connection.on('error', () => connection.destroy())
   return new Promise((resolve, reject) => {
     request({ createConnection: () => connection, path: remote.path, headers })
-      .on('upgrade', (response: IncomingMessage, _: Duplex, head: Buffer) => {
+      .on('upgrade', (_response: IncomingMessage, _: Duplex, head: Buffer) => {
         connection.pause()
         if (head.length > 0) connection.unshift(head)
-        resolve(new FrameStream(connection, { ...remote, isOlder: response.headers[FRAMES_HEADER] !== '1' }))
+        resolve(new FrameStream(connection, remote))
       })
       .on('response', ({ statusCode }) => reject(new Error(`it has refused the transfer with status ${statusCode}`)))
       .on('error', reject)

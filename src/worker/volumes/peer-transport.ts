@@ -15,7 +15,7 @@ import {
   type VolumeRecord,
 } from '../../runtime/index.js'
 import type { ImageDistribution, SwarmContext } from '../images/index.js'
-import { FREE_BYTES_MIN, LIVE_PASSES_MAX, PASS_INTERVAL_MS, SENDER_EXIT_MS, SHORT_PASS_MS } from './options.js'
+import { FREE_BYTES_MIN, LIVE_PASSES_MAX, PASS_INTERVAL_MS, SHORT_PASS_MS } from './options.js'
 import { acceptPeer, connectToPeer, MOVE_PROTOCOL, peerAddress, SNAPSHOT_PROTOCOL } from './peer-connection.js'
 import type { ReceiveJob, SendJob, VolumeTransport } from './transport.js'
 import { wantedSizeBytes } from './volume-state.js'
@@ -62,7 +62,7 @@ export class PeerVolumeTransport implements VolumeTransport {
   }
 
   async send(job: SendJob, signal: AbortSignal): Promise<void> {
-    const { clock, tool, server } = this.modules
+    const { tool, server } = this.modules
     const { name, group, labels, createdMs, mountpoint } = job.record
     // Another node may have sent a link in place of a member.
     if (group && !(await lstat(mountpoint).catch(() => null))?.isDirectory())
@@ -79,10 +79,7 @@ export class PeerVolumeTransport implements VolumeTransport {
     const sender = tool.start('send', ['--root', root, '--', ...job.excludedMembers])
     const sent = sendOutput(frames, sender)
     const verified = serveRequests(frames, sender, job)
-    // An older target sends no end frame, but closes the connection, possibly before the sender's exit is seen here.
-    const awaitExit = (): unknown => sender.stdin.writable || clock.sleep(SENDER_EXIT_MS, signal).catch(() => {})
     try {
-      if (frames.options.isOlder) return await Promise.race([sent, verified.finally(awaitExit)])
       await Promise.all([sent, verified])
       frames.close()
     } finally {
@@ -142,7 +139,7 @@ export class PeerVolumeTransport implements VolumeTransport {
         if (ShoalError.from(caught).fields.errno === 'EPIPE') throw connectionLost(peer)
         toolFailure(caught)
       })
-      if (!frames.options.isOlder) await received.then(() => frames.finish())
+      await received.then(() => frames.finish())
       return { labels, createdMs }
     } finally {
       frames.close()

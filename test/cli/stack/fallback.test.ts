@@ -1,15 +1,11 @@
 // When the command runs a deploy itself, and what its rollback leaves alone.
 import test from 'ava'
-import { Node, NodeDescription, NodeRole } from '#proto'
 import type { Api } from '../../../src/cli/api.js'
-import { requireCancelById } from '../../../src/cli/stack/cancel.js'
-import { canSubmitDeployment, listDeployments, sizeWarning } from '../../../src/cli/stack/capabilities.js'
+import { canSubmitDeployment, listDeployments } from '../../../src/cli/stack/capabilities.js'
 import { OwnChanges } from '../../../src/cli/stack/fallback/own-changes.js'
 import { undo } from '../../../src/cli/stack/fallback/rollback.js'
 import { ApiError } from '../../../src/common/api/engine-client.js'
 import type { Service, ServiceSpec } from '../../../src/compose/stack/index.js'
-import { requireManagers } from '../../../src/manager/objects/index.js'
-import type { ReadView } from '../../../src/manager/store/index.js'
 
 const UNKNOWN = new ApiError('page not found', 404)
 
@@ -22,43 +18,24 @@ const daemon = (answer: object, Name = 'shoald', Version = '0.4.0'): Api =>
     },
   }) as Api
 
-test('only dockerd and older managers have no deployments', async (t) => {
-  const older = Node.create({ role: NodeRole.MANAGER, description: NodeDescription.create() })
-  const unfinalized = { maintenance: { unfinalized: { features: [] } } }
-  for (const nodes of [[older], []]) {
-    const view = { list: () => nodes, cluster: () => unfinalized } as unknown as ReadView
-    const { message } = t.throws(() => requireManagers(view, 'deployments', 'a deployment'))
-    t.is(await listDeployments(daemon(new ApiError(message, 409)), 's'), null)
-  }
+test('only dockerd has no deployments', async (t) => {
   t.is(await listDeployments(daemon(UNKNOWN, 'Engine'), 's'), null)
   t.is(await listDeployments(daemon(new ApiError('no', 404), 'Engine', '28.0.0'), 's'), null)
-  t.is(await listDeployments(daemon(new ApiError('no', 403), 'shoald', '0.2.0'), 's'), null)
   for (const status of [403, 404, 409])
     await t.throwsAsync(listDeployments(daemon(new ApiError('no', status)), 's'), { message: 'no' })
 })
 
-test('behind a proxy that refuses deployments, the command warns and runs the deploy, if the user may deploy', async (t) => {
+test('behind a proxy that refuses deployments, the command names the path to allow, if the user may deploy', async (t) => {
   const refusal = new ApiError('no', 403)
-  const warnings: string[] = []
-  const submits = (post: () => Promise<void>) =>
-    canSubmitDeployment(Object.assign(daemon(refusal), { post }), 's', (text) => warnings.push(text))
+  const submits = (post: () => Promise<void>) => canSubmitDeployment(Object.assign(daemon(refusal), { post }), 's')
   await t.throwsAsync(
     submits(() => Promise.reject(refusal)),
     { message: 'no\nNothing was changed.' },
   )
-  t.deepEqual(warnings, [])
-  t.false(await submits(async () => {}))
-  t.regex(warnings.join(), /runs in this command/)
-})
-
-test('managers of 0.3.0 neither get a large deploy nor cancel by ID', async (t) => {
-  const body = (count: number): { Services: object[] } => ({ Services: Array(count).fill({}) })
-  const current = daemon({ LargeDeployments: true })
-  t.is(await sizeWarning(daemon(UNKNOWN), 's', body(1000)), '')
-  t.regex(await sizeWarning(daemon(UNKNOWN), 's', body(1001)), /runs in this command/)
-  t.is(await sizeWarning(current, 's', body(10_000)), '')
-  await t.throwsAsync(sizeWarning(current, 's', body(10_001)), { message: /limit of 10000: divide it/ })
-  await t.throwsAsync(requireCancelById(daemon(UNKNOWN), 's'), { message: /needs Shoal 0.4.0/ })
+  await t.throwsAsync(
+    submits(async () => {}),
+    { message: /deployments is refused .*allow that path/ },
+  )
 })
 
 const spec = (Image: string, Replicas = 1): ServiceSpec =>

@@ -5,13 +5,11 @@ import { createServer as createTlsServer } from 'node:tls'
 import test from 'ava'
 import { AlertFormat, AlertReceiver, EmailSettings } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { Delivery } from '../../../src/manager/alerts/delivery.js'
 import { clientName } from '../../../src/manager/alerts/email.js'
 import { checkedEmailSettings, parseSmtpUrl } from '../../../src/manager/alerts/email-settings.js'
 import { Sender } from '../../../src/manager/alerts/index.js'
 import { alertOf, destinationOf } from '../../../src/manager/alerts/state.js'
-import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import type { ActiveProblem } from '../../../src/manager/problems/index.js'
 import { TestCertificates } from '../../support/certificates.js'
 import { SMTP_LOGIN, startSmtpServer } from '../../support/smtp-server.js'
@@ -153,7 +151,7 @@ test('invalid settings are refused with the remedy, and without the password', (
     t.notRegex(t.throws(() => checkedEmailSettings({ ...SETTINGS, ...change }), { message }).message, /hunter2/)
 })
 
-test('a receiver of email gets incidents and a lost quorum, and keeps older managers out', async (t) => {
+test('a receiver of email gets incidents and a lost quorum', async (t) => {
   const a = await Alerting.start(t)
   const { serverUrl } = SETTINGS
   await a.add(serverUrl, { id: 'mail', webhookUrl: '', format: AlertFormat.ALERT_EMAIL, email: SETTINGS })
@@ -162,8 +160,6 @@ test('a receiver of email gets incidents and a lost quorum, and keeps older mana
   a.managers[2]!.raft.set(0, [3])
   await a.c.clock.advance(40_000)
   t.regex(a.texts[serverUrl]!.join('|'), /^node n2 is down[^|]*\|swarm: n3 has lost the quorum[^|]*$/)
-  const older = FEATURES.filter((name) => name !== 'email-alerts')
-  t.throws(() => requireStoredFeatures(a.c.store.view(), 'm4', older), { message: /alerts by email/ })
 })
 
 test('a receiver that was stored without the field for email keeps its webhook', (t) => {

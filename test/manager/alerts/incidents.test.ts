@@ -3,7 +3,6 @@ import {
   type Alert,
   AlertFormat,
   AlertSilenceRequest,
-  NodeRole,
   NodeState,
   Placement,
   RestartCondition,
@@ -215,16 +214,6 @@ test('a problem that outlasts its cause is announced by itself', async (t) => {
   await wait(5 * MINUTE)
   t.is(a.texts.chat!.length, 2)
   t.regex(a.texts.chat![1]!, /\nResolved after .*: node n2 is down\nvolume data was not backed up\n {2}retry$/)
-})
-
-test('with a manager of an older version, no field of incidents is stored', async (t) => {
-  const { a, wait } = await start(t, 'db')
-  await a.c.store.update((tx) => tx.update('node', { ...tx.get('node', 'n1')!, role: NodeRole.MANAGER }))
-  await a.c.lose('n2')
-  await wait(MINUTE)
-  const { firing, rootCauses } = alertState(a.c.store.view())
-  t.deepEqual([firing.map((alert) => alert.severity + alert.incidentKey), rootCauses], [['', '', ''], []])
-  t.regex(a.texts.chat!.join(), /^\[FIRING:3\]/)
 })
 
 test("a node's silence covers its effects and nothing else, until it expires", async (t) => {

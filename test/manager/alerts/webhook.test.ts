@@ -3,14 +3,14 @@ import { createServer, type IncomingHttpHeaders } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import test, { type ExecutionContext } from 'ava'
-import { AlertFormat, AlertReceiver, NodeRole, ObjectKind } from '#proto'
+import { AlertFormat, AlertReceiver } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
 import { Sender } from '../../../src/manager/alerts/index.js'
 import { webhookRequest } from '../../../src/manager/alerts/message.js'
 import { alertOf } from '../../../src/manager/alerts/state.js'
 import { freePort } from '../../support/free-port.js'
 import { until } from '../../support/until.js'
-import { codeOf, list, ManagerLab } from '../lab.js'
+import { codeOf, ManagerLab } from '../lab.js'
 import { FakeClock } from '../support/fake-clock.js'
 
 interface Received {
@@ -95,14 +95,13 @@ test('errors name the cause but not the URL, redirects are not followed, and a s
   await hanging
 })
 
-test('receivers are managed through a follower, their URLs are never returned, and older managers refuse', async (t) => {
+test('receivers are managed through a follower, and their URLs are never returned', async (t) => {
   t.timeout(120_000)
   const { host, received } = await startWebhook(t)
   const lab = await ManagerLab.create(2)
   t.teardown(() => lab.close())
-  const { manager, identity } = lab.followers()[0]!
+  const { manager } = lab.followers()[0]!
   const { alerts } = manager.monitoring
-  const { stacks } = manager.features
   const add = (name: string, more: Partial<AlertReceiver>) => alerts.add(AlertReceiver.create({ name, ...more }))
   await add('ops', { webhookUrl: `http://${host}/token`, heartbeatUrl: `http://${host}/ping-token` })
   await add('broken', { webhookUrl: `http://${host}/404/token` })
@@ -126,14 +125,4 @@ test('receivers are managed through a follower, their URLs are never returned, a
     t.notRegex((await t.throwsAsync(add('bad', { webhookUrl }), { code: 'badUrl' }))!.message, /token/)
   await alerts.remove('broken')
   t.is(await codeOf(alerts.remove('broken')), 'noReceiver')
-
-  // This agent reports no features.
-  lab.agent(identity, lab.leader()!)
-  await until('the manager has a description', async () =>
-    (await list(lab.leader()!, ObjectKind.KIND_NODE)).some(
-      (o) => o.node!.role === NodeRole.MANAGER && o.node!.description,
-    ),
-  )
-  t.is(await codeOf(add('new', { webhookUrl: `http://${host}/` })), 'managersTooOld')
-  t.is(await codeOf(stacks.revisions('shop')), 'managersTooOld')
 })

@@ -33,7 +33,7 @@ async function resize(c: TestCluster, subnet: string): Promise<void> {
 /** One node, an ingress network of 13 addresses, and another network beside it. */
 async function smallCluster(): Promise<TestCluster> {
   const c = await startCluster(0)
-  await c.addNode('n1', { features: ['ingress-resize'], dataPathAddress: '10.7.0.1' })
+  await c.addNode('n1', {  dataPathAddress: '10.7.0.1' })
   await c.addNetwork('ingress', { ingress: true, ipam: ipam('10.0.0.0/28') })
   await c.addNetwork('next', { ipam: ipam('10.0.1.0/24') })
   await c.clock.settle()
@@ -154,11 +154,5 @@ test('a subnet widens the ingress network or is added to it; one that cannot wor
   for (const subnet of ['10.0.0.0/24', '10.9.0.0/20', '10.9.0.0/20', '10.9.0.0/16']) await resize(c, subnet)
   t.deepEqual(subnetsOf(c), ['10.0.0.0/24', '10.9.0.0/16'])
   t.deepEqual(ingressOf(c).vnis, [4096, 4095])
-
-  await c.addNode('older')
-  await t.throwsAsync(resize(c, '10.10.0.0/16'), {
-    message: /Shoal 0\.2\.0 or later on all nodes: upgrade or remove older$/,
-  })
-  t.like(problemsOf(c), [{ kind: 'ingress_subnet_unsupported', subject: { name: 'older' } }])
   await c.stop()
 })

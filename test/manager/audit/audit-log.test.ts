@@ -1,5 +1,5 @@
 import test from 'ava'
-import { AuditEvent, NodeRole } from '#proto'
+import { AuditEvent } from '#proto'
 import { nullLogger, unavailable } from '../../../src/common/index.js'
 import {
   AuditLog,
@@ -9,7 +9,6 @@ import {
   QUEUED_MAX,
   RETRY_MS,
 } from '../../../src/manager/audit/audit-log.js'
-import { StackPolicyControl } from '../../../src/manager/stack-policy/policy-control.js'
 import { until } from '../../support/until.js'
 import { ControlLab } from '../control/lab.js'
 import { FakeClock } from '../support/fake-clock.js'
@@ -75,12 +74,4 @@ test('without a leader the latest entries wait, and are stored when there is one
   await clock.advance(3 * RETRY_MS)
   await until('all are stored', () => stored().length === QUEUED_MAX)
   t.is(stored()[0]!.id, 'e5')
-})
-
-test('entries and grants are not stored while an older manager would drop them', async (t) => {
-  const { lab, log, modules } = await start()
-  await lab.node({ role: NodeRole.MANAGER }, { hostname: 'old' })
-  await t.throwsAsync(log.commit(entry(1)), { code: 'managersTooOld' })
-  const request = { stack: 'shop', add: [{ kind: 'port', value: '80' }], remove: [] }
-  await t.throwsAsync(new StackPolicyControl(modules).updateGrants(request, null), { code: 'managersTooOld' })
 })

@@ -2,7 +2,6 @@ import test from 'ava'
 import {
   Mount,
   MountType,
-  NodeRole,
   ObjectKind,
   ResourceRequirements,
   Resources,
@@ -104,15 +103,6 @@ test('a count outside the limits, a target above the CPU limit and local volumes
   t.regex(await warnings(limited), /CPU limit is 100% of the reservation, so the service never scales up/)
   t.regex(await warnings(volume('data')), /replicas on different nodes see different data/)
   t.regex(await warnings(volume('data-{{.Task.Slot}}')), /after a scale-down no task serves the data/)
-})
-
-test('older managers and workers are refused by name', async (t) => {
-  const lab = await ControlLab.create()
-  await lab.node({}, { hostname: 'new', features: ['autoscale'] })
-  await lab.node({}, { hostname: 'w1' })
-  await t.throwsAsync(lab.service(fileSpec(POLICY)), { code: 'nodesTooOld', message: /upgrade w1$/ })
-  await lab.node({ role: NodeRole.MANAGER }, { hostname: 'm2' })
-  await t.throwsAsync(lab.service(fileSpec(POLICY)), { code: 'managersTooOld', message: /upgrade or demote m2$/ })
 })
 
 test('the API shows the count, and an update that was read before a decision neither conflicts nor undoes it', async (t) => {

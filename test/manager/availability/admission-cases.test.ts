@@ -1,21 +1,7 @@
 import { type Mount, TaskReadiness, TaskState, UpdateConfig, UpdateOrder } from '#proto'
 import { availability } from '../../../src/manager/availability/index.js'
 import type { ServiceOptions } from '../support/service-spec.js'
-import {
-  type Change,
-  down,
-  ENDED,
-  GLOBAL,
-  inState,
-  JOB,
-  lacks,
-  mount,
-  readOnly,
-  reports,
-  service,
-  task,
-  unregistered,
-} from '../support/state.js'
+import { type Change, down, ENDED, GLOBAL, inState, JOB, mount, readOnly, service, task, unregistered } from '../support/state.js'
 import { admissionOf, problemsOf, testTable } from '../support/table.js'
 
 const minimum = (value: string, replicas = 2): ServiceOptions => ({
@@ -46,11 +32,9 @@ testTable('a minimum has to let tasks be replaced', [], admissionOf(availability
   'nor for other volumes': ['', service('app', [readOnly('db{{.Task.Slot}}'), mount('logs')], { replicas: 2 })],
 })
 
-testTable('readiness needs a service and current nodes', [], admissionOf(availability, 'app'), {
-  liveness: ['', reports('m1', { features: [] }), health('liveness')],
+testTable('readiness needs a service', [], admissionOf(availability, 'app'), {
+  liveness: ['', health('liveness')],
   'a job': [/does not apply to jobs/, health('readiness', JOB)],
-  'older manager': [/on all managers/, lacks('m1', 'readiness'), health('readiness')],
-  'older worker': [/upgrade w1, or remove the label$/, lacks('w1', 'readiness'), health('readiness')],
   'a node is joining': ['', unregistered('w4'), health('readiness')],
 })
 testTable('a rollback is not refused for its minimum', [], admissionOf(availability, 'app', true), {

@@ -134,17 +134,6 @@ testBackups('of two nodes with a volume of the same name, none is chosen without
   })
 })
 
-testBackups('older managers prevent a target, and an older worker fails the backup of its volumes', async (t, c) => {
-  await c.describe('m1', { features: [] })
-  await t.throwsAsync(c.addTarget(), { code: 'managersTooOld' })
-  t.deepEqual(c.received, [])
-  await c.describe('m1', {})
-  await c.describe('w1', { features: [] })
-  await c.addTarget()
-  await c.backUp({ volumes: ['db'], node: 'w1' })
-  t.is(c.runs()[0]!.error, 'node w1 runs a Shoal without backups: upgrade it to Shoal 0.2.0 or later')
-})
-
 testBackups('a volume on a node that is down is restored elsewhere only by force', async (t, c) => {
   await c.addTarget()
   await c.disconnect('w1')

@@ -1,7 +1,6 @@
 // Dumps in the backups of a group. On simulated nodes, the command `dump N` writes N bytes, and any other fails.
 import { BackupFailure } from '#proto'
 import { errorOf } from '../../../src/api/convert/backup.js'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { AUTO_DUMP_SCRIPT } from '../../../src/manager/backups/auto-dump.js'
 import { dumpCommands, dumpProblems } from '../../../src/manager/backups/dumps.js'
 import { createService, updateService } from '../../simulation/cluster/commands.js'
@@ -113,15 +112,10 @@ testBackups('a dump is repeated after the mode stop, and a service without repli
   t.regex(problems(c)[0]!.cause, /the dump of shop_db has failed: it has 0 replicas/)
 })
 
-testBackups('the label needs a group and new nodes, and an older home lets no backup expire', async (t, c) => {
-  const shop = await Shop.create(c, KEEPS_ONE)
+testBackups('the label needs a group and a valid command', async (t, c) => {
+  await Shop.create(c, KEEPS_ONE)
   await t.throwsAsync(createService(c.sim, 'web', { labels: { 'shoal.dump': 'dump 1' } }), {
     message: /mounts no volume with shoal.group/,
   })
   await t.throwsAsync(setDump(c, DB, '["dump", 1]'), { message: /JSON array of strings/ })
-  await setDump(c, DB, 'dump 100')
-  await c.describe('w1', { features: FEATURES.filter((name) => name !== 'group-dumps') })
-  await t.throwsAsync(setDump(c, FILES, 'dump 1'), { message: /shoal.dump.*0\.6\.0|0\.6\.0.*shoal.dump/ })
-  await shop.backUp()
-  t.deepEqual(c.volumeBackups().at(-1)!.backupVolume!.retention!.keep, {})
 })

@@ -1,6 +1,5 @@
 // `shoal backup rm` on the leader.
 import { StartRemovalRequest } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { backupId } from '../../../src/manager/backups/jobs.js'
 import { lostBackupProblems } from '../../../src/manager/backups/restorable.js'
 import { lastBackupMs } from '../../../src/manager/objects/index.js'
@@ -71,12 +70,10 @@ testBackups('all backups of a removed group go without force, and leave no probl
   t.deepEqual([await idsOf(shop), c.problems()], [[], []])
 })
 
-testBackups('a removal waits for no backup, and needs all managers upgraded', async (t, c) => {
+testBackups('a removal waits for no backup', async (t, c) => {
   const shop = await withBackups(c, 2)
   const snapshots = (await idsOf(shop)).slice(0, 1)
   c.answers.backupVolume = null
   await c.backUp({ volumes: [DB] })
   await t.throwsAsync(remove(shop, { snapshots }), { code: 'runInProgress' })
-  await c.describe('m1', { features: FEATURES.filter((name) => name !== 'backup-removal') })
-  await t.throwsAsync(remove(shop, { snapshots }), { message: /0\.7\.0/ })
 })

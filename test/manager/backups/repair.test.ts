@@ -1,7 +1,6 @@
 import { BackupDamage, BackupResult, StartRepairRequest, StartVerificationRequest } from '#proto'
 import { followRepairs } from '../../../src/api/backup-repair.js'
-import { FEATURES } from '../../../src/common/rules/features.js'
-import { BACKUP_REPAIR, damageProblems } from '../../../src/manager/backups/damage.js'
+import { damageProblems } from '../../../src/manager/backups/damage.js'
 import { lostBackupProblems } from '../../../src/manager/backups/restorable.js'
 import { lastBackupMs, mayHaveBackup } from '../../../src/manager/objects/index.js'
 import type { StoredBackup } from '../../simulation/cluster/model/backup-node.js'
@@ -9,7 +8,6 @@ import { DB, GROUP, Shop } from './group-script.js'
 import { type BackupScript, HOURLY, MINUTE, SNAPSHOT, testBackups } from './script.js'
 
 const URL = '/mnt/b/volumes/db'
-const OLDER = { features: FEATURES.filter((name) => name !== BACKUP_REPAIR) }
 const READ_ERROR = BackupDamage.create({ cause: 'wrong checksum', needsCheck: true })
 
 const stored = (c: BackupScript): StoredBackup[] => c.sim.repositories.get(URL)!
@@ -94,25 +92,6 @@ testBackups('findings about a repository that the node was not given are ignored
   c.answers.backupVolume = { result: BackupResult.create({ snapshots: [SNAPSHOT] }), findings }
   await c.backUp()
   t.deepEqual(problems(c), [])
-})
-
-testBackups("an older node's error counts as damage, and it makes no backup until the repair", async (t, c) => {
-  await setUp(c, 'corrupted')
-  await c.describe('w1', OLDER)
-  c.answers.stageVolume = { failure: { kind: 'unavailable', code: 'repositoryDamaged', message: 'damaged' } }
-  await c.restore()
-  await c.backUp()
-  t.regex(c.runs().at(-1)!.error, /^the repository is damaged: upgrade w1/)
-})
-
-testBackups('with an older manager, damage is not stored but still stops the retention', async (t, c) => {
-  await setUp(c, 'missing')
-  await c.describe('m1', OLDER)
-  await c.backUp()
-  t.is(states(c), 'ok missing ok')
-  t.deepEqual(problems(c), [])
-  t.regex(c.problems().join(), /^backup_retention_failed: .*the repository is damaged/)
-  await t.throwsAsync(repair(c), { message: /repairing backups/ })
 })
 
 testBackups('removing the volume ends a failed restore, and its repository can still be repaired', async (t, c) => {

@@ -42,7 +42,6 @@ import {
   JOB,
   job,
   labelled,
-  lacks,
   minutesAgo,
   mount,
   moving,
@@ -84,7 +83,6 @@ const ON_W2 = 'volume/db: w2, main'
 
 testTable('a backup of a named volume runs on the node that has its data', DB, backUp({ volumes: ['db'] }), {
   'its home': [ON_W1, copy('w2', 'db')],
-  'older managers': [ON_W1, reports('m1', { features: ['backups'] })],
   'no home': [ON_W1, noHome],
   'two nodes': [/exists on w1 and w2/, noHome, copy('w2', 'db')],
   'of which one has a writer': [
@@ -158,7 +156,6 @@ testTable(
     'that waits itself': [FIRST, replicas('db'), inProgress('db2', { waitingFor: 'replicas' })],
     'that is being restored': [FIRST, replicas('db'), inProgress('db2', restoreOf('db2'))],
     'of another service': [FIRST, replicas('db'), replicas('web'), inProgress('web2')],
-    'an older manager could not store that': [FIRST, replicas('db'), inProgress('db2'), lacks('m1', 'replica-backups')],
     'a pause': [/to back up anyway/, replicas('db', {}, MINIMUM), copy('w3', 'db1', sized())],
     'a snapshot': [FIRST, replicas('db', {}, MINIMUM), currentCopy('w1', 'db1', sized())],
     'a stop': [/to back up anyway/, replicas('db', { 'shoal.backup.mode': 'stop' }, MINIMUM)],
@@ -190,7 +187,7 @@ const restore =
 const withLogs = (labels = {}, options: ServiceOptions = {}): Change =>
   service('app', [mount('db'), mount('logs', labels)], options)
 testTable('a restore does not take a volume to a node where its tasks cannot start', DB, restore({ node: 'w2' }), {
-  'they can': [ON_W2, app(), lacks('w2', 'volume-groups'), lacks('m1', 'volume-groups')],
+  'they can': [ON_W2, app()],
   constraint: [/^refused: .* does not allow w2.* first let its services run on w2/, app({}, onlyOn('w1'))],
   'of a global service': [ON_W2, app({}, { ...GLOBAL, ...onlyOn('w1') })],
   drained: [/^refused: .* drained or paused.* first let its services/, app(), drained('w2')],
@@ -219,12 +216,6 @@ testTable('a restore does not take a volume to a node where its tasks cannot sta
   'during a move': [/is being moved/, moving('db', 'w3')],
   'a cache cannot be restored': [/remove the label first/, noHome, app({ 'shoal.home': 'none' })],
   'the only member of a group': ['volume/data.group: w2, main', group('data.group', 'w1', ['db'])],
-  'on an older node': [/without volume groups/, group('data.group', 'w1', ['db']), lacks('w2', 'volume-groups')],
-  'with an older manager': [
-    /restoring a group's backup needs/,
-    group('data.group', 'w1', ['db']),
-    lacks('m1', 'volume-groups'),
-  ],
   'the other members are missing': [
     /no usable data of logs/,
     group('data.group', 'w1', ['db', 'logs']),
@@ -249,11 +240,9 @@ testTable(
   [...DB, down('w1'), drained('m1')],
   restore({ force: true }),
   {
-    'the first': [ON_W2, lacks('w2', 'volume-groups')],
+    'the first': [ON_W2],
     constraint: [ON_W3, app({}, onlyOn('w3'))],
-    'too old': [ON_W3, lacks('w2', 'backups')],
-    'no sizes': [ON_W3, labelled('db', { 'shoal.size': '1G' }), lacks('w2', 'volume-size')],
-    'no groups': ['volume/data.group: w3, main', group('data.group', 'w1', ['db']), lacks('w2', 'volume-groups')],
+    'no sizes': [ON_W3, labelled('db', { 'shoal.size': '1G' }), reports('w2', { volumeSizeObstacle: 'no btrfs' })],
     'beside the other volume': [ON_W3, withLogs(), home('logs', 'w3')],
     none: [/no node can run the services/, down('w2'), down('w3')],
   },
@@ -388,7 +377,6 @@ testTable(
   {
     'it can': [ON_W1],
     down: ['volume/db: m1, main', down('w1')],
-    'too old': ['volume/db: m1, main', lacks('w1', 'backup-verify')],
     'a backup of another cluster': [ON_W1, remove('backupJob', 'volume/db')],
     'the same is in progress': [ON_W2, verified(activeRun({ hostname: 'w2' }))],
     'one of another backup': [/is in progress/, verified(activeRun({ snapshot: snapshot() }))],
@@ -402,12 +390,10 @@ testTable(
   [...DB, backedUp('db'), job('logs')],
   verify({ node: 'w2' }),
   {
-    up: [`${ON_W2}; swarm/main: m1, main`, lacks('w2', 'volume-groups')],
+    up: [`${ON_W2}; swarm/main: m1, main`],
     down: [/node w2 is down/, down('w2')],
-    'too old': [/cannot verify backups/, lacks('w2', 'backup-verify')],
     'in progress elsewhere': [/is in progress/, verified(activeRun())],
     'a group': ['volume/data.group: w2, main; swarm/main: m1, main', inGroupBackup],
-    'too old for it': [/without volume groups/, inGroupBackup, lacks('w2', 'volume-groups')],
   },
 )
 testTable(
@@ -456,22 +442,6 @@ testTable(
     missing: [/secret s3 not found/],
     'a driver': [/needs a plain secret/, secret({ driver: { name: 'vault', options: {} } })],
     'a template': [/needs a plain secret/, secret({ templating: { name: 'golang', options: {} } })],
-  },
-)
-
-testTable(
-  'older managers refuse only the backup labels that they do not know',
-  [reports('m1', { features: ['backups'] })],
-  admissionOf(backups, 'app'),
-  {
-    'a schedule': ['', app(DAILY)],
-    none: ['', lacks('m1', 'backups'), app()],
-    'without backups': [/label shoal.backup needs/, lacks('m1', 'backups'), app(DAILY)],
-    'max-shrink': [/on all managers/, app({ 'shoal.backup.max-shrink': '80%' })],
-    manual: [/on all managers/, app({ 'shoal.backup.keep': 'manual=1' })],
-    replicas: [/on all managers/, service('app', [mount('db{{.Task.Slot}}', { 'shoal.backup.replicas': 'one' })])],
-    verify: [/on all managers/, app({ 'shoal.backup.verify': '@daily', 'shoal.backup.timezone': 'UTC' })],
-    'verify-command': [/on all managers/, app({ 'shoal.backup.verify-command': 'true' })],
   },
 )
 testTable('backup labels are checked at their limits', [], admissionOf(backups, 'app'), {

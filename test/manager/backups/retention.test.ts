@@ -67,26 +67,6 @@ for (const [labels, defersPrune] of [
   })
 
 testBackups(
-  'an older node is sent no counts that it would apply, and the leader applies the retention',
-  async (t, c) => {
-    await c.addTarget()
-    await c.deploy({ ...HOURLY, 'shoal.backup.command': 'dump | gzip' })
-    c.answers.backupVolume = saved({ id: 'beef', nodeId: '' })
-    c.answers.applyRetention = saved({ id: 'beef' })
-    await c.wait(31 * MINUTE)
-    t.deepEqual(c.volumeBackups()[0]!.backupVolume!.keep, {})
-    t.like(
-      c.received.find(({ operation }) => operation.applyRetention),
-      {
-        nodeId: 'm1',
-        operation: { applyRetention: { snapshotId: 'beef', retention: { keep: { daily: 7 }, nodeId: 'w1' } } },
-      },
-    )
-    t.regex(c.problems().join(), /^backup_unreliable: .*pipeline.*upgrade the node to Shoal 0\.2\.0 or later/)
-  },
-)
-
-testBackups(
   'a backup that has shrunk is in the output, and a problem until the operator decides or the size returns',
   async (t, c) => {
     await c.addTarget()
@@ -122,7 +102,7 @@ testBackups(
   },
 )
 
-testBackups('a pin is refused for a wrong ID, during a run, and while a manager would not honour it', async (t, c) => {
+testBackups('a pin is refused for a wrong ID, and during a run', async (t, c) => {
   await c.addTarget()
   c.setBackups([SNAPSHOT, { ...SNAPSHOT, id: 'ab00' }])
   await t.throwsAsync(pin(c, { snapshot: 'shop_db' }), { code: 'badBackupId' })
@@ -132,8 +112,6 @@ testBackups('a pin is refused for a wrong ID, during a run, and while a manager 
   c.answers.backupVolume = null
   await c.backUp()
   await t.throwsAsync(pin(c, {}), { code: 'runInProgress' })
-  await c.describe('m1', { features: ['backups'] })
-  await t.throwsAsync(pin(c, {}), { code: 'managersTooOld' })
   t.false(c.received.some(({ operation }) => operation.pin))
 })
 

@@ -122,14 +122,9 @@ testBackups(
 
 testBackups('bad requests are refused, and recorded as no verification', async (t, c) => {
   await backedUp(c)
-  await c.sim.join('old')
-  await c.describe('old', { features: ['backups'] })
   await t.throwsAsync(verify(c, { volumes: ['db'], snapshot: 'ffff' }), { code: 'noBackup' })
-  await t.throwsAsync(verify(c, { volumes: ['db'], node: 'old' }), { code: 'nodeTooOld' })
   await t.throwsAsync(verify(c, { volumes: ['../swarm'] }), { code: 'badVolumeName' })
   await t.throwsAsync(verify(c, { snapshot: 'abcd' }), { code: 'noVolume' })
-  await c.describe('m1', { features: ['backups'] })
-  await t.throwsAsync(verify(c), { code: 'managersTooOld' })
   t.deepEqual(runs(c), [])
   t.throws(() => parsePolicy({ 'shoal.backup.verify': 'true' }, 0), { message: /takes a schedule such as @weekly/ })
 })

@@ -1,3 +1,4 @@
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import 'reflect-metadata'
 import { X509Certificate } from 'node:crypto'
@@ -112,7 +113,7 @@ test('a root whose key is elsewhere: an external CA issues for it, also the way 
   const issues = new CertificateAuthority(store, systemClock, external)
   const ask = async (token: string) => {
     const { csr } = await newSigningRequest()
-    const answer = await issues.issue(IssueNodeCertificateRequest.create({ csr, token }), null)
+    const answer = await issues.issue(IssueNodeCertificateRequest.create({ features: [...FEATURES], csr, token }), null)
     const cert = new X509Certificate(Buffer.from(answer.certificate))
     t.true(publicKeyOf(csr).equals(cert.publicKey.export({ type: 'spki', format: 'der' })))
     t.true(await isIssuedBy(cert.toString(), theirs.cert))

@@ -16,6 +16,7 @@ import {
 } from '#proto'
 import { callUnary, dialGrpc } from '../../../src/common/grpc/index.js'
 import { newObjectId, systemClock } from '../../../src/common/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import {
   CertificateAuthority,
   createRoot,
@@ -205,6 +206,7 @@ test.serial(
       const { csr } = await newSigningRequest()
       const { certificate, signature } = proofOf(csr, { ...by, nodeId })
       const request = IssueNodeCertificateRequest.create({
+        features: [...FEATURES],
         csr,
         nodeId,
         lastCertificate: certificate,
@@ -240,6 +242,6 @@ test.serial('a token and the id of a node that is off are not enough to become i
   const client = dialGrpc({ address: at.address, identity: null, ca: victim.ca })
   t.teardown(() => client.close())
   const { csr } = await newSigningRequest()
-  const bare = IssueNodeCertificateRequest.create({ csr, token, nodeId: victim.nodeId })
+  const bare = IssueNodeCertificateRequest.create({ features: [...FEATURES], csr, token, nodeId: victim.nodeId })
   t.is(await codeOf(callUnary(client, CA.IssueNodeCertificate, bare, { deadlineMs: 5000 })), 'notProven')
 })

@@ -1,10 +1,9 @@
 import { createPrivateKey } from 'node:crypto'
 import test from 'ava'
-import { CAConfig, NodeRole, ObjectKind } from '#proto'
+import { CAConfig, ObjectKind } from '#proto'
 import { systemClock } from '../../../src/common/index.js'
 import { createCaClient, newSigningRequest, type RootKeyPair, signer, signLeaf } from '../../../src/manager/ca/index.js'
 import { handshakeFailure, testLeaf } from '../../../src/manager/ca/supplied-root.js'
-import { requireStoredFeatures } from '../../../src/manager/objects/index.js'
 import { type CertificateOptions, TestCertificates } from '../../support/certificates.js'
 import { ControlLab } from '../control/lab.js'
 
@@ -118,15 +117,4 @@ test('a root that the present one cannot cross-sign is refused, with a remedy th
   await t.throwsAsync(rotate(next), { message: /path length.*first run "shoal swarm ca --rotate"/ })
   await rotate(CAConfig.create({ forceRotate: 1 }))
   t.is(await rotate(next), '')
-})
-
-test('an RSA root and a manager that cannot sign with it exclude each other', async (t) => {
-  const certificates = new TestCertificates(t)
-  const rsa = configOf(certificates.issue({ key: 'rsa:2048' }))
-  const { lab, update } = await swarm()
-  await update(rsa)
-  t.throws(() => requireStoredFeatures(lab.store.view(), 'old', []), { code: 'nodeTooOld' })
-  await lab.node({ role: NodeRole.MANAGER }, { hostname: 'old', features: [] })
-  await update(configOf(certificates.issue()))
-  await t.throwsAsync(update(rsa), { message: /upgrade or demote old/ })
 })

@@ -1,16 +1,6 @@
 import test from 'ava'
-import {
-  Mount,
-  MountType,
-  NodeRole,
-  ResourceRequirements,
-  Resources,
-  Schedule,
-  ServiceMode,
-  type ServiceSpec,
-} from '#proto'
+import { ResourceRequirements, Resources, Schedule, type ServiceSpec } from '#proto'
 import { parseAutoscale } from '../../../src/common/rules/autoscale.js'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { nextDue } from '../../../src/manager/objects/index.js'
 import { strategyOf } from '../../../src/manager/placement/placement-labels.js'
 import { ControlLab, named, spec } from './lab.js'
@@ -19,19 +9,6 @@ function labelled(name: string, labels: Record<string, string>): ServiceSpec {
   const base = spec({ annotations: named(name, labels) })
   const resources = ResourceRequirements.create({ reservations: Resources.create({ nanoCpus: 5e8 }) })
   return { ...base, task: { ...base.task!, resources } }
-}
-
-const job = (cron: string): ServiceSpec =>
-  spec({
-    annotations: named('job'),
-    mode: ServiceMode.create({ replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } }),
-    schedule: Schedule.create({ cron }),
-  })
-
-function backedUp(cron: string): ServiceSpec {
-  const volumeLabels = { 'shoal.backup': cron, 'shoal.home': 'one' }
-  const mounts = [Mount.create({ type: MountType.VOLUME, source: 'data', target: '/data', volumeLabels })]
-  return spec({ annotations: named('db') }, { mounts })
 }
 
 test('a step from a number runs to the end of its field', (t) => {
@@ -51,21 +28,4 @@ test('an autoscaling policy may have spaces for commas, and a strategy capital l
   const lab = await ControlLab.create()
   const unreserved = spec({ annotations: named('web', { 'shoal.placement': 'Binpack' }) })
   await t.throwsAsync(lab.service(unreserved), { message: /needs a reservation/ })
-})
-
-test('such values are accepted only if all managers can read them', async (t) => {
-  const [current, mixed] = [await ControlLab.create(), await ControlLab.create()]
-  const older = FEATURES.filter((name) => name !== 'alternative-syntax')
-  await current.node({ role: NodeRole.MANAGER }, { hostname: 'm1', features: [...FEATURES] })
-  await mixed.node({ role: NodeRole.MANAGER }, { hostname: 'm1', features: older })
-  for (const [alternative, usual] of [
-    [backedUp('0 0/6 * * *'), backedUp('0 */6 * * *')],
-    [job('0/15 * * * *'), job('*/15 * * * *')],
-    [labelled('a', { 'shoal.placement': 'Spread' }), labelled('a', { 'shoal.placement': 'spread' })],
-    [labelled('b', { 'shoal.autoscale': 'max=3 cpu=60' }), labelled('b', { 'shoal.autoscale': 'max=3, cpu=60' })],
-  ] as const) {
-    await current.service(alternative)
-    await t.throwsAsync(mixed.service(alternative), { code: 'managersTooOld', message: /upgrade or demote m1$/ })
-    await mixed.service(usual)
-  }
 })

@@ -1,30 +1,17 @@
-import * as grpc from '@grpc/grpc-js'
+import type * as grpc from '@grpc/grpc-js'
 import test, { type ExecutionContext } from 'ava'
 import {
   AnyObject,
-  Caller,
   Config,
   ConfigSpec,
   Control,
-  CreateRequest,
   ListRequest,
   ListResponse,
-  OperateRequest,
-  RemoveRequest,
   ServiceStatus,
   ServiceStatusRequest,
   ServiceStatusResponse,
-  UpdateRequest,
-  UserRole,
 } from '#proto'
-import {
-  callUnary,
-  dialGrpc,
-  fromServiceError,
-  listenGrpc,
-  serviceDefinition,
-  unary,
-} from '../../../src/common/grpc/index.js'
+import { callUnary, dialGrpc, fromServiceError, listenGrpc, serviceDefinition } from '../../../src/common/grpc/index.js'
 import { Emitter, notFound, type ShoalError, systemClock, unavailable } from '../../../src/common/index.js'
 import type { ControlApi } from '../../../src/manager/contract.js'
 import { ForwardingControl } from '../../../src/manager/control/forwarding.js'
@@ -74,19 +61,6 @@ const leader = (control: Partial<ControlApi>) => (server: grpc.Server) =>
       localLogs: async function* () {},
     }),
   )
-
-/** A leader that was built before parts: it has the unary methods of grpc-js. */
-const olderLeader = (list: ListResponse) => (server: grpc.Server) => {
-  const { path, responseSerialize, requestDeserialize } = definition['List']!
-  grpc.Server.prototype.register.call(
-    server,
-    path,
-    unary(async () => list),
-    responseSerialize,
-    requestDeserialize,
-    'unary',
-  )
-}
 
 /** The control API of a follower whose leader, m1, is at this address. */
 function follower(t: ExecutionContext, address: string): ForwardingControl {
@@ -141,7 +115,7 @@ test.serial('a reply that is cut between parts is an error, although its beginni
   t.regex(error.code, /^grpc\d+$/)
 })
 
-test.serial('an older caller gets one message, and above 8 MiB the advice to upgrade', async (t) => {
+test.serial('a caller that accepts no parts gets one message, and above 8 MiB an error', async (t) => {
   let count = 2
   const { client } = await listen(t, leader({ list: async () => configs(count) }))
   const { path, requestSerialize, responseDeserialize } = definition['List']!
@@ -155,16 +129,7 @@ test.serial('an older caller gets one message, and above 8 MiB the advice to upg
   count = 9
   await t.throwsAsync(call(), {
     code: 'replyTooLarge',
-    message: /upgrade it to Shoal 0\.2\.0 or later, or use the leader/,
-  })
-})
-
-test.serial("an older leader's reply is accepted; above 8 MiB the error names that leader", async (t) => {
-  const small = await listen(t, olderLeader(configs(2)))
-  t.true(isSame(await callUnary(small.client, Control.List, request, options), configs(2)))
-  const { address } = await listen(t, olderLeader(configs(9)))
-  await t.throwsAsync(follower(t, address).list(request), {
-    message: `the leader m1 (${address}) runs a version of Shoal that cannot send so long a reply: upgrade it to Shoal 0.2.0 or later, or run the command there`,
+    message: /does not accept it in parts/,
   })
 })
 
@@ -201,24 +166,4 @@ test.serial("the leader's own unknown outcome gets its name, and its refusals st
   })
   answer = unavailable('diskFull', 'no space left on device')
   await t.throwsAsync(remove(), { code: 'diskFull', message: 'no space left on device' })
-})
-
-test.serial("a leader that does not know users cannot make a user's change", async (t) => {
-  let changes = 0
-  const change = async (): Promise<never> => {
-    changes++
-    throw notFound('reached', 'the leader was reached')
-  }
-  const { address } = await listen(t, leader({ create: change, update: change, remove: change, operate: change }))
-  const control = follower(t, address)
-  const calls = (caller: Caller | null): (() => Promise<unknown>)[] => [
-    () => control.create(CreateRequest.create(), caller),
-    () => control.update(UpdateRequest.create(), caller),
-    () => control.remove(RemoveRequest.create(), caller),
-    () => control.operate(OperateRequest.create(), caller),
-  ]
-  for (const call of calls(Caller.create({ user: 'ci', role: UserRole.DEPLOYER, stacks: ['shop'] })))
-    await t.throwsAsync(call(), { code: 'managersTooOld' })
-  t.is(changes, 0)
-  for (const call of calls(null)) await t.throwsAsync(call(), { code: 'reached' })
 })

@@ -1,4 +1,5 @@
 // Each row of the table of label gates, with an older follower, leader, worker and daemon.
+
 import test from 'ava'
 import {
   AnySpec,
@@ -13,11 +14,12 @@ import {
   Task,
 } from '#proto'
 import { checkLabelSupport } from '../../../src/cli/service/label-support.js'
+import { ADDRESS_JOB_LABEL } from '../../../src/common/rules/address-job.js'
 import { FEATURES, releaseOf } from '../../../src/common/rules/features.js'
 import { LABEL_GATES } from '../../../src/common/rules/label-gates.js'
 import { LABELS } from '../../../src/common/rules/label-table.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
-import { serviceLabelsOf } from '../../../src/manager/objects/index.js'
+import { managersSupport, requireManagers, serviceLabelsOf } from '../../../src/manager/objects/index.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import { FILTERS } from '../../../src/manager/placement/filters.js'
 import type { NodeInfo } from '../../../src/manager/placement/node-info.js'
@@ -37,13 +39,7 @@ function specWith(overrides: Record<string, string>): ServiceSpec {
   return spec({ annotations: named('web', at('service')) }, { labels: at('container'), mounts: [mount, image], host })
 }
 
-const SPECS = [
-  specWith({}),
-  specWith({ 'shoal.source': '0123456789abcdef' }),
-  specWith({ 'shoal.job.timeout': '1d' }),
-  specWith({ 'shoal.dump': 'auto' }),
-  specWith({ 'shoal.size': '1Gi' }),
-]
+const SPECS = [specWith({})]
 
 const daemon = (Name: string, Version: string) => ({ get: async <T>() => ({ Components: [{ Name, Version }] }) as T })
 
@@ -83,8 +79,6 @@ for (const [row, gate] of LABEL_GATES.entries()) {
     )
   })
 
-  if (release === '0.2.0') continue
-
   test(`${title}: while it is stored, an older node cannot become a manager`, async (t) => {
     const lab = await ControlLab.create()
     await lab.service(spec())
@@ -94,14 +88,24 @@ for (const [row, gate] of LABEL_GATES.entries()) {
   })
 }
 
-test('the command refuses a new label for an older shoald, but neither a stored one nor dockerd', async (t) => {
-  for (const Labels of [{ 'shoal.group': 'data' }, { 'shoal.writers': 'one' }, { 'shoal.size': '1Gi' }]) {
-    const json = { TaskTemplate: { ContainerSpec: { Mounts: [{ Source: 'db', VolumeOptions: { Labels } }] } } }
-    await t.throwsAsync(checkLabelSupport(daemon('shoald', '0.3.0'), [{ spec: json }]), {
-      message: /ignore .* 0\.4\.0/,
-    })
-    await t.notThrowsAsync(checkLabelSupport(daemon('shoald', '0.3.0'), [{ spec: json, stored: json }]))
-    await t.notThrowsAsync(checkLabelSupport(daemon('shoald', '0.4.0-dev.1'), [{ spec: json }]))
-    await t.notThrowsAsync(checkLabelSupport(daemon('Engine', '28.0.0'), [{ spec: json }]))
-  }
+test('the command refuses a new label that tasks need for dockerd, but neither a stored one nor shoald', async (t) => {
+  const json = { Labels: { [ADDRESS_JOB_LABEL]: 'true' } }
+  await t.throwsAsync(checkLabelSupport(daemon('Engine', '28.0.0'), [{ spec: json }]), {
+    message: /would ignore the label/,
+  })
+  await t.notThrowsAsync(checkLabelSupport(daemon('Engine', '28.0.0'), [{ spec: json, stored: json }]))
+  await t.notThrowsAsync(checkLabelSupport(daemon('shoald', '0.7.0'), [{ spec: json }]))
+})
+
+test('a feature of this release is refused while a manager has the previous one', async (t) => {
+  const lab = await ControlLab.create()
+  t.true(managersSupport(lab.store.view(), 'data-releases'))
+  await lab.node(
+    { role: NodeRole.MANAGER },
+    { features: FEATURES.filter((name) => name !== 'data-releases'), hostname: 'old' },
+  )
+  t.false(managersSupport(lab.store.view(), 'data-releases'))
+  t.throws(() => requireManagers(lab.store.view(), 'data-releases', 'this'), {
+    message: 'this needs Shoal 0.8.0 or later on all managers: upgrade or demote old',
+  })
 })

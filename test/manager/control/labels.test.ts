@@ -1,20 +1,8 @@
 // Labels of Shoal's that are misplaced or misspelt, and those that only an earlier version has accepted.
 import test from 'ava'
-import {
-  AnySpec,
-  DNSConfig,
-  Mount,
-  MountType,
-  NetworkSpec,
-  NodeRole,
-  ObjectKind,
-  ServiceMode,
-  type ServiceSpec,
-} from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
+import { DNSConfig, Mount, MountType, NetworkSpec, ObjectKind, ServiceMode, type ServiceSpec } from '#proto'
 import { ignoredLabels } from '../../../src/common/rules/known-labels.js'
 import type { LabelPlace } from '../../../src/common/rules/label-table.js'
-import { ADMISSIONS } from '../../../src/manager/features.js'
 import { labelProblems } from '../../../src/manager/labels/problems.js'
 import { hasMinAvailable } from '../../../src/manager/objects/index.js'
 import { ControlLab, named, spec } from './lab.js'
@@ -130,34 +118,11 @@ test('such a value is refused where one of these labels is in use', async (t) =>
   await t.throwsAsync(lab.create({ service }), { message: /large: give a size/ })
 })
 
-test('a stored invalid shoal.min-available is no minimum, and needs no upgrade of the managers', async (t) => {
+test('a stored invalid shoal.min-available is no minimum', async (t) => {
   const lab = await ControlLab.create()
   const service = await lab.service(spec())
-  await lab.node({ role: NodeRole.MANAGER }, { features: [] })
   const withMinimum = (value: string): ServiceSpec => labelled({ 'shoal.min-available': value })
-  const admit = (value: string): void => {
-    for (const admission of ADMISSIONS)
-      admission.requireManagers?.(lab.store.view(), AnySpec.create({ service: withMinimum(value) }))
-  }
-  t.throws(() => admit('majority'), { code: 'managersTooOld' })
-  t.notThrows(() => admit('50%'))
   t.false(hasMinAvailable({ ...service, spec: withMinimum('50%') }))
-})
-
-test('a unit that an older node would ignore is refused, unless the service has that value already', async (t) => {
-  const sized = (size: string): ServiceSpec => spec({}, { mounts: [mount({ 'shoal.size': size })] })
-  for (const [role, code] of [
-    [NodeRole.MANAGER, 'managersTooOld'],
-    [NodeRole.WORKER, 'nodesTooOld'],
-  ] as const) {
-    const lab = await ControlLab.create()
-    const { id } = await lab.service(sized('10Gi'))
-    await lab.node({ role }, { features: FEATURES.filter((name) => name !== 'extended-units') })
-    const update = (size: string) => lab.update(ObjectKind.KIND_SERVICE, id, { service: sized(size) })
-    await update('10Gi')
-    await t.throwsAsync(update('20Gi'), { code, message: /shoal.size=20Gi needs Shoal 0.4.0/ })
-    await update('20GiB')
-  }
 })
 
 /** A service whose spec is in the store without having been validated. Returns a function that updates it. */

@@ -57,7 +57,6 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         scopedNames: [],
         ownVolumes: [],
         quotaConstraints: [],
-        appliesExtendedTimeout: false,
         survivalRisk: null,
         addressJob: null,
         hostnameSource: '',

@@ -1,20 +1,10 @@
 // Secrets as environment variables: what the label means, and what the managers refuse.
 
 import test from 'ava'
-import {
-  ContainerSpec,
-  FileTarget,
-  NodeRole,
-  ObjectKind,
-  type SecretReference,
-  SecretSpec,
-  type ServiceSpec,
-} from '#proto'
+import { ContainerSpec, FileTarget, ObjectKind, type SecretReference, SecretSpec, type ServiceSpec } from '#proto'
 import { checkLabelSupport } from '../../../src/cli/service/label-support.js'
 import { applySecretEnvFlags } from '../../../src/cli/service/secret-env.js'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { SECRET_ENV_LABEL as LABEL, secretEnvironment, secretVariables } from '../../../src/common/rules/secret-env.js'
-import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import { ControlLab, named, spec } from './lab.js'
 
 const reference = (secretName: string, target: string, secretId = secretName): SecretReference => ({
@@ -95,17 +85,6 @@ test('a label that cannot be applied is refused', async (t) => {
   ] as const)
     await t.throwsAsync(lab.service(service), { message })
   t.regex((await lab.create({ service: user(id, 'mine') })).warnings.join(), /has no effect: .*VARIABLE=SECRET/)
-})
-
-test('older nodes prevent the label, and the label prevents older managers', async (t) => {
-  const features = FEATURES.filter((name) => name !== 'secret-env')
-  for (const role of [NodeRole.MANAGER, NodeRole.WORKER]) {
-    const { lab, id } = await labWith('x')
-    await lab.service({ ...user(id), annotations: named('early') })
-    t.throws(() => requireStoredFeatures(lab.store.view(), 'old', features), { code: 'nodeTooOld' })
-    await lab.node({ role }, { features, hostname: 'old' })
-    await t.throwsAsync(lab.service(user(id)), { code: role === NodeRole.MANAGER ? 'managersTooOld' : 'nodesTooOld' })
-  }
 })
 
 test('the flags edit the label, and name the secrets that have to be mounted', async (t) => {

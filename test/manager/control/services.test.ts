@@ -3,7 +3,6 @@ import {
   ConfigReference,
   ConfigSpec,
   type ContainerSpec,
-  DeviceRequest,
   Driver,
   EndpointMode,
   EndpointSpec,
@@ -12,12 +11,10 @@ import {
   GlobalJobMode,
   GlobalMode,
   HealthConfig,
-  HostOptions,
   Mount,
   MountType,
   NetworkAttachmentConfig,
   NetworkSpec,
-  NodeRole,
   ObjectKind,
   Placement,
   PortConfig,
@@ -506,13 +503,4 @@ test('secrets and configs: sizes, names, immutability, use', async (t) => {
     message: "secret 'my.key_1' is in use by the following services: web, api",
   })
   await lab.remove(ObjectKind.KIND_CONFIG, c.id)
-})
-
-test('a device request is refused while a manager would drop it', async (t) => {
-  const lab = await ControlLab.create()
-  const host = HostOptions.create({ deviceRequests: [DeviceRequest.create({ count: -1, capabilities: ['gpu'] })] })
-  await lab.node({ role: NodeRole.MANAGER }, { hostname: 'new', features: ['device-requests'] })
-  await lab.service(spec({ annotations: named('first') }, { host }))
-  await lab.node({ role: NodeRole.MANAGER }, { hostname: 'old' })
-  await t.throwsAsync(lab.service(spec({}, { host })), { message: /upgrade or demote old$/ })
 })

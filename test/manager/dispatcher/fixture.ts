@@ -23,6 +23,7 @@ import {
   TaskStatus,
 } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { Dispatcher, NodeLivenessTracker, Reporter } from '../../../src/manager/dispatcher/index.js'
 import { createStore } from '../../../src/manager/index.js'
 import type { Kind, Tables, Transaction } from '../../../src/manager/store/index.js'
@@ -150,7 +151,7 @@ export const times = <T>(count: number, make: (i: number) => T): T[] => Array.fr
 export const nodeId = (i: number): string => `node${String(i).padStart(5, '0')}`
 
 export const description = (i: number): NodeDescription =>
-  NodeDescription.create({ hostname: nodeId(i), dataPathAddress: `10.1.${i >> 8}.${i & 255}`, features: ['gateway'] })
+  NodeDescription.create({ hostname: nodeId(i), dataPathAddress: `10.1.${i >> 8}.${i & 255}`, features: [...FEATURES] })
 
 export const registration = (i: number, fields: Partial<Register> = {}): Register =>
   Register.create({ description: description(i), acceptsParts: true, acceptsMemberChanges: true, ...fields })

@@ -1,11 +1,10 @@
 // The period that a manager grants, and when the leader then counts a node as unresponsive and as down.
 import test from 'ava'
-import { AnySpec, ClusterSpec, LogChunk, NodeDescription, NodeRole, NodeState, RootCA, UpdateRequest } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
+import { AnySpec, ClusterSpec, LogChunk, NodeState, RootCA, UpdateRequest } from '#proto'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { grantedPeriodMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
 import { managerDialer } from '../../../src/manager/manager-dialer.js'
-import { DispatcherFixture, description, type FakeCall, nodeId, times } from './fixture.js'
+import { DispatcherFixture, type FakeCall, nodeId, times } from './fixture.js'
 
 const CURRENT = { acceptsBeatAcks: true }
 const withSetting = (seconds: number, heartbeatScaling: boolean) => ({
@@ -81,29 +80,6 @@ test('an older agent in a large cluster gets no acknowledgements, and is down as
   t.is(messages[0]!.session!.beatPeriod, 1e9)
 })
 
-test('the period is 1 s while a manager is older, and a node keeps the time that it has announced', async (t) => {
-  const d = await DispatcherFixture.create(1000, SCALING)
-  const promote = (features: readonly string[]) =>
-    d.write([
-      (tx) =>
-        tx.update('node', {
-          ...tx.get('node', nodeId(1))!,
-          role: NodeRole.MANAGER,
-          description: NodeDescription.create({ ...description(1), features: [...features] }),
-        }),
-    ])
-  const call = d.connect(0, CURRENT)
-  await d.settle()
-  await promote([])
-  await d.clock.advance(4400)
-  t.false(d.store.view().get('node', nodeId(0))!.status!.unresponsive)
-  call.send({ beat: { periodMs: 5000 } })
-  await promote(FEATURES)
-  await d.clock.advance(1000)
-  call.send({ beat: { periodMs: 1000 } })
-  t.deepEqual(await grants(call), [5000, 1000, 5000])
-})
-
 test('a node cannot announce more than the longest period', async (t) => {
   const d = await DispatcherFixture.create(3)
   const call = d.connect(0, CURRENT)
@@ -124,7 +100,7 @@ test('log lines are acknowledged once a second, since a heartbeat may wait behin
   t.deepEqual(await grants(call), [1000, 1000, 1000])
 })
 
-test('--heartbeat-scaling needs current managers, and stays on through an update by a client that does not know it', async (t) => {
+test('--heartbeat-scaling stays on through an update by a client that does not know it', async (t) => {
   const d = await DispatcherFixture.create(1000)
   const update = async (heartbeatScaling: boolean | null): Promise<void> => {
     const { id, meta } = d.store.view().cluster()!
@@ -132,19 +108,7 @@ test('--heartbeat-scaling needs current managers, and stays on through an update
     const request = UpdateRequest.create({ id, version: meta!.version, spec })
     await Promise.all([new ClusterControl(d.store, d.clock, null, []).update(request), d.settle()])
   }
-  const setRole = (role: NodeRole) =>
-    d.write([
-      (tx) =>
-        tx.update('node', {
-          ...tx.get('node', nodeId(1))!,
-          role,
-          description: NodeDescription.create({ hostname: 'old' }),
-        }),
-    ])
   await d.write([(tx) => tx.update('cluster', { ...tx.cluster()!, rootCa: RootCA.create() })])
-  await setRole(NodeRole.MANAGER)
-  await t.throwsAsync(update(true), { message: /^--heartbeat-scaling needs Shoal 0.4.0 or later on all managers/ })
-  await setRole(NodeRole.WORKER)
   const periods: number[] = []
   for (const value of [null, true, null, false]) {
     await update(value)

@@ -18,7 +18,7 @@ import { FEATURES } from '../../../src/common/rules/features.js'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { networkPolicyOf } from '../../../src/manager/dispatcher/network-policy.js'
 import { allowListWarnings } from '../../../src/manager/gateway/allow-warnings.js'
-import { parseDeniedEgress, requireEgressSupportToJoin, withFormerAdmins } from '../../../src/manager/objects/index.js'
+import { parseDeniedEgress, withFormerAdmins } from '../../../src/manager/objects/index.js'
 import { stackPolicy } from '../../../src/manager/stack-policy/feature.js'
 import { updateGrants } from '../../../src/manager/stack-policy/grants.js'
 import { DispatcherFixture, description, type FakeCall, task } from './fixture.js'
@@ -51,7 +51,7 @@ test('ranges are stored in one form, and invalid ones are refused by value', (t)
   t.throws(() => parseDeniedEgress({ ranges: Array(257).fill('metadata') }), { message: /can have 256/ })
 })
 
-test('--deny-egress needs current nodes, outlasts an update without it, and reaches nodes with its grants', async (t) => {
+test('--deny-egress outlasts an update without it, and reaches nodes with its grants', async (t) => {
   // A cluster that an older version has stored has no such field.
   const d = await DispatcherFixture.create(1, { spec: ClusterSpec.decode(new Uint8Array()), rootCa: RootCA.create() })
   const update = async (ranges: string[] | null): Promise<void> => {
@@ -61,21 +61,18 @@ test('--deny-egress needs current nodes, outlasts an update without it, and reac
     await control.update(UpdateRequest.create({ id, version: meta!.version, spec }))
     await d.settle()
   }
-  await t.throwsAsync(update(['metadata']), { message: /0.5.0 or later on all nodes: upgrade or remove node00000/ })
   const call = d.connect(0, { description: { ...description(0), features: [...FEATURES] } })
   await d.settle()
   t.deepEqual(await lastPolicy(call), NetworkPolicy.create())
   await update(['192.0.2.0/24'])
   await update(null)
   t.deepEqual((await lastPolicy(call))?.deniedEgress, ['192.0.2.0/24'])
-  t.throws(() => requireEgressSupportToJoin(d.store.view(), []), { message: /would ignore/ })
   const request = UpdateGrantsRequest.create({ stack: 'pr-*', add: [{ kind: 'egress', value: '192.0.2.7' }] })
   await d.write([(tx) => void updateGrants(tx, request)])
   await d.settle()
   t.deepEqual((await lastPolicy(call))?.egressGrants, [{ stack: 'pr-*', ranges: ['192.0.2.7/32'] }])
   await update([])
   t.deepEqual(await lastPolicy(call), NetworkPolicy.create())
-  t.notThrows(() => requireEgressSupportToJoin(d.store.view(), []))
 })
 
 test('a node learns of access rules before it gets the task, and of their removal', async (t) => {

@@ -30,7 +30,6 @@ import {
   inState,
   JOB,
   labelled,
-  lacks,
   minutesAgo,
   mount,
   node,
@@ -89,8 +88,6 @@ testTable('a volume is armed when its home is ready, and a failover could follow
   'label removed': ['no lease', labelled('db', STANDBY)],
   'no standby': ['no lease', volume('db', { standby: null })],
   'no lease yet': ['update', volume('db', { lease: null })],
-  'older manager': ['nothing', volume('db', { lease: null }), lacks('m1', 'volume-failover')],
-  'older standby': [/^node w2 needs/, lacks('w2', 'volume-failover')],
   'home removed': ['its home was removed from the swarm', remove('node', 'w1')],
   'standby removed': ['its standby was removed from the swarm', remove('node', 'w2')],
   'no snapshot': ['its standby has no snapshot yet', standbyReports({ hasSnapshot: false })],
@@ -162,8 +159,6 @@ testTable('a volume that does not or would not fail over is a problem', UNARMED,
   'home down, armed': ['', arm, down('w1')],
   refused: [/^failover_refused db: .* too old/, arm, lease({ refusal: 'too old' })],
   'a wait': ['', labelled('db', WAIT)],
-  'an older standby': ['', lacks('w2', 'failover-after')],
-  both: [/^label_ignored db/, labelled('db', WAIT), lacks('w2', 'failover-after')],
 })
 
 const app = (labels: Record<string, string>, options: ServiceOptions = {}): Change =>
@@ -182,11 +177,6 @@ testTable(
       service('web', [mount('db', AUTOMATIC)]),
       app({}, ON_HOST),
     ],
-    'none has it': ['', reports('m1', { features: ['volume-size', 'volume-standby'] }), app(STANDBY, ON_HOST)],
-    'older manager': [/max-loss needs/, lacks('m1', 'volume-failover'), app(AUTOMATIC)],
-    'older worker': [/upgrade w3/, lacks('w3', 'failover-after'), app(AUTOMATIC), app(WAIT)],
-    'which is excluded': ['', lacks('w3', 'failover-after'), app(WAIT, onlyOn('w1'))],
-    'which has joined since': ['', lacks('w3', 'failover-after'), app(WAIT), app(WAIT)],
     'a node is joining': ['', unregistered('w4'), app(WAIT)],
   },
 )

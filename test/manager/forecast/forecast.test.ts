@@ -26,7 +26,6 @@ import { impactText } from '../../../src/common/api/forecast.js'
 import { runAtOnce } from '../../../src/common/index.js'
 import { readBaseline } from '../../../src/manager/forecast/baseline.js'
 import { forecastFailures } from '../../../src/manager/forecast/forecast.js'
-import { forecast } from '../../../src/manager/forecast/index.js'
 import { stackOf } from '../../../src/manager/objects/index.js'
 import type { ServiceOptions } from '../support/service-spec.js'
 import {
@@ -42,7 +41,6 @@ import {
   home,
   inState,
   JOB,
-  lacks,
   mount,
   node,
   onlyOn,
@@ -56,7 +54,7 @@ import {
   task,
   volume,
 } from '../support/state.js'
-import { admissionOf, type Cases, testTable } from '../support/table.js'
+import { type Cases, testTable } from '../support/table.js'
 
 const on = (nodeId: string, isPublished = false) => ({
   nodeId,
@@ -303,14 +301,6 @@ testTable('the services of other stacks count, and are not named', [], failing([
     onW1('shop_a', [], { labels: { 'shoal.placement.with': 'blog_b' } }),
     onW1('blog_b', [], onlyOn('w1')),
   ],
-})
-
-testTable('only the value host needs new managers', [lacks('m1', 'forecast')], admissionOf(forecast, 'web'), {
-  host: [
-    /^refused: the label shoal.survive=host needs Shoal 0.4.0/,
-    service('web', [], { labels: { 'shoal.survive': 'host' } }),
-  ],
-  another: ['', service('web', [], { labels: { 'shoal.survive': 'winter' } })],
 })
 
 const manager = (id: string, reachability: Reachability): Change =>

@@ -27,7 +27,6 @@ import { GatewayFeed } from '../../../src/manager/dispatcher/gateway-feed.js'
 import { newKey } from '../../../src/manager/gateway/certificate.js'
 import { parseDomainLabels } from '../../../src/manager/gateway/labels.js'
 import { gatewayAttachment } from '../../../src/manager/gateway/network.js'
-import { gatewayProblems } from '../../../src/manager/gateway/problems.js'
 import { createInternalRoot, issueInternal } from '../../../src/manager/gateway/x509.js'
 import { gatewayNetwork, timestamp } from '../../../src/manager/objects/index.js'
 import { isDirty, newTask } from '../../../src/manager/orchestrator/index.js'
@@ -200,18 +199,6 @@ test('the gateway and a service cannot both have port 443', async (t) => {
   await t.throwsAsync(lab.control.service(traefik), { message: /already in use by the gateway/ })
 })
 
-test('an older manager blocks the gateway and domains; an older worker is reported', async (t) => {
-  const lab = await DomainLab.create(t)
-  const old = await lab.control.node({ role: NodeRole.MANAGER }, { hostname: 'old' })
-  await t.throwsAsync(lab.enable(), { code: 'managersTooOld' })
-  await t.throwsAsync(lab.service('shop', { 'shoal.domain': 'a.test' }), { code: 'managersTooOld' })
-  await lab.store.update((tx) => tx.update('node', { ...tx.get('node', old.id)!, role: NodeRole.WORKER }))
-  await lab.enable({ constraints: ['node.hostname!=none'] })
-  t.like(gatewayProblems(lab.store.view(), 0), [{ kind: 'gateway_not_serving', subject: { name: 'old' } }])
-  await until('the new node has an address', () => gatewayAttachment(lab.store.view(), NODE_ID))
-  t.is(gatewayAttachment(lab.store.view(), old.id), null)
-})
-
 test("the first domain replaces a service's tasks, and later ones do not; its network is not for others", async (t) => {
   const lab = await DomainLab.create(t)
   const relabel = async (id: string, value: string) => {
@@ -292,10 +279,10 @@ test('a gateway is told when one that can take over reaches more routes, and whe
   const report = async (
     id: string,
     unreachableRoutes: number,
-    { unresponsive = false, error = '', feature = 'gateway-health' } = {},
+    { unresponsive = false, error = '' } = {},
   ) => {
     const description = NodeDescription.create({
-      features: ['gateway', feature],
+      
       gateway: GatewayStatus.create({ unreachableRoutes, error }),
     })
     const status = NodeStatus.create({ state: NodeState.NODE_READY, unresponsive })
@@ -306,7 +293,7 @@ test('a gateway is told when one that can take over reaches more routes, and whe
   t.false(await report(other.id, 0))
   t.true(await report(NODE_ID, 1))
   t.false(await report(other.id, 1))
-  for (const unfit of [{ unresponsive: true }, { error: 'port 80 is in use' }, { feature: 'older' }]) {
+  for (const unfit of [{ unresponsive: true }, { error: 'port 80 is in use' }]) {
     t.true(await report(other.id, 0))
     t.false(await report(other.id, 0, unfit))
   }

@@ -7,7 +7,6 @@ import { commandLine } from '../../../src/manager/gateway/lego.js'
 import { legoFailure } from '../../../src/manager/gateway/lego-errors.js'
 import { DNS_RETEST_MS, HOUR_MS } from '../../../src/manager/gateway/options.js'
 import { gatewayProblems } from '../../../src/manager/gateway/problems.js'
-import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import { updateGrants } from '../../../src/manager/stack-policy/grants.js'
 import { authorizeObject, authorizePayloadUpdate, authorizeSpec } from '../../../src/manager/stack-policy/index.js'
 import { named } from '../control/lab.js'
@@ -150,7 +149,6 @@ test('what DNS-01 depends on cannot be removed, and other settings change withou
   await lab.service('all', { 'shoal.domain': WILDCARD })
   await t.throwsAsync(lab.enable(), { message: /service all needs the present settings/ })
   await t.throwsAsync(lab.control.remove(ObjectKind.KIND_SECRET, secretId(lab)), { message: /in use by the gateway/ })
-  t.throws(() => requireStoredFeatures(lab.store.view(), 'm2', []), { message: /would drop the settings for DNS-01/ })
   lab.lego.token = 'second-token'
   await t.notThrowsAsync(lab.enable({ dns: DNS, disableAccessLog: true }))
   await t.throwsAsync(

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { GatewaySpec, NodeRole, ObjectKind } from '#proto'
+import { GatewaySpec, ObjectKind } from '#proto'
 import { changedSpec } from '../../../src/api/routes/gateway.js'
 import { systemClock } from '../../../src/common/index.js'
 import { AcmeClient, type ExternalAccountBinding } from '../../../src/manager/gateway/acme-client.js'
@@ -71,7 +71,7 @@ test('the HMAC key stays through other changes, is never returned, and is remove
   t.is(stored(), '')
 })
 
-test('an incomplete binding is refused without quoting its key, as is any binding with an older manager', async (t) => {
+test('an incomplete binding is refused without quoting its key', async (t) => {
   const lab = await DomainLab.create(t)
   await lab.enable(BINDING)
   const cases: [Parameters<DomainLab['enable']>[0], RegExp][] = [
@@ -83,8 +83,6 @@ test('an incomplete binding is refused without quoting its key, as is any bindin
     [{ ...BINDING, eabHmacKey: 'my key!' }, /^invalid EAB HMAC key: use the one from the CA, which is in base64url$/],
   ]
   for (const [settings, message] of cases) await t.throwsAsync(lab.enable(settings), { message })
-  await lab.control.node({ role: NodeRole.MANAGER }, { hostname: 'old', features: ['gateway'] })
-  await t.throwsAsync(lab.enable(BINDING), { code: 'managersTooOld' })
 })
 
 test("a binding belongs to its directory, which is not Let's Encrypt's", (t) => {

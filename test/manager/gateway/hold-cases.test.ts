@@ -97,7 +97,6 @@ testTable(
       s.node('w3', ({ status }) => ({ status: { ...status!, unresponsive: true } })),
     ],
     'the second gateway fails': [MAY_STOP, gateways(DRAINED, { error: 'no haproxy' })],
-    'the second gateway is too old to hold': [MAY_STOP, gateways(DRAINED, {}), s.lacks('w3', 'request-holds')],
     'the task has ended meanwhile': [HELD, gateways(DRAINED), s.task('shop_db.1', 'w1', s.ENDED)],
     'a request runs for 9 s': [HELD, asking('shop_db.1', 9)],
     'a request runs for 11 s': [MAY_STOP, asking('shop_db.1', 11)],

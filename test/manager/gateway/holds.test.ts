@@ -135,7 +135,6 @@ test('a gateway that cannot hold is a problem, and delays no stop', async (t) =>
       { gateway: GatewayStatus.create({ lacksLua: true }) },
       /shop.test in a restart because its HAProxy .* without Lua/,
     ],
-    [{ features: FEATURES.filter((name) => name !== 'request-holds') }, /because it has an older Shoal/],
   ] as const) {
     const { c, ids, describe, update, runs } = await startShop(t)
     t.deepEqual(holdProblems(c.store.view(), 0), [])

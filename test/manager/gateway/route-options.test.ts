@@ -1,27 +1,15 @@
 // What managers accept of wildcards, protocols, access rules and error pages, and what they send to gateways.
 import test from 'ava'
-import {
-  ConfigSpec,
-  EndpointSpec,
-  GatewayStatus,
-  type GatewayUpdate,
-  NetworkAttachment,
-  NodeRole,
-  ObjectKind,
-  PortConfig,
-  SecretSpec,
-} from '#proto'
+import { ConfigSpec, type GatewayUpdate, NetworkAttachment, ObjectKind, SecretSpec } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { domainStatus } from '../../../src/common/rules/domain-status.js'
 import { RESTRICTED_SERVICE_ID } from '../../../src/common/rules/gateway.js'
-import { ingressNetwork } from '../../../src/manager/control/index.js'
 import { GatewayFeed } from '../../../src/manager/dispatcher/gateway-feed.js'
 import { newKey } from '../../../src/manager/gateway/certificate.js'
 import { parseHtpasswd } from '../../../src/manager/gateway/htpasswd.js'
 import { parseDomainLabels } from '../../../src/manager/gateway/labels.js'
 import { gatewayAttachment } from '../../../src/manager/gateway/network.js'
 import { gatewayProblems } from '../../../src/manager/gateway/problems.js'
-import { domainWarnings } from '../../../src/manager/gateway/validate.js'
 import { createInternalRoot, issueInternal } from '../../../src/manager/gateway/x509.js'
 import { until } from '../../support/until.js'
 import { named, spec } from '../control/lab.js'
@@ -158,7 +146,6 @@ test('password files and pages must be valid and cannot be removed, and gateways
     [false, true, 'back soon', 0],
     [false, false, '', 2],
   ])
-  t.deepEqual(sentTo((await lab.control.node({}, { features: ['gateway'] })).id), [[true, false, '', 0]])
 })
 
 test('if the password file is gone, the route is closed and reported, and the service can be changed', async (t) => {
@@ -183,33 +170,6 @@ test('if the password file is gone, the route is closed and reported, and the se
   })
   await lab.control.create(secret('users', USERS))
   t.is((await lab.until('a.test', (d) => (d.routes[0]!.access!.usersId ? d : null))).routes[0]!.access!.error, '')
-})
-
-test('an older manager blocks the options; an older gateway and a published port are reported', async (t) => {
-  const lab = await DomainLab.create(t)
-  const old = await lab.control.node(
-    { role: NodeRole.MANAGER },
-    { hostname: 'old', features: ['gateway'], gateway: GatewayStatus.create({ revision: 1 }) },
-  )
-  const labels = domainLabels('a.test', { allow: '192.0.2.0/24' })
-  for (const refused of [labels, domainLabels('*.a.test', {}), domainLabels('a.test', { protocol: 'h2c' })])
-    await t.throwsAsync(lab.service('web', refused), { code: 'managersTooOld' })
-  await lab.service('plain', domainLabels('b.test', {}))
-  const demoted = { role: NodeRole.WORKER, spec: { ...old.spec!, desiredRole: NodeRole.WORKER } }
-  await lab.store.update((tx) => tx.update('node', { ...tx.get('node', old.id)!, ...demoted }))
-  await lab.enable({ constraints: ['node.hostname!=none'] })
-  await lab.control.create({ network: ingressNetwork('i').spec })
-  const endpoint = EndpointSpec.create({ ports: [PortConfig.create({ targetPort: 80, publishedPort: 8080 })] })
-  const { id } = await lab.control.service(spec({ annotations: named('web', labels), endpoint }))
-  const [version, port] = domainWarnings(lab.store.view(), id)
-  t.regex(version!, /upgrade Shoal on old$/)
-  t.regex(port!, /allow does not apply to published ports/)
-  await lab.until('a.test', (d) => d.routes[0])
-  const problems = gatewayProblems(lab.store.view(), 0).filter((p) => p.kind === 'gateway_outdated')
-  t.deepEqual(
-    problems.map((p) => p.subject.name),
-    ['old'],
-  )
 })
 
 test('an update warns if access rules are removed with the last domain', async (t) => {

@@ -13,7 +13,6 @@ import {
   GLOBAL,
   inState,
   JOB,
-  lacks,
   onlyOn,
   remove,
   reports,
@@ -49,7 +48,6 @@ testTable(
     'no other meets them': ['', onW1(onlyOn('w1'))],
     'it is down': ['', onW1(W2), down('w2')],
     'it is drained': ['', onW1(W2), drained('w2')],
-    'it is too old': ['', onW1(W2), lacks('w2', 'spare-images')],
     'its disk is nearly full': ['', onW1(W2), reports('w2', { disk: DiskStatus.create({ isNearlyFull: true }) })],
     ...Object.fromEntries(
       ['w2', 'w3'].map((id): [string, [string, ...Change[]]] => [

@@ -2,7 +2,6 @@
 import test, { type ExecutionContext } from 'ava'
 import { ImageAnswer } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { ImageSourceSelector } from '../../../src/manager/images/source-selector.js'
 import { TagRecorder } from '../../../src/manager/images/tag-recorder.js'
 import { createService } from '../../simulation/cluster/commands.js'
@@ -77,14 +76,10 @@ testImages("a worker's build stays a fallback after the registry", async (t, c) 
   t.like(await c.query(), { digest: BUILT, isPublished: true, isFromRegistry: false })
 })
 
-testImages("the names of an older version's services are stored once all managers are upgraded", async (t, c) => {
-  await c.describe('m2', { features: FEATURES.filter((name) => name !== 'image-tags') })
+testImages("the names of an older version's services are stored", async (t, c) => {
   const recorder = new TagRecorder({ store: c.store, clock: c.sim.clock, logger: nullLogger, lookUpImage: c.query })
   await createService(c.sim, 'web', { image: `app@${BUILT}` })
   await c.query()
-  await c.sim.clock.sleep(10_000)
-  t.is(c.store.view().list('imageTag').length, 0)
-  await c.describe('m2', { features: [...FEATURES] })
   await c.sim.clock.sleep(10_000)
   t.like(c.store.view().list('imageTag'), [{ digest: BUILT, nodeId: 'm2' }])
   recorder.stop()

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import test from 'ava'
 import { Cluster, ClusterSpec, NodeState } from '#proto'
 import { parseLogRetention } from '../../../src/common/rules/log-retention.js'
-import { requireStoredFeatures } from '../../../src/manager/objects/index.js'
 import { nativeDirectory } from '../../support/native-directory.js'
 import { smallDisk } from '../../support/small-disk.js'
 import { until } from '../../support/until.js'
@@ -302,12 +301,10 @@ test('a followed search shows each line once, through a restart and from a new t
   t.deepEqual(found, ['>first', '>second', '>third', '>fourth'])
 })
 
-test('a cluster of an earlier version has no retention, and its managers cannot join one that has', async (t) => {
+test('a cluster of an earlier version has no retention', (t) => {
   // The id "c", and a spec with volume homes.
   const old = Cluster.decode(Buffer.from('0a01631a03a00101', 'hex'))
   t.deepEqual([old.spec, old.logDeletions], [ClusterSpec.create({ volumeHomes: true, logRetentionSeconds: null }), []])
-  const c = await new TestCluster().start(t)
-  t.throws(() => requireStoredFeatures(c.store.view(), 'm3', []), { message: /settings of log retention/ })
 })
 
 test('a retention is a duration within its range, or off', (t) => {

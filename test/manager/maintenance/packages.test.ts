@@ -6,8 +6,6 @@ import {
   type StartMaintenanceRequest,
   UpgradePackage,
 } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
-import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import { ROLLBACK, testOn, upgradeTo } from './script.js'
 
 const { OPERATION_COMPLETED: COMPLETED, OPERATION_PAUSED: PAUSED } = OperationState
@@ -18,7 +16,6 @@ const AMD64 = UpgradePackage.create({
   architecture: 'amd64',
 })
 const ARM64 = { ...AMD64, name: 'b.deb', digest: 'sha256:b', architecture: 'arm64' }
-const OLDER = { features: FEATURES.filter((name) => name !== 'package-upgrade') }
 const install = (...packages: UpgradePackage[]): StartMaintenanceRequest => ({ ...upgradeTo('0.2.1'), packages })
 
 testOn(
@@ -58,21 +55,7 @@ testOn('m1 w1', 'a paused upgrade names its files, and only the same content rep
   t.is((await c.api.start(install({ ...AMD64, name: 'moved.deb' }))).id, id)
   for (const other of [install({ ...AMD64, digest: 'sha256:c' }), upgradeTo('0.2.1')])
     await t.throwsAsync(c.api.start(other), { message: /is in progress/ })
-  const promoteOlder = (): void => requireStoredFeatures(c.sim.view(), 'w2', OLDER.features)
-  t.throws(promoteOlder, { message: /would drop the packages of an upgrade/ })
   t.is(await c.finish(), COMPLETED)
-  t.notThrows(promoteOlder)
-})
-
-testOn('m1 m2 w1', 'an older worker is upgraded by hand, and an older manager prevents the upgrade', async (t, c) => {
-  await c.describe('w1', OLDER)
-  const { operation, blockers } = await c.api.plan(install(AMD64))
-  t.deepEqual(blockers, [])
-  t.like(operation.steps.at(-1), { hostname: 'w1', isManual: true, packageDigest: '' })
-  await c.describe('m2', OLDER)
-  await t.throwsAsync(c.api.start(install(AMD64)), {
-    message: /copy the package to m2, and run sudo apt install \.\/shoal_0\.2\.1_amd64\.deb there$/,
-  })
 })
 
 testOn('m1 w1', 'with only manual steps, the packages have to fit at least one node', async (t, c) => {

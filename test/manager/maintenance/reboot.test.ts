@@ -87,7 +87,7 @@ testOn(
       replicas: 7,
       task: mounting({ type: MountType.BIND, bindCreateMountpoint: true, source: '/etc/localtime', readonly: true }),
     })
-    await c.makeOld('w5')
+    await c.reportMaintenance('w5', { rebootUnsupported: 'the host does not run systemd' })
     const would = (what: string): string => `would stop ${what}: use --allow-downtime to include it`
     t.deepEqual(await notes(c), {
       m1: would('the management of the swarm (the quorum needs this manager)'),
@@ -95,7 +95,7 @@ testOn(
       w2: would('service pinned (no other node can run it)'),
       w3: would('service files (it writes to /srv on this node)'),
       w4: would('service agent (it runs on no other node)'),
-      w5: 'this needs Shoal 0.2.0 or later on the node: drain it and reboot it by hand',
+      w5: 'the host does not run systemd: drain it and reboot it by hand',
       w6: '',
     })
     t.is(await c.run(reboot()), COMPLETED)
@@ -235,13 +235,6 @@ testOn('m1 w1', "the next reboot is on time when the leader's clock has been ahe
   c.setClocks(0)
   await c.elect()
   t.is(new Date((await c.api.status()).nextRebootMs).toISOString(), '2027-01-05T04:00:00.000Z')
-})
-
-testOn('m1 m2', 'a schedule needs managers that keep it', async (t, c) => {
-  await c.makeOld('m2')
-  await t.throwsAsync(setSchedule(c, '0 4 * * 0'), {
-    message: '--reboot-schedule needs Shoal 0.2.0 or later on all managers: upgrade or demote m2',
-  })
 })
 
 testOn(

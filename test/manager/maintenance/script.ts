@@ -85,11 +85,6 @@ export class MaintenanceScript extends ScriptedCluster {
     })
   }
 
-  /** The node reports what one of 0.1.0 does. */
-  makeOld(name: string): Promise<void> {
-    return this.describe(name, { engineVersion: '29.0.0+shoal0.1.0', features: [], maintenance: null })
-  }
-
   async installByHand(name: string, version: string): Promise<void> {
     await Object.assign(this.host(name), { version, description: {} }).restartDaemon()
   }

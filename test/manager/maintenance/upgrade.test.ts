@@ -46,7 +46,7 @@ testOn('m1 w1 m2', 'a dry run changes nothing', async (t, c) => {
   t.is(c.store.version, before)
 })
 
-testOn('m1', 'only a version number is accepted, and none that is older than a node', async (t, c) => {
+testOn('m1', 'only a version number is accepted, and none that is older than a node or skips a release', async (t, c) => {
   for (const text of [
     '',
     'latest',
@@ -60,8 +60,10 @@ testOn('m1', 'only a version number is accepted, and none that is older than a n
   ])
     await t.throwsAsync(c.api.start(upgradeTo(text)), { code: 'badVersion' }, text)
   await t.throwsAsync(c.api.start(upgradeTo('0.2.0-rc.1')), { message: /older than the version of m1 \(0\.2\.0\)/ })
-  await t.throwsAsync(c.api.start(ROLLBACK), { code: 'noUpgrade' })
-  t.is((await c.api.start(upgradeTo('0.2.0'))).state, COMPLETED)
+  for (const version of ['0.4.0-rc.1', '0.10.0', '1.1.0'])
+await t.throwsAsync(c.api.start(upgradeTo(version)), { message: /m1 \(0\.2\.0\): upgrade one minor version/ })
+await t.throwsAsync(c.api.start(ROLLBACK), { code: 'noUpgrade' })
+t.is((await c.api.start(upgradeTo('0.2.0'))).state, COMPLETED)
   t.deepEqual(c.actions, [])
   const ascending = [
     '',
@@ -217,7 +219,7 @@ testOn(
 for (const state of ['running', 'paused'])
   testOn('m1', `cancelling a ${state} upgrade that has changed no node leaves nothing to finalize`, async (t, c) => {
     await c.reportMaintenance('m1', { upgradeUnsupported: 'the host does not run systemd' })
-    await c.api.start(upgradeTo('9.9.9'))
+    await c.api.start(upgradeTo('0.3.9'))
     await c.until(() => c.operation.steps[0]!.phase === StepPhase.STEP_MANUAL)
     if (state === 'paused') t.is(await c.finish(), PAUSED)
     t.is((await c.api.cancel({ isReboot: false })).state, CANCELLED)
@@ -267,22 +269,14 @@ testOn('m1', 'with --no-rollback, nodes get no version to return to, and nothing
   t.is((await c.api.status()).unfinalized, null)
 })
 
-testOn('m1 m2', 'a manager of 0.1.0 prevents the upgrade, and the plan has the manual steps', async (t, c) => {
-  await c.makeOld('m2')
-  const message = /needs Shoal 0\.2\.0 or later on all managers\. Upgrade m2 by hand: .*apt install shoal=0\.2\.1/
-  t.regex((await c.api.plan(NEXT)).blockers[0]!, message)
-  await t.throwsAsync(c.api.start(NEXT), { message })
-  t.is(c.sim.view().cluster()!.maintenance, null)
-})
-
 testOn(
   'm1 w1 w2 w3',
-  'workers of 0.1.0 or without apt come last, and the upgrade waits for the operator',
+  'workers without systemd or apt come last, and the upgrade waits for the operator',
   async (t, c) => {
-    await c.makeOld('w1')
+    await c.reportMaintenance('w1', { upgradeUnsupported: 'the host does not run systemd' })
     await c.reportMaintenance('w2', { upgradeUnsupported: 'Shoal was not installed by apt' })
     const { steps } = await c.api.start(NEXT)
-    t.is(steps[1]!.note, 'this needs Shoal 0.2.0 or later on the node: install 0.2.1 on it by hand')
+    t.is(steps[1]!.note, 'the host does not run systemd: install 0.2.1 on it by hand')
     await c.until(() => c.operation.steps[1]!.phase === StepPhase.STEP_MANUAL)
     t.deepEqual(c.did('download').sort(), ['m1', 'w3'])
     t.deepEqual(c.actions.slice(2), ['install m1', 'install w3'])
@@ -310,16 +304,6 @@ testOn('m1', 'an upgrade is not finalized while its rollback is paused', async (
   c.failures.clear()
   t.is(await c.run(ROLLBACK), COMPLETED)
   t.deepEqual(c.versions(), ['0.2.0'])
-})
-
-testOn('m1 w1', 'a worker that was upgraded from 0.1.0 by hand is also rolled back by hand', async (t, c) => {
-  await c.makeOld('w1')
-  await c.api.start(NEXT)
-  await c.until(() => c.operation.steps[1]!.phase === StepPhase.STEP_MANUAL)
-  await c.installByHand('w1', '0.2.1')
-  t.is(await c.finish(), COMPLETED)
-  t.like(c.operation.steps[1], { hostname: 'w1', note: '' })
-  t.like((await c.api.plan(ROLLBACK)).operation.steps[0], { hostname: 'w1', toVersion: '0.1.0', isManual: true })
 })
 
 testOn('m1 m2 w1 w2', 'a rollback skips a worker that is down, and can be repeated for it', async (t, c) => {

@@ -349,7 +349,6 @@ testTable(
     ],
     'not by a scheduled update': ['runs', DUMPING, KINDS.update[1]],
     'nor by another stack': ['runs', DUMPING, deployment({ stack: 'blog' })],
-    'nor with an older manager': ['runs', DUMPING, deployment(), s.lacks('m1', 'operation-scopes')],
     "a deploy before the swarm's state is saved": [WAITS, STATE_DUE, deployment()],
     'and afterwards': ['ended', s.backedUp('db'), deployment()],
   },

@@ -21,7 +21,6 @@ import {
   drained,
   ENDED,
   inState,
-  lacks,
   minutesAgo,
   NOW,
   node,
@@ -122,9 +121,6 @@ const UNTIMED = { monitor: null }
 const updateIn = (state: UpdateState): Change => serviceFields('app', { updateStatus: UpdateStatus.create({ state }) })
 for (const [title, seconds, fields, change] of [
   ['whose report is lost', 66, {}, all()],
-  ['on an older node', 6, {}, lacks('w1', 'task-health')],
-  ['under an older manager', 6, {}, lacks('m1', 'task-health')],
-  ['beside an older worker', 66, {}, all(node('m1'), lacks('w2', 'task-health'))],
   ['whose period was shortened', 6, { monitor: 20e9 }, all()],
   ['in a crash loop', 81, { monitor: 20e9, earlierFailures: 3 }, all()],
   ['of an earlier specification', 81, { monitor: 20e9 }, service('app', [], { image: 'v2' })],

@@ -41,7 +41,6 @@ import {
   home,
   inState,
   JOB,
-  lacks,
   minutesAgo,
   mount,
   onlyOn,
@@ -593,7 +592,6 @@ testTable(
     'it has exited': [false, running(), task('app.1', 'w1', COMPLETE)],
     'as it may': [true, running(NEVER), task('app.1', 'w1', COMPLETE)],
     'it has failed': [false, running(NEVER), task('app.1', 'w1', FAILED)],
-    'older manager': [false, running(), lacks('m1', 'stable-releases')],
   },
 )
 

@@ -16,7 +16,6 @@ function problems(
       description: NodeDescription.create({
         hostname: `n${i}`,
         dataPathAddress,
-        features: ['ipv6-data-path'],
         ...(i === addresses.length - 1 && last),
       }),
     }),
@@ -45,8 +44,7 @@ test('an address that other hosts cannot reach is a problem', (t) => {
     t.regex(problems([address, '10.0.0.2']), /^n0 .* cannot carry overlay traffic .*$/)
 })
 
-test('an older version, missing keys and a failed device are problems with their own remedies', (t) => {
-  t.regex(problems(['fd00::1', 'fd00::2'], { features: [] }), /^n1 .*; upgrade Shoal on n1$/)
+test('missing keys and a failed device are problems with their own remedies', (t) => {
   const wireGuard = Cluster.create({ dataPath: { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1500 } })
   t.regex(problems(['10.0.0.1'], {}, wireGuard), /no WireGuard keys; .*apt install wireguard-tools/)
   const networkStatus = NodeNetworkStatus.create({ dataPathError: 'no device' })

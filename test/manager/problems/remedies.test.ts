@@ -16,7 +16,6 @@ import {
   uncheckedProblem,
   updatedProblem,
 } from '../../../src/manager/deploys/updates/messages.js'
-import { GATEWAY_FEATURE, ROUTE_OPTIONS_FEATURE } from '../../../src/manager/gateway/gateway-nodes.js'
 import { PROBLEM_RULES } from '../../../src/manager/monitoring.js'
 import { blockedStop, stopRefusal } from '../../../src/manager/objects/index.js'
 import { nodeProblems } from '../../../src/manager/problems/node-rules.js'
@@ -215,7 +214,6 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   pids_limit_reached: pressure(Pressure.PRESSURE_PIDS_LIMIT),
   disk_nearly_full: FULL_DISK,
   disk_unwritable: FULL_DISK,
-  ingress_subnet_unsupported: all(subnets(true, '10.0.0.0/24', '10.0.1.0/24'), s.lacks('w1', 'ingress-resize')),
   network_nearly_full: all(
     subnets(false, '10.0.0.0/30'),
     service('web'),
@@ -320,26 +318,10 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     spec: proto.GatewaySpec.create({ constraints: ['node.hostname == w1'] }),
     binding: { nodeIds: [] },
   }),
-  gateway_outdated: all(
-    domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', h2c: true })] }),
-    s.lacks('m1', ROUTE_OPTIONS_FEATURE),
-  ),
   gateway_cannot_hold: all(
     domain({ routes: [proto.DomainRoute.create({ serviceId: 'web', holdLimitMs: 30_000 })] }),
     labelled({ 'shoal.domain.hold': '30s' }),
     reports('m1', { gateway: proto.GatewayStatus.create({ lacksLua: true }) }),
-  ),
-  gateway_isolation_missing: all(
-    gateway(),
-    labelled({ 'shoal.domain': 'a.test:80' }),
-    s.lacks('w1', GATEWAY_FEATURE),
-    task('web.1', 'w1', {
-      networks: [
-        proto.NetworkAttachment.create({
-          network: proto.Network.create({ spec: proto.NetworkSpec.create({ gateway: true }) }),
-        }),
-      ],
-    }),
   ),
   dns_credentials_failed: gateway({
     spec: proto.GatewaySpec.create({ dns: proto.DnsSpec.create({ credentialsSecret: 'dns' }) }),

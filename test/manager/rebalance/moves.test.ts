@@ -8,7 +8,6 @@ import {
   Mount,
   MountType,
   NodeAvailability,
-  NodeRole,
   NodeState,
   PortConfig,
   PublishMode,
@@ -309,18 +308,5 @@ test('auto-rebalance tries a failed move again only after a while', async (t) =>
   c.behaviourOf = () => RUNS
   await c.clock.advance(2 * STABLE_MS)
   t.deepEqual(c.spread(web), { n1: 1, n2: 1 })
-  await c.stop()
-})
-
-test('with an older manager, moves and placement labels are refused by its name', async (t) => {
-  const { c } = await unbalanced({ replicas: 2 })
-  await c.store.update((tx) => tx.update('node', { ...tx.get('node', 'n2')!, role: NodeRole.MANAGER }))
-  const refusal = (what: string) => ({
-    message: `${what} needs Shoal 0.2.0 or later on all managers: upgrade or demote n2`,
-  })
-  await t.throwsAsync(rebalance(c), refusal('rebalancing'))
-  await t.throwsAsync(setAutoRebalance(c, true), refusal('--auto-rebalance'))
-  await t.throwsAsync(create(c, 'db', { 'shoal.placement.avoid': 'web' }), refusal('the label shoal.placement.avoid'))
-  t.is((await rebalance(c, { isDryRun: true })).moves.length, 1)
   await c.stop()
 })

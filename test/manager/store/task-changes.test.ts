@@ -3,7 +3,6 @@ import test from 'ava'
 import {
   Cluster,
   ContainerSpec,
-  MaintenanceState,
   Node,
   NodeDescription,
   NodeRole,
@@ -12,7 +11,6 @@ import {
   TaskSpec,
   TaskState,
   TaskStatus,
-  UnfinalizedUpgrade,
 } from '#proto'
 import { intBetween, seededRng, systemClock } from '../../../src/common/index.js'
 import { FEATURES } from '../../../src/common/rules/features.js'
@@ -57,14 +55,12 @@ const running = { status: TaskStatus.create({ state: TaskState.TASK_RUNNING }) }
 test('a status is replicated alone, and the replicas share the rest with the earlier task', async (t) => {
   const { follower, proposed, update } = await replicas()
   const before = follower.view().get('task', 't')!
-  t.is(follower.lastTaskChangeIndex!(), 0)
   await update(running)
   t.true(StoreAction.encode(proposed.at(-1)!).length < 50)
   const after = follower.view().get('task', 't')!
   t.deepEqual(after.status, running.status)
   t.is(after.spec, before.spec)
   t.is(after.meta!.version!.index, follower.version)
-  t.is(follower.lastTaskChangeIndex!(), follower.version)
 })
 
 test('an assignment is replicated alone, although it has copies of fields that it does not change', async (t) => {
@@ -100,16 +96,3 @@ test('any updates, also those in flight together, give each replica the task tha
   }
   t.true(proposed.filter((action) => action.taskChange).length > 100)
 })
-
-const older = FEATURES.filter((feature) => feature !== 'task-changes')
-const unfinalized = UnfinalizedUpgrade.create({ features: older })
-for (const [name, node, cluster] of [
-  ['a manager is older', manager(older), {}],
-  ['a manager has not reported its version', manager(null), {}],
-  ['an upgrade is not finalized', manager(FEATURES), { maintenance: MaintenanceState.create({ unfinalized }) }],
-] as const)
-  test(`the whole task is replicated while ${name}`, async (t) => {
-    const { proposed, update } = await replicas(node, cluster)
-    await update(running)
-    t.like(proposed.at(-1), { task: running, taskChange: null })
-  })

@@ -60,10 +60,10 @@ class Episode {
 
   async #setUp(): Promise<void> {
     const { c } = this
-    const [history, olderAgents] = [this.#pick([1, 5, 5]), this.#pick([0, 0, 1, 3])]
+    const history = this.#pick([1, 5, 5])
     c.features.length = 0
     await c.init(0, { history })
-    for (const [i, node] of NODES.entries()) await c.addNode(node, i < olderAgents ? { features: [] } : {})
+    for (const node of NODES) await c.addNode(node)
     c.start()
     const settings = {
       parallelism: this.#pick([0, 1, 1, 2]),
@@ -74,7 +74,7 @@ class Episode {
     this.#isGlobal = c.rng.random() < 0.15
     this.#replicas = this.#isGlobal ? NODES.length : this.#pick([1, 1, 2, 4])
     const mode = this.#isGlobal ? { global: {} } : { replicated: { replicas: this.#replicas } }
-    this.steps.push(JSON.stringify({ history, olderAgents, ...mode, ...settings }))
+    this.steps.push(JSON.stringify({ history, ...mode, ...settings }))
     c.behaviours.set('good0', GOOD)
     const update = UpdateConfig.create({ ...settings, monitor: MONITOR_MS * MS })
     this.#id = await c.createService('web', { image: 'good0', mode, spec: { update } })

@@ -24,7 +24,6 @@ import {
   home,
   JOB,
   labelled,
-  lacks,
   mount,
   onlyOn,
   readOnly,
@@ -84,8 +83,6 @@ testTable('a deploy warns once of a volume that does not behave as users expect'
   'a bind mount': ['', service('app', [mount('/db', {}, { type: MountType.BIND })])],
   'a cache': ['', app(CACHE)],
   'homes are on': ['', HOMES, app()],
-  'but not for all managers': [/has no home/, HOMES, lacks('m1', 'volume-homes'), app()],
-  'an older worker, and a manager that is joining': ['', HOMES, lacks('w1', 'volume-homes'), unregistered('m2'), app()],
   'replicas share it': [/all replicas run on that node/, app(ONE, TWO)],
   'replicas share an existing home': [/all replicas run on that node/, home('db', 'w1'), app({}, TWO)],
   'and did before': ['', home('db', 'w1'), app({}, TWO), app({}, TWO)],
@@ -137,10 +134,6 @@ testTable('shoal.writers=one refuses a service whose tasks would write at once',
 })
 
 testTable('shoal.writers needs current nodes, and warns of other writers', [HOMES], deploy, {
-  'older node': [/upgrade w2, or add a constraint/, lacks('w2', 'volume-writers'), app(WRITER)],
-  'which is excluded': ['', lacks('w2', 'volume-writers'), app(WRITER, onlyOn('w1'))],
-  'which has joined since': ['', lacks('w2', 'volume-writers'), app(WRITER), app(WRITER)],
-  'the label is removed': ['', lacks('w2', 'volume-writers'), app(WRITER), app()],
   'a node is joining': ['', unregistered('w4'), app(WRITER)],
   mistyped: [/use one or shared/, app(WRITER), app({ 'shoal.writers': 'on' })],
   'another writer': [/also written by web:/, service('web', [mount('db')]), app(WRITER)],
@@ -150,20 +143,6 @@ testTable('shoal.writers needs current nodes, and warns of other writers', [HOME
   'a job': ['', service('web', [mount('db')], JOB), app(WRITER)],
   'it is a job': ['', service('web', [mount('db')]), app(WRITER, JOB)],
 })
-
-testTable(
-  'older managers refuse only the volume labels that they would ignore',
-  [reports('m1', { features: [] })],
-  deploy,
-  {
-    none: ['', app(CACHE)],
-    home: [/shoal.home=one needs/, app(ONE)],
-    size: [/shoal.size needs/, app({ 'shoal.size': '1G' })],
-    standby: [/shoal.standby needs .* on all managers/, lacks('m1', 'volume-standby'), app(STANDBY)],
-    writers: [/shoal.writers=one needs .* on all managers/, app(WRITER)],
-    group: [/shoal.group needs/, app(GROUP)],
-  },
-)
 testTable('a rollback is not refused for its volumes', [], admissionOf(volumes, 'app', true), {
   'two writers': [/^volume db: each node/, app(WRITER, TWO)],
 })
@@ -233,11 +212,6 @@ testTable('the members of a group have to agree, and to fit on one node', [], de
   'after a new constraint': [/no node meets/, web(GROUP, onlyOn('w2')), app(GROUP), app(GROUP, onlyOn('w1'))],
   'as before': ['', web(GROUP, onlyOn('w2')), app(GROUP, onlyOn('w1')), app(GROUP, onlyOn('w1'))],
   'a service fits nowhere': ['', web(GROUP, onlyOn('w9')), app(GROUP)],
-  'its node is too old': [
-    /w1 runs a Shoal without volume groups/,
-    lacks('w1', 'volume-groups'),
-    app(GROUP, onlyOn('w1')),
-  ],
   'it has data': [/shoal volume move db w2/, copy('w2', 'db'), app(GROUP)],
   'the label is dropped': [/stays in group/, group('data.group', 'w1', ['db']), app(GROUP), app()],
   'a member with its own schedule': [/stays in group/, group('data.group', 'w1', ['db']), app(BACKUP)],
@@ -272,7 +246,7 @@ testTable(
     'on a node': ['', copy('w1', 'db'), external],
     'on NFS': ['', nfsOn('w1'), external],
     abandoned: ['', abandoned('db'), external],
-    'an older node may have it': ['', lacks('w1', 'volume-homes'), external],
+    'an unregistered node may have it': ['', unregistered('w1'), external],
     'no home': [/has no home/, inStack('shop_app', 'db'), inStack('shop_app', 'db')],
     'shared by its label': ['', inStack('shop_app', 'db', ONE, TWO), inStack('shop_app', 'db', ONE, TWO)],
     'by a new label': [/all replicas run/, inStack('shop_app', 'db', {}, TWO), inStack('shop_app', 'db', ONE, TWO)],

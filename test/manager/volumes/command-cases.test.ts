@@ -28,7 +28,6 @@ import {
   all,
   backedUp,
   type Change,
-  cluster,
   copy,
   currentCopy,
   down,
@@ -44,7 +43,6 @@ import {
   inState,
   job,
   labelled,
-  lacks,
   minutesAgo,
   mount,
   moving,
@@ -61,7 +59,6 @@ import {
   standby,
   standbyReports,
   task,
-  unregistered,
   volume,
 } from '../support/state.js'
 import { newId, testTable } from '../support/table.js'
@@ -109,7 +106,6 @@ testTable(
     'a cache': [/remove the label first/, noHome, currentCopy('w1', 'db', { labels: { 'shoal.home': 'none' } })],
     'target down': [/node w2 is down/, down('w2')],
     'target drained': [/w2 takes no tasks/, drained('w2')],
-    'target too old': [/without volume homes/, lacks('w2', 'volume-homes')],
     'target without groups or sizes': ['db to w2', reports('w2', { features: ['volume-homes'], volumeFreeBytes: 0 })],
     'NFS on the target': [/cannot be its home/, nfs('w2')],
     'NFS elsewhere': ['db to w2', nfs('w3')],
@@ -143,8 +139,11 @@ testTable(
   move({ nodeId: 'w2', force: true }),
   {
     drained: ['db to w2', drained('w2')],
-    'no sizes': [/shoal.size cannot be used on w2/, labelled('db', STANDBY), lacks('w2', 'volume-size')],
-    'no groups': [/without volume groups/, group('data.group', 'w1', ['db']), lacks('w2', 'volume-groups')],
+    'no sizes': [
+      /shoal.size cannot be used on w2/,
+      labelled('db', STANDBY),
+      reports('w2', { volumeSizeObstacle: 'no btrfs' }),
+    ],
     'a conversion': [
       /^db to w2; db into group/,
       drained('w2'),
@@ -162,7 +161,6 @@ testTable(
     'fewest tasks': ['db to w3', service('web'), task('web.1', 'w2')],
     standby: ['db to w2; standby', standby(), home('logs', 'w2'), reports('w2', { volumeFreeBytes: 0 })],
     'no space': ['db to w3', labelled('db', STANDBY), reports('w2', { volumeFreeBytes: 0 })],
-    'too old': ['db to w3', lacks('w2', 'volume-homes')],
     'in progress': ['db to w3', moving('db', 'w3')],
     'none suits': [/no other node can take volume db; on m1: m1 takes no tasks/, down('w2'), down('w3')],
     'none is up': [/add a node$/, down('m1'), down('w2'), down('w3')],
@@ -269,7 +267,6 @@ testTable(
     'its home is down': [/db in data.group/, home('db', 'w3'), down('w3')],
     'it is being restored': [/db on w3/, home('db', 'w3'), down('w3'), moving('db', 'm1')],
     'it has a standby': [/db on w1/, standby(), down('w1')],
-    'the node is too old': [/without volume groups/, lacks('w2', 'volume-groups')],
   },
 )
 
@@ -365,19 +362,6 @@ testTable('a dry run of a failover changes nothing', [standby(), down('w1')], fa
 })
 
 testTable(
-  'a node that would drop the homes is not promoted',
-  [lacks('w2', 'volume-homes')],
-  (tx) => volumes.admission!.validatePromotion!(tx, tx.get('node', 'w2')!),
-  {
-    'no homes': [undefined],
-    'the setting': [/would drop them/, cluster({ volumeHomes: true })],
-    'a home': [/would drop them/, ...DB],
-    upgraded: [undefined, ...DB, lacks('w2', 'backups')],
-    'not registered': [undefined, ...DB, unregistered('w2')],
-  },
-)
-
-testTable(
   'removing a home is refused, with the sources of its data',
   DB,
   (tx) => volumes.admission!.validateNodeRemoval!(tx, tx.get('node', 'w1')!),
@@ -453,7 +437,6 @@ testTable(
     ],
     missing: ['0 minutes ago', earlier(10, emptyDisk('w1'))],
     'no home': ['', abandoned('db')],
-    'older manager': ['', lacks('m1', 'former-copies')],
   },
 )
 

@@ -34,7 +34,6 @@ import {
   type Labels,
   mount,
   NONE,
-  OLD,
   on,
   PLAIN,
   refuses,
@@ -77,42 +76,6 @@ scripted('a deploy that is refused names the cause and changes nothing', async (
   const two = mounts(mount('shop_a', { ...STANDBY, 'shoal.group': 'a' }), mount('shop_b', { 'shoal.group': 'b' }))
   await refused(/also mounts volume shop_b.group.*the same label shoal.group/, {}, two)
   t.regex(await shop.put('files', { 'shoal.group': 'a/b' }), /has no effect: give a name of up to 63 letters/)
-})
-
-scripted('an older manager or node gets no group', async (t, shop) => {
-  await shop.describe('m1', OLD)
-  await refuses(t, shop, /shoal.group.*m1/, () => shop.put('db', PLAIN))
-  await shop.describe('m1', {})
-  for (const host of ['w1', 'w2']) await shop.describe(host, OLD)
-  await refuses(t, shop, /w1 runs a Shoal without volume groups: upgrade it to Shoal 0.4.0/, () =>
-    shop.put('db', PLAIN, on('w1')),
-  )
-  await shop.start('db', STANDBY)
-  t.like(shop.volume(), { home: 'w3', standby: null })
-  await shop.sim.until('it is stable', () => shop.sim.service('shop_db')!.stableSpec)
-  await refuses(t, shop, /w1 runs a Shoal without volume groups/, () => shop.move('shop_db', 'w1'))
-  await shop.start('files', ALONE, on('w2'))
-  await shop.put('files', STANDBY)
-  await shop.sim.until('the update has ended', () => shop.sim.service('shop_files')!.updateStatus?.completedAt)
-  await shop.settle()
-  await refuses(t, shop, /w2 runs a Shoal without volume groups/, () => shop.move('shop_files', 'w3'))
-})
-
-scripted("a new group does not follow its task's other volume to an older node", async (t, shop) => {
-  await shop.describe('w1', OLD)
-  await shop.start('db', ALONE, on('w1'))
-  await shop.put('db', {}, { container: { mounts: [mount('shop_db', ALONE), mount('shop_files', PLAIN)] } })
-  await shop.sim.clock.sleep(10_000)
-  t.is(shop.volume().home, '')
-  const { id } = shop.sim.service('shop_db')!
-  const statuses = shop.sim
-    .view()
-    .tasksOfService(id)
-    .map(({ status }) => status)
-  t.regex(JSON.stringify(statuses), /w1 runs a Shoal without volume groups/)
-  await shop.describe('w1', {})
-  await untilAvailable(shop.sim, 'shop_db')
-  t.deepEqual([shop.volume().home, shop.data('db')], ['w1', [1]])
 })
 
 scripted('a group keeps a label until all services agree, but grows at once', async (t, shop) => {

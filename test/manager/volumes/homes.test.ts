@@ -1,34 +1,27 @@
 import test, { type ExecutionContext } from 'ava'
 import {
-  AnySpec,
-  ClusterSpec,
   ContainerSpec,
   CopyState,
   Mount,
   MountType,
   MoveVolumeRequest,
   NodeAvailability,
-  NodeRole,
   Placement,
   ResourceRequirements,
   Resources,
   RestartCondition,
   RestartPolicy,
-  RootCA,
   Service,
   type ServiceSpec,
   type Task,
   TaskState,
   UpdateConfig,
   UpdateOrder,
-  UpdateRequest,
   VolumeCopy,
   VolumeRequest,
 } from '#proto'
 import { FEATURES } from '../../../src/common/rules/features.js'
-import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { explainService } from '../../../src/manager/explain/explain.js'
-import { ADMISSIONS } from '../../../src/manager/features.js'
 import { isWanted } from '../../../src/manager/objects/index.js'
 import { switchToStagedCopy } from '../../../src/manager/volume-model/homes.js'
 import { findVolume } from '../../../src/manager/volume-model/lookup.js'
@@ -327,37 +320,6 @@ test('warnings name the remedy, and labels that cannot be honoured are refused',
   t.throws(check(mount('x1', { volumeLabels: { 'shoal.home': 'yes' } })), { message: /"yes": use one or none/ })
   t.throws(check(mount('x-{{.Node.ID}}', ONE)), { message: /needs a local volume/ })
   t.throws(check(mount('x1', { type: MountType.CLUSTER_VOLUME })), { message: /type=cluster/ })
-})
-
-test('while a manager is older, homes and moves are refused; an older worker is no home and no target', async (t) => {
-  const c = await cluster(t, false)
-  await c.addNode('old')
-  await report(c, 'n1', { name: 'data' })
-  const move = (nodeId: string) =>
-    c.store.update((tx) => beginMove(tx, MoveVolumeRequest.create({ name: 'data', nodeId }), () => c.id('v')))
-  await t.throwsAsync(move('old'), { message: /node old runs a Shoal without volume homes/ })
-  const db = await c.createService(
-    'db',
-    using([mount('new', ONE)], { task: { placement: Placement.create({ constraints: ['node.id==old'] }) } }),
-  )
-  t.regex((await settled(c, db)).status!.err, /needs a home.*upgrade old/)
-  await c.removeService(db)
-
-  await c.store.update((tx) => {
-    tx.update('node', { ...tx.get('node', 'old')!, role: NodeRole.MANAGER })
-    tx.update('cluster', { ...tx.cluster()!, rootCa: RootCA.create() })
-  })
-  const tooOld = { message: /needs Shoal 0\.2\.0 or later on all managers: upgrade or demote old$/ }
-  await t.throwsAsync(move('n2'), tooOld)
-  const { id, meta } = c.store.view().cluster()!
-  const spec = AnySpec.create({ cluster: ClusterSpec.create({ volumeHomes: true }) })
-  await t.throwsAsync(
-    new ClusterControl(c.store, c.clock, null, ADMISSIONS).update(
-      UpdateRequest.create({ id, version: meta!.version, spec }),
-    ),
-    tooOld,
-  )
-  t.deepEqual(c.store.view().list('volume'), [])
 })
 
 const STRAY = { name: 'data', isExternal: true }

@@ -28,7 +28,6 @@ import {
   JOB,
   job,
   labelled,
-  lacks,
   minutesAgo,
   mount,
   moving,
@@ -45,6 +44,7 @@ import {
   standbyReports,
   stopped,
   task,
+  unregistered,
   volume,
 } from '../support/state.js'
 import { problemsOf, testTable } from '../support/table.js'
@@ -84,7 +84,7 @@ testTable('a volume is unavailable only while a service waits for it', [home('db
   'while the home is up': ['', currentCopy('w2', 'db')],
   missing: [/is missing on its home w1; if `shoal info`/, emptyDisk('w1'), copy('w2', 'db')],
   replaced: [/has another volume of that name/, emptyDisk('w1'), copy('w1', 'db')],
-  'an older home reports nothing': ['', emptyDisk('w1'), lacks('w1', 'volume-homes')],
+  'an unregistered home reports nothing': ['', emptyDisk('w1'), unregistered('w1')],
   'not created yet': ['', emptyDisk('w1'), pending('db', VolumeOrigin.ORIGIN_EMPTY)],
   'not activated yet': [
     '',
@@ -176,8 +176,6 @@ testTable(
     'the home is down too': ['', down('w2'), down('w1')],
     moving: ['', down('w2'), moving('db', 'w2')],
     'not created yet': ['', down('w2'), pending('db', VolumeOrigin.ORIGIN_EMPTY)],
-    'older home': [/w1 runs a Shoal without standbys/, lacks('w1', 'volume-standby')],
-    'older manager': [/not all managers are upgraded/, lacks('m1', 'volume-standby')],
     'no size': [/it has no size yet; convert it/, currentCopy('w1', 'db')],
     'a move there': [NO_SPACE, SIZE, moving('logs', 'w2'), copy('w2', 'more', { id: 'more' })],
     'that has its space': ['', SIZE, moving('logs', 'w2'), copy('w2', 'logs', { id: 'logs-moved' })],

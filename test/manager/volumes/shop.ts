@@ -10,7 +10,6 @@ import {
   type ServiceSpec,
   VolumeRequest,
 } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { findVolume, memberNames, volumeName } from '../../../src/manager/volume-model/lookup.js'
 import { standbyState } from '../../../src/manager/volume-model/standby-state.js'
 import {
@@ -34,7 +33,6 @@ export const SIZED = { ...PLAIN, 'shoal.size': '1G' }
 export const STANDBY = { ...SIZED, 'shoal.standby': '10s' }
 export const ALONE = { 'shoal.home': 'one' }
 export const NONE = { 'shoal.group': 'none' }
-export const OLD = { features: FEATURES.filter((feature) => feature !== 'volume-groups') }
 
 export const on = (host: string): ServiceOptions => ({
   task: { placement: Placement.create({ constraints: [`node.hostname==${host}`] }) },

@@ -37,7 +37,7 @@ const used = (fraction: number): VolumeSize =>
 async function setUp(t: ExecutionContext) {
   const c = await startCluster(0)
   t.teardown(() => c.stop())
-  await c.addNode('n1', { features: FEATURES.filter((name) => name !== 'volume-size') })
+  await c.addNode('n1', { volumeSizeObstacle: 'no loop devices' })
   await c.addNode('n2', { features: [...FEATURES], volumeSizeObstacle: 'no btrfs' })
   const id = await c.createService('db', { task: { container: container('2G') } })
   await c.clock.advance(1000)
@@ -75,7 +75,7 @@ test('a sized volume goes only to nodes that support it, and grows without a new
   t.like(c.running(id), [{ id: task!.id, nodeId: 'n3' }])
   t.is(wantedSizeBytes(volume()), 3 * GIB)
   t.true(isDirty({ ...task!, status: { ...task!.status!, state: TaskState.TASK_REJECTED } }, c.service(id), null))
-  await t.throwsAsync(move('n1'), { message: /upgrade it to Shoal 0.3.0/ })
+  await t.throwsAsync(move('n1'), { message: /no loop devices/ })
   await t.throwsAsync(move('n2'), { message: /no btrfs/ })
   await t.throwsAsync(move('n3'), { code: 'volumeAtTarget' })
 })

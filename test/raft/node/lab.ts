@@ -46,8 +46,6 @@ export class TestManager {
   address = ''
   /** Nothing comes in or goes out, as with a pulled cable; the process lives on. */
   cut = false
-  /** Its messages are those of a version before 0.4.0. */
-  isOlder = false
 
   constructor(
     readonly lab: Lab,
@@ -102,7 +100,7 @@ export class TestManager {
     })
     return {
       send: (messages) => {
-        if (!this.cut) real.send(this.isOlder ? messages.map(({ knowsTaskChanges: _, ...m }) => m) : messages)
+        if (!this.cut) real.send(messages)
       },
       setMembers: (members, removed) => real.setMembers(members, removed),
       sendSnapshot: (m, snapshot, signal) =>

@@ -2,7 +2,6 @@
 
 import test, { type ExecutionContext } from 'ava'
 import { HostOptions, ProtectionState, VolumeCopy } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { isLostNode } from '../../../src/manager/objects/index.js'
 import { problemKey } from '../../../src/manager/problems/problem-key.js'
 import { createService, type ServiceOptions, updateService } from './commands.js'
@@ -134,21 +133,6 @@ scenario(
 )
 
 scenario(
-  'a wait that an older node would ignore is refused, or reported if that node is the standby already',
-  async (t, sim) => {
-    const { standby } = pairOf(sim)
-    standby.describe({ features: FEATURES.filter((name) => name !== 'failover-after') })
-    await sim.until('it is reported', () => causeOf(sim, 'label_ignored'), 60_000)
-    t.regex(causeOf(sim, 'label_ignored'), /shoal.failover.after has no effect on its standby w\d/)
-    t.true(carts(sim).isArmed)
-    await setWait(sim, null)
-    await t.throwsAsync(setWait(sim, '30s'), { message: /needs Shoal 0.4.0 or later on all nodes .*: upgrade w\d/ })
-    standby.describe({})
-  },
-  WORKERS,
-)
-
-scenario(
   'with a maximum interval, heavy writes get fewer snapshots, and the standby still takes over by itself',
   async (t, sim) => {
     const { home, standby } = pairOf(sim)
@@ -178,9 +162,6 @@ scenario(
     t.true((await greatestAgeS()) < 17, 'nearly full')
     snapshots.usage.clear()
 
-    home.describe({ features: FEATURES.filter((name) => name !== 'standby-max-interval') })
-    await sim.until('an older home is reported', () => /max-interval/.test(causeOf(sim, 'label_ignored')), 60_000)
-    home.describe({})
 
     await sim.until('the interval is long', () => ageS() > 20, 120_000)
     const off = home.powerOff(80_000)
@@ -252,9 +233,6 @@ scenario(
     standby.leases.blocked++
     await shows(/the standby does not answer at [\d.]+:7946\/udp/)
     standby.leases.blocked--
-    standby.describe({ features: FEATURES.filter((name) => name !== 'volume-failover') })
-    await shows(/node w\d needs Shoal 0.3.0/)
-    standby.describe({})
     await untilArmed(sim)
     await updateService(sim, CARTS, (spec) => {
       const next = structuredClone(spec)

@@ -5,7 +5,6 @@ import type { ApiModules } from '../../../src/api/contract.js'
 import { clusterProblemsJson, clusterReport } from '../../../src/api/status-report.js'
 import type { StatusReport } from '../../../src/cli/system/status-report.js'
 import { statusText } from '../../../src/cli/system/status-text.js'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { incidentContent, incidentsOf as incidentViews } from '../../../src/dashboard/page/state/incidents.js'
 import { problemView } from '../../../src/dashboard/server/views.js'
 import { incidentsOf } from '../../../src/manager/index.js'
@@ -138,15 +137,11 @@ scenario('a failover ends with a summary that has the true times, and can be ack
   t.notRegex(chatMessages(sim).join(), /Action needed/)
 })
 
-for (const isStored of [true, false])
+
   scenario(
-    `a refused failover is sent with its command${isStored ? '' : ', also with an older manager'}`,
+    'a refused failover is sent with its command',
     async (t, sim) => {
-      const { home, standby } = pairOf(sim)
-      if (!isStored)
-        standby.describe({
-          features: FEATURES.filter((name) => !['stored-incidents', 'volume-protection'].includes(name)),
-        })
+      const { home } = pairOf(sim)
       sim.state(Snapshots).usage.set(CARTS, 92)
       await sim.clock.sleep(3 * MINUTE)
       const fromMs = sim.clock.now()
@@ -164,7 +159,7 @@ for (const isStored of [true, false])
       }
       t.notRegex(received(sim).join(), /resolved/)
       t.like(incidentsOf(sim.problems())[0]!.actions, [{ kind: 'failover_refused' }])
-      t.is(sim.view().list('incident').length > 0, isStored)
+      t.true(sim.view().list('incident').length > 0)
       sim.state(Snapshots).usage.delete(CARTS)
       await failOver(sim, carts(sim))
       const untilMs = await whenServing(sim)

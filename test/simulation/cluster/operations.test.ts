@@ -10,9 +10,8 @@ import {
   StepPhase,
   VolumeRequest,
 } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { alertOf } from '../../../src/manager/alerts/state.js'
-import { listOperations, managersSupport, type Operation } from '../../../src/manager/objects/index.js'
+import { listOperations, type Operation } from '../../../src/manager/objects/index.js'
 import { unavailability } from '../../../src/manager/volume-model/availability.js'
 import { listVolumes } from '../../../src/manager/volume-model/listing.js'
 import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
@@ -148,19 +147,6 @@ test.serial('a queued move and its restore are cancelled separately, and the mov
     ids = [await restore(sim), await move(sim, b!)]
     await updateNode(sim, b!, { availability: NodeAvailability.PAUSE })
     t.regex((await results(sim, ...ids)).join(), /^completed,cannot move volume files to \w+: \w+ takes no tasks/)
-  }),
-)
-
-test.serial('with an older manager nothing is queued, and the next leader runs the restore after the move', (t) =>
-  withBackups(async (sim, [a, b]) => {
-    const leader = sim.leader()!
-    leader.describe({ features: FEATURES.filter((name) => name !== 'operations') })
-    await sim.until('it counts as older', () => !managersSupport(sim.view(), 'operations'))
-    const ids = [await restore(sim, a), await move(sim, b!)]
-    t.is(volumeOf(sim).queuedMove, null)
-    void leader.killDaemon(3000)
-    t.deepEqual(await results(sim, ...ids), BOTH)
-    t.like(volumeOf(sim), { copyId: ids[0], generation: 3 })
   }),
 )
 

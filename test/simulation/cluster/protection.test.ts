@@ -2,7 +2,6 @@
 import test, { type ExecutionContext } from 'ava'
 import { AlertFormat, AlertReceiver, FormerCopyReason, MoveVolumeRequest, NodeAvailability } from '#proto'
 import { protectionJson } from '../../../src/api/convert/volume-protection.js'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { listProtection } from '../../../src/manager/index.js'
 import { millis } from '../../../src/manager/objects/index.js'
 import { formerHome } from '../../../src/manager/volume-model/former-copies.js'
@@ -13,7 +12,6 @@ import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { alerts } from './workloads/alerts.js'
 import { CARTS, carts, FAILOVER_LABELS, failover, pairOf } from './workloads/failover.js'
-import { failOver } from './workloads/standby.js'
 
 const PAGER_URL = 'https://receiver.test/pager'
 
@@ -129,23 +127,6 @@ scenario('a failover stores the former copy until its node has removed it', asyn
     if (state === 'retired') await home.daemon!.storage.volumes.copies.remove(id)
   await sim.until('the copy is gone', () => carts(sim).formerCopies.length === 0, 30_000)
   t.is(remedy(), "check the application's data, then acknowledge it: shoal alert ack carts")
-})
-
-scenario('while a manager is older, nothing is stored, and readers get the same condition', async (t, sim) => {
-  const { home, standby } = pairOf(sim)
-  const third = sim.hosts.find((host) => host !== home && host !== standby)!
-  const before = shown(sim)
-  third.describe({ features: FEATURES.filter((name) => !['volume-protection', 'former-copies'].includes(name)) })
-  await sim.until('the condition is removed', () => carts(sim).protection === null, 60_000)
-  t.deepEqual(shown(sim), { ...before, Since: null })
-  sim.state(Snapshots).usage.set(CARTS, 92)
-  await sim.until('the problem is reported', () => isLost(sim), 60_000)
-  await sim.clock.sleep(20_000)
-  void home.powerOff(600_000)
-  await becomes(sim, /^needs an operator/)
-  await failOver(sim, carts(sim))
-  await sim.until('it has failed over', () => carts(sim).lastFailover, 60_000)
-  t.like(carts(sim), { protection: null, formerCopies: [] })
 })
 
 scenario('a home that is lost is failing over from the first sign on, and never manual', async (t, sim) => {

@@ -10,7 +10,6 @@ import {
   UpdateConfig,
   UpdateOrder,
 } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { NetworkState } from '../../../src/manager/dispatcher/network-state.js'
 import { gatewayNetwork } from '../../../src/manager/objects/index.js'
 import { conditionOf, deployStack, imageOf, serviceSpec } from './commands.js'
@@ -124,16 +123,6 @@ test.serial('a wrong port in the label alone is rolled back, and its correction 
     await sim.clock.sleep(MINUTE)
     t.is((await withPort(80, 'other')).state, SUCCEEDED)
     t.is((await wrong).state, DeploymentState.DEPLOYMENT_SUPERSEDED)
-  }),
-)
-
-test.serial('while a manager is older, a task serves when it runs', (t) =>
-  simulate({ hosts: ['m1', 'm2', 'm3'] }, async (sim) => {
-    sim.hosts[2]!.describe({ features: FEATURES.filter((name) => name !== 'listening-ports') })
-    await sim.clock.sleep(5000)
-    t.is((await deploySlow(sim, 'slow', NEVER)).state, SUCCEEDED)
-    t.is(conditionOf(sim, 'slow_web').serving, 1)
-    await deploySlow(sim, 'slow', 0)
   }),
 )
 

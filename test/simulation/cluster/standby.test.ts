@@ -8,7 +8,6 @@ import {
   UpdateOrder,
   VolumeRequest,
 } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import {
   createService,
   removeService,
@@ -166,7 +165,7 @@ test.serial('at 90 % the home drops its snapshot, also without the standby, and 
 
 test.serial('a deploy is refused with the cause, and only nodes with space get copies', (t) =>
   simulate({ hosts: ['m1', 'w1', 'w2'] }, async (sim) => {
-    const [m1, w1, w2] = sim.hosts as [Host, Host, Host]
+    const [m1] = sim.hosts as [Host, Host, Host]
     const create = (labels: Record<string, string>, options: ServiceOptions = {}) =>
       createService(sim, ORDERS, {
         volumes: [ORDERS],
@@ -184,9 +183,6 @@ test.serial('a deploy is refused with the cause, and only nodes with space get c
       message: /at least 5m30s/,
     })
     await t.throwsAsync(create({}, { volumes: [ORDERS, 'wal'] }), { message: /also mounts volume wal/ })
-    for (const host of [w1, w2]) host.describe({ features: FEATURES.filter((name) => name !== 'volume-standby') })
-    await sim.clock.sleep(2000)
-    await t.throwsAsync(create({}), { message: /needs two nodes .* upgrade it to Shoal 0.3.0/ })
     for (const [i, host] of sim.hosts.entries()) {
       host.disk.setFreeBytes((1 + 2 * i) * GIB)
       host.describe({})

@@ -1,6 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
 import { DeploymentState, MoveVolumeRequest, type ServiceSpec, UpdateConfig, UpdateOrder, UpdateState } from '#proto'
-import { FEATURES } from '../../../src/common/rules/features.js'
 import { explainService } from '../../../src/manager/explain/explain.js'
 import {
   conditionOf,
@@ -13,11 +12,10 @@ import {
   updateService,
   withImage,
 } from './commands.js'
-import { runScript, ScriptedCluster } from './scripted-cluster.js'
+import { runScript } from './scripted-cluster.js'
 import type { Simulation } from './simulation.js'
 
 const START_FIRST = { update: UpdateConfig.create({ parallelism: 1, order: UpdateOrder.START_FIRST }) }
-const OLDER = { features: FEATURES.filter((name) => name !== 'volume-writers') }
 
 const data = (writers?: string, more: ServiceOptions = {}): ServiceOptions => ({
   volumes: ['data'],
@@ -135,17 +133,4 @@ script("another value is the user's own, but does not replace a valid one", asyn
     updateService(sim, 'db', () => serviceSpec('db', data('onee'))),
     { message: /shoal.writers=onee: use one or shared/ },
   )
-})
-
-script('an older node is named, and gets no task with the label', async (t, sim) => {
-  const cluster = new ScriptedCluster(sim)
-  const labelled = { volumes: ['data'], volumeLabels: { 'shoal.writers': 'shared' } }
-  await cluster.createService('early', { ...labelled, replicas: 0 })
-  await cluster.describe('w1', OLDER)
-  await t.throwsAsync(createService(sim, 'db', labelled), { message: /needs Shoal 0.4.0 or later .* upgrade w1/ })
-  await updateService(sim, 'early', scaled)
-  await untilAvailable(sim, 'early')
-  t.deepEqual(cluster.hostsOf('early'), ['m1', 'm1'])
-  await cluster.describe('m1', OLDER)
-  await t.throwsAsync(createService(sim, 'db', labelled), { code: 'managersTooOld' })
 })

@@ -8,7 +8,6 @@ import { createServer, type TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
 import { Volume, VolumeMove } from '#proto'
 import { ShoalError } from '../../../src/common/index.js'
-import { SENDER_EXIT_MS } from '../../../src/worker/volumes/options.js'
 import { MOVE_PROTOCOL } from '../../../src/worker/volumes/peer-connection.js'
 import { PeerVolumeTransport, type PeerVolumeTransportModules } from '../../../src/worker/volumes/peer-transport.js'
 import type { ReceiveJob, SendJob } from '../../../src/worker/volumes/transport.js'
@@ -93,38 +92,8 @@ async function closeAfter(request: 'p' | 'f') {
   return { clock, move, result: outcome.settled, exit: sender.exit }
 }
 
-test('an older target that closes after the final pass, before the sender has exited, does not fail the attempt', async (t) => {
-  const { clock, exit, result } = await closeAfter('f')
-  await clock.advance(SENDER_EXIT_MS - 1)
-  exit()
-  t.is(await result, 'done')
-})
-
-test('a send fails if its sender then does not finish, or the move ends', async (t) => {
-  const blocked = await closeAfter('f')
-  await blocked.clock.advance(SENDER_EXIT_MS)
-  t.is(await blocked.result, LOST)
-  const ended = await closeAfter('f')
-  ended.move.abort()
-  t.is(await ended.result, LOST)
-})
-
 test('before the final pass, a closed connection fails the send at once', async (t) => {
   t.is(await (await closeAfter('p')).result, LOST)
-})
-
-test('an older target gets plain bytes without heartbeats, and its own heartbeats keep the connection open', async (t) => {
-  const { clock, target, sender, outcome } = await startSend()
-  for (const requests of ['#E\n.p', '.', '..', 'f.']) {
-    target.send(requests)
-    await clock.advance(14_000)
-  }
-  sender.stdout.write('a.b')
-  sender.exit()
-  t.is(await outcome.settled, 'done')
-  t.is(sender.input, '#E\npf')
-  t.is(String(target.take()), `${UPGRADED}\r\n${HEADER}a.b`)
-  t.false(target.connection.destroyed)
 })
 
 /** Starts a send to a present target, up to the output of its final pass. */
@@ -215,24 +184,6 @@ async function startReceive(t: ExecutionContext, response: Buffer | string) {
 
 const PRESENT_RESPONSE = Buffer.concat([Buffer.from(`${UPGRADED}shoal-frames: 1\r\n\r\n`), frame(4, HEADER)])
 const truncated = (): Error => new ShoalError('internal', 'layerTool', 'truncated', { errno: 'EPIPE' })
-
-test('an older source gets plain requests and heartbeats, and may be silent for long', async (t) => {
-  const { clock, socket, receiver, outcome, hasReceived } = await startReceive(t, `${UPGRADED}\r\n${HEADER}`)
-  await clock.advance(20_000)
-  await hasReceived('#E\np........')
-  socket.write('files')
-  await until('the receiver has the data', async () => receiver.input === 'files')
-  receiver.exit()
-  t.is(await outcome.settled, 'done')
-})
-
-test('a receive fails if an older source closes before the copy is complete', async (t) => {
-  const { socket, receiver, outcome } = await startReceive(t, `${UPGRADED}\r\n${HEADER}`)
-  socket.end('fil')
-  await once(receiver.stdin, 'end')
-  receiver.exit(truncated())
-  t.is(await outcome.settled, 'lost the connection to w1')
-})
 
 test("the target sends its end frame when it has the source's and has verified the copy", async (t) => {
   const { socket, receiver, outcome, hasReceived } = await startReceive(t, PRESENT_RESPONSE)

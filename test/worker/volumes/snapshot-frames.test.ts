@@ -11,7 +11,7 @@ import {
   sendSnapshot,
 } from '../../../src/worker/volumes/standby/peer-transport.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
-import { frame, ScriptedPeer, withLength } from '../../support/scripted-peer.js'
+import { frame, ScriptedPeer } from '../../support/scripted-peer.js'
 
 const timeoutMs = 15_000
 const HEADER = { id: 'a', isIncremental: false, sealedBy: '', sizeBytes: 1, labels: null, createdMs: 0 }
@@ -19,7 +19,7 @@ const HEADER = { id: 'a', isIncremental: false, sealedBy: '', sizeBytes: 1, labe
 function connect(readable: PassThrough, writable: PassThrough, side: 'home' | 'standby') {
   const clock = new FakeClock()
   const connection = Duplex.from({ readable, writable }).on('error', () => {})
-  return { clock, frames: new FrameStream(connection, { clock, side, isOlder: false }) }
+  return { clock, frames: new FrameStream(connection, { clock, side }) }
 }
 type Side = ReturnType<typeof connect>
 
@@ -67,8 +67,6 @@ test('a stream whose sender fails, disconnects or falls silent does not end norm
   t.deepEqual(await transfer((home) => home.frames.close()), lost)
   t.deepEqual(await transfer((_, standby) => standby.clock.advance(timeoutMs)), lost)
 })
-
-const older = (code: number, payload = ''): Buffer => withLength([code], payload)
 const ERROR = '{"message":"too full","isTransient":false}'
 
 /** Has a home serve one request. Its stream fails unless it is given. */
@@ -89,10 +87,9 @@ async function serve(headers: Record<string, string>, chunks?: Buffer[]) {
   return { clock, standby, state, response: String(standby.writes.shift()) }
 }
 
-test('a home answers an older standby in its format, and a present one in the present format', async (t) => {
+test('a home names its framing, and sends a snapshot or an error', async (t) => {
   const header = JSON.stringify(HEADER)
   for (const [headers, sent, reply, error] of [
-    [{}, [older(1, header), older(2, 'one'), older(3)], [older(0), older(5)], older(4, ERROR)],
     [{ 'shoal-frames': '1' }, [frame(4, header), frame(1, 'one'), frame(8)], [frame(7), frame(8)], frame(3, ERROR)],
   ] as const) {
     const { clock, standby, state, response } = await serve(headers, [Buffer.from('one')])
@@ -105,10 +102,10 @@ test('a home answers an older standby in its format, and a present one in the pr
   }
 })
 
-test('a standby acknowledges the snapshot of an older home only if that has ended it', async (t) => {
+test('a standby acknowledges a snapshot only if its home has ended it', async (t) => {
   const receive = async (...last: Buffer[]): Promise<[string, Buffer]> => {
     const [clock, home] = [new FakeClock(), new ScriptedPeer()]
-    const frames = new FrameStream(home.connection, { clock, side: 'standby', peer: 'the home', isOlder: true })
+    const frames = new FrameStream(home.connection, { clock, side: 'standby', peer: 'the home' })
     let result = ''
     const receiving = receiveSnapshot(frames, async (_, data) => {
       result = String(await buffer(data))
@@ -116,13 +113,13 @@ test('a standby acknowledges the snapshot of an older home only if that has ende
       result = e.message
     })
     await clock.advance(2500)
-    home.send(older(1, JSON.stringify(HEADER)), older(0), older(2, 'one'), ...last)
+    home.send(frame(4, JSON.stringify(HEADER)), frame(7), frame(1, 'one'), ...last)
     await clock.settle()
     home.close()
     await receiving
     return [result, home.take()]
   }
-  t.deepEqual(await receive(older(3)), ['one', Buffer.concat([older(0), older(5)])])
-  t.deepEqual(await receive(older(4, ERROR)), ['too full', older(0)])
-  t.deepEqual(await receive(), ['lost the connection to the home', older(0)])
+  t.deepEqual(await receive(frame(8)), ['one', Buffer.concat([frame(7), frame(8)])])
+  t.deepEqual(await receive(frame(3, ERROR)), ['too full', frame(7)])
+  t.deepEqual(await receive(), ['lost the connection to the home', frame(7)])
 })

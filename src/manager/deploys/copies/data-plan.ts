@@ -3,11 +3,10 @@ import { type Caller, type DeployRequest, type Node, PlannedCopy, type Task, typ
 import type { PlanWarning } from '../../../common/api/project-plan.js'
 import { binarySize, labelledSizeBytes, SIZE_LABEL, STACK_LABEL, withSizeLabel } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
-import { versionNeededFor } from '../../../common/rules/features.js'
-import { nameInCopy, PROJECT_COPIES } from '../../../common/rules/sealed-copy.js'
+import { nameInCopy } from '../../../common/rules/sealed-copy.js'
 import { GROUP_LABEL } from '../../../common/rules/volume-group.js'
 import { isGroup } from '../../../common/rules/volume-kind.js'
-import { hasFeature, hostnameOf, isLostNode } from '../../objects/index.js'
+import { hostnameOf, isLostNode } from '../../objects/index.js'
 import { quotaConstraintsOf } from '../../quotas/nodes.js'
 import { isRestricted, requireOwnVolume, requireStack } from '../../stack-policy/index.js'
 import type { ReadView } from '../../store/index.js'
@@ -123,9 +122,7 @@ function sourceObstacle(index: VolumeIndex, volume: Volume, source: string): str
     return `${name} is not available on ${volume.homeHostname}: see \`shoal status\``
   if (!currentCopy(index, volume)?.size)
     return `${name} has no size, and so no restore points: give it one with \`shoal protect --size SIZE\`, and deploy ${source}`
-  return hasFeature(home, PROJECT_COPIES)
-    ? null
-    : `${name} is on ${hostnameOf(home)}: upgrade that node to ${versionNeededFor(PROJECT_COPIES)}`
+  return null
 }
 
 /** Returns a name that two volumes of the copy would have, or that a volume outside the copy has. */
@@ -171,7 +168,6 @@ function chooseNode(view: ReadView, { stack, volume, planned, users, memory }: N
   const obstacleOf = (node: Node): string | null => {
     const { description } = node
     if (!description || isLostNode(node)) return `${hostnameOf(node)} is down`
-    if (!hasFeature(node, PROJECT_COPIES)) return `upgrade ${hostnameOf(node)} to ${versionNeededFor(PROJECT_COPIES)}`
     // The former data is removed first.
     const freed = former.reduce((sum, c) => sum + ((c.node.id === node.id && c.copy.size?.sizeBytes) || 0), 0)
     const volumeFreeBytes = description.volumeFreeBytes === null ? null : description.volumeFreeBytes + freed

@@ -9,8 +9,6 @@ import {
   StepAction,
 } from '#proto'
 import { checkDeployerObjects, checkStackSize } from '../../../common/api/deployment.js'
-import { PROJECT_RECORDS } from '../../../common/api/project.js'
-import { REHEARSALS } from '../../../common/api/rehearsal.js'
 import {
   type Clock,
   conflict,
@@ -22,10 +20,7 @@ import {
   unavailable,
 } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
-import { IMAGE_UPDATES } from '../../../common/rules/image-updates.js'
-import { hasRehearseSetting, REHEARSE_SETTING } from '../../../common/rules/rehearse-setting.js'
-import { PROJECT_COPIES } from '../../../common/rules/sealed-copy.js'
-import { equal, requireManagers, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
+import { equal, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
 import { checkQuotas } from '../../quotas/index.js'
 import { isRestricted, requireStack } from '../../stack-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
@@ -38,7 +33,6 @@ import type { ProjectPlan } from '../projects/plan.js'
 import { updateRecord } from '../projects/record.js'
 import { withoutStoppedWaits } from '../projects/stopped-dependencies.js'
 import { noteStoppedDeploy } from '../projects/stopped-deploy.js'
-import { settingsOf } from '../projects/tags.js'
 import { requireNoCutover } from '../rehearsals/cutover-restore.js'
 import { ServiceBatch } from '../stacks/apply.js'
 import { auditedUpdate } from '../stacks/audit.js'
@@ -187,14 +181,7 @@ function checkRequest(request: DeployRequest): void {
 
 /** Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one. */
 export function requireFeatures(view: ReadView, writer: StackWriter, request: DeployRequest): void {
-  const { services, restorePoint, project } = request
-  requireManagers(view, 'deployments', 'a deployment')
-  if (project) requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
-  if (project && settingsOf(project)) requireManagers(view, IMAGE_UPDATES, 'the setting updates')
-  if (hasRehearseSetting(project?.manifest)) requireManagers(view, REHEARSE_SETTING, 'the setting rehearse')
-  if (project?.copy) requireManagers(view, PROJECT_COPIES, 'a sealed copy')
-  if (request.options?.rehearse) requireManagers(view, REHEARSALS, '--rehearse')
-  if (restorePoint) requireManagers(view, 'restore-points', '--with-data')
+  const { services } = request
   for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }
 
@@ -249,7 +236,7 @@ export async function validateDeployment(
       `${name} does not run again, since it has completed on this data. To run it: shoal service restart ${name}`,
     )
   return {
-    warnings: [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))],
+    warnings: [...warnings, ...historyWarnings(stack, specsOf(tx, stack))],
     plan: withUpdateSafety(tx, request, plan),
   }
 }
@@ -330,7 +317,7 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
         ? withoutStoppedWaits(view, stack, steps)
         : steps),
   ]
-  if (!revision || !tracksJobs(view, revision.services)) return withCompletedJobs(view, stack, all)
+  if (!revision || !tracksJobs(revision.services)) return withCompletedJobs(view, stack, all)
   // The leader decides about a project's jobs, whatever the client has planned for them.
   const jobs = new Set(revision.services.filter(runsOnce).map(nameOf))
   return [

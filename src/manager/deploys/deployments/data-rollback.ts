@@ -2,13 +2,8 @@
 import { DataRestore, type DeployRequest, RestorePointReason, type StackRevision } from '#proto'
 import { conflict, invalid, notFound, timeText } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
-import {
-  type DataRollbackJson,
-  RESTORE_POINTS,
-  RESTORE_POINTS_LABEL,
-  shortPointId,
-} from '../../../common/rules/restore-points.js'
-import { millis, requireManagers } from '../../objects/index.js'
+import { type DataRollbackJson, RESTORE_POINTS_LABEL, shortPointId } from '../../../common/rules/restore-points.js'
+import { millis } from '../../objects/index.js'
 import { latestPointOf } from '../../releases/index.js'
 import { authorizePointRestore, isRestricted } from '../../stack-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
@@ -41,7 +36,6 @@ export function describeDataRollback(
   view: ReadView,
   { stack, number, nowMs }: { readonly stack: string; readonly number: number; readonly nowMs: number },
 ): DataRollbackJson {
-  requireManagers(view, RESTORE_POINTS, '--with-data')
   const revision = requireRevision(view, stack, number || defaultDataRevision(view, stack))
   const restored = choosePoints(view, revision)
   for (const { volume } of restored) requireRestorable(view, volume)

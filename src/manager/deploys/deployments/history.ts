@@ -16,23 +16,15 @@ import {
   checkStackSize,
   DEPLOYMENT_WAIT_MAX_MS,
   exceededStackLimit,
-  LIMITS_OF_0_3_0,
+  SINGLE_CALL_LIMITS,
 } from '../../../common/api/deployment.js'
-import { PROJECT_RECORDS } from '../../../common/api/project.js'
 import type { UpdateSafetyJson } from '../../../common/api/update-safety.js'
 import { invalid, notFound, runInSlices, unavailable } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
 import type { DataRollbackJson } from '../../../common/rules/restore-points.js'
-import { PROJECT_COPIES } from '../../../common/rules/sealed-copy.js'
 import type { ApiModules, Loop } from '../../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../../leader/index.js'
-import {
-  clusterArchitectures,
-  clusterMs,
-  managersSupport,
-  OPERATION_SCOPES,
-  requireManagers,
-} from '../../objects/index.js'
+import { clusterArchitectures, clusterMs } from '../../objects/index.js'
 import type { ObservedService } from '../../releases/index.js'
 import { requireStack } from '../../stack-policy/index.js'
 import type { ReadView, Store } from '../../store/index.js'
@@ -172,11 +164,10 @@ export class StackHistory {
     const resources = networks.length + secrets.length + configs.length
     const size = { services: services.length, resources, bytes: encoded.length }
     checkStackSize(stack, size)
-    const exceeded = exceededStackLimit(stack, size, LIMITS_OF_0_3_0)
+    const exceeded = exceededStackLimit(stack, size, SINGLE_CALL_LIMITS)
     // The plan of a project waits for nodes, which can take longer than a call's deadline.
     if (!exceeded && !request.project)
       return isDryRun ? this.#calls.read('DryRunDeploy', request) : this.#calls.call('Deploy', request)
-    if (exceeded) requireManagers(view, 'large-stacks', `${exceeded}: a larger deployment`)
     // The request has an id, so it can be repeated at the next leader like a read.
     return link.read(
       () => this.#accept(request, isDryRun),
@@ -214,18 +205,12 @@ export class StackHistory {
 
   /** Cancels the deployment with this id, or else the one in progress. */
   async cancelDeployment(stack: string, caller: Caller | null, id?: string, isForced = false): Promise<void> {
-    const view = await this.#viewOfDeployments()
-    if (isForced) requireManagers(view, OPERATION_SCOPES, 'a forced cancel')
-    if (id !== undefined) {
-      checkId(id)
-      requireManagers(view, 'deployment-cancel', 'cancelling a deployment by its ID')
-    }
+    if (id !== undefined) checkId(id)
     await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '', isForced })
   }
 
   /** Asks the leader to remove a sealed copy. The copy's record is removed last. */
   async removeCopy(stack: string, caller: Caller | null): Promise<void> {
-    requireManagers(await this.#view(), PROJECT_COPIES, 'a sealed copy')
     await this.#calls.call('RemoveCopy', { stack, caller })
   }
 
@@ -239,10 +224,9 @@ export class StackHistory {
     return dataRevisionOf(this.modules.store.view(), deployment)?.number
   }
 
-  /** Returns the record of a project. @throws notFound for any other stack; conflict `managersTooOld` */
+  /** Returns the record of a project. @throws notFound for any other stack */
   async project(stack: string): Promise<ProjectRecord> {
     const view = await this.#view()
-    requireManagers(view, PROJECT_RECORDS, 'shoal deploy')
     const record = projectRecord(view, stack)
     if (!record) throw notFound('projectNotFound', `stack ${printable(stack, 100)} is no project of shoal deploy`)
     return { ...record, copyNames: copyNamesOf(view, stack) }
@@ -253,27 +237,28 @@ export class StackHistory {
     return clusterArchitectures(this.modules.store.view())
   }
 
+  /** The command of 0.7.0 asks for these before it uses them. */
   async capabilities(): Promise<CapabilitiesJson> {
-    const view = await this.#view()
+    await this.#view()
     return {
       ServiceProfiles: true,
-      LargeDeployments: managersSupport(view, 'large-stacks'),
-      ProjectImages: managersSupport(view, 'project-releases'),
-      CancelByID: managersSupport(view, 'deployment-cancel'),
+      LargeDeployments: true,
+      ProjectImages: true,
+      CancelByID: true,
       CheckoutOrigins: true,
-      ForcedCancel: managersSupport(view, OPERATION_SCOPES),
+      ForcedCancel: true,
       RehearseSetting: true,
     }
   }
 
   /** Returns a stack's deployments, oldest first. */
   async deployments(stack: string): Promise<readonly Deployment[]> {
-    return (await this.#viewOfDeployments()).list('deployment').filter((d) => d.stack === stack)
+    return (await this.#view()).list('deployment').filter((d) => d.stack === stack)
   }
 
   /** Returns the status of a deployment, and the version of the store that it was read from. */
   async deployment(stack: string, id: string): Promise<DeploymentStatus & { readonly version: number }> {
-    await this.#viewOfDeployments()
+    await this.#view()
     const { store } = this.modules
     const { version } = store
     const status = deploymentStatus(store.view(), stack, id, clusterMs(store.now()))
@@ -295,15 +280,6 @@ export class StackHistory {
       const timer = clock.after(DEPLOYMENT_WAIT_MAX_MS, end)
     })
     return Math.round(clock.monotonic() - startMs)
-  }
-
-  /**
-   * Returns a view of the store for a call about deployments. @throws conflict if the managers cannot run deployments
-   */
-  async #viewOfDeployments(): Promise<ReadView> {
-    const view = await this.#view()
-    requireManagers(view, 'deployments', 'a deployment')
-    return view
   }
 
   async #view(): Promise<ReadView> {

@@ -8,6 +8,7 @@ import { isObsolete } from '../projects/record.js'
 import { storedRequest } from '../projects/stored-request.js'
 import { mayDiscardWrites, watchConnections } from '../rehearsals/outbound-connections.js'
 import { jobRepairSteps } from '../stacks/job-steps.js'
+import { migrateRevisions, stacksToMigrate } from '../stacks/revision-migration.js'
 import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { runningDeployment } from '../stacks/steps.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
@@ -26,6 +27,8 @@ export class ProjectReconciler {
   readonly #loop: WorkLoop
   readonly #jobs: BackgroundJobs
   #timer: Timer | null = null
+  /** Whether the state may have revisions of earlier releases: after an election, and after it was replaced. */
+  #needsMigration = true
 
   constructor(private readonly modules: ProjectModules) {
     const { store } = modules
@@ -33,7 +36,10 @@ export class ProjectReconciler {
     this.#jobs = new BackgroundJobs(modules, () => this.#loop.kick())
     this.#loop.follow(
       store,
-      () => {},
+      () => {
+        this.#needsMigration = true
+        this.#loop.kick()
+      },
       ({ events }) => {
         if (events.some(({ kind }) => kind === 'deployment' || kind === 'projectRecord')) this.#loop.kick()
         else if (store.view().list('projectRecord').length > 0 && events.some(({ kind }) => kind !== 'task'))
@@ -58,6 +64,10 @@ export class ProjectReconciler {
 
   async #pass(): Promise<void> {
     const { store } = this.modules
+    if (this.#needsMigration) {
+      for (const stack of stacksToMigrate(store.view())) await store.update((tx) => migrateRevisions(tx, stack))
+      this.#needsMigration = false
+    }
     for (const deployment of store.view().list('deployment').filter(mayDiscardWrites))
       this.#jobs.start(`connections/${deployment.id}`, (signal) => watchConnections(this.modules, deployment, signal))
     for (const record of store.view().list('projectRecord')) {

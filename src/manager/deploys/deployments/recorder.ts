@@ -1,7 +1,7 @@
 import { RevisionOutcome, type Service, StackCheckpoint, type StackCheckpointRequest, UpdateState } from '#proto'
 import { type Clock, isKind, ShoalError, type Timer } from '../../../common/index.js'
 import type { Logger } from '../../../common/log.js'
-import { describesFailure, isOneOffService, requireManagers, stackOf } from '../../objects/index.js'
+import { describesFailure, isOneOffService, stackOf } from '../../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../../store/index.js'
 import { historyWarnings, updateWithSpecs } from '../stacks/revision-specs.js'
 import { type NewRevision, record, revisionsOf, snapshotOf, specsOf, unrecordedAuthors } from '../stacks/revisions.js'
@@ -75,7 +75,7 @@ export class RevisionRecorder {
 
   /**
    * Records a checkpoint in a stack's history. A deploy that has not ended is recorded as it stands, so that one that
-   * was interrupted can be rolled back. Its end replaces that revision. @throws conflict `managersTooOld`
+   * was interrupted can be rolled back. Its end replaces that revision.
    */
   async checkpoint(request: Omit<StackCheckpointRequest, 'author'>, author = ''): Promise<void> {
     const { stack, checkpoint, description } = request
@@ -143,7 +143,7 @@ export class RevisionRecorder {
     const timer = clock.after(isDeploy ? DEPLOY_MAX_MS : QUIET_MS, () => {
       this.#forget(stack)
       const description = isDeploy ? UNFINISHED : ''
-      for (const warning of historyWarnings(store.view(), stack, specsOf(store.view(), stack)))
+      for (const warning of historyWarnings(stack, specsOf(store.view(), stack)))
         this.modules.logger.warn('stack history is limited', { stack, warning })
       this.#recordLater(store.view(), { stack, description, after: deployAfter, countsReplicas: isDeploy })
     })
@@ -183,7 +183,6 @@ export class RevisionRecorder {
 
   #record(view: ReadView, revision: RevisionOptions): Promise<number> {
     return updateWithSpecs(this.modules.store, specsOf(view, revision.stack), (tx) => {
-      requireManagers(tx, 'stack-history', 'the history of stacks')
       const { stack, description = '' } = revision
       const deployment = runningDeployment(tx, stack)
       if (deployment) return recordDeployment(tx, deployment)

@@ -1,13 +1,6 @@
 // Where `stack rollback --with-data` goes without a revision number. It is stored in the stack's last revision. Pure.
 import { type Deployment, DeploymentState, RollbackTarget, type StackRevision, StepAction } from '#proto'
-import {
-  equal,
-  hasSucceeded,
-  isDeploying,
-  managersSupport,
-  ranUntilReplaced,
-  rollbackRevision,
-} from '../../objects/index.js'
+import { equal, hasSucceeded, isDeploying, ranUntilReplaced, rollbackRevision } from '../../objects/index.js'
 import { latestPointOf } from '../../releases/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { leavesData } from '../rehearsals/rehearsal-result.js'
@@ -28,7 +21,7 @@ export function defaultDataRevision(view: ReadView, stack: string): number {
 export function storeRollbackTarget(tx: Transaction, deployment: Deployment, before: RollbackTarget | null): void {
   const revisions = revisionsOf(tx, deployment.stack)
   const last = revisions.at(-1)
-  if (!last || !managersSupport(tx, 'project-releases')) return
+  if (!last) return
   const dataRevision = targetAfter(tx, deployment)
   let target = RollbackTarget.create({ revision: last.rollbackTarget?.revision ?? 0, dataRevision: dataRevision ?? 0 })
   // The repair of a job has made the stack equal to the revision that its rollback had returned to.

@@ -15,14 +15,7 @@ import { printable } from '../../../common/printable.js'
 import { labelClaims } from '../../../common/rules/domain-claims.js'
 import { DOMAIN_LABEL } from '../../../common/rules/domain-labels.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import {
-  constantHostname,
-  derivedHostname,
-  isLostNode,
-  managersSupport,
-  phaseNamed,
-  stackOf,
-} from '../../objects/index.js'
+import { constantHostname, derivedHostname, isLostNode, phaseNamed, stackOf } from '../../objects/index.js'
 import { requireStack } from '../../stack-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { type NodeCopy, VolumeIndex } from '../../volume-model/index.js'
@@ -56,7 +49,7 @@ export function copyNamesOf(view: ReadView, stack: string): string[] {
 
 /** Stores the name of a user's copy in the record of its source, and in that of the source's source. */
 export function recordCopyName(tx: Transaction, stack: string, { source, ownerDeploymentId }: ProjectCopy): void {
-  if (ownerDeploymentId !== '' || !managersSupport(tx, 'project-releases')) return
+  if (ownerDeploymentId !== '') return
   for (const id of [source, copyOf(tx, source)?.source ?? '']) {
     const others = tx.get('projectRecord', id)?.copyNames.filter((name) => name !== stack)
     if (others) updateRecord(tx, id, { copyNames: [...others, stack].slice(-COPY_NAMES_MAX) })
@@ -68,7 +61,6 @@ export function recordCopyName(tx: Transaction, stack: string, { source, ownerDe
  * that name.
  */
 export function hostnamesForCopy(view: ReadView, names: Record<'source' | 'stack', string>): Record<string, string> {
-  if (!managersSupport(view, 'project-releases')) return {}
   const { manifest, copy } = view.get('projectRecord', names.source) ?? {}
   // After `stack rm`, the source has data and no services.
   const recorded = (manifest?.services ?? []).map(({ service }) => [

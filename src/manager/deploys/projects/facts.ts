@@ -4,11 +4,10 @@ import { type DeployRequest, type Node, NodeState } from '#proto'
 import type { ComposeHost, ComposeResources } from '../../../common/api/compose-host.js'
 import type { CheckoutJson, CheckoutSource, HostPathJson } from '../../../common/api/project-plan.js'
 import { conflict, ShoalError } from '../../../common/index.js'
-import { versionNeededFor } from '../../../common/rules/features.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import { type PartState, SOURCE_PARTS } from '../../../common/rules/source-files.js'
+import type { PartState } from '../../../common/rules/source-files.js'
 import type { SourceContents, SourceStatus } from '../../../common/rules/volume-source.js'
-import { hasFeature, hostnameOf, isLostNode } from '../../objects/index.js'
+import { hostnameOf, isLostNode } from '../../objects/index.js'
 import { isRestricted } from '../../stack-policy/index.js'
 import { ownVolumeFilter, requireOwnVolume } from '../../stack-policy/volumes.js'
 import type { ReadView } from '../../store/index.js'
@@ -77,7 +76,6 @@ async function inspectHostPath(
   const refuse = (why: string): Error =>
     conflict('hostPathUnavailable', `cannot import ${path} from ${hostnameOf(node)}: ${why}`)
   if (isLostNode(node)) throw refuse('it is down. Start that host')
-  if (!hasFeature(node, SOURCE_PARTS)) throw refuse(`upgrade it to ${versionNeededFor(SOURCE_PARTS)}`)
   const request = { nodeId: node.id, path: hostPathRoute(path), timeoutMs: COMPARE_TIMEOUT_MS }
   const found = await askNode<HostPathJson>(modules, request).catch(({ message }: Error) => {
     throw refuse(message)
@@ -93,7 +91,7 @@ async function describeParts(
 ): Promise<Map<string, PartState> | null> {
   const names = Replaces ? [''] : Parts.map(({ Name }) => Name)
   const node = names.length > 0 && !IsSent ? locateSource(view, Volume).node : null
-  if (!node || !hasFeature(node, SOURCE_PARTS)) return null
+  if (!node) return null
   const request = { nodeId: node.id, path: `${sourcePath(Volume)}/parts`, timeoutMs: COMPARE_TIMEOUT_MS }
   const answer = await askNode<{ Parts: PartState[] }>(modules, { ...request, body: { Parts: names } }).catch(
     ({ message }: Error) => {

@@ -17,7 +17,7 @@ import {
   imageSource,
   taggedName,
 } from '../../../common/rules/project-images.js'
-import { equal, hasRollback, managersSupport, runsOnce, serviceCondition } from '../../objects/index.js'
+import { equal, hasRollback, runsOnce, serviceCondition } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { deployStepsOf, isApplied, nameOf, runningDeployment, serviceNamed, servicesOf } from '../stacks/steps.js'
 import { storedSpec } from '../stacks/stored-spec.js'
@@ -84,7 +84,7 @@ function imagesAfter(view: ReadView, deployment: Deployment): CurrentImage[] {
 
 /** Stores the images of a deployment that has ended. */
 export function recordImages(tx: Transaction, deployment: Deployment): void {
-  if (tx.get('projectRecord', deployment.stack) && managersSupport(tx, 'project-releases'))
+  if (tx.get('projectRecord', deployment.stack))
     updateRecord(tx, deployment.stack, { currentImages: imagesAfter(tx, deployment) })
 }
 

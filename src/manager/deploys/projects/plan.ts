@@ -13,7 +13,6 @@ import {
 import { STEP_ACTIONS } from '../../../common/api/deployment.js'
 import type { PhaseName, PlanJson, Removal } from '../../../common/api/project-plan.js'
 import { standbyIntervalMs } from '../../../common/index.js'
-import { managersSupport } from '../../objects/index.js'
 import type { ObservedService } from '../../releases/index.js'
 import type { ReadView } from '../../store/index.js'
 import { servicesOf } from '../stacks/steps.js'
@@ -126,8 +125,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       }),
       phases: storedPhases(phases),
       imports: copies,
-      holdsRequests:
-        (conversions.length > 0 || protectionRestart(steps) !== null) && managersSupport(view, 'protection-holds'),
+      holdsRequests: conversions.length > 0 || protectionRestart(steps) !== null,
       conversions: conversions.map(({ name, regrouped, labels, nodeId }) =>
         PlannedConversion.create({ name, regrouped, labels, nodeId }),
       ),

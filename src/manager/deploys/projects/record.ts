@@ -12,7 +12,6 @@ import {
   ProjectRecord,
   type ServiceSpec,
 } from '#proto'
-import { PROJECT_RECORDS } from '../../../common/api/project.js'
 import { MIN_AGE_KEY, UPDATES_KEY } from '../../../common/rules/image-updates.js'
 import { isOfProject } from '../../../common/rules/listening.js'
 import { isSystemPath } from '../../../common/rules/mount-paths.js'
@@ -20,7 +19,7 @@ import { DATA_GROUP, PATH_LABEL } from '../../../common/rules/project-labels.js'
 import { REHEARSE_KEY } from '../../../common/rules/rehearse-setting.js'
 import { labelledVersion } from '../../../common/rules/source-label.js'
 import { GROUP_LABEL, isSharedLabel } from '../../../common/rules/volume-group.js'
-import { equal, hostnameOf, managersSupport, stackOf } from '../../objects/index.js'
+import { equal, hostnameOf, stackOf } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
 
@@ -62,7 +61,7 @@ const hasRemains = (view: ReadView, stack: string, { state, ownerDeploymentId }:
   (['network', 'secret', 'config'] as const).some((kind) => view.list(kind).some(({ spec }) => stackOf(spec) === stack))
 
 /**
- * Derives a manifest from the services of a project that an earlier release has deployed. That manifest lists no files.
+ * Derives a manifest from the services of a project that has none, as during its first deploy. That manifest lists no files.
  */
 function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectManifest {
   const mounts = specs.flatMap(mountsOf)
@@ -115,7 +114,6 @@ function settingsIn({ settings }: ProjectManifest): Record<string, unknown> {
 
 /** Changes a record, or creates it. Nothing is stored while a manager would drop it. */
 export function updateRecord(tx: Transaction, stack: string, change: Partial<ProjectRecord>): void {
-  if (!managersSupport(tx, PROJECT_RECORDS)) return
   const stored = tx.get('projectRecord', stack)
   if (!stored) tx.create('projectRecord', ProjectRecord.create({ id: stack, ...change }))
   else if (!equal({ ...stored, ...change }, stored)) tx.update('projectRecord', { ...stored, ...change })

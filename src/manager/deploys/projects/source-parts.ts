@@ -2,9 +2,8 @@
 
 import type { CheckoutPart, CheckoutSource, PartPlan } from '../../../common/api/project-plan.js'
 import { listOf } from '../../../common/list-of.js'
-import { versionNeededFor } from '../../../common/rules/features.js'
 import { isWithin } from '../../../common/rules/mount-paths.js'
-import { hasSameBytes, type PartState, parentsOf, SOURCE_PARTS } from '../../../common/rules/source-files.js'
+import { hasSameBytes, type PartState, parentsOf } from '../../../common/rules/source-files.js'
 import type { SourceStatus } from '../../../common/rules/volume-source.js'
 import { shellWord } from '../../../common/shell-word.js'
 import { humanSize } from '../../../common/size.js'
@@ -66,7 +65,7 @@ export function planParts(
 ): string {
   if (!context.facts.parts.has(local.Volume))
     throw refusal(
-      `cannot replace only ${namesText(local, parts)}: upgrade ${status.Hostname} to ${versionNeededFor(SOURCE_PARTS)}`,
+      `cannot replace only ${namesText(local, parts)}: ${status.Hostname} has not reported its files. Deploy again`,
     )
   const isData = status.Contents?.State === 'data'
   const blocked = parts.find(({ Name }) => stateOf(context, local, Name).Type === 'blocked')

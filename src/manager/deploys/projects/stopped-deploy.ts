@@ -5,7 +5,7 @@ import { listText } from '../../../common/rules/incidents.js'
 import { remedy, step } from '../../../common/rules/remedy.js'
 import { announcePastProblem } from '../../alerts/past-problem.js'
 import { type Feature, forComponent, type LoopModules } from '../../feature/index.js'
-import { clusterMs, isJob, managersSupport, millis, WorkLoop } from '../../objects/index.js'
+import { clusterMs, isJob, millis, WorkLoop } from '../../objects/index.js'
 import type { Problem } from '../../problems/index.js'
 import type { Commit, Transaction } from '../../store/index.js'
 import { nameOf, serviceNamed } from '../stacks/steps.js'
@@ -24,7 +24,7 @@ export const isStoppedByUser = (service: Service | null): boolean =>
 
 /** Schedules the alert if a user has stopped all existing services of this deploy. Jobs do not count. */
 export function noteStoppedDeploy(tx: Transaction, { stack, project, services }: DeployRequest): void {
-  if (!project?.checkout || project.noStart || !managersSupport(tx, 'stopped-deploys')) return
+  if (!project?.checkout || project.noStart) return
   const existing = services.flatMap(({ spec }) => serviceNamed(tx, stack, nameOf(spec)) ?? []).filter((s) => !isJob(s))
   if (existing.length === 0 || !existing.every(isStoppedByUser)) return
   // Further deploys do not put the alert off.

@@ -106,12 +106,6 @@ export function withCheck(known: TrackedTag, result: CheckResult, observation: O
   return TrackedTag.create({ image: known.image, current, digests, ...failure })
 }
 
-/** Returns a tag as managers before 0.7.0 store it. They know a withdrawn digest only as a skipped one. */
-export const forOlderManagers = (tag: TrackedTag): TrackedTag => ({
-  ...tag,
-  digests: tag.digests.map((seen) => ({ ...seen, isSkipped: seen.isSkipped || seen.isWithdrawn, isWithdrawn: false })),
-})
-
 /** Whether two digests are the same image for a cluster with these architectures. */
 export const isSameImage = (a: SeenDigest, b: SeenDigest, architectures: readonly string[]): boolean =>
   a.digest === b.digest || haveSameImages(a.images, b.images, architectures)

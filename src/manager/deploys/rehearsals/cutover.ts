@@ -31,8 +31,6 @@ import {
   hasSameCopies,
   hostnameOf,
   isLostNode,
-  managersSupport,
-  OPERATION_SCOPES,
   runsOnce,
 } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
@@ -88,7 +86,7 @@ export function beginCutover(tx: Transaction, deployment: Deployment, id: string
     since: tx.now,
     volumes: volumes.map(copyOf),
     networkIds: networkIdsOf(tx, stack, specs),
-    unrestoredVolumes: managersSupport(tx, OPERATION_SCOPES) ? unrestoredVolumes(tx, stack, next) : [],
+    unrestoredVolumes: unrestoredVolumes(tx, stack, next),
   })
   const message = 'Holding the requests, and stopping the services'
   tx.update('deployment', withPhase(withRehearsal(deployment, { cutover }), 'stop', { message }))

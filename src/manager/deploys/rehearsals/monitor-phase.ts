@@ -7,18 +7,16 @@ import {
   type Rehearsal,
   StepAction,
 } from '#proto'
-import { REHEARSAL_PROBES } from '../../../common/api/rehearsal.js'
-import { clusterMs, isWanted, managersSupport, phaseNamed } from '../../objects/index.js'
+import { clusterMs, isWanted, phaseNamed } from '../../objects/index.js'
 import { errorLimitOf, errorLimitResult } from '../../releases/index.js'
-import type { ReadView, Transaction } from '../../store/index.js'
+import type { Transaction } from '../../store/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 
 /** After this long the phase succeeds without a result, in ms. An outage of a dependency suspends the limit for ten minutes. */
 const MONITOR_MAX_MS = 15 * 60_000
 
 /** Whether a cutover with these steps needs the phase. */
-export const needsMonitoring = (view: ReadView, steps: readonly DeploymentStep[]): boolean =>
-  managersSupport(view, REHEARSAL_PROBES) &&
+export const needsMonitoring = (steps: readonly DeploymentStep[]): boolean =>
   steps.some(({ action, spec }) => action === StepAction.STEP_UPDATE && errorLimitOf(spec) !== null)
 
 /** Returns the phase's next state. It fails if a service has exceeded its limit. */

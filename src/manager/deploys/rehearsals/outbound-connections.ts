@@ -1,8 +1,7 @@
 // Asks the nodes which of a stack's services have connections to the outside (docs/internals/rehearsals.md, "Tunnels"). Only on the leader.
 import { CutoverState, type Deployment, type Task, TaskState } from '#proto'
 import type { StackConnectionsJson } from '../../../common/api/rehearsal.js'
-import { REHEARSE_SETTING } from '../../../common/rules/rehearse-setting.js'
-import { activeCutover, isLostNode, isTerminal, managersSupport, stateOf } from '../../objects/index.js'
+import { activeCutover, isLostNode, isTerminal, stateOf } from '../../objects/index.js'
 import type { Store } from '../../store/index.js'
 import { askNode, type NodeModules } from '../projects/nodes.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
@@ -70,7 +69,7 @@ export async function watchConnections(
     if (outbound.length === 0) continue
     await store.update((tx) => {
       const deployment = tx.get('deployment', id)
-      if (!deployment || !managersSupport(tx, REHEARSE_SETTING)) return
+      if (!deployment) return
       const known = deployment.project!.rehearsal!.outboundServices
       const outboundServices = [...new Set([...known, ...outbound])]
       if (outboundServices.length > known.length)

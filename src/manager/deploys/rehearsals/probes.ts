@@ -1,12 +1,10 @@
 // Checks the services of a rehearsed deployment: on a copy, and then in production (docs/internals/rehearsals.md, "Probes").
 import { type Deployment, ProbeFailure, ProbeResults, type ServiceSpec } from '#proto'
-import { REHEARSAL_PROBES } from '../../../common/api/rehearsal.js'
 import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
-import { versionNeededFor } from '../../../common/rules/features.js'
 import { PORT_TIMEOUT_MS } from '../../../common/rules/listening.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import { hasFeature, hostnameOf, isStopped, managersSupport, runsOnce, startLimitMs } from '../../objects/index.js'
+import { isStopped, runsOnce, startLimitMs } from '../../objects/index.js'
 import { EPHEMERAL_PORT_MIN, expectedPorts, verificationsOf } from '../../releases/index.js'
 import { hasExited } from '../projects/active-services.js'
 import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
@@ -55,26 +53,16 @@ export async function probeCopy(
   modules: CheckModules,
   copy: ProbedCopy,
 ): Promise<{ readonly check: CheckFailure | null; readonly results: ProbeResults }> {
-  const { store, clock } = modules
-  const older = store
-    .view()
-    .list('node')
-    .find((node) => node.description && !hasFeature(node, REHEARSAL_PROBES))
-  const isSupported = !older && managersSupport(store.view(), REHEARSAL_PROBES)
+  const { clock } = modules
   const results = ProbeResults.create()
 
   // A proxy's check would fail while the service behind it starts.
-  const portFailure = isSupported ? await probePorts(modules, copy, results) : null
+  const portFailure = await probePorts(modules, copy, results)
   if (portFailure) return { check: portFailure, results }
   const checkedMs = clock.monotonic()
   const check = await checkCopy(modules, copy)
   results.startMs += Math.round(clock.monotonic() - checkedMs)
   if (check) return { check, results }
-  if (!isSupported) {
-    const cause = older ? `node ${hostnameOf(older)} does not have` : 'the swarm has not been upgraded to'
-    results.unverified.push(`pages, and ports without a domain: ${cause} ${versionNeededFor(REHEARSAL_PROBES)}`)
-    return { check, results }
-  }
   const lateFailure = await monitorCopy(modules, copy, results)
   results.startMs += results.warmUpMs
   results.failures = results.failures.slice(0, FAILURES_MAX)

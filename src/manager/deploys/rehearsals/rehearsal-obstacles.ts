@@ -1,10 +1,8 @@
 // Finds what prevents the rehearsal of a stack's revision, each with a remedy that would be accepted. Pure.
 import type { DeploymentStep, ServiceSpec } from '#proto'
-import { REHEARSALS } from '../../../common/api/rehearsal.js'
 import type { UpdateGap } from '../../../common/api/update-safety.js'
 import { labelledSizeBytes, ShoalError, SIZE_LABEL, STACK_LABEL, volumeUsedPercent } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
-import { versionNeededFor } from '../../../common/rules/features.js'
 import { isSystemMount } from '../../../common/rules/mount-paths.js'
 import { sealObstacle, writesData } from '../../../common/rules/omitted-services.js'
 import { DATA_GROUP } from '../../../common/rules/project-labels.js'
@@ -16,7 +14,7 @@ import {
 import { isHarmlessHostPath } from '../../../common/rules/sealed-copy.js'
 import { GROUP_LABEL } from '../../../common/rules/volume-group.js'
 import { shellWord } from '../../../common/shell-word.js'
-import { hasFeature, hostnameOf, NAME_LENGTH_MAX } from '../../objects/index.js'
+import { NAME_LENGTH_MAX } from '../../objects/index.js'
 import { isProjectData } from '../../problems/projects.js'
 import type { ReadView } from '../../store/index.js'
 import type { MeasuredMemory } from '../../usage/index.js'
@@ -65,11 +63,7 @@ const obstacle = (Cause: string, Remedy = ''): UpdateGap => ({ Kind: 'rehearsal'
 export function rehearsalObstacles(revision: AssessedRevision): UpdateGap[] {
   const { view, stack, steps = [], isPending } = revision
   const specs = specsWith(view, stack, steps, 'spec')
-  const older = view.list('node').find((node) => node.description && !hasFeature(node, REHEARSALS))
   const found = [
-    ...(older
-      ? [obstacle(`node ${hostnameOf(older)} has an older Shoal`, `upgrade it to ${versionNeededFor(REHEARSALS)}`)]
-      : []),
     ...externalDatabases(specs).map((cause) =>
       obstacle(
         `${cause}, so it can be neither copied nor restored`,

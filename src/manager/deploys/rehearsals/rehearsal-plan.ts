@@ -4,8 +4,7 @@ import { DeploymentPhase, type DeploymentStep, type DeployRequest, Rehearsal, St
 import type { PlanWarning, WarningCode } from '../../../common/api/project-plan.js'
 import { gapText, type UpdateGapKind } from '../../../common/api/update-safety.js'
 import { conflict } from '../../../common/index.js'
-import { hasRehearseSetting, REHEARSE_SETTING } from '../../../common/rules/rehearse-setting.js'
-import { managersSupport } from '../../objects/index.js'
+import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import type { ReadView } from '../../store/index.js'
 import type { MeasuredMemory } from '../../usage/index.js'
 import { planData } from '../copies/data-plan.js'
@@ -56,7 +55,7 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const hasChanges = steps.some(({ action }) => action !== StepAction.STEP_KEEP)
   const obstacle = hasChanges ? restoreObstacle(view, stack, specs, hasSetting) : ''
   const RestoresData = hasChanges && obstacle === ''
-  const rehearsal = { hasCutover: RestoresData, monitors: RestoresData && needsMonitoring(view, steps) }
+  const rehearsal = { hasCutover: RestoresData, monitors: RestoresData && needsMonitoring(steps) }
   const Phases = phaseOrder({ ...plan.phaseNeeds, rehearsal })
   const warnings = (hasChanges ? (safety?.Gaps ?? []) : []).flatMap((gap): PlanWarning[] => {
     const Code = WARNING_CODES[gap.Kind]
@@ -88,7 +87,9 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
       phases: Phases.map((name) => DeploymentPhase.create({ name })),
       rehearsal: Rehearsal.create({
         restoreObstacle: obstacle,
-        ...(managersSupport(view, REHEARSE_SETTING) && { hasSetting, deferredServices, outboundServices }),
+        hasSetting,
+        deferredServices,
+        outboundServices,
       }),
     },
   }

@@ -1,18 +1,8 @@
 // Lists the volumes that a cutover restores, and finds the ways in which others could write to them meanwhile. Pure.
 import { MountType, type Network, NodeState, type ServiceSpec, type Volume } from '#proto'
-import { versionNeededFor } from '../../../common/rules/features.js'
-import { hasRehearseSetting, REHEARSE_SETTING } from '../../../common/rules/rehearse-setting.js'
+import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import { closureObstacle } from '../../gateway/closures.js'
-import {
-  hasFeature,
-  hostnameOf,
-  isJob,
-  isStopped,
-  isTerminal,
-  networksOf,
-  stackOf,
-  usesGateway,
-} from '../../objects/index.js'
+import { hostnameOf, isJob, isStopped, isTerminal, networksOf, stackOf, usesGateway } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import {
   homeUses,
@@ -77,19 +67,16 @@ export function restoreObstacle(
     ...specs.flatMap((spec) => openNetworks(view, spec)),
     ...networkPeers(view, stack, networkIdsOf(view, stack, next)),
     ...volumePeers(view, stack, restoredVolumes(view, stack, next)),
-    ...publishedPorts(view, specs, hasSetting),
+    ...publishedPorts(specs, hasSetting),
     ...(specs.some((spec) => usesGateway({ spec })) ? [closureObstacle(view)] : []),
   ]
   return found
 }
 
-/** The published ports that a cutover leaves open. It closes them only with the setting, and only if all nodes can. */
-function publishedPorts(view: ReadView, specs: readonly ServiceSpec[], hasSetting: boolean): string[] {
-  const older = view.list('node').find((node) => node.description && !hasFeature(node, REHEARSE_SETTING))
-  if (hasSetting && !older) return []
-  const remedy = hasSetting
-    ? `upgrade node ${hostnameOf(older!)} to ${versionNeededFor(REHEARSE_SETTING)}, which can close it`
-    : 'run `shoal protect --rehearse`, so that the update closes it'
+/** The published ports that a cutover leaves open. It closes them only with the setting. */
+function publishedPorts(specs: readonly ServiceSpec[], hasSetting: boolean): string[] {
+  if (hasSetting) return []
+  const remedy = 'run `shoal protect --rehearse`, so that the update closes it'
   return specs.flatMap((spec) =>
     (spec.endpoint?.ports ?? []).map(
       ({ publishedPort, targetPort }) =>

@@ -1,7 +1,6 @@
 import { AuditEvent, type Deployment, type DeploymentStep, StepAction } from '#proto'
 import { newObjectId } from '../../../common/index.js'
 import { appendEntries, logAuditEntry } from '../../audit/index.js'
-import { managersSupport } from '../../objects/index.js'
 import type { Transaction } from '../../store/index.js'
 import type { DeploymentModules } from './contract.js'
 
@@ -41,7 +40,7 @@ export async function auditedUpdate(
     })
   const committed = await store.update((tx) => {
     const entries = write(tx).map(entryOf)
-    if (managersSupport(tx, 'audit')) appendEntries(tx, entries)
+    appendEntries(tx, entries)
     return entries
   })
   for (const entry of committed) logAuditEntry(logger, entry)

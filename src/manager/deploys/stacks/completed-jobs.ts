@@ -10,7 +10,6 @@ import {
   isOfEarlierRun,
   isRunning,
   isWanted,
-  managersSupport,
   ranUntilReplaced,
   runsOnce,
   serviceCondition,
@@ -25,9 +24,9 @@ const VERSIONS_MAX = 20
 /** The versions of jobs that have completed on a project's data, the oldest first. */
 export type Jobs = readonly CompletedJob[]
 
-/** Whether these services are a project's, and all managers keep its completed jobs. */
-export const tracksJobs = (view: ReadView, specs: readonly (ServiceSpec | null)[]): boolean =>
-  specs.some((spec) => isOfProject(spec?.task)) && managersSupport(view, 'project-releases')
+/** Whether these services are a project's, whose revisions list the completed jobs. */
+export const tracksJobs = (specs: readonly (ServiceSpec | null)[]): boolean =>
+  specs.some((spec) => isOfProject(spec?.task))
 
 /** Identifies a version of a job by what it runs, and on which files. Labels, resources and placement do not count. */
 export function jobDigest(spec: ServiceSpec): string {
@@ -99,10 +98,10 @@ export const withRollback = (jobs: Jobs, completed: readonly ServiceSpec[], targ
   withVersions(jobs, [...target.services.filter((spec) => runsOnce(spec) && findJob(jobs, spec)), ...completed])
 
 /** Returns the jobs of a revision's restore point. One that the revision lacks may have run after that point. */
-export function restoredJobs(view: ReadView, revisions: readonly StackRevision[], target: StackRevision): Jobs {
+export function restoredJobs(revisions: readonly StackRevision[], target: StackRevision): Jobs {
   const names = new Set(target.services.map(nameOf))
   const earlier = revisions.filter(({ number }) => number <= target.number)
-  return recordedJobs(view, earlier).filter(({ service }) => names.has(service))
+  return recordedJobs(earlier).filter(({ service }) => names.has(service))
 }
 
 /** Returns the jobs that have completed on the data of a stack that has these services after its `revisions`. */
@@ -114,7 +113,7 @@ export function completedJobs(
   // A job that was removed other than by a rollback runs when it is created again.
   const names = new Set(services.map(nameOf))
   const removed = new Set(revisions.at(-1)?.services.flatMap((spec) => (names.has(nameOf(spec)) ? [] : nameOf(spec))))
-  const kept = recordedJobs(view, revisions).filter(({ service }) => !removed.has(service))
+  const kept = recordedJobs(revisions).filter(({ service }) => !removed.has(service))
   // Data that was replaced since may lack what the jobs have done, so each runs when it changes.
   const recordedIds = revisions.at(-1)?.completedJobs?.dataIds ?? []
   const presentIds = recordedIds.length > 0 ? dataIdsOf(view, stack) : []
@@ -127,16 +126,14 @@ export function completedJobs(
 export const dataIdsOf = (view: ReadView, stack: string): string[] =>
   stackVolumes(new VolumeIndex(view), stack).map(({ copyId, pointRestore }) => `${copyId}/${pointRestore?.id ?? ''}`)
 
-/**
- * Returns the jobs of the last of these revisions. For one from before 0.7.0 they follow from the outcomes of the
- * history.
- */
-export function recordedJobs(view: ReadView, revisions: readonly StackRevision[]): Jobs {
-  const [last, earlier] = [revisions.at(-1), revisions.slice(0, -1)]
-  if (!last || last.completedJobs) return last?.completedJobs?.jobs ?? []
+/** Returns the jobs of the last of these revisions. */
+export const recordedJobs = (revisions: readonly StackRevision[]): Jobs => revisions.at(-1)?.completedJobs?.jobs ?? []
+
+/** Derives the jobs of a revision from before 0.7.0 from its outcome, and from the jobs of the `earlier` ones. */
+export function derivedJobs(view: ReadView, last: StackRevision, earlier: readonly StackRevision[]): Jobs {
   const rollback = describedRollback(last, earlier)
-  if (rollback?.hasData) return restoredJobs(view, earlier, rollback.target)
-  const before = recordedJobs(view, earlier)
+  if (rollback?.hasData) return restoredJobs(earlier, rollback.target)
+  const before = recordedJobs(earlier)
   // Such a rollback has succeeded whatever had become of its jobs.
   if (rollback) return withRollback(before, completedNow(view, last.stack, last.services), rollback.target)
   const hasWorked = hasSucceeded(last) || ranUntilReplaced(last)

@@ -54,7 +54,7 @@ const presentJobs = (view: ReadView, stack: string): Jobs =>
  */
 export function jobRollbackSteps(view: ReadView, { target, hasData, isStopped }: Rollback): DeploymentStep[] {
   const { stack } = target
-  const jobs = hasData ? restoredJobs(view, revisionsOf(view, stack), target) : presentJobs(view, stack)
+  const jobs = hasData ? restoredJobs(revisionsOf(view, stack), target) : presentJobs(view, stack)
   return target.services.filter(runsOnce).flatMap((spec) => {
     const service = serviceNamed(view, stack, nameOf(spec))
     const state = service && runsOnce(service.spec!) ? jobState(view, service) : null
@@ -77,7 +77,7 @@ export function withCompletedJobs(view: ReadView, stack: string, steps: readonly
     spec !== null &&
     runsOnce(spec) &&
     !(previousSpec && jobDigest(previousSpec) === jobDigest(spec))
-  const jobs = tracksJobs(view, specsOf(view, stack)) && steps.some(isCandidate) ? presentJobs(view, stack) : []
+  const jobs = tracksJobs(specsOf(view, stack)) && steps.some(isCandidate) ? presentJobs(view, stack) : []
   return steps.map((step) =>
     isCandidate(step) && findJob(jobs, step.spec!)?.isSuperseded === false ? { ...step, isComplete: true } : step,
   )
@@ -88,7 +88,7 @@ export function jobsAfterRollback(view: ReadView, deployment: Deployment, { targ
   const { stack, baseRevision, firstStep } = deployment
   const revisions = revisionsOf(view, stack).filter(({ number }) => number <= baseRevision)
   const present = completedNow(view, stack, specsOf(view, stack))
-  if (hasData) return withRollback(restoredJobs(view, revisions, target), present, target)
+  if (hasData) return withRollback(restoredJobs(revisions, target), present, target)
   const deployed = stepsOf(view, { ...deployment, firstStep: 0, stepCount: firstStep }).flatMap(
     ({ action, state, spec, stops }) =>
       action !== StepAction.STEP_KEEP && state === StepState.STEP_CONVERGED && !stops ? (spec ?? []) : [],
@@ -96,7 +96,7 @@ export function jobsAfterRollback(view: ReadView, deployment: Deployment, { targ
   const undone = stepsOf(view, deployment).flatMap(({ previousSpec: job }) =>
     job && runsOnce(job) && hasOtherData(job, target) ? job : [],
   )
-  const jobs = withRollback(recordedJobs(view, revisions), [...deployed.filter(runsOnce), ...present], target).filter(
+  const jobs = withRollback(recordedJobs(revisions), [...deployed.filter(runsOnce), ...present], target).filter(
     (job) => !undone.some((spec) => findJob([job], spec)),
   )
   // A job that goes together with a server or a volume has to run again, since its result may be gone too.
@@ -131,11 +131,10 @@ export function jobRepairSteps(view: ReadView, stack: string): DeploymentStep[] 
       isRevised(service.spec!, spec) &&
       since.every((other) => other && !isRevised(other, service.spec!)) &&
       jobState(view, service) === 'failed' &&
-      !findJob(recordedJobs(view, revisions), service.spec!)
+      !findJob(recordedJobs(revisions), service.spec!)
     )
   }
   const left = target.services.filter((spec) => runsOnce(spec) && isLeft(spec))
-  if (left.length === 0 || !tracksJobs(view, left) || !haveSameDefinitions(serversOf(made), serversOf(target)))
-    return []
+  if (left.length === 0 || !tracksJobs(left) || !haveSameDefinitions(serversOf(made), serversOf(target))) return []
   return jobRollbackSteps(view, { target: { ...target, services: left }, hasData: false }).filter((s) => s.isComplete)
 }

@@ -9,15 +9,14 @@ import {
   type Volume,
 } from '#proto'
 import { printable } from '../../../common/printable.js'
-import { versionNeededFor } from '../../../common/rules/features.js'
 import { PATH_LABEL } from '../../../common/rules/project-labels.js'
-import { formerFilesName, NO_VERSION, SOURCE_REPORTS } from '../../../common/rules/source-label.js'
-import { hasFeature, hasRollback, isLostNode, managersSupport } from '../../objects/index.js'
+import { formerFilesName, NO_VERSION } from '../../../common/rules/source-label.js'
+import { hasRollback, isLostNode } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { homedObject, sourceReport, volumeName, volumeObject } from '../../volume-model/index.js'
 import { targetVersions } from './path-versions.js'
 
-const { PATH_PENDING, PATH_INSTALLED, PATH_UNCHANGED, PATH_NOT_ROLLED_BACK, PATH_FAILED, PATH_UNKNOWN } = PathResult
+const { PATH_PENDING, PATH_INSTALLED, PATH_UNCHANGED, PATH_NOT_ROLLED_BACK, PATH_FAILED } = PathResult
 
 /** How long a deployment whose services have converged waits for a home that is not installing a version, in ms. */
 const REPORT_TIMEOUT_MS = 60_000
@@ -46,7 +45,6 @@ export const errorOfPaths = (view: ReadView, deployment: Deployment): string =>
 
 /** Returns the results of the paths that the deployment changes, and of the others that have a message. */
 export function judgePaths(view: ReadView, deployment: Deployment): DeploymentPath[] {
-  if (!managersSupport(view, SOURCE_REPORTS)) return []
   const changed = new Map(deployment.paths.map((path) => [path.volume, path]))
   return Object.entries(targetVersions(view, deployment)).flatMap(([name, target]) => {
     const volume = volumeObject(view, name)
@@ -78,10 +76,6 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
   if (target === NO_VERSION && !isReturning) return [PATH_UNCHANGED, '']
 
   const node = view.get('node', home)
-  if (node && !hasFeature(node, SOURCE_REPORTS)) {
-    const text = `may not have ${files}: ${host} needs ${versionNeededFor(SOURCE_REPORTS)} to report that. Files that --replace has replaced are kept there: ${read}`
-    return [PATH_UNKNOWN, isChanged && path.previousVersion ? text : '']
-  }
   const report = sourceReport(view, volume)
   const cause = printable(report?.error ?? '', ERROR_LENGTH_MAX)
   if (!report || report.state === SourceState.SOURCE_PENDING || report.state === SourceState.SOURCE_INSTALLING) {

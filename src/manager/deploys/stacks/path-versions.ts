@@ -2,17 +2,10 @@
 import { type Deployment, DeploymentPath, type DeploymentStep, type ServiceSpec, StepAction } from '#proto'
 import { PATH_LABEL } from '../../../common/rules/project-labels.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import { NO_VERSION, SOURCE_LABEL, SOURCE_REPORTS } from '../../../common/rules/source-label.js'
-import { hasRollback, managersSupport } from '../../objects/index.js'
+import { NO_VERSION, SOURCE_LABEL } from '../../../common/rules/source-label.js'
+import { hasRollback } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
-import {
-  namedVersions,
-  revisionVersions,
-  type Versions,
-  volumeObject,
-  wantsVersion,
-  wantVersion,
-} from '../../volume-model/index.js'
+import { namedVersions, type Versions, volumeObject, wantsVersion, wantVersion } from '../../volume-model/index.js'
 import { revisionsOf } from './revisions.js'
 import { fallbackRevision } from './rollback.js'
 import { serviceNamed, stepsOf } from './steps.js'
@@ -27,13 +20,13 @@ export function targetVersions(view: ReadView, deployment: Deployment): Versions
     const kept = namedVersions(
       deployment.updatedByOthers.flatMap((name) => serviceNamed(view, stack, name)?.spec ?? []),
     )
-    const earlier = Object.entries(revision ? revisionVersions(revision) : {}).filter(
+    const earlier = Object.entries(revision ? revision.sourceVersions : {}).filter(
       ([name]) => !(name in kept) || paths.some(({ volume }) => volume === name),
     )
     return Object.fromEntries([...previous, ...earlier])
   }
   const revision = options?.rollbackTo && revisionsOf(view, stack).find(({ number }) => number === options.rollbackTo)
-  if (revision) return revisionVersions(revision)
+  if (revision) return revision.sourceVersions
   const steps = stepsOf(view, deployment)
   const versions = Object.entries(stepVersions(view, stack, steps))
   // A volume without a local path keeps the label of the deploy that has emptied it. Later deploys send nothing to it.
@@ -52,7 +45,6 @@ export function targetVersions(view: ReadView, deployment: Deployment): Versions
 
 /** Returns the paths whose version a new deployment changes. Its steps have to be stored. */
 export function changedPaths(view: ReadView, deployment: Deployment): DeploymentPath[] {
-  if (!managersSupport(view, SOURCE_REPORTS)) return []
   const { stack, project } = deployment
   const source = project?.copy?.source
   const wantedOf = (name: string): string | undefined => volumeObject(view, name)?.source?.version
@@ -70,12 +62,11 @@ export function changedPaths(view: ReadView, deployment: Deployment): Deployment
  * transaction that writes their services.
  */
 export function applyVersions(tx: Transaction, deployment: Deployment, applied: readonly DeploymentStep[]): void {
-  const isSupported = managersSupport(tx, SOURCE_REPORTS)
   const isRollback = hasRollback(deployment) || Boolean(deployment.options?.rollbackTo)
   for (const [name, version] of dueVersions(tx, deployment, applied)) {
     const volume = volumeObject(tx, name)
-    const revertedVersion = isSupported && isRollback ? (volume?.source?.version ?? '') : ''
-    if (volume) wantVersion(tx, volume, { version, revertedVersion, isProvisional: isSupported })
+    const revertedVersion = isRollback ? (volume?.source?.version ?? '') : ''
+    if (volume) wantVersion(tx, volume, { version, revertedVersion, isProvisional: true })
   }
 }
 

@@ -2,9 +2,8 @@
 import { createHash } from 'node:crypto'
 import { RevisionSpec, ServiceSpec, type StackRevision } from '#proto'
 import { DEPLOYMENT_LIMITS } from '../../../common/api/deployment.js'
-import { versionNeededFor } from '../../../common/rules/features.js'
 import { binarySize } from '../../../common/size.js'
-import { isDeploying, managersSupport, stackOf } from '../../objects/index.js'
+import { isDeploying, stackOf } from '../../objects/index.js'
 import type { ReadView, Store, Transaction } from '../../store/index.js'
 
 const MIB = 1024 * 1024
@@ -39,21 +38,19 @@ const isPastLimit = (specs: Specs): boolean =>
   bytesOf(specs) > REVISION_BYTES_MAX || specs.length > DEPLOYMENT_LIMITS.services
 
 /** How many revisions are kept of a stack with these services; 0 if it is too large for a history. */
-export function historyLimit(view: ReadView, specs: Specs): number {
+export function historyLimit(specs: Specs): number {
   if (!isLarge(specs)) return REVISIONS_MAX
-  if (isPastLimit(specs) || !managersSupport(view, 'large-stacks')) return 0
+  if (isPastLimit(specs)) return 0
   return Math.min(REVISIONS_MAX, Math.floor(HISTORY_BYTES_MAX / bytesOf(specs)))
 }
 
 /** Says which history a stack with these services loses. */
-export function historyWarnings(view: ReadView, stack: string, specs: Specs): string[] {
-  const limit = historyLimit(view, specs)
+export function historyWarnings(stack: string, specs: Specs): string[] {
+  const limit = historyLimit(specs)
   if (limit === REVISIONS_MAX) return []
   const size = `stack ${stack} has ${binarySize(bytesOf(specs))} of specifications in ${specs.length} services`
   if (limit > 0) return [`${size}, so only ${limit} of its revisions are kept`]
-  const remedy = isPastLimit(specs)
-    ? `divide it into stacks of at most ${binarySize(REVISION_BYTES_MAX)} and ${DEPLOYMENT_LIMITS.services} services`
-    : `above ${binarySize(ENTRY_BYTES_MAX)}, that needs ${versionNeededFor('large-stacks')} on all managers, and a finalized upgrade`
+  const remedy = `divide it into stacks of at most ${binarySize(REVISION_BYTES_MAX)} and ${DEPLOYMENT_LIMITS.services} services`
   return [`${size}, so it loses its history, and stack rollback will not work: ${remedy}`]
 }
 
@@ -62,7 +59,7 @@ export function historyWarnings(view: ReadView, stack: string, specs: Specs): st
  * proposed just before it, without a pause: no other write comes between them, and it fails if one of them does.
  */
 export function updateWithSpecs<T>(store: Store, specs: Specs, write: (tx: Transaction) => T): Promise<T> {
-  if (!isLarge(specs) || historyLimit(store.view(), specs) === 0) return store.update(write)
+  if (!isLarge(specs) || historyLimit(specs) === 0) return store.update(write)
   const stored = entriesOf(specs).map((entry) => store.update((tx) => createMissing(tx, entry)))
   return Promise.all([store.update(write), ...stored]).then(([result]) => result)
 }

@@ -8,13 +8,11 @@ import {
   StackRevision,
 } from '#proto'
 import { newObjectId, runAtOnce, type Steps } from '../../../common/index.js'
-import { SOURCE_REPORTS } from '../../../common/rules/source-label.js'
 import {
   equal,
   hasSucceeded,
   isDeploying,
   isOneOffService,
-  managersSupport,
   ranUntilReplaced,
   rollbackRevision,
   stackOf,
@@ -124,7 +122,7 @@ export function revisionsWithLateFailures(view: ReadView): StackRevision[] {
  */
 export function record(tx: Transaction, revision: NewRevision): number {
   const { stack, services, countsReplicas, outcome, after = Number.POSITIVE_INFINITY } = revision
-  const limit = historyLimit(tx, services)
+  const limit = historyLimit(services)
   const isCleared = services.length === 0 || (limit === 0 && outcome === OUTCOME_SUCCEEDED)
   const all = revisionsOf(tx, stack)
   const kept = all.filter(({ number }) => !isCleared && number <= after)
@@ -140,24 +138,25 @@ export function record(tx: Transaction, revision: NewRevision): number {
   return kept.at(-1)?.number ?? 0
 }
 
-const versionFields = (view: ReadView, { services }: NewRevision): Partial<Pick<StackRevision, 'sourceVersions'>> =>
-  managersSupport(view, SOURCE_REPORTS) ? { sourceVersions: wantedVersions(view, services) } : {}
+const versionFields = (view: ReadView, { services }: NewRevision): Partial<Pick<StackRevision, 'sourceVersions'>> => ({
+  sourceVersions: wantedVersions(view, services),
+})
 
 function jobFields(
   view: ReadView,
   kept: readonly StackRevision[],
   revision: NewRevision,
 ): Partial<Pick<StackRevision, 'completedJobs'>> {
-  if (!tracksJobs(view, revision.services)) return {}
+  if (!tracksJobs(revision.services)) return {}
   const jobs = [...(revision.jobs ?? completedJobs(revision.replacedIn ?? view, revision, kept))]
   return { completedJobs: { jobs, dataIds: jobs.length > 0 ? dataIdsOf(view, revision.stack) : [] } }
 }
 
 /** Returns the target of a new revision that only records the scaling of the last one: it stays where it was. */
-function keptTarget(view: ReadView, kept: readonly StackRevision[], revision: NewRevision): RollbackTarget | null {
+function keptTarget(kept: readonly StackRevision[], revision: NewRevision): RollbackTarget | null {
   const last = kept.at(-1)
   const isScaled = last && revision.description === '' && haveSameDefinitions(last.services, revision.services)
-  if (!isScaled || !tracksJobs(view, revision.services)) return null
+  if (!isScaled || !tracksJobs(revision.services)) return null
   return RollbackTarget.create({ ...last.rollbackTarget, revision: rollbackRevision(kept)?.number ?? 0 })
 }
 
@@ -174,7 +173,7 @@ function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: N
     ...((outcome === OUTCOME_SUCCEEDED || last.outcome !== OUTCOME_SUCCEEDED) && versionFields(tx, revision)),
     manifest: manifestOf(tx, last.stack),
     ...jobFields(tx, kept, revision),
-    ...(managersSupport(tx, 'deployments') && isDecided && mayChange && { outcome }),
+    ...(isDecided && mayChange && { outcome }),
     ...(replacedIn && isOpen && !isPartial && { ranUntilReplaced: isReplacedRunning(revision, kept.slice(0, -1)) }),
   }
   if (!equal(next, last)) tx.update('stackRevision', storedRevision(next))
@@ -201,10 +200,12 @@ function append(
     ...versionFields(tx, revision),
     manifest: manifestOf(tx, stack),
     ...jobFields(tx, kept, revision),
-    rollbackTarget: keptTarget(tx, kept, revision),
+    rollbackTarget: keptTarget(kept, revision),
     authors: [...authors],
     ranUntilReplaced: isReplacedRunning(revision, kept),
-    ...(managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }),
+    outcome,
+    isPartial,
+    isRollback,
   })
   if (!old) tx.create('stackRevision', storedRevision(next))
   else if (!equal(next, old)) tx.update('stackRevision', storedRevision(next))
@@ -221,5 +222,4 @@ const isReplacedRunning = (
   replacedIn !== undefined &&
   outcome === OUTCOME_PENDING &&
   !isPartial &&
-  managersSupport(replacedIn, 'replaced-revisions') &&
   runAtOnce(isRunningWithoutFailure(replacedIn, stack, earlier))

@@ -24,7 +24,7 @@ export function projectRollback(view: ReadView, deployment: Deployment, hasFaile
   const target = hasFailed
     ? fallbackRevision(view, deployment)
     : revisionsOf(view, stack).find(({ number }) => number === options?.rollbackTo)
-  if (!target || !tracksJobs(view, target.services)) return null
+  if (!target || !tracksJobs(target.services)) return null
   const { cutover, restoreObstacle } = project?.rehearsal ?? {}
   const isUndone = cutover?.state === CutoverState.CUTOVER_ROLLING_BACK && restoreObstacle === ''
   return { target, hasData: isUndone || Boolean(dataRestore?.committedAt), isStopped: hasUnreleasedCutover(deployment) }

@@ -1,7 +1,6 @@
 // Records the images that no scheduled update may deploy again (docs/internals/updates.md, "Tags"). Pure.
 import { type Deployment, DeploymentState, RehearsalResult, type ServiceSpec, TrackedTag } from '#proto'
-import { IMAGE_UPDATES } from '../../../common/rules/image-updates.js'
-import { managersSupport, millis } from '../../objects/index.js'
+import { millis } from '../../objects/index.js'
 import type { Transaction } from '../../store/index.js'
 import { imageChanges } from '../projects/images.js'
 import { updateRecord } from '../projects/record.js'
@@ -29,7 +28,7 @@ export function hasRevisionFailed({ state, project }: Deployment): boolean {
 export function rejectImages(tx: Transaction, deployment: Deployment): void {
   const record = tx.get('projectRecord', deployment.stack)
   const isRollback = Boolean(deployment.options?.rollbackTo)
-  if (!record || record.copy || !managersSupport(tx, IMAGE_UPDATES)) return
+  if (!record || record.copy) return
   if (!isRollback && !hasRevisionFailed(deployment)) return
   // A copy has run the images of all steps.
   const isTried = deployment.project?.rehearsal ? () => true : isApplied

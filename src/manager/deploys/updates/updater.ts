@@ -5,15 +5,7 @@ import { isKind, newObjectId, ShoalError, type Timer } from '../../../common/ind
 import type { UpdateSettings } from '../../../common/rules/image-updates.js'
 import { announcePastProblem } from '../../alerts/index.js'
 import type { ApiModules } from '../../feature/index.js'
-import {
-  clusterArchitectures,
-  equal,
-  isDeploying,
-  isStopped,
-  managersSupport,
-  millis,
-  WorkLoop,
-} from '../../objects/index.js'
+import { clusterArchitectures, equal, isDeploying, isStopped, millis, WorkLoop } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import type { ProjectModules } from '../projects/phase-contract.js'
 import { updateRecord } from '../projects/record.js'
@@ -21,7 +13,6 @@ import { storedRequest } from '../projects/stored-request.js'
 import {
   type CheckResult,
   dueUpdates,
-  forOlderManagers,
   isSameImage,
   isTracked,
   newerDigests,
@@ -119,8 +110,7 @@ export class ImageUpdater {
   /** Asks for one tag at a time. */
   async #check(stack: string, uses: readonly TagUse[], { schedule }: UpdateSettings): Promise<void> {
     const view = this.modules.store.view()
-    const isSupported = managersSupport(view, 'project-releases')
-    const architectures = isSupported ? clusterArchitectures(view) : []
+    const architectures = clusterArchitectures(view)
     const tagOf = (state: ImageUpdates | null | undefined, image: string): TrackedTag =>
       state?.tags.find((tag) => tag.image === image) ?? TrackedTag.create({ image })
     const digestsOf = (image: string): string[] => uses.flatMap((use) => (use.image === image ? use.digest : []))
@@ -132,9 +122,9 @@ export class ImageUpdater {
     }
     await this.#change(stack, (state, tx) => {
       const nowMs = millis(tx.now)
-      const tags = [...results]
-        .map(([image, result]) => withCheck(tagOf(state, image), result, { running: digestsOf(image), nowMs }))
-        .map((tag) => (isSupported ? tag : forOlderManagers(tag)))
+      const tags = [...results].map(([image, result]) =>
+        withCheck(tagOf(state, image), result, { running: digestsOf(image), nowMs }),
+      )
       const next = { ...state, tags, checkedMs: nowMs }
       const images = uses.flatMap((use) => {
         const newest = newerDigests(next, use, architectures).at(-1)

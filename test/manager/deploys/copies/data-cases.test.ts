@@ -77,11 +77,9 @@ testPlan(
     'on the home': ['w1'],
     "on the standby's node": ['w2', STANDBY],
     'that node is down': ['w1', STANDBY, s.down('w2')],
-    'that node is too old': ['w1', STANDBY, s.lacks('w2', 'project-copies')],
     'that node is full': ['w1', STANDBY, space('w2', 0.1)],
     'all nodes are full': [/^no node can have test_data.group/, ...NODES.map((id) => space(id, 0.1))],
     'the home is down': [/is not available on w1/, s.down('w1')],
-    'the home is too old': [/is on w1: upgrade/, s.lacks('w1', 'project-copies')],
     'no size': [/has no size/, data(UNSIZED)],
     'the second service has data elsewhere': [
       /^no restore point has all of/,
@@ -256,7 +254,6 @@ testTable(
   },
   {
     'all managers know the field': [{ present: ['test'], recorded: ['second'] }],
-    'one would drop it': [{ present: ['test'], recorded: [] }, s.lacks('m1', 'project-releases')],
   },
 )
 
@@ -264,7 +261,7 @@ testTable(
   "a copy's service keeps the host name under which its source has stored data",
   [...SHOP, s.serviceFields('shop_db', { hostname: '0123456789ab' })],
   (tx) => hostnamesForCopy(tx, { source: 'shop', stack: 'test' }).test_db,
-  { 'it has one': ['0123456789ab'], 'a manager would drop it': [undefined, s.lacks('m1', 'project-releases')] },
+  { 'it has one': ['0123456789ab'] },
 )
 
 testTable(

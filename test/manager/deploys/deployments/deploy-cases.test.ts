@@ -16,7 +16,7 @@ import {
 import { supersedeDeployment } from '../../../../src/manager/deploys/index.js'
 import { RUNS } from '../../support/cluster.js'
 import { annotations } from '../../support/service-spec.js'
-import { all, drained, lacks, mount } from '../../support/state.js'
+import { mount } from '../../support/state.js'
 import { TestStack } from './stack.js'
 
 test('a malformed request for a deployment is refused, and changes nothing', async (t) => {
@@ -99,15 +99,6 @@ test('scaling does not make a partly deployed release the target of a rollback',
   await s.clock.advance(15_000)
   await s.deploy({ web: { image: 'bad' }, db: { image: 'v1', update } }, { rollbackOnFailure: true })
   t.deepEqual(s.images(), { web: 'v1', db: 'v1' })
-})
-
-test('a revision has no outcome while a manager would drop it', async (t) => {
-  const s = await TestStack.create()
-  await s.deploy({ web: {} })
-  await s.store.update(all(lacks('m1', 'deployments'), drained('m1')))
-  await s.change('web', { image: 'v2' })
-  await s.clock.advance(15_000)
-  t.deepEqual(s.history(), ['deploy: succeeded', 'update: unknown'])
 })
 
 for (const [title, change] of [

@@ -1,16 +1,14 @@
 // Stacks whose specifications do not fit into one Raft entry.
 import { Readable } from 'node:stream'
 import test from 'ava'
-import { NodeRole, type ServiceSpec } from '#proto'
-import { FEATURES } from '../../../../src/common/rules/features.js'
+import type { ServiceSpec } from '#proto'
 import { historyWarnings } from '../../../../src/manager/deploys/stacks/revision-specs.js'
 import { revisionsOf } from '../../../../src/manager/deploys/stacks/revisions.js'
-import { requireStoredFeatures, retainedSpecs } from '../../../../src/manager/objects/index.js'
+import { retainedSpecs } from '../../../../src/manager/objects/index.js'
 import { decodeState } from '../../../../src/manager/store/snapshot.js'
 import { type FileService, type StackFile, TestStack } from './stack.js'
 
 const COUNT = 30
-const OLDER = FEATURES.filter((feature) => feature !== 'large-stacks')
 const labels = { text: 'x'.repeat(100_000) }
 const service = (image: string): FileService => ({ image, labels, replicas: 0 })
 const file = (image: string, count = COUNT): StackFile => ({
@@ -34,7 +32,6 @@ test('revisions share specifications, outlast a snapshot, and are removed with t
     revisionsOf(state, 's').map((r) => imagesOf(r.services)),
     recorded(s),
   )
-  t.throws(() => requireStoredFeatures(state, 'm2', OLDER), { message: /the history of large stacks/ })
 
   for (const image of ['v3', 'v4']) await s.deploy(file(image))
   t.is(imagesOf(retainedSpecs(s.store.view(), { allRevisions: true })), 'v1,v2,v3,v4')
@@ -54,18 +51,6 @@ test('another client supersedes a large deployment, and both get a revision', as
   t.deepEqual([s.state(id), recorded(s)], ['superseded', ['v1', 'v2', 'v3']])
 })
 
-test('with an older manager, a deploy says that the history is lost', async (t) => {
-  const s = await TestStack.create()
-  await s.deploy(file('v1', 1))
-  await s.store.update((tx) => {
-    const node = tx.get('node', 'n1')!
-    tx.update('node', { ...node, role: NodeRole.MANAGER, description: { ...node.description!, features: OLDER } })
-  })
-  t.is(await s.deploy(file('v2')), 'succeeded')
-  t.regex(s.warnings.join(), /loses its history.*0\.4\.0 or later on all managers/)
-  t.deepEqual([recorded(s), s.store.view().list('revisionSpec')], [[], []])
-})
-
 test('the largest stacks keep fewer revisions, and a deploy says so', async (t) => {
   const s = await TestStack.create()
   for (let i = 1; i <= 9; i++) await s.deploy(file(`v${i}`, 1))
@@ -73,5 +58,5 @@ test('the largest stacks keep fewer revisions, and a deploy says so', async (t) 
   t.regex(s.warnings.join(), /only 9 of its revisions are kept/)
   t.deepEqual([recorded(s).length, recorded(s)[0], recorded(s).at(-1)], [9, 'v2', 'v10'])
   const tooMany = Array<ServiceSpec>(430).fill(s.named('w1')!.spec!)
-  t.regex(historyWarnings(s.store.view(), 's', tooMany).join(), /loses its history.*at most 40MiB/)
+  t.regex(historyWarnings('s', tooMany).join(), /loses its history.*at most 40MiB/)
 })

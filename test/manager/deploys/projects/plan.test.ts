@@ -164,7 +164,6 @@ test('requests are held in a conversion and in a restart for the failover, once 
   t.true(holds(group(), GROUP, SIZED))
   t.true(holds(group(2), SIZED, AUTOMATIC))
   t.false(holds(group(2), SIZED, MANUAL))
-  t.false(holds(all(group(2), s.lacks('m2', 'protection-holds')), SIZED, AUTOMATIC))
 })
 
 test('a first deploy with data is refused while a host cannot be asked, unless --data decides', (t) => {

@@ -3,7 +3,6 @@ import { ContainerSpec, ImageUpdates, Placement, ServiceSpec, TaskSpec, TrackedT
 import type { PlatformImage } from '../../../../src/common/rules/platform-images.js'
 import {
   dueUpdates,
-  forOlderManagers,
   withCheck,
   withoutSetting,
   withRejected,
@@ -85,10 +84,6 @@ test('a rejection outlasts the removal of the setting, and nothing else does', (
   })
   t.deepEqual(withoutSetting(state('1:!new')), state('1:!new'))
   t.is(withoutSetting(ImageUpdates.create({ schedule: '@daily' })), null)
-})
-
-test('older managers get a withdrawn digest as a skipped one', (t) => {
-  t.like(forOlderManagers(tagAfter('1:new 2:old')).digests[1], { isSkipped: true, isWithdrawn: false })
 })
 
 test('an updated service may run on the platform that its image has gained', (t) => {

@@ -10,7 +10,7 @@ import {
   requireNoCutover,
 } from '../../../../src/manager/deploys/rehearsals/cutover-restore.js'
 import { withRehearsal } from '../../../../src/manager/deploys/rehearsals/rehearsal-result.js'
-import { closeRoutes, routeFor } from '../../../../src/manager/gateway/closures.js'
+import { closeRoutes } from '../../../../src/manager/gateway/closures.js'
 import type { Transaction } from '../../../../src/manager/store/index.js'
 import { bind, domain, gateways, member, network } from '../../support/project.js'
 import { type ServiceOptions, serviceSpec } from '../../support/service-spec.js'
@@ -134,7 +134,6 @@ testTable(
       'db, files',
       adding(mount('media', {}, { ...NFS, readonly: true }), bind('/run/app', { readonly: false })),
     ],
-    'a manager would drop the names': ['db, files', adding(mount('media', {}, NFS)), s.lacks('m1', 'operation-scopes')],
     'a stack without a domain needs no gateway': ['db, files', member('shop_web', [mount('files')]), s.down('w3')],
     'the new revision is on an unknown network': [
       /^refused: .*shop_new is on the network lan/,
@@ -190,16 +189,6 @@ testTable(
     'it is released': [[], cutover(CutoverState.CUTOVER_RELEASED)],
     "a route's service was removed": [[], s.remove('service', 'shop_web')],
   },
-)
-
-testTable(
-  'a gateway that would ignore the closure gets a route without tasks',
-  [...SHOP, closingSince(0), closeRoutes],
-  (tx) =>
-    tx
-      .get('domain', 'b.example')!
-      .routes.map((route) => routeFor(tx.get('node', 'w3'), route).serviceId === route.serviceId),
-  { 'a present node': [[true, true]], 'an older node': [[true, false], s.lacks('w3', 'rehearsals')] },
 )
 
 const stopping = (fields: Partial<proto.Cutover> = {}): Change => cutover(CutoverState.CUTOVER_STOPPING, fields)

@@ -1,11 +1,10 @@
 // When a published port keeps a failed update from being undone with its data, and which tasks get closed ports.
 import * as proto from '#proto'
 import { CutoverState, DeploymentState } from '#proto'
-import { REHEARSE_SETTING } from '../../../../src/common/rules/rehearse-setting.js'
 import { restoreObstacle } from '../../../../src/manager/deploys/rehearsals/restore-obstacles.js'
 import { specsOf } from '../../../../src/manager/deploys/stacks/revisions.js'
 import { mustClosePorts } from '../../../../src/manager/objects/index.js'
-import { type Change, lacks, put, service, task } from '../../support/state.js'
+import { type Change, put, service, task } from '../../support/state.js'
 import { testTable } from '../../support/table.js'
 
 const PORT = put('service', proto.Service.create({ id: 'shop_web' }), ({ spec }) => ({
@@ -23,8 +22,6 @@ testTable(
   {
     'no setting': [/^shop_web publishes port 22, .*`shoal protect --rehearse`/, PORT],
     'the setting': ['', PORT, SETTING],
-    'an older node': [/port 22, .*upgrade node w2 to Shoal 0.7.0/, PORT, SETTING, lacks('w2', REHEARSE_SETTING)],
-    'an older node, and no port': ['', SETTING, lacks('w2', REHEARSE_SETTING)],
   },
 )
 

@@ -201,7 +201,6 @@ const OBSTACLES: Cases = {
     s.labelled('shop_files', { ...OWN, 'shoal.size': '1G', 'shoal.restore-points': '1d' }),
     member('shop_web', [mount('shop_files', { ...OWN, 'shoal.home': 'one' })]),
   ],
-  'an older node': [/^node w3 has an older Shoal: upgrade/, s.lacks('w3', 'rehearsals')],
   'a deployer of only the copy': [/^user ci could read the copy/, users('shop-*')],
   'a deployer of both': ['', users('shop*')],
   'a quota that the copy escapes': [/^stack shop has a quota, and its copies have none/, quota('shop')],
@@ -279,12 +278,6 @@ testTable(
       member('shop_web', [], PORT),
     ],
     'a port with the setting': ['restored', member('shop_web', [], PORT), settings({ rehearse: true })],
-    'a port with the setting, and an older node': [
-      /upgrade node w3/,
-      member('shop_web', [], PORT),
-      settings({ rehearse: true }),
-      s.lacks('w3', 'rehearse-setting'),
-    ],
     "an omitted service on its node's network": [
       /shop_agent is on the network host/,
       agent([], { networks: ['host'] }),

@@ -5,7 +5,7 @@ import { DECLARED_IMAGE_LABEL } from '../../../../src/common/rules/project-image
 import { rejectImages } from '../../../../src/manager/deploys/updates/rejections.js'
 import { copyRecord, settings } from '../../support/project.js'
 import { serviceSpec } from '../../support/service-spec.js'
-import { all, type Change, lacks, put } from '../../support/state.js'
+import { all, type Change, put } from '../../support/state.js'
 import { testTable } from '../../support/table.js'
 
 const { DEPLOYMENT_SUCCEEDED, DEPLOYMENT_FAILED, DEPLOYMENT_ROLLED_BACK, DEPLOYMENT_ROLLBACK_FAILED } = DeploymentState
@@ -67,7 +67,6 @@ testTable(
       ended(DEPLOYMENT_SUCCEEDED, { options: proto.DeploymentOptions.create({ rollbackTo: 1 }) }),
       step(1, 'web', { previousSpec: serviceSpec('shop_web') }),
     ],
-    'a manager would drop the record': ['', ended(DEPLOYMENT_FAILED), lacks('m1', 'image-updates')],
     'the stack is a copy': ['', ended(DEPLOYMENT_FAILED), copyRecord('shop')],
   },
 )

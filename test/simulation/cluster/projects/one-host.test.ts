@@ -4,7 +4,6 @@ import { chmodSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import { stringify } from 'yaml'
 import { TaskState } from '#proto'
-import { FEATURES } from '../../../../src/common/rules/features.js'
 import type { Container } from '../model/container.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
@@ -72,27 +71,20 @@ testOn('m1 w1', 'one replica keeps its host name through crashes, updates, drain
 })
 
 testOn('m1', 'the tasks of a project from before an upgrade stay, and pass their host names on', async (t, sim) => {
-  const describe = async (features: readonly string[]): Promise<void> => {
-    sim.host('m1')!.describe({ features: [...features] })
-    await sim.until(
-      'm1 has reported',
-      () => sim.view().list('node')[0]!.description!.features.length === features.length,
-    )
-  }
-  await describe(FEATURES.filter((name) => name !== 'constant-hostnames'))
   const services = { crashed: {}, updated: {}, scaled: {} }
   const project = checkout(sim, 'shop', services)
   await project.succeed('deploy')
-  t.is(sim.service('shop_crashed')!.hostname, '')
   // A simulated container has its task's ID, which is not hexadecimal.
   const ids = { shop_crashed: 'a'.repeat(64), shop_updated: 'b'.repeat(64), shop_scaled: 'c'.repeat(64) }
   await sim.leaderStore().update((tx) => {
-    for (const old of tx.list('task')) {
-      const containerId = ids[old.serviceAnnotations!.name as keyof typeof ids]
-      tx.update('task', { ...old, status: { ...old.status!, container: { ...old.status!.container!, containerId } } })
+    // Before 0.6.0, neither had a host name.
+for (const service of tx.list('service')) tx.update('service', { ...service, hostname: '' })
+for (const old of tx.list('task')) {
+const spec = { ...old.spec!, container: { ...old.spec!.container!, hostname: '' } }
+const containerId = ids[old.serviceAnnotations!.name as keyof typeof ids]
+      tx.update('task', { ...old, spec, status: { ...old.status!, container: { ...old.status!.container!, containerId } } })
     }
   })
-  await describe(FEATURES)
   const before = sim.containers()
   await project.succeed('deploy')
   t.true(sim.containers().every((container) => before.includes(container)))

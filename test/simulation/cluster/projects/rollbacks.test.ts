@@ -1,6 +1,6 @@
 // What rollbacks do with a project's jobs and settings, where they go, and which services run without being named.
+import { revisionsOf } from '../../../../src/manager/deploys/stacks/revisions.js'
 import test, { type ExecutionContext } from 'ava'
-import { FEATURES } from '../../../../src/common/rules/features.js'
 import { runningDeployment } from '../../../../src/manager/deploys/stacks/steps.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
@@ -58,11 +58,6 @@ class Shop extends Checkout {
   served(): string[] {
     const names = this.cluster.containers('shop_web')[0]!.files.list('/db')
     return names.map((name) => name.slice('served-'.length)).sort()
-  }
-
-  async setVersion(isOlder: boolean): Promise<void> {
-    this.cluster.hosts[0]!.describe({ features: FEATURES.filter((name) => !isOlder || name !== 'project-releases') })
-    await this.cluster.clock.sleep(20_000)
   }
 }
 
@@ -165,29 +160,21 @@ testShop('a rollback interrupts no job, and completes none that has not run', as
   t.deepEqual(shop.runs, ['2job', '1', '3slow'])
 })
 
-for (const [what, leave, left] of [
-  ['a failed job', (shop: Shop) => shop.deploy('2job'), '2job'],
-  [
-    'no job',
-    (shop: Shop) => shop.deploy('2').then(() => shop.succeed('stack rollback --with-data -f shop')),
-    undefined,
-  ],
-] as const)
-  testShop(`the leader repairs a project in which an older version has left ${what}`, async (t, shop, sim) => {
-    await shop.setVersion(true)
-    await shop.deploy('0')
-    await shop.deploy('1')
-    await leave(shop)
-    t.deepEqual(shop.releases(), [left, '1'])
-    const { id } = sim.containers('shop_web')[0]!
-    await shop.setVersion(false)
-    t.deepEqual([shop.releases(), sim.containers('shop_web')[0]!.id], [['1', '1'], id])
-    t.regex(await shop.succeed('status'), /No problems/)
-    await shop.deploy('1')
-    t.is(shop.runs.length, 3)
-    await shop.succeed('stack rollback --with-data -f shop')
-    t.deepEqual(shop.served(), left ? ['0', '1'] : ['0', '1', '2'])
+testShop('a new leader adds the completed jobs that revisions from before 0.7.0 lack', async (t, shop, sim) => {
+  await shop.deploy('1')
+  await shop.deploy('2')
+  const jobs = () => revisionsOf(sim.view(), 'shop').map(({ completedJobs }) => completedJobs?.jobs)
+  const before = jobs()
+  t.is(before.at(-1)!.length, 2)
+  await sim.leaderStore().update((tx) => {
+    for (const revision of tx.list('stackRevision')) tx.update('stackRevision', { ...revision, completedJobs: null })
   })
+  await sim.leader()!.restartDaemon()
+  await sim.clock.sleep(60_000)
+  t.deepEqual(jobs(), before)
+  await shop.succeed('stack rollback shop')
+  t.deepEqual(shop.runs, ['1', '2'])
+})
 
 testShop('an attempt that has changed nothing does not move the target of a rollback', async (t, shop) => {
   await shop.deploy('1')

@@ -1,5 +1,5 @@
 import { MaintenanceAction } from '#proto'
-import { managersSupport, volumeJobId } from '../../../../src/manager/objects/index.js'
+import { volumeJobId } from '../../../../src/manager/objects/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { expectEffect } from '../commands.js'
 import type { Workload } from '../contract.js'
@@ -42,7 +42,7 @@ export const operations: Workload = {
         if (restore?.id === move.id && isInterrupted(move.target))
           yield `${name} is restored on a node that is rebooted or upgraded`
         if (move.sourcePort === null) continue
-        if (restore && managersSupport(sim.view(), 'operations')) yield `${name} is moved during its restore`
+        if (restore) yield `${name} is moved during its restore`
         if ([home, move.target].some(isInterrupted))
           yield `${name} is copied while one of its nodes is rebooted or upgraded`
       }
