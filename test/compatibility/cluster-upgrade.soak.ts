@@ -1,12 +1,13 @@
 // npm run soak -- cluster-upgrade [REVISION | CHECKOUT]: a cluster of the previous release with every kind of object is
 // upgraded node by node, as in docs/manual/maintenance.md. Nothing is lost, no container restarts, and each object can
 // be changed afterwards.
-import { containers, differences, storedObjects } from './stored-objects.js'
+
 import assert from 'node:assert/strict'
 import { running, until } from '../integration/support.js'
 import { Cluster, WAIT_S } from './cluster.js'
 import { createObjects, OBJECT_KINDS } from './objects.js'
 import { builtCheckout, previousRevision } from './previous-release.js'
+import { containers, differences, storedObjects } from './stored-objects.js'
 import { check, failed, report, waitUntilHealthy, waitUntilUpgraded } from './upgrade-checks.js'
 
 const checkout = builtCheckout(process.argv[2] ?? previousRevision())

@@ -35,9 +35,9 @@ export async function commandEntries(checkout: string): Promise<Entry[]> {
 
 /** Hidden flags do not count. A short flag is listed with its meaning: `-f=--force`. */
 function entriesOf(path: string, command: Command): Entry[] {
-  const flags = command.options.filter(({ hidden }) => !hidden).flatMap(({ short, long }) =>
-    short && long ? [long, `${short}=${long}`] : [long ?? short!],
-  )
+  const flags = command.options
+    .filter(({ hidden }) => !hidden)
+    .flatMap(({ short, long }) => (short && long ? [long, `${short}=${long}`] : [long ?? short!]))
   return [
     ...flags.map((flag) => entry(`flags ${path}`, flag)),
     ...command.commands.flatMap((sub) => [

@@ -54,14 +54,25 @@ export function missingEntries(recorded: readonly Entry[], present: Iterable<Ent
   const known = new Set(present)
   const wildcards = [...known].filter((e) => kindOf(e) === 'routes' && e.endsWith('/*')).map((e) => e.slice(0, -1))
   const tables = [...known].filter((e) => kindOf(e) === 'columns')
-  return recorded.filter((e) => !known.has(e) && !wildcards.some((prefix) => e.startsWith(prefix)) && !tables.some((table) => hasColumns(table, e)))
+  return recorded.filter(
+    (e) =>
+      !known.has(e) &&
+      !wildcards.some((prefix) => e.startsWith(prefix)) &&
+      !tables.some((table) => hasColumns(table, e)),
+  )
 }
 
 /** Whether a table has the recorded columns in their order. It may have further ones. */
 function hasColumns(table: Entry, recorded: Entry): boolean {
   const [[command, header], [recordedCommand, recordedHeader]] = [split(table), split(recorded)]
   const wanted = recordedHeader.split(',')
-  return command === recordedCommand && header.split(',').filter((name) => wanted.includes(name)).join() === recordedHeader
+  return (
+    command === recordedCommand &&
+    header
+      .split(',')
+      .filter((name) => wanted.includes(name))
+      .join() === recordedHeader
+  )
 }
 
 export const describeMissing = (missing: readonly Entry[]): string =>

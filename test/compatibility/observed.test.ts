@@ -47,5 +47,5 @@ test('a lost or moved column is noticed, and an added one or a changed width is 
   t.deepEqual(missingFrom('TASK ID      NAME\n'), [])
   t.deepEqual(missingFrom('NAME   TASK ID\n'), ['columns shoal ps: TASK_ID,NAME'])
   t.deepEqual(missingFrom('TASK ID   NODE   NAME\n'), [])
-t.deepEqual(missingFrom('TASK ID   NODE\n'), before)
+  t.deepEqual(missingFrom('TASK ID   NODE\n'), before)
 })

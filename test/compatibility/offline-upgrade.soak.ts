@@ -29,7 +29,9 @@ try {
   const worker = c.hosts.at(-1)!
   await c.upgradeTogether(c.hosts.slice(0, -1), '.')
   await check('the old worker is refused, with the remedy', () =>
-    until('its log has the remedy', WAIT_S, async () => readFileSync(worker.log, 'utf8').includes('one minor version at a time')),
+    until('its log has the remedy', WAIT_S, async () =>
+      readFileSync(worker.log, 'utf8').includes('one minor version at a time'),
+    ),
   )
   await c.upgrade(worker, '.')
   for (const host of c.hosts) await waitUntilUpgraded(c, host, version)

@@ -6,7 +6,15 @@ import { clock } from '../integration/support.js'
 import { Cluster } from './cluster.js'
 import { columnEntries } from './columns.js'
 import { declaredEntries } from './declared.js'
-import { describeMissing, formatList, listFile, missingEntries, recordedEntries, recordedVersion, isDocumented } from './interface-list.js'
+import {
+  describeMissing,
+  formatList,
+  isDocumented,
+  listFile,
+  missingEntries,
+  recordedEntries,
+  recordedVersion,
+} from './interface-list.js'
 import { createObjects } from './objects.js'
 import { observedEntries } from './observed.js'
 

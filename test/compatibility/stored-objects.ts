@@ -58,4 +58,3 @@ export async function containers(c: Cluster): Promise<string[]> {
     }
   return found.sort()
 }
-

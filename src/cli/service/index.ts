@@ -113,7 +113,6 @@ export function registerService(parent: Command, cli: Cli): void {
       const auth = f.withRegistryAuth ? registryAuthHeader(image) : {}
       const spec = createSpec(tagged(image), args, f)
       warnOfConcurrency(cli, spec, f)
-      await undefined
       await checkAutoscaleSupport(api, f)
       await resolveReferences(api, spec, f)
       await checkLabelSupport(api, [{ spec }])
@@ -135,7 +134,6 @@ export function registerService(parent: Command, cli: Cli): void {
     .argument('<service>')
     .action(async (name: string, f: Record<string, unknown>) => {
       const api = await cli.api()
-      await undefined
       await checkAutoscaleSupport(api, f)
       const s = await getService(api, name)
       await checkDomains(api, f)

@@ -311,7 +311,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return null
     const isStable = stored.isStable || (reported.isStable && reported.state >= TaskState.TASK_RUNNING)
     const endReason = storedEndReason(task, reported)
-    const listening = reported.listening ? reported.listening : null
+    const listening = reported.listening ?? null
     const next = { ...reported, isStable, endReason, listening, appliedBy: this.selfId, appliedAt: this.store.now() }
     const isSame =
       next.state === stored.state &&

@@ -14,7 +14,7 @@ export const networkProblems: ProblemRule = (view) =>
   view
     .list('network')
     .filter((network) => !network.pendingDelete)
-    .flatMap((network) => [...nearlyFull(view, network)])
+    .flatMap((network) => nearlyFull(view, network))
 
 function nearlyFull(view: ReadView, network: Network): Problem[] {
   const capacity = capacityOf(network)

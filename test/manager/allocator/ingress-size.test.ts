@@ -33,7 +33,7 @@ async function resize(c: TestCluster, subnet: string): Promise<void> {
 /** One node, an ingress network of 13 addresses, and another network beside it. */
 async function smallCluster(): Promise<TestCluster> {
   const c = await startCluster(0)
-  await c.addNode('n1', {  dataPathAddress: '10.7.0.1' })
+  await c.addNode('n1', { dataPathAddress: '10.7.0.1' })
   await c.addNetwork('ingress', { ingress: true, ipam: ipam('10.0.0.0/28') })
   await c.addNetwork('next', { ipam: ipam('10.0.1.0/24') })
   await c.clock.settle()

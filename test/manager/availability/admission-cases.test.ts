@@ -1,7 +1,19 @@
 import { type Mount, TaskReadiness, TaskState, UpdateConfig, UpdateOrder } from '#proto'
 import { availability } from '../../../src/manager/availability/index.js'
 import type { ServiceOptions } from '../support/service-spec.js'
-import { type Change, down, ENDED, GLOBAL, inState, JOB, mount, readOnly, service, task, unregistered } from '../support/state.js'
+import {
+  type Change,
+  down,
+  ENDED,
+  GLOBAL,
+  inState,
+  JOB,
+  mount,
+  readOnly,
+  service,
+  task,
+  unregistered,
+} from '../support/state.js'
 import { admissionOf, problemsOf, testTable } from '../support/table.js'
 
 const minimum = (value: string, replicas = 2): ServiceOptions => ({

@@ -276,13 +276,8 @@ test('a gateway is told when one that can take over reaches more routes, and whe
   const session = { nodeId: NODE_ID, send: (m: { gateway: GatewayUpdate | null }) => void updates.push(m.gateway!) }
   feed.sendFull(lab.store.view(), session)
   lab.store.onCommit(({ events }) => events.map((event) => feed.handleEvent(event)))
-  const report = async (
-    id: string,
-    unreachableRoutes: number,
-    { unresponsive = false, error = '' } = {},
-  ) => {
+  const report = async (id: string, unreachableRoutes: number, { unresponsive = false, error = '' } = {}) => {
     const description = NodeDescription.create({
-      
       gateway: GatewayStatus.create({ unreachableRoutes, error }),
     })
     const status = NodeStatus.create({ state: NodeState.NODE_READY, unresponsive })

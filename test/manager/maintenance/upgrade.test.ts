@@ -46,38 +46,42 @@ testOn('m1 w1 m2', 'a dry run changes nothing', async (t, c) => {
   t.is(c.store.version, before)
 })
 
-testOn('m1', 'only a version number is accepted, and none that is older than a node or skips a release', async (t, c) => {
-  for (const text of [
-    '',
-    'latest',
-    '0.2',
-    'v0.2.1',
-    '0.2.1\n',
-    '0.2.1 curl',
-    './shoal.deb',
-    'http://site/1.2.3',
-    '01.2.3',
-  ])
-    await t.throwsAsync(c.api.start(upgradeTo(text)), { code: 'badVersion' }, text)
-  await t.throwsAsync(c.api.start(upgradeTo('0.2.0-rc.1')), { message: /older than the version of m1 \(0\.2\.0\)/ })
-  for (const version of ['0.4.0-rc.1', '0.10.0', '1.1.0'])
-await t.throwsAsync(c.api.start(upgradeTo(version)), { message: /m1 \(0\.2\.0\): upgrade one minor version/ })
-await t.throwsAsync(c.api.start(ROLLBACK), { code: 'noUpgrade' })
-t.is((await c.api.start(upgradeTo('0.2.0'))).state, COMPLETED)
-  t.deepEqual(c.actions, [])
-  const ascending = [
-    '',
-    '0.2.0-dev.9.gabc',
-    '0.2.0-dev.10.gabc',
-    '0.2.0-rc.1',
-    '0.2.0',
-    '0.2.9',
-    '0.2.10',
-    '0.10.0',
-    '1.0.0',
-  ]
-  t.deepEqual([...ascending].reverse().sort(compareShoalVersions), ascending)
-})
+testOn(
+  'm1',
+  'only a version number is accepted, and none that is older than a node or skips a release',
+  async (t, c) => {
+    for (const text of [
+      '',
+      'latest',
+      '0.2',
+      'v0.2.1',
+      '0.2.1\n',
+      '0.2.1 curl',
+      './shoal.deb',
+      'http://site/1.2.3',
+      '01.2.3',
+    ])
+      await t.throwsAsync(c.api.start(upgradeTo(text)), { code: 'badVersion' }, text)
+    await t.throwsAsync(c.api.start(upgradeTo('0.2.0-rc.1')), { message: /older than the version of m1 \(0\.2\.0\)/ })
+    for (const version of ['0.4.0-rc.1', '0.10.0', '1.1.0'])
+      await t.throwsAsync(c.api.start(upgradeTo(version)), { message: /m1 \(0\.2\.0\): upgrade one minor version/ })
+    await t.throwsAsync(c.api.start(ROLLBACK), { code: 'noUpgrade' })
+    t.is((await c.api.start(upgradeTo('0.2.0'))).state, COMPLETED)
+    t.deepEqual(c.actions, [])
+    const ascending = [
+      '',
+      '0.2.0-dev.9.gabc',
+      '0.2.0-dev.10.gabc',
+      '0.2.0-rc.1',
+      '0.2.0',
+      '0.2.9',
+      '0.2.10',
+      '0.10.0',
+      '1.0.0',
+    ]
+    t.deepEqual([...ascending].reverse().sort(compareShoalVersions), ascending)
+  },
+)
 
 testOn('m1 w1 w2', 'if one node cannot download, nothing is installed, and the problem says why', async (t, c) => {
   c.failures.set('download w2', 'no apt source has version 0.2.1')

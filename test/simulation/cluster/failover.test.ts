@@ -162,7 +162,6 @@ scenario(
     t.true((await greatestAgeS()) < 17, 'nearly full')
     snapshots.usage.clear()
 
-
     await sim.until('the interval is long', () => ageS() > 20, 120_000)
     const off = home.powerOff(80_000)
     await sim.until('the standby serves', () => serving(sim)?.host === standby, 70_000)

@@ -137,36 +137,32 @@ scenario('a failover ends with a summary that has the true times, and can be ack
   t.notRegex(chatMessages(sim).join(), /Action needed/)
 })
 
-
-  scenario(
-    'a refused failover is sent with its command',
-    async (t, sim) => {
-      const { home } = pairOf(sim)
-      sim.state(Snapshots).usage.set(CARTS, 92)
-      await sim.clock.sleep(3 * MINUTE)
-      const fromMs = sim.clock.now()
-      void home.powerOff(60 * MINUTE)
-      await sim.clock.sleep(3 * MINUTE)
-      for (const messages of [chatMessages(sim), pages(sim)])
-        t.regex(
-          messages.at(-1)!,
-          /action needed \(critical\)\nAction needed: .*`shoal volume failover carts`.*does not fail over/,
-        )
-      t.notRegex(chatMessages(sim).join(), /`shoal[^`\n]*…/)
-      for (const text of Object.values(await reports(sim))) {
-        t.is(/shoal \w+ \w+/.exec(text)?.[0], 'shoal volume failover', text)
-        t.notRegex(text, /No action needed/)
-      }
-      t.notRegex(received(sim).join(), /resolved/)
-      t.like(incidentsOf(sim.problems())[0]!.actions, [{ kind: 'failover_refused' }])
-      t.true(sim.view().list('incident').length > 0)
-      sim.state(Snapshots).usage.delete(CARTS)
-      await failOver(sim, carts(sim))
-      const untilMs = await whenServing(sim)
-      await sim.clock.sleep(MINUTE)
-      assertOutage(t, chatMessages(sim).join(), [fromMs, untilMs])
-    },
-  )
+scenario('a refused failover is sent with its command', async (t, sim) => {
+  const { home } = pairOf(sim)
+  sim.state(Snapshots).usage.set(CARTS, 92)
+  await sim.clock.sleep(3 * MINUTE)
+  const fromMs = sim.clock.now()
+  void home.powerOff(60 * MINUTE)
+  await sim.clock.sleep(3 * MINUTE)
+  for (const messages of [chatMessages(sim), pages(sim)])
+    t.regex(
+      messages.at(-1)!,
+      /action needed \(critical\)\nAction needed: .*`shoal volume failover carts`.*does not fail over/,
+    )
+  t.notRegex(chatMessages(sim).join(), /`shoal[^`\n]*…/)
+  for (const text of Object.values(await reports(sim))) {
+    t.is(/shoal \w+ \w+/.exec(text)?.[0], 'shoal volume failover', text)
+    t.notRegex(text, /No action needed/)
+  }
+  t.notRegex(received(sim).join(), /resolved/)
+  t.like(incidentsOf(sim.problems())[0]!.actions, [{ kind: 'failover_refused' }])
+  t.true(sim.view().list('incident').length > 0)
+  sim.state(Snapshots).usage.delete(CARTS)
+  await failOver(sim, carts(sim))
+  const untilMs = await whenServing(sim)
+  await sim.clock.sleep(MINUTE)
+  assertOutage(t, chatMessages(sim).join(), [fromMs, untilMs])
+})
 
 scenario(
   'a power failure of all hosts is an incident from the last commit; a restart of all daemons is none',

@@ -78,11 +78,15 @@ testOn('m1', 'the tasks of a project from before an upgrade stay, and pass their
   const ids = { shop_crashed: 'a'.repeat(64), shop_updated: 'b'.repeat(64), shop_scaled: 'c'.repeat(64) }
   await sim.leaderStore().update((tx) => {
     // Before 0.6.0, neither had a host name.
-for (const service of tx.list('service')) tx.update('service', { ...service, hostname: '' })
-for (const old of tx.list('task')) {
-const spec = { ...old.spec!, container: { ...old.spec!.container!, hostname: '' } }
-const containerId = ids[old.serviceAnnotations!.name as keyof typeof ids]
-      tx.update('task', { ...old, spec, status: { ...old.status!, container: { ...old.status!.container!, containerId } } })
+    for (const service of tx.list('service')) tx.update('service', { ...service, hostname: '' })
+    for (const old of tx.list('task')) {
+      const spec = { ...old.spec!, container: { ...old.spec!.container!, hostname: '' } }
+      const containerId = ids[old.serviceAnnotations!.name as keyof typeof ids]
+      tx.update('task', {
+        ...old,
+        spec,
+        status: { ...old.status!, container: { ...old.status!.container!, containerId } },
+      })
     }
   })
   const before = sim.containers()

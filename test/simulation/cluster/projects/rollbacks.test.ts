@@ -1,6 +1,7 @@
 // What rollbacks do with a project's jobs and settings, where they go, and which services run without being named.
-import { revisionsOf } from '../../../../src/manager/deploys/stacks/revisions.js'
+
 import test, { type ExecutionContext } from 'ava'
+import { revisionsOf } from '../../../../src/manager/deploys/stacks/revisions.js'
 import { runningDeployment } from '../../../../src/manager/deploys/stacks/steps.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
