@@ -50,10 +50,10 @@ async function dump(env: Env, script = AUTO_DUMP_SCRIPT, encoding = 'plain'): Pr
 }
 
 /** Loads the dump with the manual's command for this client. */
-function load(client: string, env: Env): void {
+function load(client: string, env: Env): string {
   const lines = readPage('docs/reference/dumps.md').blocks.flatMap(({ text }) => text.split('\n'))
   const [, script] = /sh -c '(.*)'$/.exec(lines.find((line) => line.includes(client))!)!
-  sh(`exec <dump; ${script}`, env)
+  return sh(`exec <dump; ${script}`, env)
 }
 
 async function measure(name: string, env: Env, change: () => void): Promise<void> {
@@ -89,7 +89,7 @@ async function postgres(): Promise<void> {
   await dump(login, 'pg_dump -Fc -Z0 other')
   await dump(login, 'pg_dumpall --globals-only && pg_dump other')
   await measure('PostgreSQL', source.env, () => source.sql('\\c app\ndelete from t where i = 5'))
-  load('psql', { ...target.env, PGPASSWORD: PASSWORD })
+  load('psql -q -U', { ...target.env, PGPASSWORD: PASSWORD })
   const query = `\\c app\nselect count(*), md5(string_agg(t::text, ',' order by i)) from t;\n\\c other\nset role reader; table o`
   assert.equal(target.sql(query), source.sql(query))
   console.log(`PostgreSQL has the same rows: ${target.sql(query)}`)
@@ -121,18 +121,29 @@ async function mariadb(): Promise<void> {
       select seq i, concat('é🐟''"', md5(seq)) s, unhex(sha1(seq)) b from seq_1_to_${ROWS}`)
   const rows = 'select count(*), sum(crc32(concat(i, hex(s), hex(b)))) from shop.t'
   const root = { MARIADB_ROOT_PASSWORD: PASSWORD }
+  source.sql(`create function shop.f() returns int deterministic return 8;
+    create definer = app function shop.own() returns int deterministic return 9;
+    create view shop.v as select shop.own() n; create table shop.h (n int) with system versioning;
+    insert into shop.h values (1); update shop.h set n = 2`)
   await dump({ ...source.env, MARIADB_RANDOM_ROOT_PASSWORD: 'yes', MYSQL_USER: 'app', MYSQL_PASSWORD: 'hush' })
-  sh('mariadb -u app <dump', { ...target.env, MYSQL_PWD: 'hush' })
-  assert.equal(target.sql(rows), source.sql(rows))
+  assert.match(load('mariadb -u', { ...target.env, ...root }), /This dump lacks 1 stored routines/)
+  const history = 'select n from shop.v; select count(*) from shop.h for system_time all'
+  assert.equal(target.sql(`${rows}; ${history}`), source.sql(`${rows}; ${history}`))
   target.sql('drop database shop')
 
-  source.sql('create function shop.f() returns int deterministic return 8')
+  // In hexadecimal, this row is larger than the server's default limit for a statement.
+  source.sql(`create table \`other é\`.large as select repeat(unhex('00'), 15 << 20) b`)
   const env = { ...source.env, MYSQL_ROOT_PASSWORD_FILE: join(dir, 'password') }
   await measure('MariaDB', env, () => source.sql('delete from shop.t where i = 5'))
   load('mariadb -u', { ...target.env, ...root })
-  const query = `${rows}; select n, shop.f() from \`other é\`.o`
+  const query = `${rows}; ${history}; select n, shop.f(), length(b) from \`other é\`.o, \`other é\`.large`
   assert.equal(target.sql(query), source.sql(query))
   console.log(`MariaDB has the same rows: ${target.sql(query)}`)
+
+  source.sql(`create table shop.precise (n int, s bigint unsigned as row start, e bigint unsigned as row end,
+    period for system_time (s, e)) with system versioning; alter user root@localhost identified by ''`)
+  await dump(env)
+  assert.match(load('mariadb -u', { ...target.env, ...root }), /This dump lacks the history/)
 }
 
 try {

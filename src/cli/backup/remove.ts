@@ -30,7 +30,7 @@ export function registerRemove(parent: Command, cli: Cli): void {
     .argument('<volume|id>', 'with only an ID, the backups of all volumes and of the swarm are searched')
     .argument('[id...]', 'as "shoal backup ls" shows it')
     .option('--all', 'delete all backups of the volume or group')
-    .option('-f, --force', 'also delete pinned backups, and the last good backup of data that still exists')
+    .option('-f, --force', 'also delete pinned backups, and the last good backup or dump of data that still exists')
     .option('--target <name>', 'only delete from this target')
     .option('-y, --yes', 'with --all: do not prompt for confirmation')
     .action(async (first: string, ids: string[], { yes, ...flags }: RemoveFlags) => {

@@ -1,8 +1,11 @@
 // `shoal backup rm`: chooses the backups, checks that they may go, and stores the run that removes them. Pure.
+
 import { type BackupListing, BackupRepair, type BackupSnapshot, StartedRuns, type StartRemovalRequest } from '#proto'
 import { conflict, invalid } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
+import { isDamaged } from '../../common/rules/backup-damage.js'
 import { repositoryName } from '../../common/rules/backup-members.js'
+import { dumpIn, lastGoodDump } from '../../common/rules/dumps.js'
 import { restorableBackupOf, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { backupStatus, damageOf } from './damage.js'
@@ -83,7 +86,7 @@ function chooseBackups(
   return { name: names[0]!, target: targets[0]!, backups: [...new Set(own.map(({ backup }) => backup))] }
 }
 
-/** Checks that a removal takes neither a pinned backup nor a last one. @throws conflict `backupPinned`, `lastBackup` */
+/** Checks that a removal takes neither a pinned backup nor a last one. @throws conflict `backupPinned`, `lastBackup`, `lastDump` */
 function requireDispensable(view: ReadView, removal: Removal, listings: readonly BackupListing[]): void {
   const { name, backups } = removal
   const pinned = backups.find(({ isPinned }) => isPinned)
@@ -98,7 +101,32 @@ function requireDispensable(view: ReadView, removal: Removal, listings: readonly
         `backup ${shortId(last)} is the last good one of ${volume ? `volume ${volume}, which still exists` : "the swarm's state"}: make a newer one with "shoal backup run${volume && ` ${volume}`}" and keep that, or add --force`,
       )
   }
+  if (catalog.exists(name)) requireRemainingDumps(view, removal, listings)
 }
+
+/** Checks that each existing service keeps a good dump, if it has one now. @throws conflict `lastDump` */
+function requireRemainingDumps(view: ReadView, { name, backups }: Removal, listings: readonly BackupListing[]): void {
+  const intact = listedBackups(listings).filter((found) => repositoryOf(found) === name && !isRemoved(view, found))
+  for (const service of new Set(backups.flatMap(({ dumps }) => dumps.map((dump) => dump.service)))) {
+    const hasGoodDump = ({ backup, listing }: ListedBackup): boolean => {
+      const dump = lastGoodDump([backup], service) && dumpIn(backup, service)
+      const damage = damageOf(jobOf(view, volumeJobId(name)), listing.target)
+      return dump !== undefined && !isDamaged(damage, dump)
+    }
+    const good = intact.filter(hasGoodDump).map(({ backup }) => backup)
+    if (view.byName('service', service) && good.length > 0 && good.every((backup) => backups.includes(backup)))
+      throw conflict(
+        'lastDump',
+        `backup ${shortId(good.at(-1)!)} has the last good dump of service ${service}: make a newer one with "shoal backup run ${name}" and keep that, or add --force`,
+      )
+  }
+}
+
+/** Whether another removal has ended since the backup was listed. */
+const isRemoved = (view: ReadView, found: ListedBackup): boolean =>
+  jobOf(view, jobIdOf(repositoryOf(found), found.listing.target)).runs.some(
+    ({ repair, error }) => !error && repair?.removedIds.includes(backupId(found.backup)),
+  )
 
 /** Returns the volume's newest good backup among the removed ones, if no other good one would remain. */
 function lastGoodBackup(
@@ -109,10 +137,13 @@ function lastGoodBackup(
   const isGood = (found: ListedBackup): boolean => {
     const { backup, listing } = found
     const job = jobOf(view, jobIdOf(repositoryOf(found), listing.target))
-    // Another removal may have ended since the listing.
-    const isGone = job.runs.some(({ repair, error }) => !error && repair?.removedIds.includes(backupId(backup)))
-    const isDamaged = backupStatus(damageOf(job, listing.target), backup) === 'damaged'
-    return !isGone && !isDamaged && !backup.isForRepair && !isShrunken(job, backup)
+    const damage = damageOf(job, listing.target)
+    return (
+      !isRemoved(view, found) &&
+      backupStatus(damage, backup) !== 'damaged' &&
+      !backup.isForRepair &&
+      !isShrunken(job, backup)
+    )
   }
   const good = listedBackups(listings)
     .filter(

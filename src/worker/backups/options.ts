@@ -64,5 +64,7 @@ export const FULL_CHECK_GROWTH = 0.05
 export const NEW_INDEX_FILES_MAX = 4
 /** How many backups may expire at once without a prune. More do when the retention is lowered to free space. */
 export const UNPRUNED_BACKUPS_MAX = 2
+/** How many bytes `backup rm` repacks in one round, on a target that does not tell its free space. */
+export const REPACK_BYTES_MAX = 512 * 1024 * 1024
 /** How long the command of a dump may run, in ms. The group's next backup waits for it. */
 export const DUMP_TIMEOUT_MS = 6 * 3_600_000

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { lstat, mkdir, readdir, readFile, realpath, rename, stat } from 'node:fs/promises'
+import { lstat, mkdir, readdir, readFile, realpath, rename, stat, statfs } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type { BackupRepository } from '#proto'
 import { conflict, type ShoalError, unavailable } from '../../common/index.js'
@@ -24,6 +24,8 @@ export interface RepositoryFiles {
   write(path: string, content: Buffer): Promise<void>
   /** Moves a file, which has this content, to a directory that restic ignores. */
   quarantine(path: string, content: Buffer): Promise<void>
+  /** Returns the free space, or null if the storage does not tell. */
+  freeBytes(): Promise<number | null>
 }
 
 /** Whether the path ends like that of an index or data file. */
@@ -71,6 +73,11 @@ class DirectoryFiles implements RepositoryFiles {
 
   async quarantine(path: string): Promise<void> {
     await rename(join(this.root, path), await this.#destination(quarantinePath(path)))
+  }
+
+  async freeBytes(): Promise<number> {
+    const { bavail, bsize } = await statfs(this.root)
+    return bavail * bsize
   }
 
   /** Other nodes write to the repository too, so symbolic links in it are refused. */
@@ -129,6 +136,10 @@ class S3Files implements RepositoryFiles {
   async quarantine(path: string, content: Buffer): Promise<void> {
     if (content.length > 0) await this.write(quarantinePath(path), content)
     await this.#request('DELETE', this.#urlOf(path))
+  }
+
+  async freeBytes(): Promise<null> {
+    return null
   }
 
   #urlOf(path: string): string {

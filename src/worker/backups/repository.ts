@@ -6,6 +6,7 @@ import { type BackupRepository, type BackupRetention, BackupSnapshot, type Repos
 import { internal, notFound, ShoalError } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'
 import { DamagedFiles } from './damaged-files.js'
+import { eraseUnused } from './erase-unused.js'
 import { IncrementalCheck } from './incremental-check.js'
 import {
   COMMAND_TIMEOUT_MS,
@@ -16,7 +17,7 @@ import {
   STALL_TIMEOUT_MS,
   UNPRUNED_BACKUPS_MAX,
 } from './options.js'
-import { repositoryFiles } from './repository-files.js'
+import { type RepositoryFiles, repositoryFiles } from './repository-files.js'
 import { RepositoryIntegrity } from './repository-integrity.js'
 import { type RepositoryCall, type ResticCall, type ResticCommands, type ResticHost, runRestic } from './restic.js'
 import { filesUnreadable, hasCode, notRemoved } from './restic-errors.js'
@@ -99,11 +100,12 @@ export class Repository {
   #isPruneDue = true
   /** Whether earlier backups may have deferred their prune. It is true from a periodic full check until its prune. */
   #hasDeferredPrune = false
+  readonly #files: RepositoryFiles
   readonly #incrementalCheck: IncrementalCheck
   readonly integrity: RepositoryIntegrity
   readonly #restic: ResticCommands = {
     run: (call) => this.#run(call),
-    runLocked: (call) => this.#runLocked(call),
+    runLocked: async (call) => void (await this.#runLocked(call)),
     forget: (ids) => this.#forget(ids),
     hasVersion: (major, minor) => this.hasVersion(major, minor),
   }
@@ -117,6 +119,7 @@ export class Repository {
   ) {
     const restic = this.#restic
     const files = repositoryFiles(location, signal)
+    this.#files = files
     this.integrity = new RepositoryIntegrity(location, restic, new DamagedFiles(restic, files), onFinding)
     this.#incrementalCheck = new IncrementalCheck(location.url, { host, restic, files, integrity: this.integrity })
   }
@@ -339,9 +342,13 @@ export class Repository {
     const ids = isAll ? this.#listed.map(({ id }) => id) : backupIds
     const error = await this.#forgetWithDumps(ids, 'the backups', () => [])
     if (error !== '') return error
-    return this.#runLocked({ args: ['prune', '--max-unused', '0'] }).then(
+    return eraseUnused({
+      prune: async (flags) => String(await this.#runLocked({ args: ['prune', ...flags] })),
+      freeBytes: () => this.#files.freeBytes(),
+    }).then(
       () => '',
-      (e: unknown) => `the backups were removed, but not all of their data: ${ShoalError.from(e).message}`,
+      (e: unknown) =>
+        `the backups were removed, but not all of their data: ${ShoalError.from(e).message}. The next "shoal backup rm" of this volume erases the rest`,
     )
   }
 
@@ -453,18 +460,18 @@ export class Repository {
    * Runs a command that locks the repository, and tries again after `unlock` if that is locked. `unlock` removes only
    * locks whose process is gone or has not renewed them.
    */
-  async #runLocked(call: RepositoryCall): Promise<void> {
+  async #runLocked(call: RepositoryCall): Promise<Buffer> {
     try {
-      await this.#write(call)
+      return await this.#write(call)
     } catch (e) {
       if (!hasCode(e, 'repositoryLocked')) throw e
       await this.#run({ args: ['unlock'] })
-      await this.#write(call)
+      return this.#write(call)
     }
   }
 
-  async #write(call: RepositoryCall): Promise<void> {
-    await this.#run(call).catch((e: unknown) => {
+  #write(call: RepositoryCall): Promise<Buffer> {
+    return this.#run(call).catch((e: unknown) => {
       this.#reportIfDamaged(e)
       throw e
     })

@@ -12,17 +12,29 @@ test.after.always(() => rmSync(dir, { recursive: true }))
 const FILE = join(dir, 'secret')
 writeFileSync(FILE, 'from $file\n')
 
+/** A client that accepts the logins in `ACCOUNTS`, such as "root:a app:b". ANONYMOUS accepts any name without a password. */
+const CLIENT = `user=\${2#--user=}
+case " $ACCOUNTS " in *" $user:$MYSQL_PWD "*) ;; *)
+  if [ -n "$ANONYMOUS" ] && [ -z "$MYSQL_PWD" ]; then user=; else echo 'ERROR 1045 (28000): Access denied' >&2; exit 1; fi
+esac
+case $* in
+*CURRENT_USER*) echo "$user@localhost" ;;
+*'SHOW DATABASES'*) printf 'a b\n*' ;;
+*ROUTINES*) echo "\${HIDDEN_ROUTINES:-0}" ;;
+*VERSIONED*) echo "$HISTORY" ;;
+esac`
+const dumpProgram = (name: string): string =>
+  `[ "$1" != --help ] || { echo "$HELP"; exit; }\nprintf '%s|' ${name} "$PGPASSWORD$MYSQL_PWD" "$@"`
+
 /** Runs the script in an image with these programs. A dump program prints its name, its password and its arguments. */
 function dump(programs: string, env: Record<string, string>): string {
   const bin = join(dir, programs.replaceAll(' ', '+') || 'empty')
   if (mkdirSync(bin, { recursive: true })) {
     symlinkSync('/bin/cat', join(bin, 'cat'))
-    for (const name of programs.split(' ').filter(Boolean)) {
-      const output = name.includes('dump') ? `${name} "$PGPASSWORD$MYSQL_PWD" "$@"` : '"a b\n*"'
-      writeFileSync(join(bin, name), `#!/bin/sh\nprintf '%s${name.includes('dump') ? '|' : ''}' ${output}\n`, {
+    for (const name of programs.split(' ').filter(Boolean))
+      writeFileSync(join(bin, name), `#!/bin/sh\n${name.includes('dump') ? dumpProgram(name) : CLIENT}\n`, {
         mode: 0o755,
       })
-    }
   }
   const { status, stdout, stderr } = spawnSync('/bin/sh', ['-c', AUTO_DUMP_SCRIPT], { env: { ...env, PATH: bin } })
   return status === 0 ? String(stdout) : `failed: ${stderr}`
@@ -30,7 +42,7 @@ function dump(programs: string, env: Record<string, string>): string {
 
 test("the login is the one that the image's entrypoint has created", (t) => {
   const [postgres, maria, mysql] = ['pg_dumpall', 'mariadb mariadb-dump', 'mysql mysqldump']
-  const user = { MYSQL_USER: 'app', MYSQL_PASSWORD_FILE: FILE }
+  const user = { MYSQL_USER: 'app', MYSQL_PASSWORD_FILE: FILE, ACCOUNTS: 'root:a app:from $file' }
   for (const [programs, env, expected] of [
     [postgres, { POSTGRES_PASSWORD: 'a' }, /^pg_dumpall\|a\|.*\|postgres\|$/],
     [postgres, { POSTGRES_USER_FILE: FILE, POSTGRES_PASSWORD_FILE: FILE }, /\|from \$file\|.*\|from \$file\|$/],
@@ -41,8 +53,12 @@ test("the login is the one that the image's entrypoint has created", (t) => {
       { MARIADB_ROOT_PASSWORD: 'a', MYSQL_ROOT_PASSWORD: 'b', ...user },
       /^mariadb-dump\|a\|.*=root\|.*\|a b\|\*\|$/,
     ],
-    [maria, { MYSQL_ROOT_PASSWORD_FILE: FILE }, /^mariadb-dump\|from \$file\|.*=root\|/],
-    [maria, { MARIADB_ALLOW_EMPTY_ROOT_PASSWORD: '1', ...user }, /^mariadb-dump\|\|.*=root\|/],
+    [maria, { MYSQL_ROOT_PASSWORD_FILE: FILE, ACCOUNTS: 'root:from $file' }, /^mariadb-dump\|from \$file\|.*=root\|/],
+    [maria, { MARIADB_ALLOW_EMPTY_ROOT_PASSWORD: '1', ...user, ACCOUNTS: 'root:' }, /^mariadb-dump\|\|.*=root\|/],
+    [maria, { MYSQL_ROOT_PASSWORD: 'a', ...user, ACCOUNTS: 'root:' }, /^mariadb-dump\|\|.*=root\|/],
+    [maria, { MYSQL_ROOT_PASSWORD: 'wrong', ...user }, /^failed: ERROR 1045.*\ncannot log in as root/],
+    [maria, { MYSQL_ROOT_PASSWORD: 'wrong', ...user, ANONYMOUS: '1' }, /^failed: ERROR 1045/],
+    [maria, { ...user, ANONYMOUS: '1' }, /\|from \$file\|.*=app\|/],
     [maria, { MARIADB_ROOT_PASSWORD_HASH: '*1', ...user }, /\|from \$file\|.*=app\|/],
     [
       mysql,
@@ -50,11 +66,21 @@ test("the login is the one that the image's entrypoint has created", (t) => {
       /^mysqldump\|from \$file\|.*=app\|/,
     ],
     [mysql, { MYSQL_RANDOM_ROOT_PASSWORD: '1' }, /^failed: the password of root is random/],
-    [`${postgres} ${maria}`, { MYSQL_ROOT_PASSWORD: 'a' }, /^mariadb-dump/],
+    [`${postgres} ${maria}`, { MYSQL_ROOT_PASSWORD: 'a', ACCOUNTS: 'root:a' }, /^mariadb-dump/],
     [`${postgres} ${maria}`, { POSTGRES_PASSWORD: 'a' }, /^pg_dumpall/],
     ['', {}, /^failed: the image has none of/],
   ] as const)
     t.regex(dump(programs, env), expected)
+})
+
+test('a dump says what it lacks', (t) => {
+  const dumpWith = (env: Record<string, string>): string => dump('mariadb mariadb-dump', { ACCOUNTS: 'root:', ...env })
+  const HELP = '  -H, --dump-history  Dump system-versioned tables with history'
+  t.notRegex(dumpWith({ HELP }), /warning|--dump-history|--force/)
+  t.regex(dumpWith({ HELP, HISTORY: 'timestamp' }), /^mariadb-dump.*--dump-history/)
+  for (const env of [{ HELP: '', HISTORY: 'timestamp' }, { HELP, HISTORY: 'timestamp\nbigint' }])
+    t.regex(dumpWith(env), /lacks the history .*\n(?!.*--dump-history)/)
+  t.regex(dumpWith({ HIDDEN_ROUTINES: '2' }), /lacks 2 stored routines.*\n.*--routines\|--force(?!.*--routines)/)
 })
 
 test('the script needs no shell with pipefail', (t) => {

@@ -3,7 +3,7 @@ import { StartRemovalRequest } from '#proto'
 import { backupId } from '../../../src/manager/backups/jobs.js'
 import { lostBackupProblems } from '../../../src/manager/backups/restorable.js'
 import { lastBackupMs } from '../../../src/manager/objects/index.js'
-import { removeService } from '../../simulation/cluster/commands.js'
+import { removeService, updateService } from '../../simulation/cluster/commands.js'
 import { DB, FILES, GROUP, Shop } from './group-script.js'
 import { type BackupScript, testBackups } from './script.js'
 
@@ -46,6 +46,23 @@ testBackups('a backup is removed by its ID, but a pinned one and the last good o
     lostBackupProblems(c.store.view(), c.now()).map(({ subject }) => subject.name),
     [GROUP],
   )
+})
+
+testBackups('the backup with the last good dump is removed only by force', async (t, c) => {
+  const shop = await Shop.create(c)
+  for (const command of ['dump 100', 'dump 100', 'false']) {
+    await updateService(c.sim, DB, (spec) => ({
+      ...spec,
+      annotations: { ...spec.annotations!, labels: { 'shoal.dump': command } },
+    }))
+    await c.settle()
+    await shop.backUp()
+  }
+  const [first, second] = (await idsOf(shop)) as [string, string]
+  await t.throwsAsync(remove(shop, { snapshots: [first, second] }), { code: 'lastDump' })
+  t.is(await remove(shop, { snapshots: [second] }), '')
+  await t.throwsAsync(remove(shop, { snapshots: [first] }), { code: 'lastDump' })
+  t.is(await remove(shop, { snapshots: [first], force: true }), '')
 })
 
 testBackups('a damaged backup does not count as a good one, and a damaged repository is left alone', async (t, c) => {
