@@ -1,0 +1,63 @@
+import { appendFileSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type LabHost, SHOAL } from '../../../src/lab/index.js'
+import { type Result, start } from '../../support/run.js'
+import type { Application } from './application.js'
+import type { Log } from './log.js'
+
+const COMMAND_TIMEOUT_MS = 1_800_000
+
+interface CheckoutOptions {
+  /** The operator's home directory. The project's directory is created in it. */
+  readonly home: string
+  readonly registry: string
+  readonly host: LabHost
+  readonly log: Log
+}
+
+/** An operator's copy of an application's project, and the `shoal` command in it. */
+export class Checkout {
+  readonly home: string
+  /** The host that commands go to. */
+  host: LabHost
+  readonly #directory: string
+  readonly #log: Log
+
+  constructor({ name, domain, projectDirectory }: Application, { home, registry, host, log }: CheckoutOptions) {
+    this.home = home
+    this.host = host
+    this.#log = log
+    this.#directory = join(home, name)
+    cpSync(projectDirectory, this.#directory, { recursive: true })
+    cpSync(join(projectDirectory, 'env'), join(this.#directory, '.env'))
+    appendFileSync(join(this.#directory, '.env'), `\nREGISTRY=${registry}\nDOMAIN=${domain}\n`)
+  }
+
+  /** Sets a variable in .env. */
+  setVariable(name: string, value: string): void {
+    const path = join(this.#directory, '.env')
+    const others = readFileSync(path, 'utf8')
+      .split('\n')
+      .filter((line) => line !== '' && !line.startsWith(`${name}=`))
+    writeFileSync(path, [...others, `${name}=${value}\n`].join('\n'))
+  }
+
+  /** Runs a command, and logs its output as it comes. Never throws for the exit status. */
+  async run(args: readonly string[], host = this.host): Promise<Result> {
+    this.#log.write(`$ shoal ${args.join(' ')}`)
+    const env = { PATH: process.env.PATH, HOME: this.home, DOCKER_HOST: `unix://${host.socket}` }
+    const { running, done } = start(SHOAL, args, { cwd: this.#directory, env, timeout: COMMAND_TIMEOUT_MS })
+    for (const output of [running.stdout!, running.stderr!])
+      output.on('data', (data: Buffer) => this.#log.write(String(data).trimEnd()))
+    const result = await done
+    this.#log.write(`status ${result.status}`)
+    return result
+  }
+
+  /** Returns a command's standard output. @throws if it fails */
+  async output(args: readonly string[], host = this.host): Promise<string> {
+    const { status, stdout, stderr } = await this.run(args, host)
+    if (status === 0) return stdout.trim()
+    throw new Error(`${args.slice(0, 2).join(' ')} exits with ${status}: ${stderr.trim().split('\n').at(-1)}`)
+  }
+}

@@ -1,0 +1,182 @@
+// What an operator does in each step, and what must not happen meanwhile.
+import assert from 'node:assert/strict'
+import type { Forecast } from '../../../src/common/api/forecast.js'
+import type { ServiceJson } from '../../../src/common/api/service.js'
+import type { StatusJson } from '../../../src/common/api/status.js'
+import { SWARM_PORT } from '../../../src/lab/swarm.js'
+import { call, clock, until } from '../support.js'
+import { HTTPS_PORT } from './http-client.js'
+import * as readme from './readme-commands.js'
+import { ADDED_HOSTS, type StepName } from './selection.js'
+import { type Installation, type StepContext, stackRunsCurrentRelease } from './step-context.js'
+
+/** What the client may add to a failover: a connection's timeout, and the interval between its requests. */
+const CLIENT_DELAY_SECONDS = 3
+const GATEWAY_PORTS = [80, HTTPS_PORT]
+
+export interface Step {
+  readonly forbidsFailedRequests?: boolean
+  readonly forbidsAlerts?: boolean
+  run(installation: Installation, step: StepContext): Promise<void>
+}
+
+export const STEPS: Readonly<Record<StepName, Step>> = {
+  compose: { run: upgradeWithCompose },
+  first: { run: deployFirst },
+  protect: { run: protect },
+  standby: { run: addStandby, forbidsFailedRequests: true, forbidsAlerts: true },
+  setting: { run: changeSetting, forbidsFailedRequests: true },
+  update: { run: update, forbidsFailedRequests: true, forbidsAlerts: true },
+  rollback: { run: rollBack },
+  'bad-update': { run: deployBadRelease },
+  failover: { run: failOver },
+  backup: { run: backUp },
+}
+
+interface ContainerSummary {
+  readonly Image: string
+  readonly ImageID: string
+  readonly Labels: Readonly<Record<string, string>>
+  readonly Ports: readonly { readonly PrivatePort: number; readonly PublicPort?: number }[]
+}
+
+async function upgradeWithCompose(installation: Installation, step: StepContext): Promise<void> {
+  const { application, checkout, releases, workload } = installation
+  const container = async (): Promise<ContainerSummary> =>
+    (await call<ContainerSummary[]>(checkout.host.socket, 'GET', '/containers/json')).find(
+      ({ Labels }) => Labels['com.docker.compose.service'] === application.service,
+    ) ?? assert.fail(`${application.service} does not run`)
+  await releases.publish('old')
+  await checkout.output(['compose', 'up', '--detach'])
+  const before = await until(`${application.service} runs`, 300, container)
+  await startWorkload(
+    installation,
+    before.Ports.find(({ PrivatePort }) => PrivatePort === application.port)?.PublicPort,
+  )
+  await workload.untilWorking(120)
+  await releases.publish('new')
+  await step.test(['compose', 'up', '--detach', '--pull', 'always'])
+  await workload.untilWorking(300)
+  if ((await container()).ImageID === before.ImageID) step.failures.push('the old release still runs')
+}
+
+async function startWorkload({ checkout, workload }: Installation, port: number | undefined): Promise<void> {
+  workload.client.addresses = [checkout.host.address]
+  workload.client.ports = [port ?? assert.fail("the application's port is not published")]
+  await workload.start((service, ...words) => checkout.output(['compose', 'exec', '-T', service, ...words]))
+}
+
+async function deployFirst(installation: Installation, step: StepContext): Promise<void> {
+  const { application, checkout, releases, webhookUrl } = installation
+  await checkout.output(['alert', 'add', 'soak', '--webhook', webhookUrl])
+  await releases.publish('old')
+  await step.deploy()
+  const endMs = clock.monotonic()
+  const path = `/services/${application.name}_${application.service}`
+  const { Endpoint } = await call<ServiceJson>(checkout.host.socket, 'GET', path)
+  const port = Endpoint?.Ports?.find(({ TargetPort }) => TargetPort === application.port)
+  await startWorkload(installation, port?.PublishedPort)
+  step.notes.push(`the client was set up ${Math.round((clock.monotonic() - endMs) / 1000)} s after the deploy`)
+}
+
+async function protect(
+  { application, checkout, workload: { client } }: Installation,
+  step: StepContext,
+): Promise<void> {
+  if (!(await step.test(readme.ENABLE_GATEWAY))) {
+    const port = client.ports.find((published) => GATEWAY_PORTS.includes(published))
+    assert.ok(port, 'the gateway is not enabled')
+    step.notes.push(`then port ${port} was closed first`)
+    await checkout.output(['protect', '--close-port', String(port)])
+    await step.deploy()
+    await checkout.output(readme.ENABLE_GATEWAY)
+  }
+  await checkout.output(readme.addBackupTarget(checkout.home))
+  await checkout.output(readme.protect(application))
+  client.ca = await checkout.output(['domain', 'ca'])
+  client.ports = [...client.ports, HTTPS_PORT]
+  await step.deploy()
+  client.ports = [HTTPS_PORT]
+}
+
+async function addStandby({ lab, checkout, workload: { client } }: Installation, step: StepContext): Promise<void> {
+  const token = await checkout.output(['swarm', 'join-token', '--quiet', 'manager'])
+  for (const host of ADDED_HOSTS.map((name) => lab.host(name))) {
+    await checkout.output(['swarm', 'join', '--token', token, `${checkout.host.address}:${SWARM_PORT}`], host)
+    client.addresses = [...client.addresses, host.address]
+  }
+  await checkout.output(readme.ADD_STANDBY)
+  await step.deploy()
+}
+
+async function changeSetting({ application, checkout }: Installation, step: StepContext): Promise<void> {
+  checkout.setVariable(...application.setting)
+  await step.deploy()
+}
+
+async function update(installation: Installation, step: StepContext): Promise<void> {
+  installation.updateStartMs = clock.monotonic()
+  installation.release = 'new'
+  await installation.releases.publish('new')
+  await step.deploy()
+}
+
+async function rollBack(installation: Installation, step: StepContext): Promise<void> {
+  const hasWorked = await step.test(['stack', 'rollback', '--with-data', '--force', installation.application.name])
+  step.allowedLoss = { fromMs: installation.updateStartMs, toMs: clock.monotonic() }
+  // Otherwise the next deploy would update again.
+  installation.release = 'old'
+  await installation.releases.publish('old')
+  if (!hasWorked) await step.recover()
+}
+
+async function deployBadRelease(installation: Installation, step: StepContext): Promise<void> {
+  await installation.releases.publish('bad')
+  await step.test(['deploy'], 1)
+  await installation.releases.publish(installation.release)
+  if (await stackRunsCurrentRelease(installation)) return
+  step.failures.push('the deploy was not rolled back')
+  await step.recover()
+}
+
+/** Cuts the power of the host with the data. The outcome has to be within the forecast. */
+async function failOver({ application, lab, checkout, workload }: Installation, step: StepContext): Promise<void> {
+  const { hostname, downtimeSeconds, lossSeconds } = await until('the forecast promises a failover', 120, async () => {
+    const { Failures } = JSON.parse((await checkout.run(['node', 'what-if', '--json'])).stdout) as Forecast
+    for (const { Nodes, Stacks } of Failures) {
+      const { Outcome, DowntimeSeconds, MaxLossSeconds } = Stacks.find(({ Name }) => Name === application.name) ?? {}
+      if (Outcome === 'returns' && MaxLossSeconds)
+        return { hostname: Nodes[0]!.Hostname, downtimeSeconds: DowntimeSeconds!, lossSeconds: MaxLossSeconds }
+    }
+    return null
+  })
+  step.notes.push(`forecast for ${hostname}: back after ${downtimeSeconds} s, with a loss of up to ${lossSeconds} s`)
+  const home = lab.host(hostname)
+  checkout.host = lab.host(ADDED_HOSTS.find((name) => name !== hostname)!)
+  const startMs = clock.monotonic()
+  await lab.kill(home)
+  const offMs = clock.monotonic()
+  step.allowedLoss = { fromMs: startMs - lossSeconds * 1000, toMs: offMs }
+  workload.client.disconnect(home.address)
+  try {
+    step.durationMs = (await workload.untilWorking(downtimeSeconds + 300, offMs)) - offMs
+  } finally {
+    await lab.start(home)
+  }
+  if (step.durationMs > (downtimeSeconds + CLIENT_DELAY_SECONDS) * 1000)
+    step.failures.push('the application has returned later than the forecast')
+}
+
+/** Takes a backup and verifies it. Afterwards the cluster has no problem, once a failover is acknowledged. */
+async function backUp({ checkout }: Installation, step: StepContext): Promise<void> {
+  await step.test(['backup', 'run'])
+  await step.test(['backup', 'verify'])
+  await until('shoal status exits with 0', 120, async () => {
+    const { status, stdout } = await checkout.run(['status', '--json'])
+    if (status === 0) return true
+    const { Problems } = JSON.parse(stdout) as StatusJson
+    for (const { Kind, Subject } of Problems)
+      if (Kind === 'volume_failed_over') await checkout.output(['alert', 'ack', Subject.Name])
+    throw new Error(Problems.map(({ Kind }) => Kind).join(', '))
+  })
+}
