@@ -70,7 +70,8 @@ function startProxies() {
     domains: [ServedDomain.create({ name: NAME, https: true, pem, routes })],
     endpoints: [NetworkEndpoint.create({ id: 'web', serviceId: 'web', address: '127.0.0.1', ready: true })],
   })
-  for (const [name, text] of renderFiles(state, { ipv6: false })) file(name, text.replaceAll(SOCKETS_DIR, dir))
+  for (const [name, text] of renderFiles(state, { ipv6: false, memoryBytes: Infinity }))
+    file(name, text.replaceAll(SOCKETS_DIR, dir))
   file(certificateFile(NAME), pem)
   start(haproxy, ['-db', '-f', CONFIG_FILE])
   const options = 'admin off\nauto_https off\nocsp_stapling off\npersist_config off'

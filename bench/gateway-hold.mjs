@@ -38,7 +38,7 @@ function startGateway(originPort, edit = (config) => config) {
     endpoints: [NetworkEndpoint.create({ id: 'web', serviceId: 'web', address: '127.0.0.1', ready: true })],
   })
   return start((dir, port) => {
-    const files = renderFiles(state, { ipv6: false })
+    const files = renderFiles(state, { ipv6: false, memoryBytes: Infinity })
     const local = files.get(CONFIG_FILE).replaceAll(SOCKETS_DIR, dir).replace('bind :80', `bind 127.0.0.1:${port}`)
     return files.set(CONFIG_FILE, edit(local.replace(/ *bind :443.*\n/, '')))
   })

@@ -133,7 +133,7 @@ async function startAgents(host: Host, { engine, images, volumeState }: EnginePa
   const { o, top, clock, modules, nativeDir, facts, execRoot } = host
   const nodeImages = new ImageDistribution({ ...modules('images'), images, swarm: () => cluster().place() })
   const gateway = createGateway(
-    { dir: join(execRoot, 'gateway'), path: process.env.PATH ?? '' },
+    { dir: join(execRoot, 'gateway'), path: process.env.PATH ?? '', memoryBytes: facts.resources!.memoryBytes },
     {
       ...modules('gateway'),
       engine,

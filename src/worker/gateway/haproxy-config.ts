@@ -4,7 +4,7 @@ import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
 import { ACCESS_RULES, accessSections, clientAddressRules } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
 import { FRONTEND_DEFAULTS, HOLD_RULES, holdSections } from './haproxy-hold.js'
-import { HOLD_FILE, HOLD_SCRIPT } from './haproxy-hold-script.js'
+import { HOLD_FILE, holdScript } from './haproxy-hold-script.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
 import { PATH_RULES, PATH_SECTIONS } from './haproxy-paths.js'
 import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
@@ -54,8 +54,11 @@ export const certificateFile = (name: string): string =>
 export const certificateEntry = ({ name, excluded = [] }: Host): string =>
   [certificateFile(name), name, ...excluded.map((other) => `!${other}`)].join(' ')
 
-/** The contents of all files but the certificates, by name. */
-export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolean }): Map<string, string> {
+/** The contents of all files but the certificates, by name. `memoryBytes` is the node's memory. */
+export function renderFiles(
+  state: ProxyState,
+  { ipv6, memoryBytes }: { readonly ipv6: boolean; readonly memoryBytes: number },
+): Map<string, string> {
   const text = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join('')
   const certificates = state.hosts.filter((h) => h.certificate).map(certificateEntry)
   return new Map([
@@ -63,7 +66,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
     [CERTIFICATE_LIST, text(certificates)],
     [HEALTH_MAP, 'health ok\n'],
     [APR1_FILE, APR1_SCRIPT],
-    [HOLD_FILE, HOLD_SCRIPT],
+    [HOLD_FILE, holdScript(memoryBytes)],
     [
       CONFIG_FILE,
       text([

@@ -1,11 +1,22 @@
 // The Lua action in which a held request waits (haproxy-hold.ts).
 import { ROUTES_MAP } from './haproxy-maps.js'
-import { BUFFER_BYTES, HELD_BYTES_MAX, HELD_REQUEST_BYTES, HOLD_POLL_MS, RELEASE_INTERVAL_MS } from './options.js'
+import {
+  BUFFER_BYTES,
+  HELD_BYTES_MAX,
+  HELD_MEMORY_SHARE,
+  HELD_REQUEST_BYTES,
+  HOLD_POLL_MS,
+  RELEASE_INTERVAL_MS,
+} from './options.js'
 
 export const HOLD_FILE = 'hold.lua'
 
+/** Returns how many bytes the waiting requests of all holds may take on a node with this much memory. */
+export const heldBytesMax = (nodeMemoryBytes: number): number =>
+  Math.min(HELD_BYTES_MAX, Math.floor(nodeMemoryBytes * HELD_MEMORY_SHARE))
+
 /** Adds the action `lua.hold`, which sets `txn.is_released` when the request may go on. It does not if memory is short. */
-export const HOLD_SCRIPT = `-- Written by shoald. Changes are overwritten.
+export const holdScript = (nodeMemoryBytes: number): string => `-- Written by shoald. Changes are overwritten.
 local routes = Map.new("${ROUTES_MAP}", Map._beg)
 -- By backend: when its latest request is released.
 local release_times = {}
@@ -45,7 +56,7 @@ local function reserve(txn, request)
   local now = now_ms()
   purge(now)
   remove(request)
-  if reserved_bytes + bytes > ${HELD_BYTES_MAX} then return false end
+  if reserved_bytes + bytes > ${heldBytesMax(nodeMemoryBytes)} then return false end
   poll_times[request] = now
   reserved_bytes = reserved_bytes + bytes
   request.bytes = bytes

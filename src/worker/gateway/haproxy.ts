@@ -51,6 +51,8 @@ export interface HaproxyModules {
   readonly container: Pick<ProxyContainer, 'isRunning' | 'start' | 'stop' | 'remove' | 'waitForExit' | 'lastErrors'>
   /** The directories that HAProxy is searched in. */
   readonly searchPath: readonly string[]
+  /** The node's memory, which limits that of held requests. */
+  readonly memoryBytes: number
 }
 
 const assignmentOf = (record: ProxyRecord): GatewayAssignment =>
@@ -204,7 +206,7 @@ export class Haproxy implements GatewayProxy {
       const found = await files.load()
       if (!found || ![RECORD_VERSION, RESTRICTED_RECORD_VERSION].includes(found.saved.version)) return
       // Another version of Shoal may have written another configuration.
-      this.#needsReload = found.isPending || !(await files.matches(render(found.saved.state)))
+      this.#needsReload = found.isPending || !(await files.matches(render(found.saved.state, this.modules)))
       this.#record = found.saved
     } catch (caught) {
       logger.warn("failed to read the gateway's state", { error: String(caught) })
@@ -214,7 +216,7 @@ export class Haproxy implements GatewayProxy {
   /** Starts HAProxy with its last configuration if it has exited while there is no news from the managers. */
   async #keepRunning(record: ProxyRecord, signal: AbortSignal): Promise<ProxyStatus> {
     if (!this.isRunning) {
-      await this.modules.files.write(render(record.state))
+      await this.modules.files.write(render(record.state, this.modules))
       await this.#start(assignmentOf(record), record.program, signal)
     }
     return this.#status(record)
@@ -282,7 +284,7 @@ export class Haproxy implements GatewayProxy {
 
   async #writeFiles(state: ProxyState, domains: readonly ServedDomain[]): Promise<void> {
     const certificates = domains.filter((d) => d.pem).map((d) => [certificateFile(d.name), d.pem] as const)
-    await this.modules.files.write([...certificates, ...render(state)])
+    await this.modules.files.write([...certificates, ...render(state, this.modules)])
   }
 
   async #start(assignment: GatewayAssignment, program: Program, signal: AbortSignal): Promise<void> {
@@ -358,4 +360,5 @@ export class Haproxy implements GatewayProxy {
   }
 }
 
-const render = (state: ProxyState): Map<string, string> => renderFiles(state, { ipv6: hasIpv6() })
+const render = (state: ProxyState, { memoryBytes }: HaproxyModules): Map<string, string> =>
+  renderFiles(state, { ipv6: hasIpv6(), memoryBytes })

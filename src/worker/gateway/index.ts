@@ -11,9 +11,9 @@ export { reachablePorts, readSockets } from './task-sockets.js'
 export { TrafficMeter } from './traffic.js'
 export type { GatewaySupervisor }
 
-/** Creates this node's gateway. `dir`: <exec-root>/gateway. `path`: the daemon's PATH. */
+/** Creates this node's gateway. `dir`: <exec-root>/gateway. `path`: the daemon's PATH. `memoryBytes`: the node's memory. */
 export function createGateway(
-  { dir, path }: { readonly dir: string; readonly path: string },
+  { dir, path, memoryBytes }: { readonly dir: string; readonly path: string; readonly memoryBytes: number },
   modules: Omit<SupervisorModules, 'ping'> & { readonly engine: Engine; readonly mounts: MountCalls },
 ): GatewaySupervisor {
   const { clock, logger, engine, mounts } = modules
@@ -24,6 +24,7 @@ export function createGateway(
     files: new ProxyFiles(dir, mounts),
     container,
     searchPath: [...path.split(':'), ...SYSTEM_DIRS],
+    memoryBytes,
   })
   return new GatewaySupervisor(proxy, { ...modules, ping: (addresses) => container.ping(addresses) })
 }

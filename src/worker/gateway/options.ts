@@ -45,8 +45,10 @@ export const DRAIN_DEFAULT_MS = 10_000
 export const STREAM_POLL_MS = 500
 /** How many requests may wait in the hold of one route. */
 export const HELD_REQUESTS_MAX = 1_000
-/** How much memory the waiting requests of all holds may take, in bytes. */
+/** How much memory the waiting requests of all holds may take on any node, in bytes. */
 export const HELD_BYTES_MAX = 512 * 1024 * 1024
+/** The share of a smaller node's memory that they may take. The gateway runs outside the limits of containers. */
+export const HELD_MEMORY_SHARE = 1 / 16
 /** What a waiting request counts against that limit without its body, in bytes. It covers its connections and headers. */
 export const HELD_REQUEST_BYTES = 4 * BUFFER_BYTES
 /** How much of a waiting body can be in the buffers of its streams and sockets, in bytes. HTTP/2 adds its windows. */

@@ -2,7 +2,9 @@
 import { once } from 'node:events'
 import http2 from 'node:http2'
 import { connect, createServer } from 'node:net'
-import { HELD_BODY_BYTES, HELD_BYTES_MAX, HELD_REQUEST_BYTES } from '../../../src/worker/gateway/options.js'
+import test from 'ava'
+import { heldBytesMax } from '../../../src/worker/gateway/haproxy-hold-script.js'
+import { HELD_BODY_BYTES, HELD_MEMORY_SHARE, HELD_REQUEST_BYTES } from '../../../src/worker/gateway/options.js'
 import { until } from '../../support/until.js'
 import { HeldSite } from './hold-kit.js'
 import { type ProxyKit, proxyTest } from './proxy-kit.js'
@@ -10,8 +12,13 @@ import { type ProxyKit, proxyTest } from './proxy-kit.js'
 const MIB = 1024 * 1024
 
 function limitMemory(kit: ProxyKit, bytes: number): void {
-  kit.editFile = (text) => text.replace(`> ${HELD_BYTES_MAX} `, `> ${bytes} `)
+  kit.proxy = kit.newProxy(bytes / HELD_MEMORY_SHARE)
 }
+
+test("waiting requests get a share of a small node's memory, and 512 MiB on a large one", (t) => {
+  const limitsMib = [1, 2, 8, 64].map((gib) => heldBytesMax(gib * 1024 * MIB) / MIB)
+  t.deepEqual(limitsMib, [64, 128, 512, 512])
+})
 
 proxyTest('uploads above the limit of memory get 503, and small requests use what is left', async (t, kit) => {
   const limitBytes = 10 * (HELD_REQUEST_BYTES + HELD_BODY_BYTES) + HELD_REQUEST_BYTES + 100

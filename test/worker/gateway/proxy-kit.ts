@@ -75,8 +75,6 @@ export class ProxyKit {
   extraConfig = ''
   /** Changes the configuration before it is written. */
   editConfig = (text: string): string => text
-  /** Changes the other files, such as Lua scripts. */
-  editFile = (text: string): string => text
   readonly dir = mkdtempSync(join(tmpdir(), 'shoal-proxy-'))
   proxy: Haproxy
   #errors = ''
@@ -93,11 +91,11 @@ export class ProxyKit {
   }
 
   /** The class as a new daemon creates it. */
-  newProxy(): Haproxy {
+  newProxy(memoryBytes = Infinity): Haproxy {
     const files = new ProxyFiles<ProxyRecord>(this.dir, null as never)
     const write = files.write.bind(files)
     files.write = (all) =>
-      write([...all].map(([name, text]) => [name, name === CONFIG_FILE ? this.#local(text) : this.editFile(text)]))
+      write([...all].map(([name, text]) => [name, name === CONFIG_FILE ? this.#local(text) : text]))
     const isRunning = (): boolean => this.#child?.exitCode === null && this.#child.signalCode === null
     const container: HaproxyModules['container'] = {
       get isRunning() {
@@ -118,7 +116,14 @@ export class ProxyKit {
       waitForExit: () => new Promise(() => {}),
       lastErrors: async () => this.#errors,
     }
-    return new Haproxy({ clock: systemClock, logger: nullLogger, files, container, searchPath: [this.programDir] })
+    return new Haproxy({
+      clock: systemClock,
+      logger: nullLogger,
+      files,
+      container,
+      searchPath: [this.programDir],
+      memoryBytes,
+    })
   }
 
   /** Unless `endpoints` says otherwise, the services "web" and "other" have a task on 127.0.0.1. */

@@ -57,7 +57,7 @@ test('a domain keeps its certificate while HAProxy refuses the new one, also acr
   const mounts = { mount: async () => {}, umount: async () => {} }
   const startDaemon = (): Haproxy => {
     const files = new ProxyFiles<ProxyRecord>(join(certificates.dir, 'gateway'), mounts)
-    return new Haproxy({ clock: systemClock, logger: nullLogger, files, container, searchPath })
+    return new Haproxy({ clock: systemClock, logger: nullLogger, files, container, searchPath, memoryBytes: Infinity })
   }
   let haproxy = startDaemon()
   /** Resolves with the domains whose certificates are reported as refused. */
