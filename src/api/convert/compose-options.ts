@@ -38,6 +38,7 @@ export const COMPOSE_OPTIONS: ShapeOf<ComposeOptionsJson> = {
   CpusetCpus: 'string',
   BlkioWeight: 'uint16',
   OomKillDisable: 'boolean',
+  MemoryReservation: 'int64',
 }
 
 /** Reads a service's Compose options. */
@@ -66,6 +67,7 @@ export const composeOptionsFrom = (json: ComposeOptionsJson): ComposeOptions => 
   cpusetCpus: json.CpusetCpus ?? '',
   blkioWeight: json.BlkioWeight ?? 0,
   oomKillDisable: json.OomKillDisable ?? false,
+  memoryReservation: json.MemoryReservation ?? 0,
 })
 
 /** A service's Compose options as the API shows them. */
@@ -95,6 +97,7 @@ export const composeOptionsJson = (options: ComposeOptions): ComposeOptionsJson 
     CpusetCpus: options.cpusetCpus,
     BlkioWeight: options.blkioWeight,
     OomKillDisable: options.oomKillDisable,
+    MemoryReservation: options.memoryReservation,
   })
 
 const hookFrom = (json: LifecycleHookJson): LifecycleHook => ({

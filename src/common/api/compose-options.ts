@@ -35,6 +35,7 @@ export interface ComposeOptionsJson {
   CpusetCpus?: string
   BlkioWeight?: number
   OomKillDisable?: boolean
+  MemoryReservation?: Int64
 }
 
 /** The name of a network's auxiliary address that is reserved as the virtual IP of a service. */

@@ -6,7 +6,11 @@ import { swarmServiceName } from './names.js'
 
 /** Collects the keys that Swarm's services do not have, which the nodes apply from `HostConfig.Compose`. */
 export const withComposeOptions = (p: Project): Project =>
-  mapServices(p, (s) => ({ ...s, composeOptions: composeOptions(p, s) }))
+  mapServices(p, (s) => {
+    // A stack would reserve this soft limit on the node.
+    const { mem_reservation: _, ...rest } = s
+    return { ...rest, composeOptions: composeOptions(p, s) }
+  })
 
 function composeOptions(p: Project, s: Service): ComposeOptionsJson {
   const links = [
@@ -34,6 +38,7 @@ function composeOptions(p: Project, s: Service): ComposeOptionsJson {
     CpusetCpus: s.cpuset,
     BlkioWeight: s.blkio_config?.weight,
     OomKillDisable: s.oom_kill_disable,
+    MemoryReservation: s.mem_reservation,
   }
   return Object.fromEntries(
     Object.entries(options).filter(([, value]) => (Array.isArray(value) ? value.length : value)),

@@ -108,6 +108,7 @@ const COMPOSE: Fields<ComposeOptions> = {
   cpusetCpus: 'allowed',
   blkioWeight: refused('BlkioWeight'),
   oomKillDisable: refused('OomKillDisable'),
+  memoryReservation: 'allowed',
 }
 
 const HOST: Fields<HostOptions> = {

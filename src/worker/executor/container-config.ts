@@ -97,7 +97,7 @@ function hostConfig(
   hostPorts: readonly PortConfig[],
   files: readonly FileMount[],
 ): HostConfig {
-  const softLimit = softMemoryLimit(task)
+  const softLimit = softMemoryLimit(task, spec)
   const bindings: Record<string, PortBinding[]> = {}
   for (const p of hostPorts) {
     const key = portKey(p)
@@ -144,10 +144,13 @@ function hostConfig(
 /** The engine refuses a smaller soft limit. */
 const SOFT_LIMIT_MIN_BYTES = 6 * 1024 * 1024
 
-/** A reservation is meant for the scheduler, and may exceed the limit. The engine's soft limit may not. 0 means none. */
-function softMemoryLimit(task: Task): Int64 {
+/**
+ * Returns a container's soft limit, or 0 for none: the project's `mem_reservation`, or else the task's reservation. Those
+ * may exceed the hard limit, which the engine would refuse.
+ */
+function softMemoryLimit(task: Task, { host }: ContainerSpec): Int64 {
   const { limits, reservations } = task.spec?.resources ?? {}
-  const reserved = reservations?.memoryBytes ?? 0
+  const reserved = host?.compose?.memoryReservation || (reservations?.memoryBytes ?? 0)
   const bytes = limits?.memoryBytes && limits.memoryBytes < reserved ? limits.memoryBytes : reserved
   return bytes < SOFT_LIMIT_MIN_BYTES ? 0 : bytes
 }

@@ -42,6 +42,18 @@ test('every service of a project has Compose options, also if none is set', (t) 
   t.deepEqual(serviceSpec(p, 'a', find).TaskTemplate.ContainerSpec.HostConfig, { Compose: {} })
 })
 
+test('mem_reservation is a soft limit, and only deploy.resources reserves memory on a node', (t) => {
+  const memory = (keys: string): unknown[] => {
+    const p = translated(`a: {image: a, ${keys}}`)
+    const { Reservations: reserved } = serviceSpec(p, 'a', find).TaskTemplate.Resources as {
+      Reservations?: { MemoryBytes: number }
+    }
+    return [p.services.a!.composeOptions!.MemoryReservation, reserved?.MemoryBytes]
+  }
+  t.deepEqual(memory('mem_reservation: 1g'), [2 ** 30, undefined])
+  t.deepEqual(memory('deploy: {resources: {reservations: {memory: 1g}}}'), [undefined, 2 ** 30])
+})
+
 test('a name that is no DNS label is replaced, and stays an alias', (t) => {
   const long = 'x'.repeat(70)
   const p = translated(`a.b: {image: a}, ${long}: {image: a, depends_on: [a.b]}`)

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import {
+  ComposeOptions,
   ContainerSpec,
   GenericResource,
   HostOptions,
@@ -130,6 +131,11 @@ test('a memory reservation becomes a soft limit that the engine accepts', (t) =>
   t.is(softLimit(64, 128), 64 * MIB)
   t.is(softLimit(256, 128), 128 * MIB)
   t.is(softLimit(4, 0), undefined)
+})
+
+test("a project's soft limit needs no reservation", (t) => {
+  const host = HostOptions.create({ compose: ComposeOptions.create({ memoryReservation: 2 ** 30 }) })
+  t.is(containerBody(task(), { ...container, host }, []).HostConfig?.MemoryReservation, 2 ** 30)
 })
 
 test('a size that the engine would refuse, which an earlier version has stored, is left out', (t) => {

@@ -105,7 +105,7 @@ testOn('m1', 'what cannot be sealed or copied is refused by name, and a deployer
   for (const reason of [/network host is outside/, /mounts \/var\/run\/docker.sock/, /privileged gives/, /SYS_ADMIN/])
     t.regex(reasons, reason)
   t.notRegex(reasons, /localtime/)
-  checkout(sim, { services: { db: { ...db, more: { mem_reservation: '1000g' } } } })
+  checkout(sim, { services: { db: { ...db, more: { deploy: { resources: { reservations: { memory: '1000g' } } } } } } })
   t.regex(await refusal(project, COPY), /no node can have staging_data.group.*memory/)
   t.deepEqual(remainsOf(sim, 'staging'), [])
 
