@@ -1,6 +1,7 @@
 import { isImageReference } from '../common/image-reference.js'
 import type { Int64 } from '../common/int64.js'
 import { SECRET_ENV_LABEL, usesSecretEnv } from '../common/rules/secret-env.js'
+import { contextService } from './base-services.js'
 import { MAX_DEPENDENCY_DEPTH } from './limits.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'
@@ -99,6 +100,11 @@ function checkReferences(project: Project, s: Service, fail: Fail): void {
   for (const d of Object.keys(s.depends_on ?? {}))
     if (!(d in project.services || d in project.disabled))
       fail(['depends_on', d], `undefined service ${JSON.stringify(d)}`)
+  for (const [key, context] of Object.entries(s.build?.additional_contexts ?? {})) {
+    const base = contextService(context)
+    if (base !== null && !(base in project.services || base in project.disabled))
+      fail(['build', 'additional_contexts', key], `undefined service ${JSON.stringify(base)}`)
+  }
 }
 
 /** Checks that no enabled service requires one of an inactive profile. @throws invalid `composeFile` */

@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
 import { hasActiveProfile } from '../common/rules/active-services.js'
+import { withBaseServices } from './base-services.js'
 import { checkProfiles, checkProject, dropUnknownDependencies, locate } from './consistency.js'
 import { parseEnvFile, parseRawEnvFile } from './dotenv.js'
 import type { Lookup } from './interpolation.js'
@@ -201,6 +202,7 @@ function assemble(model: Mapping, name: string, o: ProjectOptions): Project {
  */
 export function withoutUnused(p: Project): Project {
   const services = Object.values(p.services)
+  const buildSecrets = Object.values(withBaseServices(p).services).flatMap((s) => s.build?.secrets ?? [])
   const only = <T>(
     all: Readonly<Record<string, T>>,
     names: readonly (string | undefined)[],
@@ -217,7 +219,7 @@ export function withoutUnused(p: Project): Project {
     ),
     secrets: only(
       p.secrets,
-      services.flatMap((s) => [...(s.secrets ?? []), ...(s.build?.secrets ?? [])].map((f) => f.source)),
+      [...services.flatMap((s) => s.secrets ?? []), ...buildSecrets].map((f) => f.source),
     ),
     configs: only(
       p.configs,

@@ -36,6 +36,13 @@ const answers =
     else done({ code: status.NOT_FOUND, details: 'none' })
   }
 
+test('a connection that is closed at once throws no error later', async (t) => {
+  const session = new ClientConnection((await connection(t)).ours)
+  session.close()
+  await session.closed
+  t.true(session.isClosed)
+})
+
 test('credentials of Docker Hub are known by the host that serves its images', async (t) => {
   const known: Record<string, object> = {
     'registry-1.docker.io': { username: 'me', secret: 'word' },

@@ -40,7 +40,10 @@ export class ClientConnection {
     })
     // `closed` and each call report that the client died.
     this.#session.on('error', () => {})
-    this.#session.once('connect', () => this.#session.setLocalWindowSize(CONNECTION_WINDOW_BYTES))
+    this.#session.once('connect', () => {
+      // The event also comes after an early `close`.
+      if (!this.isClosed) this.#session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
+    })
     this.closed = new Promise((resolve) => this.#session.once('close', resolve))
     socket.once('close', () => this.#session.destroy())
   }

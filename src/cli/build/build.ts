@@ -14,7 +14,13 @@ import { printSubrequest } from './subrequests.js'
 import { showWarnings } from './warnings.js'
 
 /** Runs a build with BuildKit's protocol. */
-export async function buildWithBuildKit(cli: Cli, api: Api, path: string, given: BuildFlags): Promise<void> {
+export async function buildWithBuildKit(
+  cli: Cli,
+  api: Api,
+  path: string,
+  given: BuildFlags,
+  secretVariables?: NodeJS.ProcessEnv,
+): Promise<void> {
   const f = { ...given, quiet: given.quiet || ['quiet', 'none'].includes(given.progress ?? '') }
   const engine = await BuildKitClient.open({ ...api.target, host: api.host })
   let request: BuildRequest | null = null
@@ -23,6 +29,7 @@ export async function buildWithBuildKit(cli: Cli, api: Api, path: string, given:
       engine: api.host,
       stdin: process.stdin,
       hostGateway: () => engine.hostGateway(),
+      secretVariables,
     })
     const call = f.check ? 'check' : (f.call ?? 'build')
     const progress = showBuild(

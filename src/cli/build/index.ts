@@ -9,16 +9,19 @@ import { showProgress } from '../progress.js'
 import { registryConfigHeader } from '../registry-auth.js'
 import { type BuildFlags, buildFlags, onlyBuildKit, onlyClassic } from './flags.js'
 
-export function registerBuild(parent: Command, cli: Cli): void {
+/** Registers `build`. With `secretVariables`, secrets are read from these instead of the process's environment. */
+export function registerBuild(parent: Command, cli: Cli, secretVariables?: NodeJS.ProcessEnv): void {
   const command = parent.command('build').description('Build an image from a Dockerfile').argument('<path>')
-  buildFlags(command.takes('PATH | URL | -')).action((path: string, f: BuildFlags) => build(cli, path, f))
+  buildFlags(command.takes('PATH | URL | -')).action((path: string, f: BuildFlags) =>
+    build(cli, path, f, secretVariables),
+  )
 }
 
 /**
  * Builds with BuildKit's protocol if the engine has it. The classic builder is used with DOCKER_BUILDKIT=0, with
  * engines that lack BuildKit, and for flags that only it knows.
  */
-async function build(cli: Cli, path: string, f: BuildFlags): Promise<void> {
+async function build(cli: Cli, path: string, f: BuildFlags, secretVariables?: NodeJS.ProcessEnv): Promise<void> {
   const api = await cli.api()
   const classic = onlyClassic(f)
   const isOff = /^(?:0|false|f)$/i.test(process.env.DOCKER_BUILDKIT ?? '')
@@ -30,7 +33,7 @@ async function build(cli: Cli, path: string, f: BuildFlags): Promise<void> {
         : (await api.head('/_ping'))['builder-version'] === '2'
           ? ''
           : 'the daemon does not support BuildKit'
-  if (why === '') return (await import('./build.js')).buildWithBuildKit(cli, api, path, f)
+  if (why === '') return (await import('./build.js')).buildWithBuildKit(cli, api, path, f, secretVariables)
   const modern = onlyBuildKit(f)
   if (modern.length > 0)
     throw new Exit(1, `${modern.join(', ')}: not supported by the classic builder, which is used because ${why}`)

@@ -42,6 +42,8 @@ export interface RequestEnvironment {
   readonly stdin: NodeJS.ReadStream
   /** The address for `--add-host NAME:host-gateway`. */
   readonly hostGateway: () => Promise<string>
+  /** The variables that secrets are read from. The default is this process's environment. */
+  readonly secretVariables?: NodeJS.ProcessEnv | undefined
 }
 
 /** Makes the request for a build from its flags. */
@@ -68,7 +70,7 @@ export async function readRequest(path: string, f: BuildFlags, place: RequestEnv
     offered: {
       folders: new Map([...input.folders, ...contexts.folders]),
       uploads: input.uploads,
-      secrets: new Map((f.secret ?? []).map(readSecret)),
+      secrets: new Map((f.secret ?? []).map((text) => readSecret(text, place.secretVariables))),
       agents: new Map((f.ssh ?? []).map(readAgent)),
       outputs: named,
       layouts: new Map(layouts),
@@ -229,14 +231,13 @@ function annotationAttributes(all: readonly string[] = []): Record<string, strin
 }
 
 /** A secret's id and reader. It is read on demand, but a missing file is reported at once. */
-function readSecret(text: string): [string, () => Uint8Array] {
+function readSecret(text: string, variables = process.env): [string, () => Uint8Array] {
   const { id, src, source, env, type } = namedFields('secret', text)
   if (!id) throw new Exit(1, `invalid secret "${text}": it needs an id, as in id=mysecret,src=FILE`)
   const file = src ?? source
-  const variable =
-    env ?? (type === 'env' ? (file ?? id) : file === undefined && process.env[id] !== undefined ? id : '')
+  const variable = env ?? (type === 'env' ? (file ?? id) : file === undefined && variables[id] !== undefined ? id : '')
   if (variable && type !== 'file') {
-    const value = process.env[variable]
+    const value = variables[variable]
     if (value === undefined) throw new Exit(1, `secret ${id}: environment variable ${variable} is not set`)
     return [id, () => Buffer.from(value)]
   }

@@ -3,8 +3,9 @@ import { hookImages, imageOf, type Service } from '../../compose/index.js'
 import { type Command, collect, Exit } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { style } from './bring-up.js'
+import { buildServices } from './build.js'
 import type { Context } from './context.js'
-import { buildService, inBuildOrder, pullImage, transfer } from './images.js'
+import { pullImage, transfer } from './images.js'
 import { Progress } from './progress.js'
 
 interface PullFlags {
@@ -101,8 +102,11 @@ export function registerTransfer(parent: Command, context: Context): void {
     .action(async (services: string[], f: BuildFlags) => {
       const project = context.project(services, f.withDependencies ?? services.length === 0)
       const names = Object.keys(project.services).filter((n) => project.services[n]!.build)
+      const { lookup } = context.projectFiles()
+      // A name without a value gets that of the project's environment, which includes .env.
+      const args = (f.buildArg ?? []).map((a) => (a.includes('=') || lookup(a) === undefined ? a : `${a}=${lookup(a)}`))
       const more = [
-        ...(f.buildArg ?? []).flatMap((a) => ['--build-arg', a]),
+        ...args.flatMap((a) => ['--build-arg', a]),
         ...(f.cache ? [] : ['--no-cache']),
         ...(f.memory ? ['--memory', f.memory] : []),
         ...(f.pull ? ['--pull'] : []),
@@ -110,10 +114,8 @@ export function registerTransfer(parent: Command, context: Context): void {
         ...(f.ssh ?? []).flatMap((key) => ['--ssh', key]),
       ]
       if (names.length === 0) return context.cli.err('no service has a build section\n')
-      const here = await findImages(await context.api(), project)
-      for (const name of inBuildOrder(project, names))
-        await buildService(context.cli, project, name, here.get(imageOf(project, name)), { more })
-      if (f.push) await push(context, names, { quiet: f.quiet ?? false })
+      const built = await buildServices(context.cli, project, names, { more })
+      if (f.push) await push(context, built, { quiet: f.quiet ?? false })
     })
 }
 

@@ -7,7 +7,7 @@ import type { FileStat } from '#proto/buildkit'
 import { kindOf } from '../../buildkit/wire/file-mode.js'
 import { readFileText } from '../../common/file-text.js'
 import { isIgnored, readIgnoreFile } from '../../common/path-patterns.js'
-import { imageOf, type Project } from '../../compose/index.js'
+import { contextService, imageOf, type Project } from '../../compose/index.js'
 import { walkDirectory } from '../build/send-directory.js'
 import { imagesOfDockerfile } from './dockerfile-images.js'
 
@@ -39,8 +39,9 @@ export async function buildInputsDigest(p: Project, service: string, resolveBase
     const images = bases.filter((name) => !Object.hasOwn(named, name))
     for (const [name, source] of Object.entries(named).sort()) {
       addValue(hash, name)
+      const base = contextService(source)
       if (source.startsWith('/')) addDirectory(hash, source, null)
-      else if (source.startsWith('service:')) images.push(imageOf(p, source.slice('service:'.length)))
+      else if (base !== null) images.push(imageOf(p, base))
       else if (source.startsWith('docker-image://')) images.push(source.slice('docker-image://'.length))
       else return ''
     }

@@ -1,9 +1,9 @@
 // Builds and resolves the images of a project, by its `build` sections and `pull_policy`.
 import type { ProjectImageJson, ProjectRecordJson } from '../../common/api/project.js'
 import { stackOfImage } from '../../common/rules/stack-image.js'
-import { imageOf, type Project } from '../../compose/index.js'
+import { imageOf, type Project, withBaseServices } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
-import { inBuildOrder } from '../compose/images.js'
+import { inBuildOrder } from '../compose/build.js'
 import type { StackDeploy } from '../stack/deploy.js'
 import { isBuildOfCopy, keepImages } from './kept-images.js'
 import { ProjectBuilds } from './project-builds.js'
@@ -23,18 +23,19 @@ export async function prepareImages(
   const named = Object.entries(p.services).filter(([, s]) => s.image)
   if (flags.requiresDigests) images.loginStack = p.name
   await images.resolveAll({ ...p, services: Object.fromEntries(named) }, existing.services)
-  const buildable = Object.keys(p.services).filter((name) => p.services[name]!.build && flags.build !== false)
-  const builds = new ProjectBuilds(run, p, { images: recorded, services: existing.services })
+  const withBases = await withNeededBases(run, p)
+  const buildable = buildableServices(run, withBases)
+  const builds = new ProjectBuilds(run, withBases, { images: recorded, services: existing.services })
   const lines: string[] = []
   // A build may begin with an image of the project that this deploy does not build.
   for (const image of buildable.length > 0 && !flags.dryRun ? recorded : []) {
-    if (buildable.some((name) => imageOf(p, name) === image.Name)) continue
+    if (buildable.some((name) => imageOf(withBases, name) === image.Name)) continue
     await builds.restoreTag(image, (builtFor) => isBuildOfCopy(run, { stack: p.name, record }, image.Name, builtFor))
   }
-  for (const name of inBuildOrder(p, buildable)) {
-    const line = (await needsBuild(run, p, name))
+  for (const name of inBuildOrder(withBases, buildable)) {
+    const line = (await needsBuild(run, withBases, name))
       ? await builds.ensure(name)
-      : `Image ${imageOf(p, name)}: exists, and is built only with --build`
+      : `Image ${imageOf(withBases, name)}: exists, and is built only with --build`
     if (line) lines.push(line)
   }
   await keepImages(run, p, { existing: existing.services, record, builds })
@@ -46,6 +47,16 @@ export async function prepareImages(
   const built = [...builds.images, ...skipped]
   images.isResolvedByLeader = built.length + images.keepsImage.size > 0
   return { lines, builtImages: built }
+}
+
+const buildableServices = ({ flags }: StackDeploy, p: Project): string[] =>
+  Object.keys(p.services).filter((name) => p.services[name]!.build && flags.build !== false)
+
+/** Adds the base services of the images that have to be built. They are built too, but not deployed. */
+async function withNeededBases(run: StackDeploy, p: Project): Promise<Project> {
+  const built: string[] = []
+  for (const name of buildableServices(run, p)) if (await needsBuild(run, p, name)) built.push(name)
+  return withBaseServices(p, built)
 }
 
 /**

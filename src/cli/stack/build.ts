@@ -4,8 +4,8 @@ import { imageOf, type Project } from '../../compose/index.js'
 import { type Service, STACK } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
+import { buildServices, inBuildOrder } from '../compose/build.js'
 import type { Context } from '../compose/context.js'
-import { buildService, inBuildOrder } from '../compose/images.js'
 import type { Progress } from '../compose/progress.js'
 import { reportBuiltPlatforms } from './built-platforms.js'
 import type { ImageResolver } from './images.js'
@@ -34,7 +34,7 @@ export async function buildMissingImages(
     // The manager that has built it may be the one that is down. That must not deploy the working directory.
     if (!f.build && !localImage && api.host !== api.target.host && isDeployed) continue
     if (!f.dryRun && (f.build || !localImage)) {
-      await buildService(context.cli, p, name, localImage, { progress })
+      await buildServices(context.cli, p, [name], { progress })
       await images.resolveDigest(image)
       await reportBuiltPlatforms(images, p, name, progress)
     }

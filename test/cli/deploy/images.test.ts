@@ -17,8 +17,8 @@ const api = {
 } as unknown as Api
 
 /** A dry run for the service "a". Returns the plan's lines, and the image that it gets. */
-async function dryRun(keys: string, { isDeployed = true, build = undefined as boolean | undefined } = {}) {
-  const project = projectOf(`services: {a: {${keys}}}`)
+async function dryRun(keys: string, { isDeployed = true, build = undefined as boolean | undefined, others = '' } = {}) {
+  const project = projectOf(`services: {a: {${keys}}, ${others}}`)
   const spec = serviceSpec(project, 'a', () => ({ id: '', name: '' }))
   const old = { Spec: { ...spec, TaskTemplate: { ContainerSpec: { Image: 'old' } } } } as Service
   const images = new ImageResolver(api, 'always', () => {})
@@ -38,6 +38,13 @@ test('an image with a build section is built, unless a registry has it', async (
   t.regex((await dryRun('build: ., image: published')).plan, /only with --build/)
   t.regex((await dryRun('build: ., image: published', { build: true })).plan, /would be built/)
   t.is((await dryRun('build: .', { build: false })).plan, '')
+})
+
+test('a base service in an inactive profile is built first, unless nothing is built on it', async (t) => {
+  const build = 'build: {context: ., additional_contexts: {base: "service:base"}}'
+  const others = 'base: {build: ., profiles: [build]}'
+  t.is((await dryRun(build, { others })).plan, 'Image p-base: would be built,Image p-a: would be built')
+  t.notRegex((await dryRun(`${build}, image: published`, { others })).plan, /p-base/)
 })
 
 test('the leader is asked to resolve a kept image only if all managers can', async (t) => {
