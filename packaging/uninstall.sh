@@ -1,5 +1,5 @@
 #!/bin/sh
-# Removes what install.sh has installed. Containers are stopped; images, volumes and settings stay, unless --purge is given.
+# Removes what install.sh has installed. Containers are stopped; volumes stay, and so do images and settings unless --purge is given.
 #   sudo /usr/local/lib/shoal/uninstall.sh [--purge]
 set -eu
 lib=$(dirname "$(readlink -f "$0")")

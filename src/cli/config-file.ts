@@ -49,6 +49,8 @@ const SCHEMA: FieldSchema = {
 
 /** The directory with docker's configuration, which this command shares. */
 export const configDir = (): string => process.env.DOCKER_CONFIG || join(homedir(), '.docker')
+/** The directory for what only this command reads. docker removes unknown keys from its own file. */
+export const shoalConfigDir = (): string => join(configDir(), 'shoal')
 export const configPath = (): string => join(configDir(), 'config.json')
 
 /** Ajv is not used here: loading it takes longer than most commands run. */

@@ -2,7 +2,8 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { readPemFile } from '../common/file-text.js'
-import { configDir, readConfig } from './config-file.js'
+import { configDir } from './config-file.js'
+import { shoalContext } from './context/current.js'
 import { contextDirs, readContext } from './context/store.js'
 
 /** The engine's socket, if nothing else is chosen. */
@@ -46,7 +47,7 @@ export function contextName(flags: HostFlags): string {
   if (flags.host) return 'default'
   if (flags.context) return flags.context
   if (hostFromEnvironment()) return 'default'
-  return process.env.DOCKER_CONTEXT || readConfig().currentContext || 'default'
+  return process.env.DOCKER_CONTEXT || shoalContext()
 }
 
 /**

@@ -31,6 +31,8 @@ export interface Tree {
   readonly only?: readonly string[] | undefined
   /** Says which regular files are left out, by their relative paths. */
   readonly excludes?: ((name: string) => boolean) | undefined
+  /** Says which files are left out because of their contents. */
+  readonly excludesFile?: (path: Buffer, stats: Stats) => boolean
 }
 
 /** A place in a tree on which something else will be mounted. */
@@ -110,6 +112,7 @@ export async function* walkTree(
     const stats = lstatSync(path, { throwIfNoEntry: false }) ?? null
     const isExcluded = name && requiredBelow.length === 0 && tree.excludes?.(decodeName(name))
     if (isExcluded && (!stats || stats.isFile())) continue
+    if (stats?.isFile() && requiredBelow.length === 0 && tree.excludesFile?.(path, stats)) continue
     if (!stats && name && requiredBelow.length === 0) throw new TreeChangedError(path.toString())
     const entry = entryOf(name, path, stats)
     yield !stats && placeholders.includes(name) ? { ...entry, type: 'file' } : entry

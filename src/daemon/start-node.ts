@@ -155,6 +155,7 @@ async function startAgents(host: Host, { engine, images, volumeState }: EnginePa
       cacheDir: join(o.dataRoot, 'backup-cache'),
       scratchDir: join(o.dataRoot, 'backup-scratch'),
       stateDir: join(execRoot, 'backups'),
+      disk: { dataRoot: o.dataRoot, labDirectory: process.env.SHOAL_LAB_HOST_DIR },
       env: process.env,
     },
     { ...modules('backups'), engine, volumes: volumeAgent, images, distribution: nodeImages },

@@ -62,6 +62,7 @@ export const spawnDaemon = ({ plan, engine }: LabRecord, host: LabHost): number 
     env: {
       ...process.env,
       SHOAL_SHARED_DISKS: dirname(LABS_DIR),
+      SHOAL_LAB_HOST_DIR: hostDir(host),
       ...(plan.diskBytes && { SHOAL_BOOT_ID_FILE: bootIdFile(host) }),
     },
     command: [

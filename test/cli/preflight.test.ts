@@ -5,11 +5,13 @@ import type { Host } from '../../src/cli/node/preflight/candidates.js'
 import { type HostFacts, parseFacts } from '../../src/cli/node/preflight/host-facts.js'
 import {
   advertiseArgument,
+  defaultDataPath,
   makePlan,
   type Plan,
   type PlanInput,
   planWithoutRefused,
 } from '../../src/cli/node/preflight/plan.js'
+import { planText } from '../../src/cli/node/preflight/plan-text.js'
 import { evaluateProbes, type ProbeReport, planProbes, portsOf } from '../../src/cli/node/preflight/probes.js'
 import { isV6 } from '../../src/common/ip.js'
 import { isPublicAddress } from '../../src/common/rules/data-path.js'
@@ -101,7 +103,7 @@ function inputFor(servers: readonly Server[]): PlanInput {
   return {
     hosts,
     check: { results: evaluateProbes(probes, reports), managerPortInUse: [], untested: new Map() },
-    requiresDataPath: true,
+    allowsClearText: true,
     dataPath: 'vxlan',
     mtu: undefined,
     isNewSwarm: !servers[0]!.member,
@@ -162,12 +164,7 @@ const CHOICES: [title: string, servers: Server[], addresses: string, input?: Par
     PRIVATE,
     WIREGUARD,
   ],
-  [
-    'a rerun with only members',
-    [1, 2].map((n) => lan(n, { member: `10.0.0.${n}`, closed: /./ })),
-    PRIVATE,
-    { requiresDataPath: false },
-  ],
+  ['a rerun with only members', [1, 2].map((n) => lan(n, { member: `10.0.0.${n}`, closed: /./ })), PRIVATE],
   [
     'a manager without a login',
     [dual(1, { member: '10.0.0.1', hasNoLogin: true }), dual(2), dual(3)],
@@ -217,7 +214,21 @@ const PROBLEMS: [title: string, servers: Server[], problems: RegExp, input?: Par
   ],
   ['an unknown interface', [lan(1, { given: 'eth9' })], /^error a: "eth9" is neither .*10.0.0.1 on eth0\)$/],
   ['two address families', [rented(1), ipv6(2)], /^error b: 2001:db8::2 cannot exchange .* 192.0.2.1 of a/],
-  ['a single host behind NAT', [mapped(1, 'x')], /^warning .*--data-path wireguard$/],
+  [
+    'a public host for a swarm in clear text',
+    [dual(1, { member: '192.0.2.1' }), rented(2)],
+    /^error b: 192.0.2.2 is a public address.* VPN, or .* --data-path vxlan$/,
+    { allowsClearText: false },
+  ],
+  [
+    'a private host for a public swarm in clear text',
+    [{ ...rented(1), member: '192.0.2.1' }, lan(2)],
+    /^error b: 192.0.2.1 is a public address/,
+    { allowsClearText: false, check: null },
+  ],
+  ['a private host for a private swarm', [FIRST, dual(2)], /^$/, { allowsClearText: false }],
+  ['a public host with WireGuard', [rented(1), rented(2)], /^$/, { ...WIREGUARD, allowsClearText: false }],
+  ['closed ports without the network check', [lan(1), lan(2, { closed: /4789/ })], /^$/, { check: null }],
   [
     'a member with the private address of the new host',
     [mapped(1, 'x', { member: '10.0.0.1' }), mapped(1, 'y', { nat: '192.0.2.2' })],
@@ -262,32 +273,6 @@ for (const [title, servers, expected, input] of PROBLEMS)
     )
   })
 
-test('without --network-check, only hosts that cannot join are refused', (t) => {
-  const problemsOf = (servers: Server[], input?: Partial<PlanInput>): string =>
-    planFor(servers, { ...input, requiresDataPath: false })
-      .problems.map(({ severity, message }) => `${severity} ${message}`)
-      .join('\n')
-  const behindNat = mapped(2, 'y', { isWorker: true, closed: /./ })
-  for (const text of [
-    problemsOf([lan(1), lan(2, { closed: /4789/ })]),
-    problemsOf([lan(1), lan(2, { dropped: /4789/ })]),
-    problemsOf(
-      [1, 2].map((n) => lan(n, { closed: /4790/ })),
-      WIREGUARD,
-    ),
-    problemsOf([{ ...rented(1), member: '192.0.2.1' }, behindNat]),
-  ]) {
-    t.regex(text, /^warning . cannot reach . .*\(overlay networks/)
-    t.notRegex(text, /^error/m)
-  }
-  const ofOtherFamily = { ...rented(2, 'eth0 2001:db8::2'), given: '2001:db8::2' }
-  t.regex(
-    problemsOf([{ ...rented(1, 'eth0 2001:db8::1'), given: '192.0.2.1' }, ofOtherFamily]),
-    /^warning b: .* cannot exchange.*$/,
-  )
-  t.regex(problemsOf([lan(1), lan(2, { closed: /2377|4789/ })]), /^error .* 2377\/tcp, 4789\/udp/)
-})
-
 test('a host keeps its default address if only the data path is closed there', (t) => {
   for (const [dataPath, member] of [
     ['vxlan', undefined],
@@ -302,11 +287,11 @@ test('a host keeps its default address if only the data path is closed there', (
   }
 })
 
-test('with WireGuard, the default MTU is that of swarm init, and a host with less gets a warning', (t) => {
-  const { mtu, problems } = planFor([lan(1), lan(2, { mtu: 1280 })], WIREGUARD)
-  t.is(mtu, 1500)
-  t.like(problems, [{ severity: 'warning' }])
-  t.regex(problems[0]!.message, /^b: its MTU is 1280.*--data-path-mtu auto$/)
+test('with WireGuard, the MTU is the smallest of the hosts, and the plan says if that rules out IPv6', (t) => {
+  const planWith = (mtu: number): Plan => planFor([lan(1), lan(2, { mtu })], WIREGUARD)
+  t.deepEqual(planWith(1280).problems, [])
+  t.regex(planText(planWith(1389)), /MTU 1389, which is too small for overlay networks with IPv6\n$/)
+  t.regex(planText(planWith(1390)), /MTU 1390\n$/)
 })
 
 test('a new host with a larger MTU gets a warning, unless the swarm stores an MTU', (t) => {
@@ -315,14 +300,6 @@ test('a new host with a larger MTU gets a warning, unless the swarm stores an MT
   t.like(problems, [{ severity: 'warning' }])
   t.regex(problems[0]!.message, /^b: its MTU is 9000, and the swarm's is 1500.*mtu=1500 .*ingress/)
   t.deepEqual(planFor(servers, { mtu: 1500 }).problems, [])
-})
-
-test('--network-check says that it tests nothing if all hosts are in the swarm', (t) => {
-  const servers = [FIRST, lan(2, { member: '10.0.0.2' })]
-  const { problems } = planFor(servers, { check: null })
-  t.like(problems, [{ severity: 'warning' }])
-  t.regex(problems[0]!.message, /does not test.*network doctor/)
-  t.deepEqual(planFor(servers, { check: null, requiresDataPath: false }).problems, [])
 })
 
 test('a daemon is given an address only if it would not choose that itself', (t) => {
@@ -351,14 +328,24 @@ test('the MTU is the smallest of the hosts, and is not stored if VXLAN needs non
   t.is(planFor([lan(1, jumbo), lan(2, jumbo)], WIREGUARD).mtu, 1500)
   t.is(planFor([mapped(1, 'x', jumbo), mapped(2, 'y', jumbo)]).mtu, 1500)
   t.is(planFor([lan(1), lan(2, { mtu: 1450 })]).mtu, 1450)
-  t.is(planFor([mapped(1, 'x', { mtu: 1460 }), rented(2)], { ...WIREGUARD, mtu: 'auto' }).mtu, 1460)
+  t.is(planFor([mapped(1, 'x', { mtu: 1460 }), rented(2)], WIREGUARD).mtu, 1460)
   t.is(planFor([lan(1)], { mtu: 1400 }).mtu, 1400)
 })
 
-test('only VXLAN to public addresses counts as unencrypted', (t) => {
-  t.deepEqual(planFor([rented(1), rented(2)]).unencrypted, PUBLIC.split(' '))
-  t.deepEqual(planFor([rented(1), rented(2)], WIREGUARD).unencrypted, [])
-  t.deepEqual(planFor([dual(1), dual(2)]).unencrypted, [])
+test('a new swarm gets WireGuard if it has, or may get, a public address', (t) => {
+  for (const [title, servers, expected] of [
+    ['one rented host', [rented(1)], 'wireguard'],
+    ['one rented host of three', [dual(1), dual(2), rented(3)], 'wireguard'],
+    ['IPv6', [ipv6(1), ipv6(2)], 'wireguard'],
+    ['1:1 NAT in two networks', [mapped(1, 'x'), mapped(2, 'y')], 'wireguard'],
+    ['a first host behind 1:1 NAT', [mapped(1, 'x')], 'wireguard'],
+    ['unknown addresses and a public login', [{ links: [], nat: '192.0.2.1', given: 'eth0' }], 'wireguard'],
+    ['a first host with a given private address', [mapped(1, 'x', { given: '10.0.0.1' })], 'vxlan'],
+    ['1:1 NAT in one network', [mapped(1, 'x'), mapped(2, 'x')], 'vxlan'],
+    ['a private network beside the public one', [dual(1), dual(2)], 'vxlan'],
+    ['a private host', [lan(1)], 'vxlan'],
+  ] as const)
+    t.is(defaultDataPath(inputFor(servers)), expected, title)
 })
 
 test('the facts leave out unstable addresses and interfaces that are down', (t) => {

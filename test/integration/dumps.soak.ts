@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { SHOAL } from '../../src/lab/index.js'
 import { createFastRepository, useFastKey } from '../support/fast-restic-key.js'
@@ -67,8 +67,10 @@ async function buildImage(): Promise<string> {
 /** With the usual keys, most of the time would go into opening the repositories. */
 async function addTarget(): Promise<void> {
   const dir = join(folder.path, 'backups')
-  await folder.shoal('backup', 'target', 'add', 'main', dir, '--output', 'main.key')
-  const key = readFileSync(join(folder.path, 'main.key'), 'utf8').trim()
+  const keyFile = `${folder.path}.key`
+  await folder.shoal('backup', 'target', 'add', 'main', dir, '--output', keyFile)
+  const key = readFileSync(keyFile, 'utf8').trim()
+  rmSync(keyFile)
   const password = (name: string): string => createHash('sha256').update(`${name}:${key}`).digest('hex')
   await useFastKey(join(dir, 'swarm'), password('swarm'))
   for (const name of ['images', `volumes/${GROUP}`]) await createFastRepository(join(dir, name), password(name))

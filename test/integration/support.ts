@@ -29,7 +29,8 @@ export function docker(
     env: {
       ...process.env,
       DOCKER_HOST: `unix://${host.socket}`,
-      DOCKER_CONFIG: '/nonexistent',
+      // `backup target add` would create a missing directory for its key.
+      DOCKER_CONFIG: args.includes('target') ? '/dev/null' : '/nonexistent',
       DOCKER_BUILDKIT: '0',
     },
     timeout: options.timeoutMs ?? 90_000,

@@ -13,7 +13,7 @@ const M1 = `root@${NET}.11`
 const M2 = `admin@${NET}.12`
 const CLOUD = `root@${NET}.13`
 const CREATE = 'swarm create --dependencies=false'
-const ADD = 'node add --dependencies=false --network-check'
+const ADD = 'node add --dependencies=false'
 const REMOVE_FIREWALL = 'nft delete table inet test'
 
 const lab = new DataPathLab('iprobe', NET)
@@ -24,7 +24,7 @@ let cloud: SshHost
 
 test.before(async (t) => {
   t.timeout(300_000)
-  for (const program of ['nft', 'script']) requireProgram(program)
+  requireProgram('nft')
   await lab.up('hosts:\n  m1: {}\n  m2: {}\n  cloud: { mapped-address: true }')
   laptop = new SshLab(lab.lab)
   m1 = await laptop.startSshd(lab.host('m1'))
@@ -53,7 +53,7 @@ async function shoal(t: ExecutionContext, line: string, expectedStatus = 0): Pro
 test.serial('closed ports are refused before any change, with both hosts and the port', async (t) => {
   await m1.exec(firewall('input', 'udp dport 4789 drop'))
   await m2.exec(firewall('input', 'tcp dport 2377 reject'))
-  t.deepEqual((await shoal(t, `${CREATE} --network-check ${M1} ${M2}`, 1)).trim().split('\n'), [
+  t.deepEqual((await shoal(t, `${CREATE} ${M1} ${M2}`, 1)).trim().split('\n'), [
     `${M2} cannot reach ${M1} at ${NET}.11 on 4789/udp: remove the rule that drops it from the firewall of ${M1}`,
     `${M1} cannot reach ${M2} at ${NET}.12 on 2377/tcp: allow that in the firewalls of ${M2} and of its provider, and in the outbound rules of ${M1}`,
     'No host was changed.',
@@ -75,6 +75,8 @@ test.serial('hosts with two addresses form a swarm, also if a host firewall drop
   t.like(await call(m1.host.socket, 'GET', '/swarm'), { DataPathMTU: 1450 })
   for (const line of [`${ADD} --public-network ${CLOUD}`, `${CREATE} --public-network ${M1}`])
     t.regex(await shoal(t, line, 1), /data path is vxlan, which is not encrypted .* omit --public-network/)
+  await shoal(t, `${ADD} --data-path vxlan --role manager ${M2}`)
+  t.like(await call(m1.host.socket, 'GET', '/swarm'), { Spec: { Labels: { 'shoal.clear-text': 'true' } } })
   await m2.exec(REMOVE_FIREWALL)
 })
 
@@ -96,20 +98,20 @@ test.serial("nodes test a new host's VXLAN port, and can send it nothing but the
   await leave(m1, m2)
 })
 
-test.serial('a terminal is offered WireGuard for public addresses, which are given for each host', async (t) => {
+test.serial('public addresses, which are given for each host, get WireGuard', async (t) => {
   t.timeout(300_000)
   await m1.exec('ip address add 2001:db8::1/64 dev eth0 nodad')
   await m2.exec('ip address add 2001:db8::2/64 dev eth0 nodad')
   const flags = `--data-path-mtu 1420 --advertise-addr ${M1}=2001:db8::1 --advertise-addr ${NET}.12=2001:db8::2`
-  const accept = () => laptop.run('sh', '-c', `echo y | script -qec 'shoal ${CREATE} ${flags} ${M1} ${M2}' /dev/null`)
+  const create = `${CREATE} ${flags} ${M1} ${M2}`
   for (const host of [m1, m2]) await host.exec(firewall('input', 'udp dport 4790 drop'))
-  t.regex((await accept()).stdout, /cannot reach .* on 4790\/udp.*No host was changed/s)
+  t.regex(await shoal(t, create, 1), /cannot reach .* on 4790\/udp.*No host was changed/s)
   t.regex(await shoal(t, `${CREATE} --public-network ${M1} ${M2}`, 1), /on 4790\/udp.*No host was changed/s)
   t.regex(await shoal(t, `${CREATE} --public-network --data-path vxlan ${M1}`, 1), /omit --data-path vxlan/)
   for (const host of [m1, m2]) await host.exec(REMOVE_FIREWALL)
-  const { stdout } = await accept()
-  t.regex(stdout, /2001:db8::1 is a public address.*Encrypt it with WireGuard\?.*m2 is a manager/s)
-  t.notRegex(stdout, /cannot reach|not tested/)
+  const plan = await shoal(t, create)
+  t.regex(plan, /^Data path: wireguard, encrypted, MTU 1420$/m)
+  t.notRegex(plan, /cannot reach|not tested/)
   t.deepEqual(await addresses(m1), ['2001:db8::1', '2001:db8::2'])
   t.like(await call(m1.host.socket, 'GET', '/swarm'), { DataPath: 'wireguard', DataPathMTU: 1420 })
 })

@@ -167,7 +167,7 @@ step('a second run adds a host with one login each, and with the token in no com
   const { stdout, stderr } = await succeeds(t, `${CREATE} ${M2} ${M1}`)
   t.regex(stdout, /m1 is a manager of this swarm.*m2 is a manager of this swarm/s)
   t.deepEqual([m1.logins(), m2.logins()], expectedLogins)
-  t.regex(stderr, /docker now act on the swarm.*shoal context use default\n/)
+  t.regex(stderr, /Current context is now "swarm"\ndocker keeps the context "default"/)
   t.regex(stderr, /:2222: docker cannot connect, since a login script .*Welcome/)
   const sudoLog = await m2.exec('cat /run/sudo.log')
   t.regex(sudoLog, /dial-stdio/)
@@ -180,7 +180,8 @@ step('a second run adds a host with one login each, and with the token in no com
 
 step('docker reaches the swarm on a host that has another engine', async (t) => {
   t.is(await m1.exec('docker info --format {{.Name}}'), 'm3')
-  t.like(await laptop.run('docker', 'info', '--format', '{{.Name}}'), { stdout: 'm1\n' })
+  t.like(await laptop.run('docker', 'context', 'show'), { stdout: 'default\n' })
+  t.like(await laptop.run('docker', '--context', 'swarm', 'info', '--format', '{{.Name}}'), { stdout: 'm1\n' })
 })
 
 step('after Ctrl-C or a lost connection, an installation finishes and no ssh is left', async (t) => {

@@ -23,6 +23,8 @@ docker run -d --restart always -p 8085:80 "${serve[@]}" >/dev/null
 docker network create mine >/dev/null; docker run -d --network mine -v kept:/v busybox sleep 1d >/dev/null
 apt-get purge -y -qq shoal >/tmp/purge 2>&1; is "apt purge" $? 0
 [ $failed = 0 ] || cat /tmp/purge
+is "apt purge: the volume stays" "$(ls -d /var/lib/shoal/volumes/kept/_data)" /var/lib/shoal/volumes/kept/_data
+rm -rf /var/lib/shoal
 state after
 for what in files run contents cgroups links nftables mounts units processes; do
   is "apt purge: $what" "$(diff $notes/before.$what $notes/after.$what | grep '^[<>]' | head -20)" ""

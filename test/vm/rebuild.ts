@@ -27,7 +27,7 @@ async function replaceHosts({ laptop, machines, network, traffic }: ReadmeContex
   for (const machine of machines.splice(0)) await machine.close()
   await bootHost(HOST, network, laptop, machines)
   await machines[0]!.ok('for name in shoal haproxy restic mkfs.btrfs wg; do ! command -v $name || exit 1; done')
-  await laptop.run(`ssh-keygen -R ${HOST.publicAddress}; cp shop/main.key .`)
+  await laptop.run(`ssh-keygen -R ${HOST.publicAddress}; cp ~/.docker/shoal/backup-keys/main.key .`)
 }
 
 /** Runs the commands of the manual's section, and checks the application with its certificate and its data. */

@@ -38,6 +38,7 @@ interface TargetBody {
   Key?: string
   ReadOnly?: boolean
   AllImages?: boolean
+  AllowLocal?: boolean
 }
 const TARGET: ShapeOf<TargetBody> = {
   Name: 'string',
@@ -46,6 +47,7 @@ const TARGET: ShapeOf<TargetBody> = {
   Key: 'string',
   ReadOnly: 'boolean',
   AllImages: 'boolean',
+  AllowLocal: 'boolean',
 }
 
 interface RebuildBody {
@@ -100,6 +102,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       ...{ id: b.Name ?? '', url: b.Location ?? '', key: b.Key ?? '' },
       ...{ credentialsSecret: b.Credentials ?? '', isReadOnly: b.ReadOnly ?? false },
       includesAllImages: b.AllImages ?? false,
+      allowsLocal: b.AllowLocal ?? false,
     })
     const { key, warnings } = await manager().addTarget(target)
     return reply.code(201).send({ ...(key !== '' && { Key: key }), ...(warnings.length > 0 && { Warnings: warnings }) })

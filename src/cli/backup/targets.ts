@@ -29,23 +29,31 @@ export const FORMAT_HELP = "format output: 'table', 'table TEMPLATE', 'json' or 
 export function registerTargets(parent: Command, cli: Cli): void {
   parent
     .command('add')
-    .description('Add a directory or an S3 bucket as a backup target, and print its key')
+    .description('Add a directory or an S3 bucket as a backup target, and save its key')
     .argument('<name>')
     .argument('<location>', 'a directory that all nodes mount, or s3:https://HOST/BUCKET[/PATH]')
     .option('--all-images', ALL_IMAGES_HELP)
+    .option('--allow-local', "accept a directory on the host's own disk, which is lost with the host")
     .option('--credentials <secret>', 'secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
     .option('--key-file <file>', 'key of a target that has backups already ("-" for standard input)')
-    .option('-o, --output <file>', 'write the key to this new file instead of printing it')
+    .option('-o, --output <file>', 'save the key in this new file (default: ~/.docker/shoal/backup-keys/NAME.key)')
     .option('--read-only', 'only restore from the target')
     .action(
       async (
         name: string,
         location: string,
-        f: { allImages?: boolean; credentials?: string; keyFile?: string; output?: string; readOnly?: boolean },
+        f: {
+          allImages?: boolean
+          allowLocal?: boolean
+          credentials?: string
+          keyFile?: string
+          output?: string
+          readOnly?: boolean
+        },
       ) => {
         if (f.output !== undefined && f.keyFile !== undefined)
           throw new Exit(1, '--output cannot be combined with --key-file: the target keeps that key')
-        if (f.output !== undefined) await checkKeyFile(f.output)
+        if (f.output !== undefined) checkKeyFile(f.output)
         const given = f.keyFile === undefined ? undefined : await readSecretFile(f.keyFile, '--key-file')
         const request = (await cli.api()).post<{ Key?: string; Warnings?: string[] }>(PATH, {
           body: {
@@ -55,16 +63,13 @@ export function registerTargets(parent: Command, cli: Cli): void {
             Key: given,
             ReadOnly: f.readOnly,
             AllImages: f.allImages,
+            AllowLocal: f.allowLocal,
           },
         })
         const { Key, Warnings = [] } = await waitForTarget(cli, request)
         for (const warning of Warnings) cli.err(`WARNING: ${warning}\n`)
         if (!Key) return cli.out(`${name}\n`)
-        cli.err(
-          `Target ${name} added. Store its key outside the cluster: it is shown only once, and every restore on new hosts needs it.\n`,
-        )
-        if (f.output === undefined) cli.out(`${Key}\n`)
-        else await saveKey(cli, f.output, Key)
+        saveKey(cli, { target: name, key: Key, output: f.output, isTerminal: Boolean(process.stdout.isTTY) })
       },
     )
   parent

@@ -6,6 +6,7 @@ import { pack } from 'tar-stream'
 import { readStreamBounded } from '../../common/bounded-read.js'
 import { readFileText, TEXT_FILE_BYTES_MAX } from '../../common/file-text.js'
 import { ignoreMatcher, readIgnoreFile } from '../../common/path-patterns.js'
+import { isBackupKeyFile, reportBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import { packPath } from '../container/copy.js'
 
@@ -107,7 +108,7 @@ async function fromDirectory(
   const isIgnored = ignoreMatcher(patterns)
   const rules = {
     isPacked: (name: string) =>
-      isPlain(join(root, name)) && !(outside && name === '.dockerignore') && (kept.has(name) || !isIgnored(name)),
+      !(outside && name === '.dockerignore') && (kept.has(name) || !isIgnored(name)) && isSent(join(root, name)),
     isEntered: (name: string) => hasExceptions || keepsBelow(name),
     owner: { uid: 0, gid: 0 },
   }
@@ -137,9 +138,13 @@ function counted(from: Readable, count: { bytes: number }): Readable {
   return from.pipe(to)
 }
 
-/** Whether a context can hold the file. It cannot hold sockets, for example. */
-function isPlain(path: string): boolean {
+/** Whether a context can hold the file. It holds no sockets, for example, and no backup key, which is reported. */
+function isSent(path: string): boolean {
   const s = lstatSync(path)
+  if (isBackupKeyFile(path, s)) {
+    reportBackupKeyFile(path)
+    return false
+  }
   return s.isFile() || s.isDirectory() || s.isSymbolicLink()
 }
 

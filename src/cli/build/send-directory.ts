@@ -4,6 +4,7 @@ import { kindOf, permissionsOf } from '../../buildkit/wire/file-mode.js'
 import { fileStat, rawPath } from '../../buildkit/wire/file-stat.js'
 import type { SentFiles } from '../../buildkit/wire/send-files.js'
 import { hasWildcards, ignoreMatcher } from '../../common/path-patterns.js'
+import { isBackupKeyFile, reportBackupKeyFile } from '../backup-key-files.js'
 import { followLinks } from './follow-links.js'
 
 /**
@@ -45,9 +46,13 @@ function pathFilter(root: string, { include, exclude, follow }: Selection): Path
 
 /**
  * Walks a directory for BuildKit's file sync. All entries are owned by root, and the parents of a matching file are
- * included.
+ * included. Files with a backup key are left out, and their paths are passed to `onBackupKey`.
  */
-export function walkDirectory(root: string, selection: Selection): SentFiles {
+export function walkDirectory(
+  root: string,
+  selection: Selection,
+  onBackupKey: (path: string) => void = reportBackupKeyFile,
+): SentFiles {
   const { isWanted, isEntered } = pathFilter(root, selection)
   const originals = new Map<string, string>()
   function* entries(directory: string, above: readonly FileStat[]): Generator<FileStat> {
@@ -61,6 +66,10 @@ export function walkDirectory(root: string, selection: Selection): SentFiles {
       const raw = rawPath(root, path)
       const s = lstatSync(raw, { bigint: true, throwIfNoEntry: false })
       if (!s || (!wanted && !(s.isDirectory() && isEntered(decoded)))) continue
+      if (isBackupKeyFile(raw, s)) {
+        onBackupKey(raw.toString())
+        continue
+      }
       let link = s.isSymbolicLink() ? readlinkSync(raw, 'buffer') : Buffer.alloc(0)
       if (wanted && s.isFile() && s.nlink > 1n) {
         const inode = `${s.dev}:${s.ino}`

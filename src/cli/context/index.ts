@@ -2,8 +2,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readPemFile } from '../../common/file-text.js'
 import { type Cli, type Command, collect, Exit, inspectAll, type ListFlags, printList } from '../command.js'
-import { changeConfig } from '../config-file.js'
 import { contextName, defaultTarget } from '../host.js'
+import { dockerContext, setSharedContext, setShoalContext, unsetContext } from './current.js'
 import {
   allContexts,
   type ContextMeta,
@@ -26,16 +26,19 @@ const OVERRIDE = ['SHOAL_HOST', 'DOCKER_HOST']
 const overridden = (env: string): string =>
   `Warning: ${env} environment variable overrides the active context. To use a context, either set the global --context flag, or unset ${env} environment variable.\n`
 
-/** Makes a context the current one. `output` is printed before the notices. */
+/**
+ * Makes a context the current one. That of a swarm becomes so only for `shoal`, so that a developer's `docker` commands do not
+ * reach production. `output` is printed before the notices.
+ */
 export function useContext(cli: Cli, name: string, output = ''): void {
-  changeConfig((c) => {
-    if (name === 'default') delete c.currentContext
-    else c.currentContext = name
-  })
+  if (name !== 'default' && readContext(name).Metadata?.ShoalSwarmID) setShoalContext(name)
+  else setSharedContext(name)
   cli.out(output)
   const env = OVERRIDE.find((v) => process.env[v])
   if (env && name !== 'default') cli.err(overridden(env))
   cli.err(`Current context is now "${name}"\n`)
+  if (dockerContext() !== name)
+    cli.err(`docker keeps the context "${dockerContext()}". To reach the swarm with it: docker --context ${name}\n`)
 }
 
 export function checkName(name: string): void {
@@ -181,13 +184,10 @@ export function registerContext(parent: Command, cli: Cli): void {
         if (name === 'default') failures.push(`context "default" cannot be removed`)
         else if (!hasContext(name)) {
           if (!f.force) failures.push(`context "${name}" does not exist`)
-        } else if (name === current() && !f.force)
+        } else if ([current(), dockerContext()].includes(name) && !f.force)
           failures.push(`context "${name}" is in use, set -f flag to force remove`)
         else {
-          if (name === current())
-            changeConfig((c) => {
-              delete c.currentContext
-            })
+          unsetContext(name)
           removeContext(name)
           cli.out(`${name}\n`)
         }
@@ -198,10 +198,7 @@ export function registerContext(parent: Command, cli: Cli): void {
     .command('use')
     .description('Set the current context')
     .argument('<context>')
-    .action((name: string) => {
-      if (name !== 'default') readContext(name)
-      useContext(cli, name, `${name}\n`)
-    })
+    .action((name: string) => useContext(cli, name, `${name}\n`))
   parent
     .command('show')
     .description('Print the name of the current context')

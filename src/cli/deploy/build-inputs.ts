@@ -19,7 +19,12 @@ const CONTEXT_ENTRIES_MAX = 500_000
 export type ResolveBase = (name: string, pulls: boolean) => Promise<string>
 
 /** Returns the digest of the inputs of a service's build; "" if only the builder can tell whether they have changed. */
-export async function buildInputsDigest(p: Project, service: string, resolveBase: ResolveBase): Promise<string> {
+export async function buildInputsDigest(
+  p: Project,
+  service: string,
+  resolveBase: ResolveBase,
+  onBackupKey?: (path: string) => void,
+): Promise<string> {
   const { build, platform = p.platform } = p.services[service]!
   const { context = '', dockerfile = 'Dockerfile', additional_contexts: named = {}, ...options } = build!
   if (!context.startsWith('/') || options.no_cache || options.no_cache_filter?.length) return ''
@@ -35,12 +40,12 @@ export async function buildInputsDigest(p: Project, service: string, resolveBase
     addValue(hash, text)
     // The classic builder does not read a Dockerfile's own ignore file.
     const hasOwnPatterns = !options.dockerfile_inline && process.env.DOCKER_BUILDKIT !== '0'
-    addDirectory(hash, context, hasOwnPatterns ? patternsIn(`${path}.dockerignore`) : null)
+    addDirectory(hash, context, hasOwnPatterns ? patternsIn(`${path}.dockerignore`) : null, onBackupKey)
     const images = bases.filter((name) => !Object.hasOwn(named, name))
     for (const [name, source] of Object.entries(named).sort()) {
       addValue(hash, name)
       const base = contextService(source)
-      if (source.startsWith('/')) addDirectory(hash, source, null)
+      if (source.startsWith('/')) addDirectory(hash, source, null, onBackupKey)
       else if (base !== null) images.push(imageOf(p, base))
       else if (source.startsWith('docker-image://')) images.push(source.slice('docker-image://'.length))
       else return ''
@@ -66,9 +71,14 @@ function addValue(hash: Hash, value: unknown): void {
 const patternsIn = (path: string): string[] | null => (existsSync(path) ? readIgnoreFile(readFileText(path)) : null)
 
 /** Adds the names, modes, link targets and contents of what a build can copy. @throws if not all of that can be read */
-function addDirectory(hash: Hash, root: string, ownPatterns: readonly string[] | null): void {
+function addDirectory(
+  hash: Hash,
+  root: string,
+  ownPatterns: readonly string[] | null,
+  onBackupKey?: (path: string) => void,
+): void {
   const patterns = ownPatterns ?? patternsIn(join(root, '.dockerignore')) ?? []
-  const files = walkDirectory(root, { include: [], exclude: [...patterns, '.git'], follow: [] })
+  const files = walkDirectory(root, { include: [], exclude: [...patterns, '.git'], follow: [] }, onBackupKey)
   const total = { entries: 0, bytes: 0 }
   for (const { path, mode, link } of files.entries as Iterable<FileStat>) {
     const name = Buffer.from(path).toString('latin1')

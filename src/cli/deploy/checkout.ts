@@ -9,6 +9,7 @@ import { SHOAL_FILE } from '../../common/rules/project-labels.js'
 import { hasSameBytes, listFiles, sizeOfDigest } from '../../common/rules/source-files.js'
 import { SMALL_SOURCE_BYTES } from '../../common/rules/volume-source.js'
 import { addManagerCommand } from '../add-manager-command.js'
+import { isBackupKeyFile } from '../backup-key-files.js'
 import type { Context } from '../compose/context.js'
 import { socketOf } from '../dial.js'
 import { stackPath } from '../stack/history.js'
@@ -109,7 +110,12 @@ async function hasShrunkAndChanged(
     contents: Version,
   })
   const sent = new Map(Files.flatMap(({ Contents = [] }) => Contents))
-  const tree = { ...source, path: resolveSource(source, project.directory), excludes: isDesktopFile }
+  const tree = {
+    ...source,
+    path: resolveSource(source, project.directory),
+    excludes: isDesktopFile,
+    excludesFile: isBackupKeyFile,
+  }
   const own = await listFiles(tree, signal)
   // A directory with too many files to compare has more than a clone's placeholders.
   return !own || [...own].some(([name, digest]) => isChange(name, digest, sent.get(`${FILES_ROOT}/${name}`) ?? ''))

@@ -7,6 +7,7 @@ import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { SMALL_SOURCE_BYTES, summarizeTree } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
+import { isBackupKeyFile, reportBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import { type CheckoutOrigin, checkoutOrigin } from './checkout-origin.js'
 import type { DataSource, DeployContext } from './contract.js'
@@ -125,12 +126,15 @@ export async function scanLocal(
     { ...source, fileName },
     { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles },
   )
+  for (const file of scanned.backupKeyFiles) reportBackupKeyFile(file, deploy.context.warn)
   const excludes = withDesktopFiles ? undefined : isDesktopFile
   return {
     ...scanned,
     // Missing mount points are left out, since a new mount is no local change.
     // If the tree changes right now, a copy fails with the path.
-    fingerprint: (await summarizeTree({ path, fileName, excludes }).catch(() => null))?.fingerprint ?? 'changing',
+    fingerprint:
+      (await summarizeTree({ path, fileName, excludes, excludesFile: isBackupKeyFile }).catch(() => null))
+        ?.fingerprint ?? 'changing',
     ...checkoutOrigin(project.directory),
     ...(scanned.hasDesktopFiles && { whole: await scanLocal(deploy, project, source, true) }),
     has: (name) => (source.fileName === null ? exists(join(path, name)) : name === source.fileName),

@@ -23,6 +23,7 @@ import {
 } from '../stack/deploy.js'
 import { fetchPlan } from '../stack/deployment.js'
 import { isInteractive } from '../stdin.js'
+import { requireBackupCoverage } from './backup-coverage.js'
 import { checkoutOf, namesPath } from './checkout.js'
 import type { DataFlags, DeployContext } from './contract.js'
 import { copiesDataFirst, copyRequest } from './copy.js'
@@ -39,7 +40,7 @@ import { mountLine } from './mount-lines.js'
 import { type ScannedMounts, scanMounts, withPlan } from './mounts.js'
 import { planLines } from './plan-lines.js'
 import { sendProjectFiles } from './project-files.js'
-import { projectRehearses } from './protection.js'
+import { projectRehearses, protectionLabels } from './protection.js'
 import { renamedProjectWarnings } from './renamed-project.js'
 import { selected } from './selection.js'
 import { withStartFirst } from './start-first.js'
@@ -142,6 +143,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   )
   const Manifest = manifestOf(definition, selected(translation.project, services), translation.builtImages)
   const mounts = await scanMounts(deploy, translation.project, run.images)
+  if (!definition.copy) requireBackupCoverage(mounts.classified, protectionLabels(definition.project), mounts.deployed)
   const body = { Manifest, Checkout: await checkoutOf(deploy, definition, mounts), Copy }
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {
     const plan = (await fetchPlan(run.api, name, { ...request, ...body }, run.warn))!

@@ -1,7 +1,7 @@
 // A local file or directory that a deploy sends to the cluster, with the messages for what can go wrong in reading it.
 
 import { createHash } from 'node:crypto'
-import { existsSync, lstatSync, readlinkSync, realpathSync } from 'node:fs'
+import { existsSync, lstatSync, readlinkSync, realpathSync, type Stats } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { isPlaceholder } from '../../common/api/project-plan.js'
 import {
@@ -14,6 +14,7 @@ import {
 } from '../../common/directory-tree.js'
 import { isDesktopFile, isFinderSettings } from '../../common/rules/desktop-files.js'
 import { isSystemPath, isWithin } from '../../common/rules/mount-paths.js'
+import { isBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import { accessWarnings, type Ownership, ownershipOf, type PathUser } from './local-owners.js'
 import { type ArchiveOptions, archiveTree } from './tree-archive.js'
@@ -48,6 +49,8 @@ export interface LocalSource extends Ownership {
   readonly hasDesktopFiles: boolean
   /** The first of those that a user may have stored on purpose, relative to the source; null without any. */
   readonly omittedFile: string | null
+  /** The paths of the files that were left out because they have a backup key. */
+  readonly backupKeyFiles: readonly string[]
   /** The number of files that are neither empty nor placeholders. */
   readonly contentFileCount: number
   /** A digest of who may read and execute each entry. */
@@ -76,7 +79,13 @@ export async function scanSource(source: SourcePath, options: ScanOptions): Prom
     if (isExcluded && !isFinderSettings(name)) omittedFile ??= name
     return isExcluded
   }
-  const tree = { ...source, path: resolveSource(source, options.projectDirectory), excludes }
+  const backupKeyFiles = new Set<string>()
+  const excludesFile = (path: Buffer, stats: Stats): boolean => {
+    const isKey = isBackupKeyFile(path, stats)
+    if (isKey) backupKeyFiles.add(path.toString())
+    return isKey
+  }
+  const tree = { ...source, path: resolveSource(source, options.projectDirectory), excludes, excludesFile }
   const fail = (error: unknown): never => {
     throw readError(error, tree)
   }
@@ -91,6 +100,7 @@ export async function scanSource(source: SourcePath, options: ScanOptions): Prom
     ...summary,
     hasDesktopFiles,
     omittedFile,
+    backupKeyFiles: [...backupKeyFiles],
     warnings: omittedFile === null ? summary.warnings : [...summary.warnings, omissionWarning(source, omittedFile)],
     owners,
     ownersKey,
@@ -158,6 +168,11 @@ async function summarize(tree: SourcePath, options: ScanOptions): Promise<Summar
   for await (const entry of walkTree(tree, options.signal)) {
     options.onEntry?.(entry)
     const { type, stats } = entry
+    if (tree.fileName && stats && isBackupKeyFile(entry.path, stats))
+      throw new Exit(
+        1,
+        `${tree.displayPath} has a backup key, which opens all data and secrets: remove the mount, or if the service needs the key, give it as a secret`,
+      )
     if (type === 'socket') continue
     permissions.update(`${readPermissions(entry)}\n`)
     if (type !== 'directory') totals.fileCount++

@@ -1,5 +1,6 @@
 // The lists of paths in x-shoal (docs/reference/protect.md). Pure.
 import { resolve } from 'node:path'
+import { BACKUP_EXCLUDE } from '../../common/rules/backup-exclusions.js'
 import { isSystemMount, overlap } from '../../common/rules/mount-paths.js'
 import { isMapping, type Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
@@ -8,9 +9,10 @@ export const EXTENSION = 'x-shoal'
 /** The keys of the local paths that follow the checkout, and of the absolute paths that become volumes. */
 export const FOLLOW_PATHS = 'follow_paths'
 export const IMPORT_PATHS = 'import_paths'
+export type PathListKey = typeof FOLLOW_PATHS | typeof IMPORT_PATHS | typeof BACKUP_EXCLUDE
 
 /** Reads one of the lists. @throws Exit with the line of a mistake */
-export function listedPaths(project: Project, key: typeof FOLLOW_PATHS | typeof IMPORT_PATHS): string[] {
+export function listedPaths(project: Project, key: PathListKey): string[] {
   const settings = project.extensions[EXTENSION]
   const given = (isMapping(settings) ? settings[key] : null) ?? []
   if (Array.isArray(given) && given.every((path) => typeof path === 'string' && path !== '')) return given as string[]
@@ -36,3 +38,6 @@ export function importedPaths(project: Project): string[] {
   }
   return [...new Set(paths)]
 }
+
+/** The absolute paths and external volumes that need no backup. @throws Exit with the line of a mistake */
+export const excludedSources = (project: Project): string[] => listedPaths(project, BACKUP_EXCLUDE)

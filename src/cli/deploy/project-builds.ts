@@ -12,6 +12,7 @@ import { findImage, type Image } from '../../compose/executor/engine.js'
 import { imageOf, LABEL, type Project } from '../../compose/index.js'
 import { type Service, STACK } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
+import { reportBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import { buildService } from '../compose/build.js'
 import { showProgress } from '../progress.js'
@@ -78,7 +79,12 @@ export class ProjectBuilds {
 
   async #inputsDigest(service: string): Promise<string> {
     const { buildInputsDigest } = await import('./build-inputs.js')
-    return buildInputsDigest(this.project, service, (name, pulls) => this.#resolveBase(name, pulls))
+    return buildInputsDigest(
+      this.project,
+      service,
+      (name, pulls) => this.#resolveBase(name, pulls),
+      (path) => reportBackupKeyFile(path, this.run.context.warn),
+    )
   }
 
   /**

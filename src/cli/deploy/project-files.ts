@@ -10,6 +10,7 @@ import { CHECKSUM_HEADER, type ProjectFilesJson } from '../../common/rules/proje
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { mapServices } from '../../compose/translate/index.js'
+import { reportBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import { stackPath } from '../stack/history.js'
 import { type Classification, FILES_ROOT, type FilesSource } from './classify-mounts.js'
@@ -41,6 +42,7 @@ export async function describeProjectFiles(
   for (const source of files) {
     const options = { projectDirectory: project.directory, signal: deploy.signal, onEntry: entryCheck(source) }
     const local = await scanSource(source, options)
+    for (const file of local.backupKeyFiles) reportBackupKeyFile(file, deploy.context.warn)
     const checksums = await checksumsOf(source, local, options)
     const checksum = checksums[0]!
     const stored = Files.filter(({ Reference }) => Reference.startsWith(`${source.repository}:`))

@@ -1,5 +1,6 @@
 // The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
 
+import { BACKUP_EXCLUDE } from '../../common/rules/backup-exclusions.js'
 import { MIN_AGE_KEY, UPDATES_KEY, updatesText } from '../../common/rules/image-updates.js'
 import { LABELS } from '../../common/rules/label-table.js'
 import type { Labels } from '../../common/rules/labels.js'
@@ -26,7 +27,7 @@ export function protectionLabels(project: Project): Labels {
   const mistake = (path: readonly string[], text: string): Exit => new Exit(1, project.withLocation(path, text))
   const settings = project.extensions[extension] ?? {}
   if (!isMapping(settings)) throw mistake([extension], `must be a mapping with the key ${key}`)
-  const keys = [key, FOLLOW_PATHS, IMPORT_PATHS, UPDATES_KEY, MIN_AGE_KEY, REHEARSE_KEY]
+  const keys = [key, FOLLOW_PATHS, IMPORT_PATHS, BACKUP_EXCLUDE, UPDATES_KEY, MIN_AGE_KEY, REHEARSE_KEY]
   const unknown = Object.keys(settings).find((other) => !keys.includes(other))
   if (unknown !== undefined) throw mistake([extension, unknown], `unknown key: use ${keys.join(', ')}`)
   const given = settings[key] ?? {}

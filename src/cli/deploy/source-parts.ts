@@ -14,6 +14,7 @@ import { isWithin } from '../../common/rules/mount-paths.js'
 import { LISTED_FILES_MAX, listFiles, parentsOf, sizeOfDigest } from '../../common/rules/source-files.js'
 import { type SentFiles, summarizeTree } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
+import { isBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { readError, resolveSource } from './local-source.js'
@@ -71,7 +72,7 @@ export async function describeParts(
 ): Promise<Pick<CheckoutSource, 'Parts' | 'Followed' | 'HasFileList'>> {
   const sentDigests = new Map(sent?.Files.filter(([name]) => !isDesktopFile(name)))
   const path = resolveSource(source, project.directory)
-  const tree: Tree = { ...source, path, excludes: isDesktopFile }
+  const tree: Tree = { ...source, path, excludes: isDesktopFile, excludesFile: isBackupKeyFile }
   const list = (name: string): Promise<Map<string, string> | null> =>
     listFiles(name === '' ? tree : { ...tree, only: [name] }, signal)
   const fail = (error: unknown): never => {

@@ -1,5 +1,5 @@
 import { Exit } from '../command.js'
-import { changeConfig, readConfig } from '../config-file.js'
+import { unsetContext } from '../context/current.js'
 import { hasContext, readContext, removeContext, writeContext } from '../context/store.js'
 
 /** A lab's context has its name, unless docker does not allow that. */
@@ -29,7 +29,7 @@ export const labContexts = {
   remove(lab: string, socket: string): void {
     const name = contextOf(lab)
     if (!hasContext(name) || !pointsAt(name, socket)) return
-    if (readConfig().currentContext === name) changeConfig((config) => delete config.currentContext)
+    unsetContext(name)
     removeContext(name)
   },
 }

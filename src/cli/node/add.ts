@@ -5,18 +5,21 @@ import { type Cli, type Command, collect, Exit } from '../command.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
 import { contextName } from '../host.js'
 import { NOTICE_DELAY_MS, pollerFor } from '../polling.js'
+import { acceptClearText } from '../swarm/data-path.js'
 import {
   applyAddressChange,
+  checkDataPathFlags,
+  type DataPathFlags,
   type ExistingSwarm,
   findNode,
   readSwarm,
-  requireEncryption,
+  requestedDataPath,
   type SwarmJson,
 } from './existing-swarm.js'
 import { waitForGateways } from './gateway-start.js'
 import { ADVERTISE_HELP, parseAdvertiseFlags } from './preflight/advertise-flag.js'
 import { advertiseArgument, planWithoutRefused } from './preflight/plan.js'
-import { planText, unencryptedText } from './preflight/plan-text.js'
+import { planText } from './preflight/plan-text.js'
 import { type InspectedHost, NETWORK_CHECK_HELP, preflightCheck, UNCHANGED } from './preflight-check.js'
 import { RemoteHost, type SwarmInfo } from './remote-host.js'
 import { checkPackage } from './ssh.js'
@@ -29,10 +32,9 @@ interface JoinOptions {
   nodeId?: string | undefined
 }
 
-interface Flags extends Omit<JoinOptions, 'nodeId' | 'advertiseAddr'> {
+interface Flags extends Omit<JoinOptions, 'nodeId' | 'advertiseAddr'>, DataPathFlags {
   advertiseAddr?: string[]
   networkCheck?: boolean
-  publicNetwork?: boolean
   package?: string
   dependencies?: boolean
   sshOption?: string[]
@@ -43,6 +45,7 @@ const READY_TIMEOUT_MS = 60_000
 
 export const PACKAGE_HELP =
   "the .deb or .tar.gz for hosts without Shoal (default: this version's, in . or build/package)"
+export const PUBLIC_NETWORK_HELP = 'the same as --data-path wireguard'
 export const DEPENDENCIES_HELP = 'install HAProxy, restic and btrfs-progs with apt'
 
 export function registerAdd(parent: Command, cli: Cli): void {
@@ -56,10 +59,8 @@ export function registerAdd(parent: Command, cli: Cli): void {
     .option('--manager <address>', 'address at which the hosts reach this manager')
     .option('--advertise-addr <address>', ADVERTISE_HELP, collect)
     .option('--network-check', NETWORK_CHECK_HELP)
-    .option(
-      '--public-network',
-      'for hosts without a private network: --network-check, and the swarm must use WireGuard',
-    )
+    .option('--data-path <mode>', "the swarm's data path; vxlan accepts clear text between public addresses")
+    .option('--public-network', PUBLIC_NETWORK_HELP)
     .option('--ssh-option <option>', "option for ssh's -o (repeatable)", collect)
     .action(async (hosts: string[], f: Flags) => {
       if (!['worker', 'manager'].includes(f.role)) throw new Exit(1, `invalid role "${f.role}": use worker or manager`)
@@ -73,7 +74,8 @@ async function addHosts(cli: Cli, names: readonly string[], f: Flags & { context
   const given = parseAdvertiseFlags(f.advertiseAddr ?? [], names)
   const remotes = names.map((name) => new RemoteHost(cli, name, f.sshOption))
   const swarm = await readSwarm(await cli.api(), f.context)
-  if (f.publicNetwork) requireEncryption(swarm)
+  checkDataPathFlags(swarm, f)
+  const choosesClearText = requestedDataPath(f) === 'vxlan'
   // In a context of `swarm create`, later hosts are set up like the first ones.
   const isSwarmContext = swarmContext(f.context, swarm.settings.ID) !== null
   const installsDependencies = f.dependencies ?? isSwarmContext
@@ -89,7 +91,7 @@ async function addHosts(cli: Cli, names: readonly string[], f: Flags & { context
       findNode(state, swarm)
       inspected.push({ remote, state })
     })
-  const { role, manager, networkCheck = f.publicNetwork || undefined } = f
+  const { role, manager, networkCheck } = f
   const found = await preflightCheck(cli, inspected, {
     role,
     manager,
@@ -98,13 +100,19 @@ async function addHosts(cli: Cli, names: readonly string[], f: Flags & { context
     swarm,
     installsDependencies,
   })
-  const { plan, errors } = planWithoutRefused({ ...found, dataPath: swarm.dataPath, mtu: swarm.mtu, isNewSwarm: false })
+  const { plan, errors } = planWithoutRefused({
+    ...found,
+    dataPath: swarm.dataPath,
+    allowsClearText: choosesClearText || swarm.allowsClearText,
+    mtu: swarm.mtu,
+    isNewSwarm: false,
+  })
   failures.push(...errors.map(({ message }) => message))
   const accepted = inspected.filter(({ remote }) => !errors.some(({ hosts }) => hosts.includes(remote.name)))
   if (accepted.length === 0) throw new Exit(1, [...failures, UNCHANGED].join('\n'))
-  if (plan.unencrypted.length > 0) cli.err(unencryptedText(plan, 'existing'))
   cli.err(planText(plan))
 
+  if (choosesClearText) await acceptClearText(swarm.api)
   await applyAddressChange(cli, swarm, plan)
   const nodeIds: string[] = []
   for (const host of accepted)

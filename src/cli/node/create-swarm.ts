@@ -1,18 +1,20 @@
 // `swarm create` initializes a swarm over SSH, and adds the other hosts as `node add` does.
 
-import { createInterface } from 'node:readline'
 import type { NodeJson } from '../../common/api/node.js'
-import { type DataPathName, parseDataPathMtu, parseDataPathName } from '../../common/rules/data-path.js'
+import { type DataPathName, parseDataPathMtu } from '../../common/rules/data-path.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { saveManager } from '../context/swarm.js'
-import { DEPENDENCIES_HELP, joinHost, PACKAGE_HELP, replacedManagerText } from './add.js'
+import { acceptClearText, clearTextSpec } from '../swarm/data-path.js'
+import { DEPENDENCIES_HELP, joinHost, PACKAGE_HELP, PUBLIC_NETWORK_HELP, replacedManagerText } from './add.js'
 import {
   applyAddressChange,
+  checkDataPathFlags,
+  type DataPathFlags,
   type ExistingSwarm,
   findNode,
   isInSwarm,
   readSwarm,
-  requireEncryption,
+  requestedDataPath,
   type SwarmJson,
 } from './existing-swarm.js'
 import {
@@ -28,21 +30,16 @@ import {
   switchContext,
 } from './host-setup.js'
 import { ADVERTISE_HELP, parseAdvertiseFlags } from './preflight/advertise-flag.js'
-import { advertiseArgument, errorsOf, makePlan, type Plan, type PlanInput } from './preflight/plan.js'
-import { planText, unencryptedText } from './preflight/plan-text.js'
+import { advertiseArgument, defaultDataPath, errorsOf, makePlan, type Plan, type PlanInput } from './preflight/plan.js'
+import { planText } from './preflight/plan-text.js'
 import { NETWORK_CHECK_HELP, preflightCheck, UNCHANGED } from './preflight-check.js'
 import type { RemoteHost } from './remote-host.js'
 
-interface Flags extends SetupFlags {
+interface Flags extends SetupFlags, DataPathFlags {
   readonly advertiseAddr?: readonly string[]
-  readonly dataPath?: string
   readonly dataPathMtu?: string
   readonly networkCheck?: boolean
-  readonly publicNetwork?: boolean
 }
-
-/** The time after which the answer to a question is no, in ms. A script may run on a terminal that nobody watches. */
-const ANSWER_TIMEOUT_MS = 60_000
 
 export function registerCreateSwarm(parent: Command, cli: Cli): void {
   parent
@@ -50,38 +47,28 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
     .description('Install Shoal on hosts over ssh, make them the managers of a swarm, and save its context')
     .argument('<user@host...>')
     .option('--advertise-addr <address>', ADVERTISE_HELP, collect)
-    .option('--data-path <mode>', 'container traffic between nodes: vxlan (default), or wireguard to encrypt it')
     .option(
-      '--data-path-mtu <bytes>',
-      "MTU of the path between nodes, or auto for the hosts' smallest (default: auto; with wireguard: 1500)",
+      '--data-path <mode>',
+      'container traffic between nodes: vxlan for clear text, or wireguard (default if an address is public)',
     )
+    .option('--data-path-mtu <bytes>', "MTU of the path between nodes, or auto for the hosts' smallest (default: auto)")
     .option('--dependencies', `${DEPENDENCIES_HELP} (default true)`)
     .option('--name <context>', 'name of the context', 'swarm')
     .option('--network-check', NETWORK_CHECK_HELP)
     .option('--package <file>', PACKAGE_HELP)
-    .option(
-      '--public-network',
-      'for hosts without a private network: --data-path wireguard --data-path-mtu auto --network-check',
-    )
-    .option('--use', 'make the context the current one, for shoal and docker (default true)')
+    .option('--public-network', PUBLIC_NETWORK_HELP)
+    .option('--use', 'make the context the current one of shoal, but not of docker (default true)')
     .action(async (names: string[], f: Flags) => {
       checkSetupFlags(parent, f)
-      await create(cli, names, f.publicNetwork ? forPublicNetwork(f) : f)
+      await create(cli, names, f)
     })
-}
-
-/** Adds the flags that --public-network stands for. An MTU or a --network-check that the user has given stays. */
-function forPublicNetwork(f: Flags): Flags {
-  if (f.dataPath !== undefined && parseDataPathName(f.dataPath) !== 'wireguard')
-    throw new Exit(1, `--public-network encrypts container traffic with WireGuard: omit --data-path ${f.dataPath}`)
-  return { dataPathMtu: 'auto', networkCheck: true, ...f, dataPath: 'wireguard' }
 }
 
 async function create(cli: Cli, names: readonly string[], f: Flags): Promise<void> {
   const given = parseAdvertiseFlags(f.advertiseAddr ?? [], names)
-  const dataPath = f.dataPath === undefined ? undefined : parseDataPathName(f.dataPath)
+  const dataPath = requestedDataPath(f)
   const mtu: PlanInput['mtu'] =
-    f.dataPathMtu === undefined || f.dataPathMtu === 'auto' ? f.dataPathMtu : parseDataPathMtu(f.dataPathMtu)
+    f.dataPathMtu === undefined || f.dataPathMtu === 'auto' ? undefined : parseDataPathMtu(f.dataPathMtu)
   const hosts = await inspectHosts(cli, names, f)
   // If a host is a manager already, the others join its swarm.
   const first = hosts.find((h) => h.state.swarm?.Cluster) ?? hosts[0]!
@@ -91,10 +78,8 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
     throw new Exit(1, `context "${f.name}" exists, for ${other}: choose another --name, or use shoal node add`)
   const { api } = first.remote
   const swarm = swarmId ? await readSwarm(api, f.name) : null
-  if (swarm && f.publicNetwork) requireEncryption(swarm)
-  if (swarm && dataPath && dataPath !== swarm.dataPath)
-    throw new Exit(1, `the swarm's data path is ${swarm.dataPath}, and cannot be changed: omit --data-path ${dataPath}`)
-  if (swarm && typeof mtu === 'number' && mtu !== swarm.mtu)
+  if (swarm) checkDataPathFlags(swarm, f)
+  if (swarm && mtu !== undefined && mtu !== swarm.mtu)
     throw new Exit(
       1,
       `the swarm's MTU is ${swarm.mtu ?? "that of each node's interface"}, and cannot be changed: omit --data-path-mtu ${mtu}`,
@@ -107,15 +92,19 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
     networkCheck: f.networkCheck,
     installsDependencies: f.dependencies !== false,
   })
-  const input: PlanInput = {
+  const plan = makePlan({
     ...found,
-    dataPath: swarm?.dataPath ?? dataPath ?? 'vxlan',
+    dataPath: swarm?.dataPath ?? dataPath ?? defaultDataPath(found),
+    allowsClearText: dataPath === 'vxlan' || (swarm?.allowsClearText ?? false),
     mtu: swarm?.mtu ?? mtu,
     isNewSwarm: !swarm,
-  }
-  const plan = await choosePlan(cli, input, dataPath)
+  })
+  const errors = errorsOf(plan).map(({ message }) => message)
+  if (errors.length > 0) throw new Exit(1, [...errors, UNCHANGED].join('\n'))
+  cli.err(planText(plan))
 
   await installOnHosts(hosts, f, plan.dataPath)
+  if (swarm && dataPath === 'vxlan') await onEach([first], RESUME, () => acceptClearText(api))
   if (swarm) await onEach([first], RESUME, () => applyAddressChange(cli, swarm, plan))
   const [firstId] = await onEach([first], RESUME, async (h) =>
     swarmId ? h.state.swarm!.NodeID : init(cli, h.remote, plan, dataPath),
@@ -131,41 +120,6 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
   switchContext(cli, f)
   if ((await api.get<NodeJson[]>('/nodes')).filter((n) => n.Spec?.Role === 'manager').length === 2)
     cli.err('WARNING: two managers survive the loss of neither: add a third with shoal node add --role manager\n')
-}
-
-/**
- * Prints the plan. If the user has not chosen a data path and traffic would cross a public network, it warns, and on a
- * terminal it offers WireGuard.
- *
- * @throws Exit with the plan's errors
- */
-async function choosePlan(cli: Cli, input: PlanInput, requested: DataPathName | undefined): Promise<Plan> {
-  let plan = makePlan(input)
-  if (plan.unencrypted.length > 0 && requested === undefined) {
-    if (!input.isNewSwarm) cli.err(unencryptedText(plan, 'existing'))
-    else if (!process.stdin.isTTY || !process.stderr.isTTY) cli.err(unencryptedText(plan, 'new'))
-    else {
-      cli.err(unencryptedText(plan, 'prompt'))
-      // The user may have opened only VXLAN's port.
-      if (await isConfirmed(cli))
-        plan = makePlan({ ...input, dataPath: 'wireguard', mtu: input.mtu ?? 'auto', requiresDataPath: true })
-    }
-  }
-  const errors = errorsOf(plan).map(({ message }) => message)
-  if (errors.length > 0) throw new Exit(1, [...errors, UNCHANGED].join('\n'))
-  cli.err(planText(plan))
-  return plan
-}
-
-/** Reads the answer to a question from the terminal. */
-async function isConfirmed(cli: Cli): Promise<boolean> {
-  const lines = createInterface({ input: process.stdin, signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) })
-  for await (const line of lines) {
-    lines.close()
-    return /^y(es)?$/i.test(line.trim())
-  }
-  cli.err('no answer\n')
-  return false
 }
 
 function checkHost(
@@ -196,9 +150,10 @@ async function init(
     body: {
       ListenAddr: '0.0.0.0:2377',
       AdvertiseAddr: advertiseArgument(plan, name),
-      // Without a data path, the daemon warns of a public address. The plan has done that, if it knows the addresses.
-      DataPath: plan.addresses.size > 0 ? plan.dataPath : requested,
+      // If the plan does not know the address, the daemon gets no default, so that it warns of a public one.
+      DataPath: plan.addresses.size > 0 || plan.dataPath === 'wireguard' ? plan.dataPath : requested,
       DataPathMTU: plan.mtu,
+      Spec: clearTextSpec(requested),
     },
   })
   if (plan.mtu !== undefined && !(await api.get<SwarmJson>('/swarm')).DataPath)

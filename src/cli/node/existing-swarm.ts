@@ -3,10 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { DataPathJson, NodeJson } from '../../common/api/node.js'
 import { hostOf } from '../../common/host-port.js'
 import { parseIp } from '../../common/ip.js'
-import { type DataPathName, parseDataPathName } from '../../common/rules/data-path.js'
+import { allowsClearText, type DataPathName, parseDataPathName } from '../../common/rules/data-path.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { swarmContext } from '../context/swarm.js'
+import { requireDataPath } from '../swarm/data-path.js'
 import type { Plan } from './preflight/plan.js'
 import type { HostState, SwarmInfo } from './remote-host.js'
 
@@ -14,12 +15,15 @@ export interface SwarmJson extends DataPathJson {
   readonly ID: string
   readonly JoinTokens: { readonly Worker: string; readonly Manager: string }
   readonly DataPathPort?: number
+  readonly Spec?: { readonly Labels?: Readonly<Record<string, string>> }
 }
 
 export interface ExistingSwarm {
   readonly api: Api
   readonly settings: SwarmJson
   readonly dataPath: DataPathName
+  /** Whether its operator has accepted clear text between public addresses. */
+  readonly allowsClearText: boolean
   readonly mtu: number | undefined
   readonly nodes: readonly NodeJson[]
   /** The manager of `api`. */
@@ -39,6 +43,7 @@ export async function readSwarm(api: Api, context: string): Promise<ExistingSwar
     api,
     settings,
     dataPath: parseDataPathName(settings.DataPath ?? 'vxlan'),
+    allowsClearText: allowsClearText(settings.Spec?.Labels),
     mtu: settings.DataPathMTU || undefined,
     nodes,
     self: nodes.find(({ ID }) => ID === Swarm.NodeID)!,
@@ -96,11 +101,26 @@ async function waitForAddress(api: Api, address: string): Promise<void> {
   throw new Exit(1, `the manager does not advertise ${address} yet: see shoal status`)
 }
 
-/** The check of --public-network. @throws Exit unless the swarm's data path is encrypted */
-export function requireEncryption({ dataPath }: ExistingSwarm): void {
-  if (dataPath !== 'wireguard')
+/** The flags that choose a data path. */
+export interface DataPathFlags {
+  readonly dataPath?: string
+  readonly publicNetwork?: boolean
+}
+
+/** Returns the data path that the flags ask for, if any. @throws Exit if they contradict each other */
+export function requestedDataPath(f: DataPathFlags): DataPathName | undefined {
+  const named = f.dataPath === undefined ? undefined : parseDataPathName(f.dataPath)
+  if (f.publicNetwork && named === 'vxlan')
+    throw new Exit(1, `--public-network encrypts container traffic with WireGuard: omit --data-path ${f.dataPath}`)
+  return f.publicNetwork ? 'wireguard' : named
+}
+
+/** Checks the flags against an existing swarm. @throws Exit if that has another data path */
+export function checkDataPathFlags({ dataPath }: ExistingSwarm, f: DataPathFlags): void {
+  if (f.publicNetwork && dataPath !== 'wireguard')
     throw new Exit(
       1,
       `the swarm's data path is ${dataPath}, which is not encrypted and cannot be changed: connect the hosts by a private network or a VPN, and omit --public-network`,
     )
+  requireDataPath(dataPath, requestedDataPath(f))
 }

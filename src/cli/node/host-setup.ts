@@ -1,11 +1,9 @@
 // The steps that `swarm create` and `backup rebuild` share: they install Shoal on hosts over SSH, and save a context.
 import type { DataPathName } from '../../common/rules/data-path.js'
 import { type Cli, type Command, Exit } from '../command.js'
-import { readConfig } from '../config-file.js'
 import { checkName, useContext } from '../context/index.js'
 import { hasContext, readContext } from '../context/store.js'
 import { swarmContext } from '../context/swarm.js'
-import { contextName } from '../host.js'
 import { withoutSocket } from '../ssh-address.js'
 import { UNCHANGED } from './preflight-check.js'
 import { type HostState, RemoteHost } from './remote-host.js'
@@ -93,21 +91,14 @@ export function otherHostOfContext(
   return urls.find((url) => !hosts.some((h) => h.url === withoutSocket(url)))
 }
 
-/** Makes the swarm's context the current one, unless `--use` is false, and says what that means for docker. */
+/** Makes the swarm's context the current one of `shoal`, unless `--use` is false. */
 export function switchContext(cli: Cli, { name, use }: SetupFlags): void {
   if (use === false) {
     cli.err(`Saved the context "${name}". To use it, run: shoal context use ${name}\n`)
     return
   }
-  const previous = readConfig().currentContext
   useContext(cli, name)
-  const back = previous && previous !== name ? previous : 'default'
-  if (contextName({}) === name)
-    cli.err(
-      `Both shoal and docker now act on the swarm, not on this machine. To switch back, run: shoal context use ${back}\n`,
-    )
-  else
-    cli.err(
-      `SHOAL_HOST, DOCKER_HOST or DOCKER_CONTEXT is set. In shells without them, both shoal and docker now act on the swarm. To switch back, run: shoal context use ${back}\n`,
-    )
+  const { DOCKER_CONTEXT } = process.env
+  if (DOCKER_CONTEXT && DOCKER_CONTEXT !== name)
+    cli.err(`DOCKER_CONTEXT selects "${DOCKER_CONTEXT}" in this shell. To use the swarm here, unset it\n`)
 }

@@ -19,7 +19,7 @@ import { type HostState, RemoteHost } from './remote-host.js'
 import { quoted, ROOT } from './ssh.js'
 
 export const NETWORK_CHECK_HELP =
-  'refuse hosts that cannot exchange container traffic, instead of warning; =false tests no ports'
+  'test the ports, and refuse hosts that cannot exchange container traffic (default true)'
 export const UNCHANGED = 'No host was changed.'
 const DEFAULT_DATA_PATH_PORT = 4789
 
@@ -50,7 +50,7 @@ export async function preflightCheck(
   cli: Cli,
   inspected: readonly InspectedHost[],
   o: Options,
-): Promise<Pick<PlanInput, 'hosts' | 'check' | 'requiresDataPath' | 'installsDependencies'>> {
+): Promise<Pick<PlanInput, 'hosts' | 'check' | 'installsDependencies'>> {
   const joining = inspected
     .filter(({ state }) => !isInSwarm(state))
     .map(
@@ -69,7 +69,7 @@ export async function preflightCheck(
     participants[hosts.indexOf(host)]!.shell!.start(`${ROOT}\n$as_root ${command.map(quoted).join(' ')}`)
   const port = o.swarm?.settings.DataPathPort || DEFAULT_DATA_PATH_PORT
   const check = isTested ? await runProbes(hosts, port, start) : null
-  return { hosts, check, requiresDataPath: o.networkCheck === true, installsDependencies: o.installsDependencies }
+  return { hosts, check, installsDependencies: o.installsDependencies }
 }
 
 /** Lists the managers that are ready, the one to join by first, and the nodes among the arguments. */

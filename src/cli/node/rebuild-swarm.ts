@@ -70,7 +70,7 @@ export function registerRebuild(parent: Command, cli: Cli): void {
     .option('--no-volumes', "restore only the swarm's state, since the nodes still have their volumes")
     .option('--package <file>', PACKAGE_HELP)
     .option('--read-only', 'write no backups from the new swarm, as for a rehearsal')
-    .option('--use', "make the host's context the current one (default true, except with --read-only)")
+    .option('--use', "make the host's context the current one of shoal (default true, except with --read-only)")
     .action(async (location: string, host: string | undefined, f: Flags) => {
       if (host === undefined) {
         const flag = HOST_FLAGS.find((name) => f[name] !== undefined)
@@ -153,7 +153,14 @@ async function chooseAddress(cli: Cli, host: Host, given: ReadonlyMap<string, st
   })
   // The daemon refuses the backup if that needs WireGuard and the host has none.
   const hosts = found.hosts.map((h) => ({ ...h, lacksWireGuard: false }))
-  const plan = makePlan({ ...found, hosts, dataPath: 'wireguard', mtu: undefined, isNewSwarm: false })
+  const plan = makePlan({
+    ...found,
+    hosts,
+    dataPath: 'wireguard',
+    allowsClearText: false,
+    mtu: undefined,
+    isNewSwarm: false,
+  })
   const errors = errorsOf(plan).map(({ message }) => message)
   if (errors.length > 0) throw new Exit(1, [...errors, UNCHANGED].join('\n'))
   for (const { message } of plan.problems) cli.err(`WARNING: ${message}\n`)

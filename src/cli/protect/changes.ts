@@ -25,6 +25,7 @@ export interface ProtectFlags {
   readonly backup?: string
   readonly dump?: readonly string[]
   readonly follow?: readonly string[]
+  readonly exclude?: readonly string[]
   readonly import?: readonly string[]
   readonly updates?: string
   readonly minAge?: string
@@ -47,6 +48,9 @@ export const TIME_ZONE_LABEL = `${BACKUP_LABEL}.timezone`
 
 /** The retention of a new schedule. `last` keeps a day of hourly backups. */
 const KEEP = 'last=24,daily=7,weekly=4,monthly=6'
+const VERIFY_LABEL = `${BACKUP_LABEL}.verify`
+/** The verification of a new schedule, after Sunday's backup. Nothing else finds damage to old data on the target. */
+const VERIFY = '0 5 * * 0'
 const STANDBY: Labels = { [STANDBY_LABEL]: '10s', [MAX_LOSS_LABEL]: '2m' }
 /** The retention of restore points, which data gets together with its size. */
 export const POINT_RETENTION = '1d'
@@ -58,10 +62,14 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
   const labels = { ...current }
   if (flags.backup !== undefined && isNone(flags.backup)) {
     delete labels[BACKUP_LABEL]
-    if (!labels[`${BACKUP_LABEL}.verify`]) delete labels[TIME_ZONE_LABEL]
+    if (labels[VERIFY_LABEL] === VERIFY) delete labels[VERIFY_LABEL]
+    if (!labels[VERIFY_LABEL]) delete labels[TIME_ZONE_LABEL]
   } else if (flags.backup !== undefined) {
     labels[BACKUP_LABEL] = parseBackupFlag(flags.backup)
-    if (!current[BACKUP_LABEL]) labels[KEEP_LABEL] ??= KEEP
+    if (!current[BACKUP_LABEL]) {
+      labels[KEEP_LABEL] ??= KEEP
+      labels[VERIFY_LABEL] ??= VERIFY
+    }
   }
   if (flags.standby && !standbyIntervalMs(current)) Object.assign(labels, STANDBY)
   if (flags.standby === false && STANDBY_LABEL in current) {

@@ -14,6 +14,8 @@ export interface DumpChanges {
   readonly edits: readonly LabelEdit[]
   readonly lines: readonly string[]
   readonly warnings: readonly string[]
+  /** The warnings for a project with a standby. */
+  readonly standbyWarnings: readonly string[]
 }
 
 export interface DumpProjects {
@@ -51,6 +53,7 @@ export function dumpChanges(projects: DumpProjects, flags: readonly string[] = [
         throw new Error(`${name} mounts none of the project's data: name the service of the database`)
     })
   const commands = new Map([...current, ...given])
+  const stores = Object.entries(declared.services).filter(([name]) => !isJob(name) && mayHaveData(projects, name))
   return {
     edits: [...given]
       .filter(([name, command]) => command !== current.get(name))
@@ -64,15 +67,18 @@ export function dumpChanges(projects: DumpProjects, flags: readonly string[] = [
         ? []
         : `Dump:     of ${name} with each backup: ${command === AUTO_DUMP ? 'all databases' : command}`,
     ),
-    warnings: Object.entries(declared.services).flatMap(([name, service]) => {
-      if (isJob(name) || commands.get(name) || !mayHaveData(projects, name)) return []
-      const store = storeOf(service)
-      if (store?.directory)
-        return `backups have the files of ${name}, but no dump that another major version could load: run "shoal protect --dump ${name}"`
-      return store === REDIS && savesHourly(service)
-        ? `${name} saves fewer than 100 changes only once an hour, so a backup or a failover can lack them: unless it is a cache, add "--appendonly yes" to its command. If it has data, first run "CONFIG SET appendonly yes" in it, or it starts empty`
-        : []
-    }),
+    warnings: stores
+      .filter(([name, service]) => storeOf(service)?.directory && !commands.get(name))
+      .map(
+        ([name]) =>
+          `backups have the files of ${name}, but no dump that another major version could load: run "shoal protect --dump ${name}"`,
+      ),
+    standbyWarnings: stores
+      .filter(([, service]) => storeOf(service) === REDIS && savesHourly(service))
+      .map(
+        ([name]) =>
+          `${name} saves fewer than 100 changes only once an hour, so a failover can lack them: unless it is a cache, add "--appendonly yes" to its command. If it has data, first run "CONFIG SET appendonly yes" in it, or it starts empty`,
+      ),
   }
 }
 

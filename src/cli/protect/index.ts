@@ -16,6 +16,7 @@ export function registerProtect(parent: Command, cli: Cli): void {
       'add a dump to each backup: SERVICE for PostgreSQL, MariaDB and MySQL, SERVICE=COMMAND, or SERVICE=none',
       collect,
     )
+    .option('--exclude <path>', 'accept that backups lack an absolute path or an external volume, or "none"', collect)
     .option('--follow <path>', 'send a file or directory inside writable data whenever it changes, or "none"', collect)
     .option('--hold <duration>', 'let requests wait for up to this long while the application restarts, or "none"')
     .option(

@@ -1,7 +1,9 @@
-// Translates `shoal protect --follow` and `--import` into the lists of x-shoal, and into overrides of external volumes.
+// Translates `shoal protect --follow`, `--import` and `--exclude` into the lists of x-shoal, and into overrides of external volumes.
 import { resolve } from 'node:path'
+import { BACKUP_EXCLUDE, isExcluded } from '../../common/rules/backup-exclusions.js'
 import { isWithin } from '../../common/rules/mount-paths.js'
 import type { Project } from '../../compose/index.js'
+import { importableSource } from '../deploy/backup-coverage.js'
 import { checkFlag } from '../deploy/check-flag.js'
 import { type Classification, HOME_LABEL } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
@@ -14,12 +16,11 @@ import {
   importedPaths,
   importObstacle,
   listedPaths,
+  type PathListKey,
 } from '../deploy/path-settings.js'
 import { findPart, MISSING_PART, shownPart, typeAt } from '../deploy/source-parts.js'
 import type { ProtectFlags } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
-
-type Key = typeof FOLLOW_PATHS | typeof IMPORT_PATHS
 
 /** The edits of the file, the lines of the summary, and the project's keys after the edits. */
 export interface PathChanges {
@@ -32,14 +33,17 @@ export interface PathChanges {
 }
 
 /**
- * Returns the changes that `--follow` and `--import` ask for. Each flag adds a path, and `none` removes all earlier
+ * Returns the changes that `--follow`, `--import` and `--exclude` ask for. Each flag adds a path, and `none` removes all earlier
  * ones. @throws Exit for a path that the project does not mount
  */
-export function pathChanges(classified: Classification, flags: Pick<ProtectFlags, 'follow' | 'import'>): PathChanges {
+export function pathChanges(
+  classified: Classification,
+  flags: Pick<ProtectFlags, 'follow' | 'import' | 'exclude'>,
+): PathChanges {
   const { project } = classified
   const edits: LabelEdit[] = []
   const change = (
-    key: Key,
+    key: PathListKey,
     flag: string,
     values: readonly string[],
     parse: (given: string, all: string[]) => string,
@@ -67,7 +71,16 @@ export function pathChanges(classified: Classification, flags: Pick<ProtectFlags
       { path: ['volumes', key], label: 'external', value: 'false' },
       { path: ['volumes', key], label: 'name', value: project.volumes[key]!.name! },
     )
-  const settings = { ...(project.extensions[EXTENSION] as object), [FOLLOW_PATHS]: followed, [IMPORT_PATHS]: imported }
+  const included = [...imported, ...importedVolumes.map((key) => project.volumes[key]!.name!)]
+  const excluded = change(BACKUP_EXCLUDE, '--exclude', flags.exclude ?? [], (given) =>
+    excludedSource(classified, given, included),
+  )
+  const settings = {
+    ...(project.extensions[EXTENSION] as object),
+    [FOLLOW_PATHS]: followed,
+    [IMPORT_PATHS]: imported,
+    [BACKUP_EXCLUDE]: excluded,
+  }
   return {
     edits,
     lines: [
@@ -76,6 +89,9 @@ export function pathChanges(classified: Classification, flags: Pick<ProtectFlags
       ),
       ...imported.map((path) => `Import:   ${path} is a volume, which starts as a copy of the host's path`),
       ...importedVolumes.map((key) => `Import:   volume ${key} is no longer external, and joins the project's data`),
+      ...excluded
+        .filter((source) => !isExcluded(source, included))
+        .map((source) => `Exclude:  ${source} is in no backup of the project`),
     ],
     warnings: [
       ...followed.flatMap((path) => {
@@ -125,4 +141,17 @@ function importedPath({ mounts, imports }: Classification, given: string, others
   const mounted = [...new Set([...imports, ...mounts.flatMap((m) => (m.kind === 'host' ? m.shownSource : []))])]
   if (mounted.some((other) => isWithin(other, path))) return path
   throw new Error(mounted.length > 0 ? `name one of ${mounted.join(', ')}` : 'the project mounts no path of one host')
+}
+
+/** Returns the entry for a value of `--exclude`. `included` has the paths and volumes that are imported. */
+function excludedSource({ project, mounts }: Classification, given: string, included: readonly string[]): string {
+  const entry = given.startsWith('/') ? resolve(given) : (project.volumes[given]?.name ?? given)
+  if (isExcluded(entry, included)) throw new Error("it is imported, and backups have all of the project's data")
+  const sources = [...new Set(mounts.flatMap((mount) => importableSource(project, mount) ?? []))]
+  if (sources.some((source) => isExcluded(source, [entry]))) return entry
+  throw new Error(
+    sources.length > 0
+      ? `name one of ${sources.join(', ')}`
+      : 'the project mounts no path of one host and no external volume',
+  )
 }

@@ -7,11 +7,13 @@ import { printable } from '../../common/printable.js'
 import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { requireSizeForData, volumeSizeBytes } from '../../common/rules/volume-size.js'
+import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { translateProject } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
+import { requireBackupCoverage } from '../deploy/backup-coverage.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { dataGroupName } from '../deploy/data-group.js'
 import { fetchDeployedStack } from '../deploy/deployed-stack.js'
@@ -57,14 +59,19 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const paths = pathChanges(present, flags)
   const volumes = { ...translated.volumes }
   for (const key of paths.importedVolumes) volumes[key] = { ...volumes[key], external: false }
-  const classified = flags.import
-    ? await classifyProject(api, { ...translated, volumes, extensions: paths.extensions })
-    : present
-  const deployed = (await fetchDeployedStack(api, declared.name)).services.map(({ Spec }) => Spec.Name)
+  const classified =
+    flags.import || flags.exclude
+      ? await classifyProject(api, { ...translated, volumes, extensions: paths.extensions })
+      : present
+  const stack = await fetchDeployedStack(api, declared.name)
+  const deployed = stack.services.map(({ Spec }) => Spec.Name)
   const dumps = dumpChanges({ declared, classified: classified.project, deployed }, flags.dump)
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
+  // With a schedule from before, other flags still work, so that the paths can be settled one by one.
+  if (flags.backup !== undefined || !protectionLabels(declared)[BACKUP_LABEL])
+    requireBackupCoverage(classified, protection.labels, stack)
   const holds = changedHolds(declared, protection.routes, flags.hold)
   const updates = updateChanges(classified.project, protection.labels, flags)
   const rehearse = rehearseChanges(classified.project, protection.labels, flags)
@@ -108,6 +115,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...paths.warnings,
     ...health.warnings,
     ...(protection.labels[BACKUP_LABEL] ? dumps.warnings : []),
+    ...(standbyIntervalMs(protection.labels) ? dumps.standbyWarnings : []),
   ]
   for (const warning of warnings) context.warn(printable(warning))
   if (dumps.lines.length > 0 && !protection.labels[BACKUP_LABEL])
@@ -143,7 +151,7 @@ const hasSettings = ({
     flags.rehearse,
   ].some((value) => value !== undefined) ||
   Boolean(flags.closePort ?? flags.localPort ?? flags.limitMemory) ||
-  Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
+  Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.exclude ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

@@ -1,5 +1,6 @@
 // Describes what `shoal protect` says about a project's protection. Pure.
 
+import { isExcluded } from '../../common/rules/backup-exclusions.js'
 import { parseRoute } from '../../common/rules/domain-route.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
@@ -21,6 +22,7 @@ import { type Classification, HOME_LABEL } from '../deploy/classify-mounts.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { SHOAL_FILE } from '../deploy/load.js'
 import { importRemedy } from '../deploy/mount-lines.js'
+import { excludedSources } from '../deploy/path-settings.js'
 import { BACKUP_LABEL } from '../deploy/protection.js'
 import { KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
 import { portWarnings } from './ports.js'
@@ -88,8 +90,10 @@ export const projectWarnings = (
 ]
 
 function unprotectedData({ project, mounts }: Classification): string[] {
+  const excluded = excludedSources(project)
   const warnings = mounts.flatMap(({ kind, shownSource, mount }) => {
-    if (mount.read_only) return []
+    const source = kind === 'volume' ? (project.volumes[mount.source!]?.name ?? '') : shownSource
+    if (mount.read_only || isExcluded(source, excluded)) return []
     if (kind === 'host') return `${shownSource} is a path of one host, and is not protected${importRemedy(shownSource)}`
     if (kind !== 'volume' || isProjectData(project.volumes[mount.source!] ?? {})) return []
     const isImportable = project.volumes[mount.source!]?.external && mount.volume?.labels?.[HOME_LABEL]

@@ -9,6 +9,7 @@ import { duration64, int64, uint64 } from '../int64-flags.js'
 import { readKey } from '../stdin.js'
 import { registerBackup } from './backup.js'
 import { externalCa, registerCa } from './ca.js'
+import { clearTextSpec, requireDataPath } from './data-path.js'
 import { registerMaintenance } from './maintenance.js'
 import { registerOperations } from './operations.js'
 import { registerRebalance } from './rebalance.js'
@@ -170,7 +171,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
           ForceNewCluster: f.forceNewCluster ?? false,
           AutoLockManagers: f.autolock === true,
           Availability: f.availability,
-          Spec: mergeSpec({}, f),
+          Spec: { ...mergeSpec({}, f), ...clearTextSpec(mode) },
         },
       })
       const { JoinTokens, DataPath } = await api.get<SwarmJson>('/swarm')
@@ -251,13 +252,16 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     })
 
   const update = specFlags(parent.command('update').description('Update the swarm'))
-  update.action(async (f: SpecFlags) => {
+  update.option('--data-path <mode>', 'vxlan accepts clear text between public addresses; the mode cannot be changed')
+  update.action(async (f: SpecFlags & { dataPath?: string }) => {
     if (Object.values(f).every((v) => v === undefined)) return cli.out(helpText(update))
     const api = await cli.api()
     const s = await api.get<SwarmJson>('/swarm')
+    const mode = f.dataPath === undefined ? undefined : parseDataPathName(f.dataPath)
+    requireDataPath(parseDataPathName(s.DataPath ?? 'vxlan'), mode)
     const warning = await api.postForWarning('/swarm/update', {
       query: { version: s.Version.Index },
-      body: mergeSpec(s.Spec, f),
+      body: { ...mergeSpec(s.Spec, f), ...clearTextSpec(mode, s.Spec.Labels) },
     })
     if (warning !== null) cli.err(`WARNING: ${warning}\n`)
     cli.out('Swarm updated.\n')

@@ -14,6 +14,7 @@ export const CHECK_TITLES = {
   alert_test: 'alerts that reach you',
   monitor: 'an external monitor',
   ports: 'no unintended open port',
+  data_path: 'no clear text between public addresses',
   updates: 'rehearsed updates that can be undone',
   health_checks: 'health checks',
   memory_limits: 'memory limits',

@@ -6,6 +6,13 @@ import { contains, isV6, parseCidr, parseIp } from '../ip.js'
 export const DATA_PATH_MODES = ['vxlan', 'wireguard'] as const
 export type DataPathName = (typeof DATA_PATH_MODES)[number]
 
+/** The label of a swarm whose operator has chosen VXLAN with `--data-path vxlan`, and so accepts clear text. */
+export const CLEAR_TEXT_LABEL = 'shoal.clear-text'
+
+/** Whether a swarm with these labels may send container traffic to public addresses without encryption. */
+export const allowsClearText = (labels: Readonly<Record<string, unknown>> | undefined): boolean =>
+  labels?.[CLEAR_TEXT_LABEL] === 'true'
+
 /** The remedy for a host without WireGuard. */
 export const INSTALL_WIREGUARD =
   'run "apt install wireguard-tools", and "apt install wireguard-go" if the kernel has no WireGuard'

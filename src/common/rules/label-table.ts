@@ -169,6 +169,11 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'admin',
     meaning: 'The inline build cache of an image',
   },
+  'shoal.clear-text': {
+    places: [],
+    role: 'admin',
+    meaning: 'Marks a swarm for which `--data-path vxlan` has [accepted clear text](preflight.md#encryption)',
+  },
   'shoal.copy-of': {
     places: ['service'],
     role: 'admin',

@@ -72,6 +72,7 @@ import {
   checkPathStyle,
   checkTargetName,
   findTarget,
+  isDirectory,
   newKey,
   parseKey,
   parseTargetUrl,
@@ -195,10 +196,13 @@ export class BackupService {
     const target = {
       ...given,
       meta: null,
+      allowsLocal: false,
       url: parseTargetUrl(given.url),
       key: hasKey ? parseKey(given.key) : newKey(),
     }
     checkHasCredentials(target.url, target.credentialsSecret !== '', '--credentials SECRET')
+    if (given.allowsLocal && !isDirectory(target.url))
+      throw invalid('conflictingOptions', '--allow-local applies only to a directory: omit it')
     if (target.isReadOnly && !hasKey) throw invalid('noKey', 'a read-only target needs its key: use --key-file')
     checkCanAdd(store.view(), target)
     // Backups that exist under such a URL stay usable if they open.
@@ -218,6 +222,11 @@ export class BackupService {
         'noRepository',
         `there are no backups at ${target.url}: check the location, or omit --key-file for a new target`,
       )
+    if (listed.isOnHostDisk && !target.isReadOnly && !given.allowsLocal)
+      throw invalid(
+        'localTarget',
+        `${target.url} is on a local file system of ${this.#hostname()}, so the backups would be lost with that host: mount a network file system there on every node, or add --allow-local`,
+      )
     const { isLocal } = listed.isMissing ? await this.#callSelf(repository, { init: {} }) : listed
     try {
       await store.update((tx) => {
@@ -234,7 +243,7 @@ export class BackupService {
       )
     }
     const warnings =
-      isLocal && !target.isReadOnly && !(await this.#isShared(target))
+      isLocal && !target.isReadOnly && !given.allowsLocal && !(await this.#isShared(target))
         ? [localTargetWarning(target, this.#hostname())]
         : []
     return { key: hasKey ? '' : target.key, warnings }

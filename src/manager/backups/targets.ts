@@ -3,6 +3,7 @@ import { posix } from 'node:path'
 import { BackupRepository, type BackupTarget } from '#proto'
 import { invalid, notFound, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { BACKUP_KEY, BACKUP_KEY_PREFIX } from '../../common/rules/backup-key.js'
 import { clusterMs, credentialLines, credentialValue } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
@@ -14,8 +15,6 @@ export interface TargetAccess {
   readonly credentials: Readonly<Record<string, string>>
 }
 
-const KEY_PREFIX = 'SHLKEY-1-'
-const KEY = /SHLKEY-1-[0-9a-f]{64}/i
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$/
 const URL_CHARS_MAX = 1024
 const REQUIRED_CREDENTIALS = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']
@@ -37,14 +36,14 @@ const IMAGE_REPOSITORY = 'images'
 /** The host name in the snapshots of volumes. It stays the same when a volume moves. */
 const VOLUME_HOST = 'shoal'
 
-export const newKey = (): string => KEY_PREFIX + randomBytes(32).toString('hex')
+export const newKey = (): string => BACKUP_KEY_PREFIX + randomBytes(32).toString('hex')
 
 /** Finds the key in a text, such as the saved output of `backup target add`. @throws invalid `badKey` */
 export function parseKey(text: string): string {
-  const [key] = KEY.exec(text) ?? []
+  const [key] = BACKUP_KEY.exec(text) ?? []
   if (!key)
-    throw invalid('badKey', `this is not a backup key: one has the form ${KEY_PREFIX} and 64 hexadecimal digits`)
-  return KEY_PREFIX + key.slice(KEY_PREFIX.length).toLowerCase()
+    throw invalid('badKey', `this is not a backup key: one has the form ${BACKUP_KEY_PREFIX} and 64 hexadecimal digits`)
+  return BACKUP_KEY_PREFIX + key.slice(BACKUP_KEY_PREFIX.length).toLowerCase()
 }
 
 export function checkTargetName(name: string): void {

@@ -5,7 +5,16 @@ import { remedy, step } from '../../common/rules/remedy.js'
 import { millis } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { listShortRetentions } from '../volumes/point-reach.js'
-import { alerts, alertTest, backupKey, backupTargets, managers, monitor, systemReserved } from './cluster-checks.js'
+import {
+  alerts,
+  alertTest,
+  backupKey,
+  backupTargets,
+  dataPath,
+  managers,
+  monitor,
+  systemReserved,
+} from './cluster-checks.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 import { address, recovery } from './forecast-checks.js'
 import { ports } from './port-checks.js'
@@ -26,6 +35,7 @@ const CHECKS: Readonly<Record<CheckId, Check>> = {
   alert_test: alertTest,
   monitor,
   ports,
+  data_path: dataPath,
   updates,
   health_checks: healthChecks,
   memory_limits: memoryLimits,

@@ -1,6 +1,7 @@
 // The checks that are the same for every stack: managers, hosts, backup targets and alert receivers.
-import type { BackupTarget } from '#proto'
+import { type BackupTarget, DataPathMode } from '#proto'
 import type { CheckFinding } from '../../common/api/checklist.js'
+import { allowsClearText, isPublicAddress } from '../../common/rules/data-path.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { type DirectoryReports, targetDirectory } from '../backups/target-directories.js'
 import { isDirectory } from '../backups/targets.js'
@@ -34,6 +35,20 @@ export const managers: Check = ({ view, forecast }) => {
   // A full disk can cost the quorum too.
   const [reason] = forecast.Failures.flatMap(({ Reasons }) => Reasons.filter(({ Kind }) => Kind === 'quorum'))
   return reason ? [failed(`if a host fails, ${reason.Cause}`, { remedy: reason.Remedy })] : []
+}
+
+export const dataPath: Check = ({ view }) => {
+  const [cluster, nodes] = [view.cluster(), view.list('node')]
+  if (nodes.length < 2 || allowsClearText(cluster?.spec?.annotations?.labels)) return null
+  if (cluster?.dataPath?.mode === DataPathMode.DATA_PATH_WIREGUARD) return []
+  const exposed = hostnames(
+    nodes.filter(({ description, status }) => isPublicAddress(description?.dataPathAddress || (status?.address ?? ''))),
+  )
+  const advice = remedy(
+    'move the nodes to a private network or a VPN',
+    step`or accept clear text with shoal swarm update --data-path vxlan`,
+  )
+  return exposed ? [failed(`container traffic reaches ${exposed} at a public address without encryption`, advice)] : []
 }
 
 export const systemReserved: Check = ({ view }) => {

@@ -9,10 +9,11 @@ import { wantsFailover } from '../failover/obstacles.js'
 import { failoverRemedy } from '../failover/remedy.js'
 import { lastBackupMs, volumeJobId } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
-import { inProject, isProjectData, volumeText } from '../problems/projects.js'
+import { inProject, isProjectData, projectOf, volumeText } from '../problems/projects.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import type { ReadView } from '../store/index.js'
 import { BACKUP_LABEL, HOME_LABEL, listVolumes, VolumeIndex, wantsStandby } from '../volume-model/index.js'
+import { exclusionsOf, hostPathFindings } from './backup-coverage.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 
 /** Returns the groups, and the volumes outside of groups, with their objects if they have a home. Caches are left out. */
@@ -50,7 +51,16 @@ export const failover = ofVolumes((facts, name, volume) => {
   return failed(cause, advice)
 })
 
-export const backups = ofVolumes(({ view }, name) => {
+export const backups: Check = (facts) => {
+  const [ofPaths, ofData] = [hostPathFindings(facts), volumeBackups(facts)]
+  return ofPaths.length > 0 ? [...(ofData ?? []), ...ofPaths] : ofData
+}
+
+const volumeBackups = ofVolumes(({ view, services }, name) => {
+  const isScheduled = Boolean(view.get('backupJob', volumeJobId(name))?.schedule)
+  const users = view.servicesUsingVolumes([name]).filter(({ id }) => services.some((service) => service.id === id))
+  if (!isScheduled && users.length > 0 && users.every((user) => exclusionsOf(view, projectOf(user)).includes(name)))
+    return null
   // With shoal.backup.replicas=one, the backup of any replica counts.
   const candidates = [name, ...replicaVolumes(new VolumeIndex(view), name)]
   const findings = candidates.map((candidate) => backupFinding(view, candidate))

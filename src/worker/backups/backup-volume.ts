@@ -24,6 +24,7 @@ import { checkLinksToSave } from './link-targets.js'
 import { MappedFiles } from './mapped-files.js'
 import { SLOW_COMMAND_BYTES, SLOW_COMMAND_MS, STALL_TIMEOUT_MS } from './options.js'
 import { withPipefail } from './pipefail.js'
+import { saveRedis } from './redis-save.js'
 import type { Repository, SavedSnapshot } from './repository.js'
 import { whileSpaceLasts } from './snapshot-space.js'
 import type { Suspensions } from './suspensions.js'
@@ -186,6 +187,9 @@ class FileBackup {
 
   async save(latest: BackupSnapshot | null): Promise<Saved> {
     const { ino, dev } = await stat(this.dir)
+    // Redis saves by itself when it is stopped.
+    const running = this.operation.mode === 'stop' ? [] : this.#writers()
+    const redisWarnings = await saveRedis({ ...this.ctx, containers: this.ctx.engine.containers }, running)
     try {
       const saved = await this.#saveByMode(latest?.id ?? null)
       const after = await stat(this.dir).catch(() => null)
@@ -194,7 +198,7 @@ class FileBackup {
       // Without this, the next backup would miss further writes to pages that are dirty now.
       await this.#mapped.touch()
       const linkWarnings = await checkLinksToSave(this.ctx.repository, this.dir, this.ctx.signal)
-      return { ...saved, warnings: [...this.#hiddenPathWarnings(), ...linkWarnings] }
+      return { ...saved, warnings: [...redisWarnings, ...this.#hiddenPathWarnings(), ...linkWarnings] }
     } finally {
       await this.#mapped.close()
     }

@@ -25,6 +25,7 @@ import { BackupQueue } from './backup-queue.js'
 import { backUpVolume, type OperationContext } from './backup-volume.js'
 import { checkedBackup } from './checked-backup.js'
 import { applyRetention, retentionOf } from './commit-backup.js'
+import { type HostDisk, isOnHostDisk } from './host-disk.js'
 import { type ImageArchiveModules, ImageArchives } from './image-archives.js'
 import { findDirectory, isLocalDirectory } from './local-directory.js'
 import { PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
@@ -47,6 +48,7 @@ export interface NodeBackupOptions extends Pick<ResticHost, 'cacheDir' | 'env'> 
   readonly stateDir: string
   /** In the data root: where backups are restored to verify them. */
   readonly scratchDir: string
+  readonly disk: HostDisk
 }
 
 /** What backups need of the daemon. */
@@ -80,6 +82,7 @@ const STATE_FILE = 'swarm.backup'
 export class NodeBackups {
   readonly suspensions: Suspensions
   readonly #host: ResticHost
+  readonly #disk: HostDisk
   readonly #operations = new Map<string, Operation>()
   readonly #volumeBackups = new BackupQueue()
   /** One at a time, so that the scratch space has to hold only one volume. */
@@ -95,6 +98,7 @@ export class NodeBackups {
     private readonly modules: NodeBackupModules,
   ) {
     this.#host = { ...options, processDir: join(options.stateDir, 'restic'), clock: modules.clock }
+    this.#disk = options.disk
     this.#archives = new ImageArchives({ ...modules, containers: modules.engine.containers })
     this.#scratch = new ScratchSpace(options.scratchDir)
     this.suspensions = new Suspensions(join(options.stateDir, 'containers'), {
@@ -272,8 +276,13 @@ export class NodeBackups {
     if (request.list) {
       ctx.onProgress('Listing the backups')
       const snapshots = await ctx.repository.list()
-      const isLocal = await isLocalDirectory(request.repository!.url)
-      return BackupResult.create({ snapshots: snapshots ?? [], isMissing: snapshots === null, isLocal })
+      const { url } = request.repository!
+      return BackupResult.create({
+        snapshots: snapshots ?? [],
+        isMissing: snapshots === null,
+        isLocal: await isLocalDirectory(url),
+        isOnHostDisk: await isOnHostDisk(url, this.#disk),
+      })
     }
     if (request.init) {
       await ctx.repository.init()

@@ -68,3 +68,6 @@ export const UNPRUNED_BACKUPS_MAX = 2
 export const REPACK_BYTES_MAX = 512 * 1024 * 1024
 /** How long the command of a dump may run, in ms. The group's next backup waits for it. */
 export const DUMP_TIMEOUT_MS = 6 * 3_600_000
+
+/** How long a backup waits for Redis to save its data, in ms. */
+export const REDIS_SAVE_TIMEOUT_MS = 10 * 60_000

@@ -9,6 +9,8 @@ import { STDERR_CHARS_MAX } from './options.js'
 export interface TaskCommand {
   readonly taskIds: readonly string[]
   readonly command: readonly string[]
+  /** Further variables, as NAME=VALUE. */
+  readonly env?: readonly string[]
   readonly stdin?: AsyncIterable<Uint8Array>
 }
 
@@ -24,7 +26,7 @@ const SIGPIPE_HINT = '; a program in a pipeline stopped reading: if that is inte
  */
 export async function runInTask<T>(
   containers: ContainerService,
-  { taskIds, command, stdin }: TaskCommand,
+  { taskIds, command, env = [], stdin }: TaskCommand,
   consume: (stdout: AsyncIterable<Uint8Array>) => Promise<T>,
   signal: AbortSignal,
 ): Promise<T> {
@@ -33,7 +35,7 @@ export async function runInTask<T>(
     .find((c) => c.state.status === 'running' && taskIds.includes(c.config.Labels?.[TASK_LABEL] ?? ''))
   if (!container) throw conflict('noRunningTask', 'the command needs a running task: start the service')
   const execId = await containers.execCreate(container.id, {
-    ...{ cmd: command, env: [], user: '', workingDir: '', tty: false, privileged: false, detachKeys: '' },
+    ...{ cmd: command, env, user: '', workingDir: '', tty: false, privileged: false, detachKeys: '' },
     ...{ attachStdin: stdin !== undefined, attachStdout: true, attachStderr: true },
   })
   const attachment = (await containers.execStart(execId, { tty: false, detachKeys: '' }).catch((e: unknown) => {

@@ -84,7 +84,11 @@ test('a Redis has a warning if its data is saved only by the default rules', (t)
     ['image: redis, command: redis-server --save 60 1', false],
     ['image: redis, command: /etc/redis.conf', false],
   ] as const)
-    t.is(/once an hour/.test(changes(withService(`${keys}, volumes: ['db:/data']`), []).warnings.join()), isNamed, keys)
+    t.is(
+      /once an hour/.test(changes(withService(`${keys}, volumes: ['db:/data']`), []).standbyWarnings.join()),
+      isNamed,
+      keys,
+    )
 })
 
 test('the latest dump is chosen, unless it has shrunk or is damaged', (t) => {

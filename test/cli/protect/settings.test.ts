@@ -162,3 +162,12 @@ services:
     t.throws(() => healthChanges(p, { replaceUnhealthy: [name] }), { message })
   t.throws(() => healthChanges(p, { replaceUnhealthy: ['web'], keepUnhealthy: ['web'] }), { message: /choose one/ })
 })
+
+test("a new backup schedule comes with a weekly verification, and the user's own choice stays", (t) => {
+  const verify = (current: Record<string, string>, backup: string): string | undefined =>
+    changedVolumeLabels(current, { backup })['shoal.backup.verify']
+  t.is(verify({}, 'daily'), '0 5 * * 0')
+  t.is(verify(changedVolumeLabels({}, { backup: 'daily' }), 'none'), undefined)
+  t.is(verify({ 'shoal.backup': '@daily' }, 'hourly'), undefined)
+  t.is(verify({ 'shoal.backup.verify': '@monthly' }, 'daily'), '@monthly')
+})

@@ -5,6 +5,21 @@ import { testBackups } from './script.js'
 const KEY = `SHLKEY-1-${'0'.repeat(64)}`
 const failure = (code: string) => ({ failure: { kind: 'invalid', code, message: code } })
 
+testBackups("a directory on the host's disk needs a flag, unless it is only read", async (t, c) => {
+  const add = (fields: Partial<BackupTarget>) =>
+    c.backups.addTarget(BackupTarget.create({ id: 'main', url: '/mnt/c', ...fields }))
+  c.answers.list = { result: BackupResult.create({ isMissing: true, isOnHostDisk: true }) }
+  await t.throwsAsync(add({}), { message: /^\/mnt\/c is on a local file system of m1.* mount .*--allow-local$/ })
+  t.false(c.received.some(({ operation }) => operation.init))
+  t.like(await add({ allowsLocal: true }), { warnings: [] })
+  c.answers.list = { result: BackupResult.create({ isOnHostDisk: true }) }
+  await t.throwsAsync(add({ id: 'old', url: '/mnt/d', key: KEY }), { code: 'localTarget' })
+  await add({ id: 'old', url: '/mnt/d', key: KEY, isReadOnly: true })
+  await t.throwsAsync(add({ url: 's3:https://s3.example/b', credentialsSecret: 's3', allowsLocal: true }), {
+    message: /only to a directory/,
+  })
+})
+
 testBackups('a target is added only if its options agree, and its repository opens', async (t, c) => {
   const add = (fields: Partial<BackupTarget>) =>
     c.backups.addTarget(BackupTarget.create({ id: 'second', url: '/mnt/c', ...fields }))

@@ -1,4 +1,5 @@
 // What ends badly is reported, and `shoal check` says what would.
+
 import test from 'ava'
 import {
   AlertFormat,
@@ -17,12 +18,14 @@ import {
   UpdateFailureAction,
 } from '#proto'
 import { STACK_LABEL } from '../../../src/common/rules/stack-label.js'
+import { dataPath } from '../../../src/manager/checklist/cluster-checks.js'
 import type { ApiModules } from '../../../src/manager/feature/index.js'
 import { checklist } from '../../../src/manager/index.js'
 import { createService, deployStack, serviceSpec, updateService, withImage } from './commands.js'
 import { BackupOperations } from './model/backup-node.js'
 import { HEARTBEAT_URL, WEBHOOK_URL } from './model/receiver.js'
 import { Snapshots } from './model/snapshots.js'
+import { Checkout } from './operator/checkout.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { FAILOVER_LABELS } from './workloads/failover.js'
@@ -225,5 +228,26 @@ test.serial('the forecast and the checklist know whether the hosts share a backu
     for (const name of MANAGERS) operations.directories[name] = {}
     operations.unreachable = 'm3'
     t.regex((await check(sim)).backup_targets!, /^unknown.*mounted on m3$/)
+  }),
+)
+
+test.serial('the checklist fails for clear text between public addresses, until the operator accepts it', (t) =>
+  simulate({ hosts: MANAGERS }, async (sim) => {
+    const checkWith = (address: string): Promise<string> =>
+      sim.call(async ({ monitoring }) => {
+        const { view } = (await monitoring.status.read()).store!
+        const nodes = view
+          .list('node')
+          .map((node) => ({ ...node, description: { ...node.description!, dataPathAddress: address } }))
+        const findings = dataPath({ view: { cluster: () => view.cluster(), list: () => nodes } } as never)
+        return findings?.map(({ Cause }) => Cause).join() ?? 'skipped'
+      })
+    t.is(await checkWith('10.0.0.1'), '')
+    t.regex(await checkWith('203.0.113.1'), /^container traffic reaches m1, m2 and m3 at a public address/)
+    const operator = new Checkout(sim, 'shop', {})
+    t.regex((await operator.run('swarm update --data-path wireguard')).stderr, /cannot be changed/)
+    await operator.succeed('swarm update --data-path vxlan')
+    await operator.succeed('swarm update --task-history-limit 3')
+    t.is(await checkWith('203.0.113.1'), 'skipped')
   }),
 )

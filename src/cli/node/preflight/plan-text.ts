@@ -1,6 +1,10 @@
 // The plan of `swarm create` and `node add`, as the user sees it. Pure.
+import type { DataPathName } from '../../../common/rules/data-path.js'
 import { align } from '../../format/table.js'
 import { linkMtu, type Plan } from './plan.js'
+
+/** The smallest MTU of a swarm that leaves containers the 1280 bytes that IPv6 needs (RFC 8200). */
+const IPV6_MTU_MIN: Readonly<Record<DataPathName, number>> = { vxlan: 1280 + 50, wireguard: 1280 + 110 }
 
 /** Returns a table of the hosts that were inspected, the data path, and the warnings. */
 export function planText({ hosts, addresses, dataPath, mtu, problems }: Plan): string {
@@ -24,16 +28,7 @@ export function planText({ hosts, addresses, dataPath, mtu, problems }: Plan): s
   const table = align(['HOST\tSYSTEM\tSHOAL\tADDRESS\tINTERFACE\tMTU\tACTION', ...rows], { least: 0, apart: 3 })
   const warnings = problems.filter(({ severity }) => severity === 'warning')
   const encryption = dataPath === 'wireguard' ? 'encrypted' : 'not encrypted'
-  const summary = `Data path: ${dataPath}, ${encryption}${mtu ? `, MTU ${mtu}` : ''}\n`
+  const limit = mtu && mtu < IPV6_MTU_MIN[dataPath] ? ', which is too small for overlay networks with IPv6' : ''
+  const summary = `Data path: ${dataPath}, ${encryption}${mtu ? `, MTU ${mtu}` : ''}${limit}\n`
   return table + summary + warnings.map(({ message }) => `WARNING: ${message}\n`).join('')
 }
-
-const ENCRYPTION_REMEDIES = {
-  prompt: '\nEncrypt it with WireGuard? This cannot be changed later. [y/N] ',
-  new: ' To encrypt it, create the swarm with --data-path wireguard. Once it exists, that needs "shoal swarm leave --force" on each host first.\n',
-  existing: ' Only networks that are created with --opt encrypted are protected in this swarm.\n',
-}
-
-/** Says that the plan's traffic would cross a public network without encryption, with the remedy for a new or existing swarm. */
-export const unencryptedText = ({ unencrypted }: Plan, remedy: keyof typeof ENCRYPTION_REMEDIES): string =>
-  `WARNING: ${unencrypted[0]} is a public address, and traffic between containers on different nodes is not encrypted.${ENCRYPTION_REMEDIES[remedy]}`

@@ -27,11 +27,11 @@ export interface PlanInput {
   readonly hosts: readonly Host[]
   /** Null with `--network-check=false`. */
   readonly check: NetworkCheck | null
-  /** Whether to refuse hosts that can join, but cannot exchange container traffic. Set by `--network-check`. */
-  readonly requiresDataPath: boolean
   readonly dataPath: DataPathName
-  /** The value of `--data-path-mtu`, or that of the existing swarm. */
-  readonly mtu: number | 'auto' | undefined
+  /** Whether the user has accepted VXLAN between public addresses. */
+  readonly allowsClearText: boolean
+  /** The value of `--data-path-mtu`, or that of the existing swarm. It is undefined for `auto`. */
+  readonly mtu: number | undefined
   readonly isNewSwarm: boolean
   readonly installsDependencies: boolean
 }
@@ -43,8 +43,6 @@ export interface Plan {
   readonly dataPath: DataPathName
   /** Undefined if each node uses the MTU of its interface. */
   readonly mtu: number | undefined
-  /** The public addresses that traffic of new nodes would be sent to without encryption. */
-  readonly unencrypted: readonly string[]
   readonly problems: readonly Problem[]
 }
 
@@ -59,22 +57,30 @@ const warning = ({ name }: Host, text: string): Problem => ({
   message: `${name}: ${text}`,
 })
 
-const NO_PORTS_TESTED: Problem = {
-  severity: 'warning',
-  hosts: [],
-  message: '--network-check does not test hosts that are in the swarm already: run "shoal network doctor"',
-}
-
 export const errorsOf = ({ problems }: Plan): Problem[] => problems.filter(({ severity }) => severity === 'error')
 
+/** Returns the data path of a new swarm for which the user has chosen none: WireGuard if an address is public. */
+export function defaultDataPath({ hosts, check }: Pick<PlanInput, 'hosts' | 'check'>): DataPathName {
+  const addresses = chooseAddresses(hosts, check?.results ?? [], 'vxlan')
+  // Behind 1:1 NAT, a first host has to change to its public address if the next ones are in another network.
+  const [only, second] = hosts
+  const mayChange = only && !second && !requestedAddress(only) && only.loginAddresses.some(isPublicAddress)
+  return mayChange || hosts.some((host) => publicAddressOf(host, addresses)) ? 'wireguard' : 'vxlan'
+}
+
+/** Returns the address of a host's container traffic if that is public. If it is unknown, the login address counts. */
+function publicAddressOf(host: Host, addresses: Plan['addresses']): string | undefined {
+  const known = host.member?.dataPathAddress ?? addresses.get(host)?.address
+  return (known ? [known] : host.loginAddresses).find(isPublicAddress)
+}
+
 export function makePlan(input: PlanInput): Plan {
-  const { hosts, check, dataPath, requiresDataPath } = input
+  const { hosts, check, dataPath } = input
   const names = new Set(hosts.map(({ name }) => name))
   const results = check?.results.filter(({ from, to }) => names.has(from) && names.has(to)) ?? []
   const addresses = chooseAddresses(hosts, results, dataPath)
   const mtu = chooseMtu(addresses, input)
   const joining = hosts.filter(({ member }) => !member)
-  const dataPathAddresses = [...addresses].map(([{ member }, { address }]) => member?.dataPathAddress ?? address)
   const lacksDataPathTest = ({ name }: Host): boolean =>
     hosts.length > 1 && check?.untested.size === 0 && !results.some((r) => r.to === name && r.purpose === dataPath)
   return {
@@ -82,9 +88,9 @@ export function makePlan(input: PlanInput): Plan {
     addresses,
     dataPath,
     mtu,
-    unencrypted: dataPath === 'vxlan' && joining.length > 0 ? dataPathAddresses.filter(isPublicAddress) : [],
     problems: [
       ...joining.flatMap((host) => addressProblems(host, addresses, input)),
+      ...joining.flatMap((host) => clearTextProblems(host, addresses, input)),
       ...joining.flatMap((host) => mtuProblems(host, { addresses, mtu }, input)),
       ...joining.flatMap((host) => versionProblems(host, input)),
       ...joining
@@ -99,8 +105,7 @@ export function makePlan(input: PlanInput): Plan {
             'no host could test its port for container traffic: run "shoal network doctor" when it has joined',
           ),
         ),
-      ...(requiresDataPath && joining.length === 0 && hosts.length > 1 ? [NO_PORTS_TESTED] : []),
-      ...portProblems({ hosts, addresses, results, dataPath, requiresDataPath }),
+      ...portProblems({ hosts, addresses, results, dataPath }),
     ],
   }
 }
@@ -138,10 +143,8 @@ export function linkMtu({ facts }: Host, candidate: Candidate | undefined): numb
 /** Returns the swarm's MTU; undefined if VXLAN gets the same from each node's interface. */
 function chooseMtu(addresses: Plan['addresses'], input: PlanInput): number | undefined {
   const { dataPath } = input
-  if (typeof input.mtu === 'number') return input.mtu
+  if (input.mtu !== undefined) return input.mtu
   if (!input.isNewSwarm) return undefined
-  // WireGuard's packets are fragmented on a smaller link, so the default of `swarm init` works there too.
-  if (dataPath === 'wireguard' && input.mtu !== 'auto') return DEFAULT_PATH_MTU
   const mtus = [...addresses].flatMap(([host, candidate]) => linkMtu(host, candidate) ?? [])
   if (dataPath === 'wireguard') return Math.min(DEFAULT_PATH_MTU, ...mtus)
   // Jumbo frames do not pass a cloud's internet gateway.
@@ -151,7 +154,7 @@ function chooseMtu(addresses: Plan['addresses'], input: PlanInput): number | und
 }
 
 function addressProblems(host: Host, addresses: Plan['addresses'], input: PlanInput): Problem[] {
-  const { hosts, check, dataPath } = input
+  const { check } = input
   const chosen = addresses.get(host)
   const flag = `--advertise-addr ${host.name}=ADDRESS`
   if (!chosen) {
@@ -164,10 +167,9 @@ function addressProblems(host: Host, addresses: Plan['addresses'], input: PlanIn
   }
   const [first, ofFirst] = [...addresses].find(([{ member }]) => member) ?? [...addresses][0]!
   const other = first.member?.dataPathAddress ?? ofFirst.address
-  const dataPathProblem = input.requiresDataPath ? error : warning
   if (check && addressFamily(other) !== addressFamily(chosen.address))
     return [
-      dataPathProblem(
+      error(
         host,
         `${chosen.address} cannot exchange container traffic with ${other} of ${first.name}: all nodes need IPv4 addresses, or all IPv6 addresses`,
       ),
@@ -180,40 +182,30 @@ function addressProblems(host: Host, addresses: Plan['addresses'], input: PlanIn
         `${chosen.address} is neither on an interface nor the address of the login, and no other host has tested it. If it is wrong, run "shoal node update --advertise-addr ADDRESS self" there`,
       ),
     ]
-  const mapped = host.loginAddresses.find(
-    (a) => isPublicAddress(a) && !host.facts?.addresses.some((own) => own.address === a),
-  )
-  if (
-    hosts.length === 1 &&
-    dataPath === 'vxlan' &&
-    mapped &&
-    !requestedAddress(host) &&
-    !isPublicAddress(chosen.address)
-  )
-    return [
-      warning(
-        host,
-        `only hosts in its private network can reach ${chosen.address}. A swarm across networks needs --data-path wireguard`,
-      ),
-    ]
   return []
+}
+
+/** Refuses a new host whose container traffic would cross a public network without encryption. */
+function clearTextProblems(host: Host, addresses: Plan['addresses'], input: PlanInput): Problem[] {
+  if (input.dataPath !== 'vxlan' || input.allowsClearText) return []
+  const peers = [host, ...input.hosts.filter(({ member }) => member)]
+  const address = peers.map((peer) => publicAddressOf(peer, addresses)).find(Boolean)
+  if (address === undefined) return []
+  return [
+    error(
+      host,
+      `${address} is a public address, and this swarm cannot encrypt all traffic between containers: connect the hosts by a private network or a VPN, or accept clear text with --data-path vxlan`,
+    ),
+  ]
 }
 
 function mtuProblems(host: Host, { addresses, mtu }: Pick<Plan, 'addresses' | 'mtu'>, input: PlanInput): Problem[] {
   const own = linkMtu(host, addresses.get(host))
   if (own === undefined) return []
-  if (input.isNewSwarm) {
-    if (mtu === undefined || mtu <= own) return []
-    const remedy = 'create the swarm with --data-path-mtu auto'
-    return input.mtu === undefined
-      ? [
-          warning(
-            host,
-            `its MTU is ${own}, and the swarm's is ${mtu}, so large packets are fragmented or lost: ${remedy}`,
-          ),
-        ]
-      : [error(host, `its MTU is ${own}, less than --data-path-mtu ${mtu}: ${remedy}`)]
-  }
+  if (input.isNewSwarm)
+    return mtu === undefined || mtu <= own
+      ? []
+      : [error(host, `its MTU is ${own}, less than --data-path-mtu ${mtu}: create the swarm with --data-path-mtu auto`)]
   const ofMembers = [...addresses].flatMap(([other, candidate]) => (other.member && linkMtu(other, candidate)) || [])
   const ofSwarm = mtu ?? Math.max(0, ...ofMembers)
   // If the swarm stores no MTU, each node uses that of its interface.

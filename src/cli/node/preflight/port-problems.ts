@@ -16,7 +16,6 @@ interface Network {
   readonly addresses: ReadonlyMap<Host, Candidate>
   readonly results: readonly ProbeResult[]
   readonly dataPath: DataPathName
-  readonly requiresDataPath: boolean
 }
 
 /** The effects of closed ports that a swarm can work without. A port that is not listed is not used. */
@@ -25,7 +24,6 @@ const COMMON_EFFECTS = {
   transfers: 'images and volumes go through the managers',
   leases: 'volumes have no automatic failover',
 }
-const NO_DATA_PATH = 'overlay networks, the routing mesh and the gateway do not work between them'
 const NO_ENCRYPTION = 'encrypted networks do not work'
 const EFFECTS: Readonly<Record<DataPathName, Partial<Record<Purpose, string>>>> = {
   vxlan: { ...COMMON_EFFECTS, wireguard: NO_ENCRYPTION, encryption: NO_ENCRYPTION },
@@ -36,7 +34,7 @@ const list = (items: readonly string[], separator = ', '): string => [...new Set
 
 /** Returns one problem for each host that others cannot reach on all ports of its chosen address. */
 export function portProblems(network: Network): Problem[] {
-  const { hosts, addresses, results, dataPath, requiresDataPath } = network
+  const { hosts, addresses, results, dataPath } = network
   const chosen = new Map([...addresses].map(([{ name }, { address }]) => [name, address]))
   const used = results.filter(
     (r) => r.candidate === chosen.get(r.to) && (isRequired(r, dataPath) || EFFECTS[dataPath][r.purpose]),
@@ -56,9 +54,7 @@ export function portProblems(network: Network): Problem[] {
     const failed = used.filter((r) => r.to === to.name && r.state !== 'open')
     if (failed.length === 0) return []
     const blocking = failed.filter((r) => isBlocking(r, to))
-    // A node joins and runs tasks without the data path, and its port can be opened later.
-    const fatal = blocking.filter((r) => requiresDataPath || r.purpose === 'manager')
-    const blocked = fatal.map((r) => r.from)
+    const blocked = blocking.map((r) => r.from)
     const shown = blocked.length > 0 ? failed.filter((r) => blocked.includes(r.from)) : failed
     const ports = list(shown.map((r) => `${r.port}/${r.protocol}`))
     const what = `${list(shown.map((r) => r.from))} cannot reach ${to.name} at ${list(shown.map((r) => r.address))} on ${ports}`
@@ -66,7 +62,7 @@ export function portProblems(network: Network): Problem[] {
     if (blocked.length > 0)
       return { severity: 'error', hosts: to.member ? blocked : [to.name], message: `${what}: ${remedy}` }
     const effects = list(
-      shown.map((r) => (blocking.includes(r) ? NO_DATA_PATH : EFFECTS[dataPath][r.purpose]!)),
+      shown.map((r) => EFFECTS[dataPath][r.purpose]!),
       '; ',
     )
     return { severity: 'warning', hosts: [], message: `${what} (${effects}): ${remedy}` }

@@ -121,8 +121,20 @@ export function updateRecord(tx: Transaction, stack: string, change: Partial<Pro
 
 /** Returns the paths of its node that a service mounts. A global service has those of all nodes, and does not count. */
 export function hostPathsOf(spec: ServiceSpec | null): string[] {
+  return pathsOnOneNode(spec, mountsOf(spec))
+}
+
+/** Returns those of `hostPathsOf` that the service writes to. */
+export function writtenHostPathsOf(spec: ServiceSpec | null): string[] {
+  return pathsOnOneNode(
+    spec,
+    mountsOf(spec).filter(({ readonly }) => !readonly),
+  )
+}
+
+function pathsOnOneNode(spec: ServiceSpec | null, mounts: readonly Mount[]): string[] {
   if (spec?.mode?.global || spec?.mode?.globalJob) return []
-  return mountsOf(spec)
+  return mounts
     .map(({ type, source, volumeDriver }) => (type === MountType.BIND ? source : (volumeDriver?.options.device ?? '')))
     .filter((source) => /^\/[^/]/.test(source))
     .map((source) => resolve(source))

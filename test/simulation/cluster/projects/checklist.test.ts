@@ -103,3 +103,40 @@ test.serial(
       t.notRegex(await project.succeed('status'), /Note/)
     }),
 )
+
+test.serial('a backup schedule is refused until each writable path is imported or excluded', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    publishImages(sim)
+    const mounts = ['/srv/uploads:/uploads', '/srv/cache/a:/cache', '/srv/certs:/certs:ro', '/tmp/x:/x']
+    const compose = (...more: string[]): string =>
+      composeFile({ name: 'shop', services: { app: { mounts: [...mounts, ...more] } } })
+    const project = new Checkout(sim, 'shop', { 'compose.yaml': compose() })
+    const uncovered = async (): Promise<string[]> =>
+      (JSON.parse((await project.run('check --json')).stdout) as ChecklistJson).Checks.flatMap(({ Findings }) =>
+        Findings.flatMap(({ Cause }) => /^shop writes to (\S+),/.exec(Cause)?.[1] ?? []),
+      ).sort()
+    const refusal = async (command: string): Promise<string> => {
+      const { status, stderr } = await project.run(command)
+      t.is(status, 1, command)
+      return stderr
+    }
+    await project.succeed('backup target add main /mnt/backups')
+    await project.succeed('deploy')
+    t.deepEqual(await uncovered(), ['/srv/cache/a', '/srv/uploads'])
+    t.regex(await refusal('protect --backup daily'), /--import \/srv\/uploads --import \/srv\/cache\/a".*--exclude/)
+    t.regex(await refusal('protect --backup daily --import /srv/uploads'), /would lack \/srv\/cache\/a:/)
+    t.regex(await refusal('protect --exclude /srv/other'), /name one of/)
+    t.regex(await refusal('protect --exclude /srv/uploads --import /srv/uploads'), /it is imported/)
+    t.notRegex(
+      await project.succeed('protect --backup daily --import /srv/uploads --exclude /srv/cache/'),
+      /not protected/,
+    )
+    await project.succeed('deploy')
+    t.deepEqual(await uncovered(), [])
+
+    project.write({ 'compose.yaml': compose('/srv/new:/new') })
+    t.regex(await refusal('deploy'), /would lack \/srv\/new:/)
+    await project.succeed('protect --exclude /srv/new')
+    await project.succeed('deploy')
+  }),
+)

@@ -1,0 +1,36 @@
+// Recognizes files with the key of a backup target, which builds and deploys leave out. The key opens all data and secrets.
+import { type BigIntStats, readFileSync, type Stats } from 'node:fs'
+import { relative } from 'node:path'
+import { fileText } from '../common/file-text.js'
+import { printable } from '../common/printable.js'
+import { BACKUP_KEY } from '../common/rules/backup-key.js'
+
+/** The size of a key alone, and a size that leaves room for the saved output of `backup target add` in UTF-16. */
+const BYTES_MIN = 73
+const BYTES_MAX = 2048
+
+/** Whether a file has a backup key, whatever its name. Only small regular files are read. */
+export function isBackupKeyFile(path: string | Buffer, stats: Stats | BigIntStats): boolean {
+  if (!stats.isFile() || stats.size < BYTES_MIN || stats.size > BYTES_MAX) return false
+  try {
+    return BACKUP_KEY.test(fileText(readFileSync(path)))
+  } catch {
+    // A file that cannot be read cannot be sent either.
+    return false
+  }
+}
+
+/** The files that this command has warned of. A deploy reads a build context several times. */
+const reported = new Set<string>()
+
+/** Warns, once for each file, that a key is left out. By default it writes to standard error. */
+export function reportBackupKeyFile(
+  path: string,
+  warn: (message: string) => unknown = (message) => process.stderr.write(`WARNING: ${message}\n`),
+): void {
+  if (reported.has(path)) return
+  reported.add(path)
+  warn(
+    `${printable(relative('', path))} has a backup key, and is left out: move it out of the project. If an earlier version has sent it, replace the backup target`,
+  )
+}
