@@ -47,16 +47,13 @@ test('a base service in an inactive profile is built first, unless nothing is bu
   t.notRegex((await dryRun(`${build}, image: published`, { others })).plan, /p-base/)
 })
 
-test('the leader is asked to resolve a kept image only if all managers can', async (t) => {
+test('the leader is asked to resolve a kept image', async (t) => {
   const project = projectOf('services: {a: {image: published, pull_policy: missing}}')
   const old = { Spec: serviceSpec(project, 'a', () => ({ id: '', name: '' })) } as Service
-  for (const ProjectImages of [true, undefined]) {
-    const get = async (path: string) => (path.endsWith('/capabilities') ? { ProjectImages } : api.get(path))
-    const images = new ImageResolver({ ...api, get } as Api, 'always', () => {})
-    const run = { api: images.api, images, flags: { dryRun: true } } as StackDeploy
-    await prepareImages(run, project, { services: [old], networks: [], tasks: [] }, null)
-    t.deepEqual([images.keepsImage.size, images.isResolvedByLeader], [1, Boolean(ProjectImages)])
-  }
+  const images = new ImageResolver(api as Api, 'always', () => {})
+  const run = { api: images.api, images, flags: { dryRun: true } } as StackDeploy
+  await prepareImages(run, project, { services: [old], networks: [], tasks: [] }, null)
+  t.deepEqual([images.keepsImage.size, images.isResolvedByLeader], [1, true])
 })
 
 test('pull_policy decides whether a service follows its tag in the registry', async (t) => {

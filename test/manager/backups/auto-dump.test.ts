@@ -78,7 +78,10 @@ test('a dump says what it lacks', (t) => {
   const HELP = '  -H, --dump-history  Dump system-versioned tables with history'
   t.notRegex(dumpWith({ HELP }), /warning|--dump-history|--force/)
   t.regex(dumpWith({ HELP, HISTORY: 'timestamp' }), /^mariadb-dump.*--dump-history/)
-  for (const env of [{ HELP: '', HISTORY: 'timestamp' }, { HELP, HISTORY: 'timestamp\nbigint' }])
+  for (const env of [
+    { HELP: '', HISTORY: 'timestamp' },
+    { HELP, HISTORY: 'timestamp\nbigint' },
+  ])
     t.regex(dumpWith(env), /lacks the history .*\n(?!.*--dump-history)/)
   t.regex(dumpWith({ HIDDEN_ROUTINES: '2' }), /lacks 2 stored routines.*\n.*--routines\|--force(?!.*--routines)/)
 })
