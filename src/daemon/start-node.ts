@@ -1,7 +1,9 @@
 // The third step of a daemon's start: what runs tasks and reports on the host, and the cluster node, which is not started yet.
+
 import { join } from 'node:path'
 import { type Alert, TunnelEndpoint } from '#proto'
 import type { Api } from '../api/index.js'
+import { requestContainer } from '../api/index.js'
 import type { BuildKit } from '../buildkit/index.js'
 import { DOCKER_VERSION } from '../common/index.js'
 import type { Logger } from '../common/log.js'
@@ -74,6 +76,7 @@ export async function createNode(host: Host, parts: EngineParts & { readonly bui
     protectedImages,
   })
   const executor = createExecutor(executorOptions, {
+    requestContainer,
     engine,
     gateway,
     mounts: native(),

@@ -119,6 +119,10 @@ export class Containers implements ContainerService {
     await this.#find(reference).lifecycle.request({ type: 'pause' })
   }
 
+  async checkHealthEarly(reference: string): Promise<void> {
+    await this.#find(reference).health?.probeEarly()
+  }
+
   async unpause(reference: string): Promise<void> {
     await this.#find(reference).lifecycle.request({ type: 'unpause' })
   }

@@ -253,6 +253,8 @@ export interface ContainerService {
   kill(reference: string, signal: string): Promise<void>
   pause(reference: string): Promise<void>
   unpause(reference: string): Promise<void>
+  /** Runs the health check of a container that has not passed it yet, beside its interval. Only a pass counts. */
+  checkHealthEarly(reference: string): Promise<void>
   rename(reference: string, name: string): Promise<void>
   update(reference: string, changes: HostConfig): Promise<{ readonly warnings: readonly string[] }>
   remove(

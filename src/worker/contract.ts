@@ -23,6 +23,7 @@ import type {
   TunnelEndpoint,
   UsageReport,
 } from '#proto'
+import type { DomainCheckJson } from '../common/api/rehearsal.js'
 import type { TlsIdentity } from '../common/grpc/index.js'
 import type { Clock, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
@@ -41,12 +42,18 @@ export interface TaskExit {
   readonly isInterrupted?: boolean
 }
 
+export interface ObservedTask {
+  /** The TCP ports on which it listens, other than on loopback; null if they cannot be read. */
+  readonly ports: readonly number[] | null
+  readonly hasHealthCheck: boolean
+}
+
 /** Gets a task's readiness whenever that may have changed. `message` becomes the task's error. */
 export type ReadinessListener = (readiness: TaskReadiness, message: string) => void
 
 /**
- * Drives one task's container for the task's state machine. Calls never overlap, except those of `status`, `logs` and
- * `listeningPorts`. If the task can never run (bad mount, no such image), the error is a ShoalError with fields {rejected: true}. Other
+ * Drives one task's container for the task's state machine. Calls never overlap, except those of `status`, `logs`,
+ * `listeningPorts`, `observe` and `request`. If the task can never run (bad mount, no such image), the error is a ShoalError with fields {rejected: true}. Other
  * errors mean REJECTED in `prepare`, and FAILED elsewhere.
  */
 export interface TaskController {
@@ -66,6 +73,10 @@ export interface TaskController {
   wait(signal: AbortSignal, onReadiness?: ReadinessListener): Promise<TaskExit>
   /** The TCP ports that gateways can connect to now. Null if the task has a health check or no domain, or if they cannot be read. */
   listeningPorts?(): Promise<readonly number[] | null>
+  /** Reads what shows whether the running task has finished its start. */
+  observe?(): Promise<ObservedTask>
+  /** Sends a request to the task. Resolves with the status, or with null if the port is closed. */
+  request?(request: DomainCheckJson, signal: AbortSignal): Promise<number | null>
   /** Before a running task is stopped: waits until it has finished the requests that gateways sent it. */
   drain?(signal: AbortSignal): Promise<void>
   /** Sends the stop signal, and SIGKILL after the grace period. */

@@ -1,6 +1,6 @@
 import { type NetworkAttachment, type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
 import type { TaskJson, TaskNetworkJson, TaskStatusJson, TaskSummaryJson } from '../../common/api/task.js'
-import { awaitsPort, closedPort, closedPortText } from '../../common/rules/listening.js'
+import { awaitsResponse, isStartingUp, startupText } from '../../common/rules/startup.js'
 import { annotationsJson, driverJson, metaJson, timeJson, versionJson } from './proto.js'
 import { ipamConfigJson, networkSpecJson } from './swarm.js'
 import { genericJson, portJson, taskSpecJson } from './task-spec.js'
@@ -61,7 +61,11 @@ export function taskJson(t: Task): TaskJson {
       ...(s?.message ? { Message: s.message } : {}),
       ...errorJson(t),
       ...(t.blockedStop ? { StopBlocked: true } : {}),
-      ...(s?.readiness ? { NotReady: NOT_READY[s.readiness] } : awaitsPort(t) ? { NotReady: 'port' } : {}),
+      ...(s?.readiness
+        ? { NotReady: NOT_READY[s.readiness] }
+        : isStartingUp(t)
+          ? { NotReady: awaitsResponse(t) ? 'response' : 'port' }
+          : {}),
       ...(s?.isStable ? { Stable: true } : {}),
       ...(s?.endReason ? { EndReason: END_REASONS[s.endReason] } : {}),
       ...(s?.container
@@ -100,7 +104,7 @@ export const taskSummaryJson = (t: Task, isUpToDate: boolean): TaskSummaryJson =
 /** Docker's client shows nothing else, so this also says why a task is not stopped. */
 function errorJson(task: Task): Pick<TaskStatusJson, 'Err'> {
   const { status, blockedStop: stop } = task
-  const closed = awaitsPort(task) && `not ready: it ${closedPortText(task, closedPort(task)!)}`
+  const closed = isStartingUp(task) && `not ready: it ${startupText(task)}`
   const error = status?.err || closed || (stop && (stop.isTransient ? stop.cause : `${stop.cause}: ${stop.remedy}`))
   return error ? { Err: error } : {}
 }

@@ -43,7 +43,7 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
       try {
         const container = m.engine.containers.get(params.id)
         const status = await (m.checkContainer?.(container, check, abort.signal) ??
-          statusOf(container, check, abort.signal))
+          requestContainer(container, check, abort.signal))
         if (status === null) return { Failure: 'no connection', IsClosed: true }
         return { Failure: status < 400 ? '' : `status ${status}`, IsClosed: false, Status: status }
       } catch (caught) {
@@ -62,7 +62,11 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
  * Returns the HTTP status of a check, or null if the port is closed. A check without a path passes once it has
  * connected.
  */
-async function statusOf(container: ContainerView, check: DomainCheckJson, signal: AbortSignal): Promise<number | null> {
+export async function requestContainer(
+  container: ContainerView,
+  check: DomainCheckJson,
+  signal: AbortSignal,
+): Promise<number | null> {
   const socket = await connectToContainer(container, check.Port).catch(() => null)
   if (socket && check.Path !== '') return requestStatus(socket, check, signal)
   socket?.destroy()

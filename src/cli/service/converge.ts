@@ -66,7 +66,8 @@ export async function waitForConvergence(
     )
     if (Reason === 'task_failed') throw failure(`service ${Name}: ${Message}`)
     // Jobs may take turns with a volume.
-    const needsOperator = Reason === 'port_closed' || (Reason === 'volume_in_use' && !isJob(Mode))
+    const needsOperator =
+      Reason === 'port_closed' || Reason === 'no_response' || (Reason === 'volume_in_use' && !isJob(Mode))
     if (needsOperator && poll.blockedMs > BLOCKED_TIMEOUT_MS)
       throw failure(`service ${Name}: ${Message}. The change stays, and the task waits`)
     const down = poll.blockedMs >= DOWN_NODE_TIMEOUT_MS ? await poller.downNodes() : []

@@ -57,6 +57,8 @@ export class ServiceRow {
     const isNew = logLine !== '' && logLine !== this.#logLine
     if (nowMs - this.#shownMs < (isNew ? LOG_LINE_DELAY_MS[this.progress.style ?? 'plain'] : SILENCE_MAX_MS)) return
     const { Name, Condition } = this.last!
+    // A project's service that is up only waits for the others.
+    if (Condition?.Reason === 'stable') return
     const why = printable(Condition?.Message || Condition?.LastError || '')
     const elapsed = `after ${elapsedText(nowMs - this.#firstMs)}`
     const text = why.startsWith('waiting ')

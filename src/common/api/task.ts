@@ -23,7 +23,7 @@ export interface TaskStatusJson {
   readonly Message?: string
   readonly Err?: string
   readonly StopBlocked?: boolean
-  readonly NotReady?: 'unhealthy' | 'paused' | 'backup' | 'port'
+  readonly NotReady?: 'unhealthy' | 'paused' | 'backup' | 'port' | 'response'
   readonly Stable?: boolean
   readonly EndReason?: 'exited' | 'unhealthy' | 'rejected' | 'host_down' | 'evicted' | 'stopped'
   readonly ContainerStatus?: { readonly ContainerID: string; readonly PID: number; readonly ExitCode: number }

@@ -14,6 +14,7 @@ export const CONDITION_REASONS = {
     'not_ready',
     'volume_in_use',
     'port_closed',
+    'no_response',
   ],
   /** The specification that was last sent does not work. After `rolled_back`, the earlier one runs. */
   failed: ['task_failed', 'crash_loop', 'update_paused', 'rollback_paused', 'rolled_back'],

@@ -19,6 +19,7 @@ export class Container {
     view(): ContainerState['health']
     stop(): void
     markUnhealthy(): void
+    probeEarly(): Promise<void>
     setPaused(paused: boolean): void
   } | null = null
   /** Emits the deferred `die` event; null if none is pending. */

@@ -36,6 +36,7 @@ export class HealthMonitor {
   #isStopped = false
   #isPaused = false
   #pauses = 0
+  #runningProbes = 0
   #hasIgnoredLastProbe = false
   readonly #timers: ContainerTimers
   /** The time for which earlier runs of the container were frozen. */
@@ -72,6 +73,12 @@ export class HealthMonitor {
     if (paused) this.#pauses++
   }
 
+  /** Runs an additional check, unless one is running or has passed. Its failure does not count. */
+  async probeEarly(): Promise<void> {
+    if (this.#state.status !== 'healthy' && !this.#isStopped && !this.#isPaused && this.#runningProbes === 0)
+      await this.#probe({ isEarly: true })
+  }
+
   #sinceStartMs(): number {
     return this.ctx.clock.now() - this.live.startedAtMs - (this.#timers.suspendedMs - this.#frozenBeforeMs)
   }
@@ -84,18 +91,20 @@ export class HealthMonitor {
     })
   }
 
-  async #probe(): Promise<void> {
+  async #probe({ isEarly = false } = {}): Promise<void> {
     const startMs = this.ctx.clock.now()
     const pauses = this.#pauses
     const frozenMs = this.#timers.suspendedMs
     let outcome: { readonly exitCode: number; readonly output: string }
+    this.#runningProbes++
     try {
       outcome = await this.#run()
     } catch (caught) {
       outcome = { exitCode: -1, output: ShoalError.from(caught).message }
     }
+    this.#runningProbes--
     // A check that was paused with its container fails by its timeout, which says nothing about the container.
-    if (this.#isStopped || (this.#pauses !== pauses && outcome.exitCode !== 0)) return
+    if (this.#isStopped || ((isEarly || this.#pauses !== pauses) && outcome.exitCode !== 0)) return
     // A failure after a long freeze is ignored, but not twice in a row: frequent snapshots must not hide a real one.
     const wasFrozen = this.#timers.suspendedMs - frozenMs >= LONG_FREEZE_MS
     this.#hasIgnoredLastProbe = wasFrozen && outcome.exitCode > 0 && !this.#hasIgnoredLastProbe

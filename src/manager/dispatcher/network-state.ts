@@ -13,6 +13,7 @@ import {
 } from '#proto'
 import { forEachInSteps, runAtOnce, STACK_LABEL, type Steps } from '../../common/index.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
+import { awaitsResponse } from '../../common/rules/startup.js'
 import { taskHostname } from '../../common/rules/task-template.js'
 import { equal, isWanted, scopedAliases, taskName } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
@@ -85,6 +86,7 @@ function endpointsOf(
         ready: availability === 'ready',
         targetPorts: n.network.spec?.ingress ? targetPorts : {},
         listening: n.network.spec?.gateway ? (task.status?.listening ?? null) : null,
+        isStarting: n.network.spec?.gateway === true && awaitsResponse(task),
         isStopping: n.network.spec?.gateway === true && !isWanted(task),
         // The ingress and gateway networks have no DNS names, and their updates go to many nodes.
         ...(n.network.spec?.ingress || n.network.spec?.gateway
@@ -360,6 +362,7 @@ export class NetworkState {
 
 const sameEndpoint = (a: NetworkEndpoint, b: NetworkEndpoint): boolean =>
   a.ready === b.ready &&
+  a.isStarting === b.isStarting &&
   a.isStopping === b.isStopping &&
   a.publishNotReady === b.publishNotReady &&
   a.address === b.address &&

@@ -1,6 +1,6 @@
 import { type Node, RestartCondition, type Service, type Task, TaskState, Task as TaskType, UpdateState } from '#proto'
 import { rfc3339, runAtOnce } from '../../common/index.js'
-import { awaitsPort, closedPort, closedPortText } from '../../common/rules/listening.js'
+import { isStartingUp, startupText } from '../../common/rules/startup.js'
 import { autoscaleRemarks } from '../autoscale/explain.js'
 import {
   autoscalePolicy,
@@ -264,7 +264,7 @@ function explainState(view: View, service: Service, task: Task, nowMs: number): 
   if (state === TaskState.TASK_PENDING) return error || 'waits for the scheduler'
   if (task.blockedStop) return `runs on ${node}; ${task.blockedStop.cause}: ${task.blockedStop.remedy}`
   if (isUnready(task)) return `runs on ${node}, and is ${error}`
-  if (isWanted(task) && awaitsPort(task)) return `runs on ${node}, but ${closedPortText(task, closedPort(task)!)}`
+  if (isWanted(task) && isStartingUp(task)) return `runs on ${node}, but ${startupText(task)}`
   if (state === TaskState.TASK_RUNNING) return `runs on ${node}`
   const startMs = clusterMs(task.startAfter)
   if (task.predecessorId !== '' && startMs <= nowMs && state < TaskState.TASK_READY)

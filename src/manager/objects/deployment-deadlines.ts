@@ -2,6 +2,7 @@
 
 import { type Cutover, CutoverState, type Deployment } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
+import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { type OperationStep, transferLimitMs } from './operation-contract.js'
 import { isPhaseRunning } from './phases.js'
@@ -14,10 +15,19 @@ type View = Pick<ReadView, 'get' | 'list' | 'byName'>
 const STEP_LIMIT_MS = 10 * 60_000
 /** How many times as long as on the copy the services may take in production. */
 const REHEARSED_TIME_FACTOR = 3
+/** The least time that a cutover waits for a port or a page, in ms. */
+const READY_LIMIT_MIN_MS = 60_000
 
 /** Returns how long the services of a rehearsed deployment may take to start in production, with their jobs, in ms. */
 export const startLimitMs = ({ project, options }: Deployment): number =>
   Math.max(STEP_LIMIT_MS, REHEARSED_TIME_FACTOR * (project?.rehearsal?.startMs ?? 0), options?.timeoutMs ?? 0)
+
+/** Returns how long a cutover waits for a port or a page that the copy has had, in ms. Then it is undone. */
+export function readyLimitMs(deployment: Deployment): number {
+  const startMs = deployment.project?.rehearsal?.startMs ?? 0
+  if (startMs === 0) return startLimitMs(deployment)
+  return Math.max(READY_LIMIT_MIN_MS, REHEARSED_TIME_FACTOR * startMs, deployment.options?.timeoutMs ?? 0)
+}
 
 /** Returns a step that may take as long as a transfer of these volumes. */
 export function outageStep(
@@ -44,7 +54,8 @@ export function rehearsalStep(view: View, { id, stack, options, meta }: Deployme
   )
   return {
     ...begun,
-    limitMs: Math.max(begun.limitMs, options?.timeoutMs ?? 0),
+    // The wait for a port or a page ends by itself.
+    limitMs: Math.max(begun.limitMs, (options?.timeoutMs ?? PORT_TIMEOUT_MS) + READY_LIMIT_MIN_MS),
     remedy: remedy(
       step`see what it waits for with \`shoal stack wait ${copy?.stack ?? stack}\``,
       step`or end the rehearsal, which has not changed production, with \`shoal stack cancel ${stack}\``,

@@ -4,6 +4,7 @@ import { LABELS } from '../../common/rules/label-table.js'
 import { awaitsPort, domainPorts } from '../../common/rules/listening.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
+import { awaitsResponse, startupRequests } from '../../common/rules/startup.js'
 import { withoutConstantHostname } from './constant-hostname.js'
 import { matchesConstraints, matchesPlatforms } from './constraints.js'
 import { equal } from './equal.js'
@@ -81,6 +82,10 @@ export function isDirty(task: Task, service: Service, node: Node | null): boolea
     awaitsPort(task) &&
     !equal(domainPorts(task.serviceAnnotations, have), domainPorts(service.spec?.annotations, want))
   )
+    return true
+  // The same holds for a response, as after a maintenance page has got `shoal.domain.check`.
+  const serviceAnnotations = service.spec?.annotations ?? null
+  if (awaitsResponse(task) && !equal(startupRequests(task), startupRequests({ serviceAnnotations, spec: want })))
     return true
   const state = stateOf(task)
   // One that does not run may have failed because of its volume's former size.

@@ -13,6 +13,7 @@ import {
   type ServiceCondition,
   stateOfReason,
 } from '../../common/rules/service-condition.js'
+import { awaitsResponse, isStartingUp, isStartupOverdue, startupText } from '../../common/rules/startup.js'
 import { awaitsAddresses, isAddressJob } from './address-job.js'
 import { effectiveConstraints, matchesConstraints } from './constraints.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
@@ -45,7 +46,7 @@ import {
   isUnschedulable,
   isWaitingForVolume,
 } from './task-health.js'
-import { serviceInSetup } from './tolerated-exits.js'
+import { excusingService } from './tolerated-exits.js'
 
 const STATE_NAMES = new Map(
   Object.entries(TaskState).map(([name, state]) => [state, name.slice('TASK_'.length).toLowerCase()]),
@@ -137,7 +138,7 @@ class SlotSummary {
   blocked: [ConditionReason, string] | null = null
   /** How many tasks are in each state before running. */
   readonly starting: Record<string, number> = {}
-  /** The message about a running task that may still open its port. */
+  /** The message about a running task that has not finished its start. */
   awaitedPort = ''
   readonly runsToCompletion: boolean
 
@@ -220,11 +221,9 @@ class SlotSummary {
     const failed = last && hasEndedByItself(last) && this.#isCurrent(last) ? last : null
     const error = failed ? errorOf(failed) || 'its task has failed' : ''
     const failures = next?.earlierFailures ?? (failed ? failuresInRow(failed) : 0)
-    const database = failures > 0 && serviceInSetup(this.view, this.service, failed ?? next!)
+    const starting = failures > 0 && excusingService(this.view, this.service, failed ?? next!)
     this.lastError ||=
-      database && next
-        ? `${error || 'its task has exited'}; it is restarted while ${database} may be setting up its data`
-        : error
+      starting && next ? `${error || 'its task has exited'}; it is restarted while ${starting} is starting` : error
     const newest = slot.at(-1)!
     const restart = newest.spec?.restart
     const isLastAttempt =
@@ -234,7 +233,7 @@ class SlotSummary {
     // A task is shut down in the same transaction that creates its replacement.
     if (isLastAttempt && !slot.some(isWanted) && this.#isCurrent(newest))
       this.failure = ['task_failed', error || errorOf(newest) || 'its task was stopped, and is not restarted']
-    else if (isCrashLoop(failures) && !database)
+    else if (isCrashLoop(failures) && !starting)
       this.failure ??= ['crash_loop', error || `${failures} tasks have ended`]
     if (!next?.status) return
     const { state, err } = next.status
@@ -246,13 +245,26 @@ class SlotSummary {
     if (isUnready(next)) this.blocked ??= ['not_ready', `a task is ${err}`]
     if (isUnschedulable(next)) this.blocked ??= [state === TaskState.TASK_NEW ? 'no_address' : 'unschedulable', err]
     const port = isRunning(next) && isOfProject(next.spec) ? closedDomainPort(next, this.service) : undefined
-    if (port === undefined) return
+    if (port === undefined) {
+      this.#explainStartup(next)
+      return
+    }
     const closed = `a task ${closedPortText(next, port)}`
     // The task does not wait for the port if it started long ago, and only the domain's label has changed since.
     if (!awaitsPort(next)) this.blocked ??= ['port_closed', closed]
     else if (next.status.listening?.isOverdue)
       this.blocked ??= ['port_closed', `${closed} after ${PORT_TIMEOUT_MS / 60_000} minutes`]
     else this.awaitedPort ||= `waiting for a task to accept connections on port ${port}${openPortsText(next)}`
+  }
+
+  /** Notes what a running task waits for whose domains have open ports. */
+  #explainStartup(task: Task): void {
+    if (!isStartingUp(task)) return
+    const text = startupText(task)
+    const remedy = awaitsResponse(task) ? ' (if that is intended, name a path that answers in shoal.domain.check)' : ''
+    if (isStartupOverdue(task))
+      this.blocked ??= ['no_response', `a task ${text} after ${PORT_TIMEOUT_MS / 60_000} minutes${remedy}`]
+    else this.awaitedPort ||= `waiting for a task that ${text}${remedy}`
   }
 
   #isInScope(key: string): boolean {

@@ -1,7 +1,7 @@
 // Whether a task works, from what its status records (docs/internals/orchestration.md, "Task health").
 
 import { type Node, type Task, TaskEndReason, TaskReadiness, TaskState, type TaskStatus } from '#proto'
-import { awaitsPort } from '../../common/rules/listening.js'
+import { isStartingUp } from '../../common/rules/startup.js'
 import { UNHEALTHY_ERROR } from '../../common/rules/unhealthy.js'
 import { ENFORCER_MESSAGE, isTerminal, isWanted, stateOf } from './task.js'
 
@@ -16,7 +16,7 @@ export const isUnready = (task: Task): boolean =>
     task.status?.readiness === TaskReadiness.READINESS_PAUSED)
 
 /** Whether the task runs and works. A backup may have suspended it for a moment. */
-export const isReady = (task: Task): boolean => isRunning(task) && !isUnready(task) && !awaitsPort(task)
+export const isReady = (task: Task): boolean => isRunning(task) && !isUnready(task) && !isStartingUp(task)
 
 /** Whether the task has run for its monitor period. It may have ended since. */
 export const isStable = (task: Task): boolean => task.status?.isStable ?? false

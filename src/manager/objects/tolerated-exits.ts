@@ -1,74 +1,128 @@
-// Which exits of its new tasks a deploy tolerates (docs/reference/projects.md, "Starts and exits"). Pure.
+// Which exits of its new tasks a deployment tolerates (docs/reference/projects.md, "Starts and exits"). Pure.
 
-import { type Deployment, DeploymentState, type Service, StepAction, type Task, TaskEndReason, TaskState } from '#proto'
-import { isOfProject } from '../../common/rules/listening.js'
+import {
+  type Deployment,
+  DeploymentState,
+  type DeploymentStep,
+  type Service,
+  StartupWait,
+  StepAction,
+  type Task,
+  TaskEndReason,
+  TaskState,
+} from '#proto'
+import { awaitsPort, isOfProject } from '../../common/rules/listening.js'
+import { nameInCopy } from '../../common/rules/sealed-copy.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
-import { activeCutover, closingDeployment } from './cutover.js'
-import { phaseNamed } from './phases.js'
-import { stackOf } from './stack.js'
+import { closingDeployment, waitsForRelease } from './cutover.js'
+import { isDirty } from './outdated-task.js'
+import { projectOrder } from './project-order.js'
+import { isDeploying, stackOf } from './stack.js'
 import type { ReadView } from './store-contract.js'
-import { createdMs, isJob, isTerminal, stateOf, statusMs } from './task.js'
-import { endReason, hasEndedByItself, isRunning } from './task-health.js'
+import { createdMs, isJob, isTerminal, isWanted, stateOf, statusMs } from './task.js'
+import { endReason, hasEndedByItself, hasFailedByItself } from './task-health.js'
 import { clusterMs } from './time.js'
 
-/** How long after its start a new database may be setting up its data, in ms. */
-const SETUP_MAX_MS = 5 * 60_000
-/** The same on a copy of the data and in a cutover, where a database only recovers. */
-const RECOVERY_MAX_MS = 30_000
+/** How long a task that is not ready excuses the exits of others, in ms. */
+const EXCUSE_MAX_MS = 5 * 60_000
+/** How long a task without a health check is assumed to need once it runs or listens, in ms, and how long if it has data to recover. */
+const START_MS = 5000
+const RECOVERY_MS = 15_000
+/** How long a task may take to exit after it has failed to connect, in ms. */
+const EXIT_DELAY_MS = 10_000
 
 type View = Pick<ReadView, 'get' | 'list' | 'iterateTasksOfService'>
 
 /**
  * Whether an update goes on after this exit of one of its tasks. A cutover starts all services anew, as its rehearsal has done on the
- * copy. So it has the rule of new services, which fail only by a crash loop.
+ * copy. So they fail only by a crash loop, unless the task has been ready and the copy had no exit.
  */
-export const isToleratedExit = (view: View, service: Service, task: Task): boolean =>
-  (!isCrashLoop(failuresInRow(task)) && closingDeployment(view, stackOf(service.spec)) !== undefined) ||
-  serviceInSetup(view, service, task) !== undefined
+export function isToleratedExit(view: View, service: Service, task: Task): boolean {
+  if (excusingService(view, service, task) !== undefined) return true
+  const closing = closingDeployment(view, stackOf(service.spec))
+  if (!closing || isCrashLoop(failuresInRow(task))) return false
+  const isUnexpected =
+    closing.state === DeploymentState.DEPLOYMENT_RUNNING &&
+    closing.project!.rehearsal!.probes?.servicesWithoutExits.includes(nameOf(service))
+  return !(isUnexpected && hasBeenReady(task))
+}
+
+/** Whether a task has shown that it was ready, by more than running. */
+function hasBeenReady({ status }: Task): boolean {
+  const startup = status?.startup
+  return startup?.wait === StartupWait.STARTUP_DONE && (startup.hasHealthCheck || startup.ports.length > 0)
+}
 
 /**
- * Returns the name of the service whose setup may explain an exit; undefined if there is none. `last` is the task that has
- * ended or, if the task history no longer has it, its replacement.
+ * Returns the name of a service that the same deployment has started, and that was not ready at an exit; undefined if there is none.
+ * `last` is the task that has ended or, if the task history no longer has it, its replacement.
  */
-export function serviceInSetup(view: View, service: Service, last: Task): string | undefined {
+export function excusingService(view: View, service: Service, last: Task): string | undefined {
   if (!isOfProject(last.spec) || isJob(service)) return undefined
   if (isTerminal(last) && endReason(last) !== TaskEndReason.END_EXITED) return undefined
-  const deployment = view
-    .list('deployment')
-    .find(({ stack, state }) => stack === stackOf(service.spec) && state === DeploymentState.DEPLOYMENT_RUNNING)
+  const stack = stackOf(service.spec)
+  const deployment = view.list('deployment').find((d) => d.stack === stack && isDeploying(d))
   if (!deployment) return undefined
-  const sinceMs = activeCutover(deployment) ? clusterMs(deployment.meta?.createdAt) : 0
+  const { id, firstStep, stepCount } = deployment
+  const steps = Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`)!)
+  const stepOf = (other: Service): DeploymentStep | undefined => steps.find(({ name }) => name === nameOf(other))
+  const services = view.list('service').filter((other) => stackOf(other.spec) === stack && !other.pendingDelete)
   const exitMs = isTerminal(last) ? statusMs(last) : createdMs(last)
-  const isInSetup = (task: Task, setupMs: number): boolean =>
-    isRunning(task)
-      ? exitMs < statusMs(task) + setupMs
-      : stateOf(task) >= TaskState.TASK_ASSIGNED && stateOf(task) < TaskState.TASK_RUNNING
-  const limitsMs = setupLimits(view, deployment, service)
-  return view.list('service').find((other) => {
-    const setupMs = limitsMs.get(other.spec?.annotations?.name)
-    if (!setupMs || !mayBeDatabase(other)) return false
-    // In a cutover, the history also has the tasks from before the stop.
-    const tasks = [...view.iterateTasksOfService(other.id)].filter((task) => createdMs(task) >= sinceMs)
-    return (
-      tasks.some((task) => isInSetup(task, setupMs)) &&
-      !tasks.some((task) => hasEndedByItself(task) || task.earlierFailures > 0)
-    )
-  })?.spec?.annotations?.name
+  const starting = services.filter((other) => {
+    if (other.id === service.id || other.spec?.schedule?.cron || waitsForRelease(deployment, other)) return false
+    const untilMs = startingUntilMs(view, deployment, other, stepOf(other))
+    return createdMs(last) < untilMs && exitMs < untilMs + EXIT_DELAY_MS
+  })
+  if (starting.length === 0) return undefined
+  const order = projectOrder(
+    services.map((one) => ({ spec: one.spec!, dependsOn: stepOf(one)?.dependencies.map(({ name }) => name) ?? [] })),
+  )
+  return starting.map(nameOf).find((name) => !order.get(name)!.uses.has(nameOf(service)))
 }
 
-/** Returns the time for the setup of each other service that the deploy starts anew, in ms by name, unless it depends on this one. */
-function setupLimits(view: View, deployment: Deployment, { spec }: Service): Map<string | undefined, number> {
-  const own = spec?.annotations?.name
-  const isCopy = phaseNamed(deployment, 'copy') !== undefined
-  const limitsMs = new Map<string | undefined, number>()
-  for (let i = 0; i < deployment.stepCount; i++) {
-    const { name, action, starts, dependencies } = view.get('deploymentStep', `${deployment.id}/${i}`)!
-    const isNew = action === StepAction.STEP_CREATE || starts
-    if ((isNew || activeCutover(deployment)) && name !== own && !dependencies.some((d) => d.name === own))
-      limitsMs.set(name, isNew && !isCopy ? SETUP_MAX_MS : RECOVERY_MAX_MS)
-  }
-  return limitsMs
+/** Returns until when a service had no ready task, in ms. It is 0 if the deployment has not started it, or if it has exited itself. */
+function startingUntilMs(view: View, deployment: Deployment, service: Service, step?: DeploymentStep): number {
+  const tasks = [...view.iterateTasksOfService(service.id)]
+  const started = tasks.filter(
+    (task) =>
+      createdMs(task) >= clusterMs(deployment.meta?.createdAt) &&
+      !isDirty(task, service, view.get('node', task.nodeId)),
+  )
+  const hasExited = isJob(service) ? hasFailedByItself : hasEndedByItself
+  if (started.length === 0 || started.some((task) => hasExited(task) || task.earlierFailures > 0)) return 0
+  const mustListen = hasData(service) && isFirstStart(view, service, step)
+  const wanted = (isJob(service) ? started : tasks).filter((task) => isWanted(task) && task.replace === null)
+  return wanted.length > 0 ? wanted.reduce((ms, task) => Math.min(ms, readyMs(task, service, mustListen)), Infinity) : 0
 }
 
-const mayBeDatabase = (service: Service): boolean =>
-  !isJob(service) && !service.pendingDelete && !!service.spec?.task?.container?.mounts.some((mount) => !mount.readonly)
+/** Returns when a task was ready for other services, or else until when it is awaited, in ms. A starting page does not count. */
+function readyMs(task: Task, service: Service, mustListen: boolean): number {
+  const { hasHealthCheck = false, listeningSinceMs = 0, wait } = task.status?.startup ?? {}
+  const [sinceMs, latestMs] = [statusMs(task), statusMs(task) + EXCUSE_MAX_MS]
+  if (isJob(service)) return isTerminal(task) ? sinceMs : latestMs
+  if (stateOf(task) < TaskState.TASK_RUNNING || awaitsPort(task) || wait === StartupWait.STARTUP_PORT) return latestMs
+  // The health check of a new database may pass against its temporary server.
+  if (mustListen && listeningSinceMs === 0) return latestMs
+  if (hasHealthCheck) return mustListen ? Math.max(sinceMs, listeningSinceMs) : sinceMs
+  const isAwaited = mustListen || Boolean(task.startupProbe?.ports.length || task.status?.listening)
+  return Math.min(
+    latestMs,
+    Math.max(sinceMs, isAwaited ? listeningSinceMs : 0) + (hasData(service) ? RECOVERY_MS : START_MS),
+  )
+}
+
+/** Whether the service is new, and may be a server. On a copy, that is so only if it listens in production. */
+function isFirstStart(view: View, service: Service, step: DeploymentStep | undefined): boolean {
+  if (step?.action !== StepAction.STEP_CREATE && !step?.starts) return false
+  const stack = stackOf(service.spec)
+  const source = view.get('projectRecord', stack)?.copy?.source
+  if (!source) return true
+  const original = view
+    .list('service')
+    .find((other) => stackOf(other.spec) === source && nameInCopy(nameOf(other), { source, stack }) === nameOf(service))
+  return !original || [...view.iterateTasksOfService(original.id)].some((task) => task.status?.startup?.ports.length)
+}
+
+const nameOf = ({ spec }: Service): string => spec?.annotations?.name ?? ''
+
+const hasData = ({ spec }: Service): boolean => spec?.task?.container?.mounts.some(({ readonly }) => !readonly) ?? false

@@ -3,7 +3,8 @@ import { ErrorLimitCheck, TaskState } from '#proto'
 import type { Clock, Rng, Steps, Timer } from '../../common/index.js'
 import { isKind, mapInSteps, runAtOnce, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { awaitsPort, isOfProject } from '../../common/rules/listening.js'
+import { isOfProject } from '../../common/rules/listening.js'
+import { isStartingUp } from '../../common/rules/startup.js'
 import {
   changesAvailability,
   clusterMs,
@@ -360,7 +361,7 @@ function sizeOf(view: ReadView, serviceId: string, limit: number): number {
 /** Whether a changed task can change a plan. Most states between "assigned" and "running" cannot. */
 function concernsPlans(old: Task, task: Task): boolean {
   if (old.desiredState !== task.desiredState || old.nodeId !== task.nodeId || old.replace !== task.replace) return true
-  if (old.status?.readiness !== task.status?.readiness || awaitsPort(old) !== awaitsPort(task)) return true
+  if (old.status?.readiness !== task.status?.readiness || isStartingUp(old) !== isStartingUp(task)) return true
   if (old.hold?.isDrained !== task.hold?.isDrained) return true
   if (isWaitingForVolume(task)) return true
   // A stop-first update or a drain waits until this task is prepared. Its wait for dependencies is timed from then.

@@ -34,6 +34,7 @@ import {
   isOfEarlierRun,
   isPaused,
   isReady,
+  isRestoringData,
   isRunning,
   isTerminal,
   isToleratedExit,
@@ -66,6 +67,7 @@ import { asOfTask, newTask, withRecoveryOf } from './new-task.js'
 import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
 import { PlannedStops } from './planned-stops.js'
 import { restartHistory } from './restart-history.js'
+import { startupProbeAfter } from './startup-probe.js'
 
 /** What a plan reads. */
 export type PlanView = Pick<
@@ -388,6 +390,8 @@ export class ServiceDraft {
     const global = isGlobal(this.service)
     const old = this.#oldVersionFor(options.key, options.replaces)
     const service = old ? asOfTask(this.service, old) : this.service
+    // A rollback with data writes all its services at once, so their tasks keep the order.
+    const isOrdered = isRestoringData(this.view, this.service) && !isJob(this.service) && this.hasDependencies()
     const bare = newTask({
       id: this.newId(),
       service,
@@ -395,11 +399,11 @@ export class ServiceDraft {
       cluster: this.cluster,
       slot: global ? 0 : Number(options.key),
       nodeId: global ? options.key : '',
-      desiredState: options.desiredState,
+      desiredState: isOrdered ? State.TASK_READY : options.desiredState,
       now: this.now,
       restarts: options.replaces && (old || !this.isDirty(options.replaces)) ? options.replaces : undefined,
       predecessorId: options.predecessor?.id ?? '',
-      awaitsDependencies: options.awaitsDependencies ?? false,
+      awaitsDependencies: isOrdered || (options.awaitsDependencies ?? false),
       ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
     })
     const hasLimit = (bare.spec?.restart?.maxAttempts ?? 0) > 0
@@ -408,7 +412,10 @@ export class ServiceDraft {
     const limited = hasLimit ? { ...bare, restartHistory: restartHistory(bare, slot, uncounted) } : bare
     const followsData = !global && (mountsNamedVolume(service.spec) || hasBindData(service.spec?.task))
     const previous = options.predecessor ?? options.replaces ?? slot.at(-1)
-    const task = withRecoveryOf(previous, followsData ? { ...limited, ...inheritedLocation(previous) } : limited)
+    const located = followsData ? { ...limited, ...inheritedLocation(previous) } : limited
+    // A new replica is compared with the first one.
+    const startupProbe = startupProbeAfter(this.view, service, previous ?? this.#slots.values().next().value?.at(-1))
+    const task = withRecoveryOf(previous, startupProbe ? { ...located, startupProbe } : located)
     this.#created.add(task.id)
     this.#add(options.key, task)
     return task

@@ -1,6 +1,7 @@
 import type { Node, Task } from '#proto'
 import { type Service, TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
 import { filterInSteps, forEachInSteps, mapInSteps, type Steps, someInSteps } from '../../common/index.js'
+import { isOfProject } from '../../common/rules/listening.js'
 import {
   clusterMs,
   createdMs,
@@ -160,7 +161,11 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
       busy++
   }
   const candidates = unplaced === 0 ? todo : yield* filterInSteps(todo, (s) => s.stale.every(isSafeToReplace))
-  const free = rules.parallelism - busy + unplaced
+  // Parallelism and delay protect a service that runs. A project's replicas that are all stopped start together.
+  const isDown =
+    isOfProject(service.spec?.task) &&
+    !(yield* someInSteps(slots, ({ clean, stale }) => [...clean, ...stale].some(isRunning)))
+  const free = isDown ? candidates.length : rules.parallelism - busy + unplaced
   // A slot that waits for the minimum may be waiting for the repair of a broken one.
   const batch = (yield* brokenFirst(service, candidates))
     .slice(0, Math.max(0, free + refusals.length))
@@ -484,8 +489,8 @@ function* complete(
     // A replica that was added meanwhile may never find a node.
     if (!memory.updated.has(key) && clean.every(isUnschedulable)) continue
     if (![...created, ...clean].some((t) => isStable(t) || hasSucceeded(t, memory))) return
-    // As in Swarm, a delay that is longer than the monitor period also follows the last task.
-    if (rules.monitorMs < rules.delayMs && isRunning(created[0]!))
+    // As in Swarm, a delay that is longer than the monitor period also follows the last task, except in a project.
+    if (rules.monitorMs < rules.delayMs && !isOfProject(draft.service.spec?.task) && isRunning(created[0]!))
       endMs = Math.max(endMs, statusMs(created[0]!) + rules.delayMs + 1_000)
   }
   if (endMs > draft.nowMs) return draft.wakeAt(endMs)

@@ -13,6 +13,7 @@ import { listOf } from '../../common/list-of.js'
 import { closedPortText } from '../../common/rules/listening.js'
 import { discarding, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
+import { isStartingUp, isStartupOverdue, startupText } from '../../common/rules/startup.js'
 import {
   closedDomainPort,
   createdMs,
@@ -265,10 +266,13 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   if (blocked) return [missing({ text: blocked }, isStuck), ...(loop ? [crashing(loop)] : [])]
   if (loop) return [{ ...crashing(loop, count), shortage }]
   const exit = history.lastExit()
-  const closed = slots.flat().find((t) => isRunning(t) && closedDomainPort(t, service) !== undefined)
-  const isOverdue = closed?.status?.listening?.isOverdue ?? false
+  const closed = slots
+    .flat()
+    .find((t) => isRunning(t) && (isStartingUp(t) || closedDomainPort(t, service) !== undefined))
+  const isOverdue = closed !== undefined && isStartupOverdue(closed)
   if (closed && (isOverdue || !exit)) {
-    const text = `a task runs, but ${closedPortText(closed, closedDomainPort(closed, service)!)}`
+    const port = closedDomainPort(closed, service)
+    const text = `a task runs, but ${port === undefined ? startupText(closed) : closedPortText(closed, port)}`
     const cause = `${running} of ${wanted} tasks are ready: ${text}`
     return [{ ...missing({ text, task: closed }, isOverdue), cause, progressMs: updateProgressMs(state, [closed]) }]
   }

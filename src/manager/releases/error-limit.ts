@@ -69,6 +69,6 @@ export function errorLimitResult(view: Pick<ReadView, 'get' | 'list' | 'cluster'
   const cause =
     release.state === ReleaseState.RELEASE_FAILING
       ? `the new tasks failed ${errorsText(release.responses!)}, above`
-      : 'a new task has not opened its port in time, and the service has'
+      : 'a new task has not opened its port in time or does not answer, and the service has'
   return { isPending: false, cause: `due to errors: ${cause} ${limitText(service.spec)}` }
 }

@@ -4,11 +4,13 @@ import {
   type ResponseCounts,
   type Service,
   type ServiceRelease,
+  type Task,
   type TaskResponses,
   type UsageBatch,
 } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { awaitsResponse, isStartupOverdue } from '../../common/rules/startup.js'
 import { RESPONSES_AGE_MAX_MS } from '../../common/rules/usage.js'
 import {
   closedDomainPort,
@@ -21,7 +23,7 @@ import {
   WorkLoop,
 } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
-import { hasLimitedUpdate } from './error-limit.js'
+import { errorLimitOf, hasLimitedUpdate } from './error-limit.js'
 import { OUTAGE_MAX_MS, Outages } from './outages.js'
 import { evidenceOfDifference, totalOf } from './statistics.js'
 import { ReleaseTracker, SAMPLE_MS } from './tracker.js'
@@ -77,6 +79,8 @@ export class ReleaseMonitor {
       if (counts!.successes === 0 && closedDomainPort(task, service) !== undefined) continue
       const tracker = this.#trackerOf(view, service)
       const sample = { ...counts!, timeMs: nowMs - ageMs }
+      // With a limit, the user has asked for the rollback of a task that answers only with errors.
+      if (isOfStart(task, sample.timeMs) && errorLimitOf(service.spec) === null) continue
       // A service that keeps failing must not suspend the monitoring for ever.
       const isExcusable = nowMs - tracker.startedMs < OUTAGE_MAX_MS
       if (isExcusable && sample.timeMs - SAMPLE_MS < outages.dependencyDownUntilMs(service)) {
@@ -118,6 +122,10 @@ export class ReleaseMonitor {
     if (writes.length > 0) throwUnavailable(await store.batch(writes))
   }
 }
+
+/** Whether the responses that a gateway has counted at this time may be those of the task's starting page. */
+const isOfStart = (task: Task, timeMs: number): boolean =>
+  awaitsResponse(task) ? !isStartupOverdue(task) : timeMs - SAMPLE_MS < (task.status?.startup?.answeringSinceMs ?? 0)
 
 const isPlausible = ({ ageMs, counts }: TaskResponses): boolean =>
   counts !== null && ageMs <= RESPONSES_AGE_MAX_MS && Object.values(counts).every((count) => count <= COUNT_MAX)

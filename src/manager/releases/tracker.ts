@@ -1,18 +1,10 @@
-import {
-  ErrorLimitCheck,
-  type FailingRoute,
-  ReleaseState,
-  type ResponseCounts,
-  type Service,
-  ServiceRelease,
-  type Task,
-} from '#proto'
+import { ErrorLimitCheck, ReleaseState, type ResponseCounts, type Service, ServiceRelease, type Task } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
+import { awaitsResponse, isStartupOverdue } from '../../common/rules/startup.js'
 import {
   closedDomainPort,
   clusterMs,
   isDirty,
-  isLostNode,
   isReady,
   isRunning,
   isStable,
@@ -30,6 +22,7 @@ import {
   withRepeatedErrors,
 } from './analysis.js'
 import { errorLimitOf, hasLimitedUpdate } from './error-limit.js'
+import { failingRoutesOf } from './failing-routes.js'
 import { OUTAGE_MAX_MS, Outages } from './outages.js'
 import { rateOf, sinceLastChange, sumOf } from './statistics.js'
 
@@ -114,7 +107,7 @@ export class ReleaseTracker {
     const responses = sumOf(sinceLastChange(samples))
     let state = this.#nextState(service, { samples, criteria, nowMs })
     let { limitCheck } = this.#release
-    const closed = isLimited ? tasksWithClosedPort(view, service) : []
+    const closed = isLimited ? startingTasks(view, service) : []
     const isUnreachable = closed.length > 0 && this.#causesErrors(view, service, { baseline, nowMs })
     this.#unreachableSinceMs = isUnreachable ? (this.#unreachableSinceMs ?? nowMs) : null
     // A partial fix of a failing release is not rolled back to that release.
@@ -123,9 +116,7 @@ export class ReleaseTracker {
       limitCheck = ErrorLimitCheck.LIMIT_EXCEEDED
     } else if (closed.length > 0) {
       this.restartWait()
-      const isOverdue =
-        nowMs - (this.#unreachableSinceMs ?? nowMs) >= LIMIT_WAIT_MS ||
-        closed.some((task) => task.status?.listening?.isOverdue)
+      const isOverdue = nowMs - (this.#unreachableSinceMs ?? nowMs) >= LIMIT_WAIT_MS || closed.some(isStartupOverdue)
       limitCheck = isOverdue ? ErrorLimitCheck.LIMIT_EXCEEDED : ErrorLimitCheck.LIMIT_PENDING
     } else if (isLimited && this.#hasWaited(view, service, { responses, nowMs })) limitCheck = ErrorLimitCheck.LIMIT_MET
     // The first responses of a recovery must not replace the counts that the problem quotes.
@@ -177,27 +168,17 @@ export class ReleaseTracker {
 }
 
 /**
- * The new tasks whose closed port keeps an update with a limit waiting. They get no requests, so their responses say nothing.
+ * The new tasks whose closed port or starting page keeps an update with a limit waiting, also if they get no requests.
  * Outside a project they count only while visitors get errors: there an update without requests succeeds.
  */
-function tasksWithClosedPort(view: ReadView, service: Service): Task[] {
+function startingTasks(view: ReadView, service: Service): Task[] {
   const closed = view
     .tasksOfService(service.id)
-    .filter((task) => isRunning(task) && closedDomainPort(task, service) !== undefined)
+    .filter((task) => isRunning(task) && (closedDomainPort(task, service) !== undefined || awaitsResponse(task)))
     .filter((task) => !isDirty(task, service, view.get('node', task.nodeId)))
   if (closed.length === 0 || isOfProject(service.spec?.task)) return closed
   return failingRoutesOf(view, service).length > 0 ? closed : []
 }
-
-/** The routes of the service's domains that a gateway reports as failing. Requests that only wait are no errors. */
-const failingRoutesOf = (view: ReadView, service: Service): FailingRoute[] =>
-  view
-    .list('node')
-    .flatMap((node) => (isLostNode(node) ? [] : (node.description?.gateway?.failingRoutes ?? [])))
-    .filter(({ isUnresponsive }) => !isUnresponsive)
-    .filter(({ domain, path }) =>
-      view.get('domain', domain)?.routes.some((r) => r.path === path && (r.access ?? r).serviceId === service.id),
-    )
 
 /** Adds the counts to the sample of their interval. The series stays sorted by time. */
 function addSample(series: Sample[], sample: Sample): void {

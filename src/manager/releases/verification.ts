@@ -1,10 +1,8 @@
 // How a rehearsal can verify each service of a project (docs/reference/rehearsals.md, "What is verified"). Pure.
 import type { ServiceSpec } from '#proto'
 import { domainPorts } from '../../common/rules/listening.js'
+import { EPHEMERAL_PORT_MIN } from '../../common/rules/startup.js'
 import { runsOnce } from '../objects/index.js'
-
-/** The first port of Linux's default ephemeral range, from which a program gets a port that it has not chosen. */
-export const EPHEMERAL_PORT_MIN = 32_768
 
 /** What is known about a running service beside its specification. */
 export interface ObservedService {

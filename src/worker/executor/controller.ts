@@ -13,6 +13,7 @@ import {
   Timestamp,
 } from '#proto'
 import { withClusterLogin } from '../../common/api/registry-login.js'
+import type { DomainCheckJson } from '../../common/api/rehearsal.js'
 import { type Clock, isKind, millisOf, ShoalError, type SingleFlight, STACK_LABEL } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
@@ -23,12 +24,12 @@ import { imagesOfTask, registryAuthFor } from '../../common/rules/task-images.js
 import { VOLUME_HAS_WRITER } from '../../common/rules/volume-writers.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
-import type { Dependencies, ReadinessListener, TaskController, TaskExit } from '../contract.js'
+import type { Dependencies, ObservedTask, ReadinessListener, TaskController, TaskExit } from '../contract.js'
 import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } from '../dependencies/index.js'
 import { filesOf, type TaskFiles } from '../dependencies/task-files.js'
 import { drainTask } from '../gateway/drain.js'
 import { waitForListener } from '../gateway/readiness.js'
-import { gatewayAddressOf, listeningPorts, readSockets } from '../gateway/task-sockets.js'
+import { gatewayAddressOf, listeningPorts, reachablePorts, readSockets } from '../gateway/task-sockets.js'
 import type { ImageDistribution } from '../images/index.js'
 import { checkProjectFilesOwner } from '../images/project-files.js'
 import { TASK_LABEL } from '../task-label.js'
@@ -53,6 +54,9 @@ const REJECTED_KINDS = new Set(['invalid', 'notFound', 'forbidden', 'conflict'])
  */
 const REFUSAL_VALID_MS = 60_000
 
+/** How often the health check of a project's task runs before its first pass, beside its own interval, in ms. */
+const EARLY_CHECK_MS = 2000
+
 /** The end of a task that has to be replaced, so that it joins the other service's next container. */
 const NAMESPACE_LOST: TaskExit = {
   exitCode: 0,
@@ -75,6 +79,13 @@ const clientLost = (): ShoalError =>
 
 const isUp = ({ state }: ContainerView): boolean => state.status === 'running' || state.status === 'paused'
 
+/** Sends a request from inside a container's network namespace. Resolves with the status, or with null if the port is closed. */
+export type RequestContainer = (
+  container: ContainerView,
+  request: DomainCheckJson,
+  signal: AbortSignal,
+) => Promise<number | null>
+
 /** What a controller needs from the node. */
 export interface ControllerModules {
   readonly clock: Clock
@@ -92,6 +103,8 @@ export interface ControllerModules {
   readonly fetchSecret?: FetchSecret
   /** The containers that backups have stopped. It is missing if no backups run on this node. */
   readonly stoppedForBackup?: StoppedContainers
+  /** Sends a request to a container. It is missing if tasks get no requests. */
+  readonly requestContainer?: RequestContainer
   /** Returns this node's object, for templates. */
   readonly node: () => Promise<Pick<Node, 'id' | 'description'>>
 }
@@ -320,6 +333,8 @@ export class ContainerController implements TaskController {
       }
       if (settled()) return isRunning()
       await runs()
+      // It rejects when the start has ended, or the container is gone.
+      if (this.#task.startupProbe?.wasHealthy) this.#checkHealthEarly(c.id, events.signal).catch(() => {})
       for (let e = await first; !e.done; e = await iterator.next())
         if (e.value.type === 'container' && e.value.actorId === c.id && settled()) return isRunning()
       signal.throwIfAborted()
@@ -328,6 +343,14 @@ export class ContainerController implements TaskController {
       signal.removeEventListener('abort', stop)
       events.abort()
       await iterator.return?.(undefined)
+    }
+  }
+
+  /** Runs the health check more often once the container listens. Before that, it could find a database's temporary server. */
+  async #checkHealthEarly(id: string, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      await this.modules.clock.sleep(EARLY_CHECK_MS, signal)
+      if ((await this.observe()).ports?.length) await this.engine.containers.checkHealthEarly(id)
     }
   }
 
@@ -441,6 +464,19 @@ export class ContainerController implements TaskController {
     const c = address ? this.#container() : null
     if (!address || !c || (c.state.health?.status ?? 'none') !== 'none' || !hasVisiblePorts(c.hostConfig)) return null
     return isUp(c) ? listeningPorts(await readSockets(c.state.pid), address) : []
+  }
+
+  async observe(): Promise<ObservedTask> {
+    const c = this.#requireContainer()
+    const hasHealthCheck = (c.state.health?.status ?? 'none') !== 'none'
+    // In a shared network namespace, the sockets may be those of other programs.
+    if (!hasVisiblePorts(c.hostConfig) || /^(host$|container:)/.test(c.hostConfig.NetworkMode ?? ''))
+      return { ports: null, hasHealthCheck }
+    return { ports: isUp(c) ? reachablePorts(await readSockets(c.state.pid)) : [], hasHealthCheck }
+  }
+
+  async request(request: DomainCheckJson, signal: AbortSignal): Promise<number | null> {
+    return (await this.modules.requestContainer?.(this.#requireContainer(), request, signal)) ?? null
   }
 
   async drain(signal: AbortSignal): Promise<void> {

@@ -20,7 +20,7 @@ import { type GatewaySupervisor, TrafficMeter } from '../gateway/index.js'
 import type { ImageDistribution } from '../images/index.js'
 import { TASK_LABEL } from '../task-label.js'
 import { UsageSampler } from '../usage/index.js'
-import { ContainerController } from './controller.js'
+import { ContainerController, type RequestContainer } from './controller.js'
 import { removeInitContainer } from './lifecycle-hooks.js'
 import { issuerOf, nodePlatform } from './node-description.js'
 import { machineResources, type NodeResources } from './node-resources.js'
@@ -50,6 +50,7 @@ export interface ExecutorModules extends PrunerModules {
   readonly images?: ImageDistribution
   readonly fetchSecret?: FetchSecret
   readonly stoppedForBackup?: StoppedContainers
+  readonly requestContainer?: RequestContainer
   readonly networkStatus?: () => NodeNetworkStatus
   /** The root CA and certificate in PEM, and the data path address; null outside a swarm. */
   readonly membership: () => {
@@ -140,6 +141,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         pulls,
         preferLocalImages: options.preferLocalImages,
         ...(m.images && { images: m.images }),
+        ...(m.requestContainer && { requestContainer: m.requestContainer }),
         ...(m.fetchSecret && { fetchSecret: m.fetchSecret }),
         ...(m.stoppedForBackup && { stoppedForBackup: m.stoppedForBackup }),
         // Only what templates may use, since the rest takes long to find out.

@@ -14,7 +14,8 @@ export function withHolds(state: ProxyState, previous: ProxyState | null, nowMs:
   const held = new Map(previous?.backends.filter((b) => b.heldUntilMs).map((b) => [b.domain + b.path, b]))
   const backends = state.backends.map((backend): Backend => {
     const { holdLimitMs, holdId, servers } = backend
-    if (!holdLimitMs || (!holdId && servers.some((server) => server.isReady))) return backend
+    const isHeld = held.has(backend.domain + backend.path)
+    if (!holdLimitMs || (!holdId && servers.some((s) => s.isReady && !(isHeld && s.isStarting)))) return backend
     const newUntilMs = Math.floor(nowMs) + holdLimitMs
     const { heldUntilMs = newUntilMs, holdId: oldId } = held.get(backend.domain + backend.path) ?? {}
     const isRenewed = heldUntilMs <= nowMs && holdId !== undefined && holdId !== oldId

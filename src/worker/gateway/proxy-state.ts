@@ -31,6 +31,8 @@ export interface Server {
   readonly taskId: string
   readonly address: string
   readonly isReady: boolean
+  /** Set while the task does not answer "/" yet. It gets requests, but does not end a hold. */
+  readonly isStarting?: true
   /** Absent if it is the route's. */
   readonly port?: number
 }
@@ -229,7 +231,9 @@ function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: Desir
       !route.closureId && isPortOpen(e.listening, route.taskPorts?.[e.id] ?? route.port) ? e : { ...e, ready: false },
     )
     const servers = assignServers(old?.servers ?? [], endpoints)
-    return { ...route, index: old?.index ?? nextBackend++, servers: servers.map((s) => withPort(s, route)) }
+    const startingIds = new Set(endpoints.flatMap((e) => (e.isStarting ? e.id : [])))
+    const marked = servers.map((s): Server => (startingIds.has(s.taskId) ? { ...s, isStarting: true } : s))
+    return { ...route, index: old?.index ?? nextBackend++, servers: marked.map((s) => withPort(s, route)) }
   })
   return {
     settings: { accountThumbprint, trustedProxies, accessLog, healthId, ...(isDraining && { isDraining }) },

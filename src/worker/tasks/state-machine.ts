@@ -52,7 +52,15 @@ const END_REASONS: Readonly<Partial<Record<TaskState, TaskEndReason>>> = {
 export type StatusChange = Partial<
   Pick<
     TaskStatus,
-    'err' | 'container' | 'ports' | 'isInterrupted' | 'endReason' | 'bootId' | 'blockingContainerId' | 'listening'
+    | 'err'
+    | 'container'
+    | 'ports'
+    | 'isInterrupted'
+    | 'endReason'
+    | 'bootId'
+    | 'blockingContainerId'
+    | 'listening'
+    | 'startup'
   >
 >
 

@@ -5,6 +5,7 @@ import {
   Task,
   TaskEndReason,
   TaskReadiness,
+  type TaskStartup,
   TaskState,
   type TaskStatus,
   UpdateOrder,
@@ -12,8 +13,8 @@ import {
 import type { Clock, Timer } from '../../common/index.js'
 import { isKind, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { awaitsPort } from '../../common/rules/listening.js'
 import { MONITOR_MAX_MS } from '../../common/rules/service-condition.js'
+import { isStartingUp } from '../../common/rules/startup.js'
 import { VOLUME_HAS_WRITER } from '../../common/rules/volume-writers.js'
 import type { ReadinessListener, TaskController, TaskExit } from '../contract.js'
 import {
@@ -25,6 +26,7 @@ import {
   VOLUME_RETRY_MS,
 } from '../options.js'
 import { isSameListening, listeningOf, watchPorts } from './port-watch.js'
+import { isSameStartup, StartupWatch } from './startup-watch.js'
 import { nextStep, type StatusChange, withState } from './state-machine.js'
 
 /** What a runner needs of the set of tasks. */
@@ -137,6 +139,7 @@ export class TaskRunner {
     const isHealthOutdated =
       (reported.isStable && !stored.isStable) ||
       reported.readiness !== stored.readiness ||
+      !isSameStartup(reported.startup, stored.startup) ||
       (stored.listening !== null && !isSameListening(reported.listening, stored.listening))
     if (reported.state > stored.state || (reported.state === TaskState.TASK_RUNNING && isHealthOutdated))
       this.modules.onStatus(this.#task.id, reported)
@@ -261,6 +264,7 @@ export class TaskRunner {
         ...(await this.#containerStatus()),
         bootId: this.modules.bootId(),
         listening: listeningOf(await this.#readPorts()),
+        startup: await this.#startupWatch().initial(),
       })
   }
 
@@ -277,11 +281,22 @@ export class TaskRunner {
         this.#startMonitor()
       },
     }).catch(() => {}) // It rejects only when it is aborted.
+    const onStartup = (startup: TaskStartup): void => {
+      this.#reportHealth({ startup })
+      this.#startMonitor()
+    }
+    this.#startupWatch()
+      .run(onStartup, ended.signal)
+      .catch(() => {}) // The same.
     try {
       return await controller.wait(signal, this.#setReadiness)
     } finally {
       ended.abort()
     }
+  }
+
+  #startupWatch(): StartupWatch {
+    return new StartupWatch({ clock: this.modules.clock, controller: this.controller, task: () => this.#task })
   }
 
   /**
@@ -314,7 +329,7 @@ export class TaskRunner {
   /** A daemon that restarts within the period starts it again: nobody has checked the task's health meanwhile. */
   #startMonitor(): void {
     const { monitor, status } = this.#task
-    const isReady = !status?.readiness && !awaitsPort(this.#task)
+    const isReady = !status?.readiness && !isStartingUp(this.#task)
     if (monitor !== null && !status?.isStable && isReady && this.#monitorTimer === null)
       this.#markStableAfter(Math.min(monitor / 1e6, MONITOR_MAX_MS))
   }
@@ -347,7 +362,7 @@ export class TaskRunner {
    * Reports a change of the task's health without waiting for the disk. The managers keep `isStable`, and readiness is
    * determined again after a restart.
    */
-  #reportHealth(change: Partial<Pick<TaskStatus, 'isStable' | 'readiness' | 'err' | 'listening'>>): void {
+  #reportHealth(change: Partial<Pick<TaskStatus, 'isStable' | 'readiness' | 'err' | 'listening' | 'startup'>>): void {
     const { logger, save } = this.modules
     this.#task = { ...this.#task, status: { ...this.#task.status!, ...change } }
     this.#reportStatus()

@@ -37,6 +37,8 @@ function gated(controller: TaskController, task: Task, volumes: VolumeAgent): Re
     },
     wait: (signal, onReadiness) => controller.wait(signal, onReadiness),
     listeningPorts: async () => (await controller.listeningPorts?.()) ?? null,
+    observe: async () => (await controller.observe?.()) ?? { ports: null, hasHealthCheck: false },
+    request: async (request, signal) => (await controller.request?.(request, signal)) ?? null,
     drain: async (signal) => controller.drain?.(signal),
     shutdown: () => controller.shutdown(),
     remove: () => controller.remove(),

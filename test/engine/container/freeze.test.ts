@@ -61,3 +61,13 @@ test("a freeze does not use up a health check's start period", async (t) => {
   await clock.advance(1000)
   t.is(health.view()!.failingStreak, 1)
 })
+
+test('the failure of an early health check does not count', async (t) => {
+  const { clock, lifecycle, live } = await running()
+  const plan = healthPlan({ Test: ['CMD', 'false'], Interval: 60e9, Retries: 2 }, null)!
+  const health = new HealthMonitor({ clock } as never, { lifecycle } as never, live as never, plan)
+  await health.probeEarly()
+  t.deepEqual(health.view(), { status: 'starting', failingStreak: 0, log: [] })
+  await clock.advance(60_000)
+  t.is(health.view()!.failingStreak, 1)
+})

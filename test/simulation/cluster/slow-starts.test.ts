@@ -128,14 +128,14 @@ test.serial('a wrong port in the label alone is rolled back, and its correction 
 
 test.serial("another service's failure is rolled back without waiting for a port", (t) =>
   simulate(OPTIONS, async (sim) => {
-    sim.images.set('closed', { listenMs: NEVER }).set('crash', { runMs: 100, exitCode: 1 })
+    sim.images.set('closed', { listenMs: NEVER }).set('postgres', { runMs: 100, exitCode: 1 })
     const web = serviceSpec('slow_web', {
       image: 'closed',
       labels: { 'shoal.domain': 'slow.internal' },
       container: OF_PROJECT,
     })
     const beganMs = sim.time.now
-    const db = serviceSpec('slow_db', { image: 'crash', container: OF_PROJECT })
+    const db = serviceSpec('slow_db', { image: 'postgres', container: OF_PROJECT })
     const { state, error } = await deployStack(sim, 'slow', [web, db], { options })
     t.is(state, ROLLED_BACK)
     t.regex(error, /^service slow_db: .*\nservice slow_web: waiting for/)

@@ -20,6 +20,10 @@ test('nothing extends a hold, and only another hold of the leader follows one th
     [90, 'h3', true, 80],
     [91, '', true, undefined],
     [92, '', false, 122],
+    // A starting page lengthens a hold, and begins none.
+    [93, '', 'starting', 122],
+    [94, '', true, undefined],
+    [95, '', 'starting', undefined],
   ] as const) {
     const route = DomainRoute.create({
       serviceId: 'web',
@@ -29,7 +33,14 @@ test('nothing extends a hold, and only another hold of the leader follows one th
     const next = initialState({
       assignment: GatewayAssignment.create(),
       domains: [ServedDomain.create({ name: 'a.test', routes: [route] })],
-      endpoints: [NetworkEndpoint.create({ id: 'task', serviceId: 'web', ready })],
+      endpoints: [
+        NetworkEndpoint.create({
+          id: 'task',
+          serviceId: 'web',
+          ready: ready !== false,
+          isStarting: ready === 'starting',
+        }),
+      ],
     })
     state = withHolds(next, state, nowS * 1000)
     t.is(state.backends[0]!.heldUntilMs, untilS && untilS * 1000, `at ${nowS} s`)

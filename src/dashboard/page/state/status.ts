@@ -137,6 +137,7 @@ const CONDITION_STATUSES: Readonly<Record<string, Status>> = {
   unschedulable: { tone: 'error', label: 'unschedulable' },
   volume_in_use: { tone: 'error', label: 'volume in use' },
   port_closed: { tone: 'error', label: 'port closed' },
+  no_response: { tone: 'error', label: 'no response' },
   task_failed: { tone: 'error', label: 'failed' },
   crash_loop: { tone: 'error', label: 'crash loop' },
 }

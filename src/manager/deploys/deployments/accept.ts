@@ -20,6 +20,7 @@ import {
   unavailable,
 } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
+import { isOfProject } from '../../../common/rules/listening.js'
 import { equal, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
 import { checkQuotas } from '../../quotas/index.js'
 import { isRestricted, requireStack } from '../../stack-policy/index.js'
@@ -38,12 +39,12 @@ import { ServiceBatch } from '../stacks/apply.js'
 import { auditedUpdate } from '../stacks/audit.js'
 import { tracksJobs } from '../stacks/completed-jobs.js'
 import type { DeploymentModules, Resource, StackWriter } from '../stacks/contract.js'
-import { keepStep } from '../stacks/convergence.js'
+import { keepOrResumeStep, keepStep } from '../stacks/convergence.js'
 import { jobRepairSteps, jobRollbackSteps, withCompletedJobs } from '../stacks/job-steps.js'
 import { changedPaths } from '../stacks/path-versions.js'
 import { historyWarnings, updateWithSpecs } from '../stacks/revision-specs.js'
 import { record, revisionsOf, snapshotOf, specsOf, unrecordedAuthors } from '../stacks/revisions.js'
-import { changedOutside } from '../stacks/rollback.js'
+import { changedOutside, withStartOrder } from '../stacks/rollback.js'
 import { nameOf, serviceNamed, servicesOf, stepTo, storeSteps } from '../stacks/steps.js'
 import { haveSameDefinitions, storedSpec } from '../stacks/stored-spec.js'
 import { beginDataRestore } from './data-rollback.js'
@@ -300,11 +301,9 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
       (unchangedAt.index === service.meta?.version?.index || equal(storedSpec(service.spec!), storedSpec(spec)))
     const starts = Boolean(service?.halt?.untilDeploy && project?.checkout && !project.noStart)
     if (!isKept || starts) return { ...stepTo(service, spec), dependencies, isForced, starts }
-    const step = {
-      ...keepStep(view, service),
-      dependencies,
-      spec: spec.task?.container?.pullOptions?.registryAuth ? spec : null,
-    }
+    const isNewAttempt = restorePoint || (options?.rollbackTo && isOfProject(spec.task))
+    const kept = (isNewAttempt ? keepOrResumeStep : keepStep)(view, service)
+    const step = { ...kept, dependencies, spec: spec.task?.container?.pullOptions?.registryAuth ? spec : kept.spec }
     // A rollback answers only for what has changed, and for what it restarts on other files or restored data.
     const isRestarted = restorePoint || changesFilesOf(view, spec, revision)
     return options?.rollbackTo && !isRestarted && step.wasStable && !needed.has(step.name) ? [] : step
@@ -320,8 +319,16 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
   if (!revision || !tracksJobs(revision.services)) return withCompletedJobs(view, stack, all)
   // The leader decides about a project's jobs, whatever the client has planned for them.
   const jobs = new Set(revision.services.filter(runsOnce).map(nameOf))
-  return [
+  const rollback = [
     ...all.filter(({ name }) => !jobs.has(name) || needed.has(name)),
     ...jobRollbackSteps(view, { target: revision, hasData: restorePoint !== '' }).filter((s) => !needed.has(s.name)),
   ]
+  if (needed.size > 0) return rollback
+  // A revision has no dependencies.
+  const recorded = view.get('projectRecord', stack)?.manifest?.services ?? []
+  const needs = recorded.map(
+    ({ service, dependsOn }) =>
+      [service, dependsOn.map(({ service: name, condition }) => ({ name, condition, isOptional: true }))] as const,
+  )
+  return withStartOrder(rollback, new Map(needs))
 }

@@ -45,9 +45,10 @@ export class StepRunner {
     const conditions = await runInSlices(conditionsOf(view, deployment.stack, watched), { clock })
     const started = phaseNamed(deployment, 'services')?.startedAt ?? deployment.meta?.createdAt
     const began = hasRollback(deployment) ? deployment.meta?.updatedAt : started
-    const elapsedMs = clusterMs(store.now()) - clusterMs(began)
+    const nowMs = clusterMs(store.now())
+    const elapsedMs = nowMs - clusterMs(began)
     const blockedMs = this.#timeBlocked(watched, conditions)
-    const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
+    const { ended, ready } = planDeployment({ view, deployment, steps, conditions, nowMs, elapsedMs, blockedMs })
     await this.#storeEnded(deployment, ended)
     await this.apply(deployment, ready)
   }

@@ -2,13 +2,19 @@
 import type { ServiceSpec, Task } from '#proto'
 import type { DomainCheckJson, DomainCheckResult } from '../../../common/api/rehearsal.js'
 import { ShoalError } from '../../../common/index.js'
-import { awaitsPort } from '../../../common/rules/listening.js'
+import {
+  awaitsResponse,
+  isStartingStatus,
+  isStartingUp,
+  NO_RESPONSE,
+  startupText,
+} from '../../../common/rules/startup.js'
 import { taskName } from '../../../common/rules/task-template.js'
 import { storedDomainLabels } from '../../gateway/labels.js'
 import { errorOf, isRunning, isStopped, isTerminal, isWanted, serves } from '../../objects/index.js'
 import type { Store } from '../../store/index.js'
 import { askNode, type NodeModules } from '../projects/nodes.js'
-import { waitText } from './probe-rules.js'
+import { limitText, waitText } from './probe-rules.js'
 import { ExitTracker, fatalExit } from './task-exits.js'
 
 /** How long a check may keep failing, in ms. Gateways report a failure after as long. */
@@ -38,12 +44,12 @@ export interface CheckFailure {
 
 const failed = (message: string): CheckFailure => ({ code: 'checkFailed', message })
 
-/** `closedPort` is set while the task may still be starting. */
-type TaskFailure = CheckFailure & { readonly closedPort?: number }
+/** `awaited` is set while the task may still be starting, and says what it has yet to do. */
+type TaskFailure = CheckFailure & { readonly awaited?: string }
 
 const closed = ({ Port }: DomainCheckJson): TaskFailure => ({
   ...failed(`a task does not accept connections on port ${Port}`),
-  closedPort: Port,
+  awaited: `open port ${Port}`,
 })
 
 /** A service to check, and the specification that has its domains. That is another service's if it is a copy. */
@@ -54,7 +60,7 @@ export interface CheckedService {
 
 interface CheckOptions {
   readonly signal: AbortSignal
-  /** How long the tasks may take to open the ports of the domains, in ms. */
+  /** How long the tasks may take to open the ports of the domains and to answer, in ms. */
   readonly portTimeoutMs: number
   readonly onWait: OnWait
 }
@@ -94,9 +100,10 @@ export async function checkDomains(
   const ask = async (task: Task, check: DomainCheckJson): Promise<TaskFailure | null> => {
     const subject = `its check of ${check.Host}${check.Path} has failed`
     try {
-      const { Failure, IsClosed } = await sendCheck(modules, task, check, signal)
+      const { Failure, IsClosed, Status = NO_RESPONSE } = await sendCheck(modules, task, check, signal)
       if (IsClosed) return closed(check)
-      return Failure ? failed(`${subject}: ${Failure}`) : null
+      if (!Failure) return null
+      return { ...failed(`${subject}: ${Failure}`), ...(isStartingStatus(Status) && { awaited: 'pass its check' }) }
     } catch (caught) {
       signal.throwIfAborted()
       return { code: 'nodeFailed', message: `${subject}: its node could not be asked: ${(caught as Error).message}` }
@@ -117,23 +124,29 @@ export async function checkDomains(
       const tasks = all.filter(isRunning)
       const results = await Promise.all(tasks.flatMap((task) => checks.map((check) => ask(task, check))))
       // The gateways go by the stored status, which follows the port by a moment.
-      if (!tasks.some((task) => serves(task, service)))
-        results.push(
-          all.some(isStarting) || tasks.some(awaitsPort) ? closed(checks[0]!) : failed('it has no ready task'),
-        )
+      if (!tasks.some((task) => serves(task, service))) results.push(unreadyFailure(all, checks[0]!))
       const failure = results.find(Boolean)
       if (!failure) return null
-      const port = results.find((result) => result?.closedPort)?.closedPort
-      if (port && clock.monotonic() < portDeadlineMs) {
-        await onWait(waitText(`${name} to open port ${port}`, portTimeoutMs))
+      const awaited = results.find((result) => result?.awaited)?.awaited
+      if (awaited && clock.monotonic() < portDeadlineMs) {
+        await onWait(waitText(`${name} to ${awaited}`, portTimeoutMs))
         deadlineMs = clock.monotonic() + FAILING_MAX_MS
-      } else if (clock.monotonic() > deadlineMs) return failure
+      } else if (clock.monotonic() > deadlineMs)
+        return awaited ? { ...failure, message: `${failure.message} ${limitText(portTimeoutMs)}` } : failure
     }
   }
   const failures = await Promise.all(services.map(failureOf))
   const lines = failures.flatMap((failure, i) => (failure ? `service ${services[i]!.name}: ${failure.message}` : []))
   const code = failures.some((failure) => failure?.code === 'nodeFailed') ? 'nodeFailed' : 'checkFailed'
   return lines.length > 0 ? { code, message: lines.join('\n') } : null
+}
+
+/** Returns the failure of a service with these tasks, of which none serves. */
+function unreadyFailure(tasks: readonly Task[], check: DomainCheckJson): TaskFailure {
+  const silent = tasks.filter(isRunning).find(awaitsResponse)
+  if (silent) return { ...failed(`a task ${startupText(silent)}`), awaited: 'answer' }
+  const isAwaited = tasks.some((task) => isStarting(task) || (isRunning(task) && isStartingUp(task)))
+  return isAwaited ? closed(check) : failed('it has no ready task')
 }
 
 const isStarting = (task: Task): boolean => isWanted(task) && !isTerminal(task) && !isRunning(task)

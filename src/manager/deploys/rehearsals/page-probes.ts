@@ -1,6 +1,7 @@
-// Requests the pages of a route from a task of a sealed copy. The gateways say which pages visitors use.
+// Requests the pages of a route from a task, as of a sealed copy. The gateways say which pages visitors use.
 import { ProbeFailure } from '#proto'
 import type { DomainCheckJson, DomainCheckResult, RoutePaths } from '../../../common/api/rehearsal.js'
+import { isStartingStatus, NO_RESPONSE } from '../../../common/rules/startup.js'
 import { isServing, nodeName } from '../../gateway/gateway-nodes.js'
 import { isRunning } from '../../objects/index.js'
 import { askNode } from '../projects/nodes.js'
@@ -10,7 +11,7 @@ import {
   ERROR_WAIT_MS,
   isRootStarting,
   isSuspect,
-  NO_RESPONSE,
+  limitText,
   type Page,
   retryMs,
   waitText,
@@ -25,13 +26,15 @@ const ATTEMPTS_MIN = 3
 
 /** The pages of one route. */
 export interface PageRequests {
-  /** The name of the service in production, and on the copy. */
+  /** The name of the service in production, and of the one that gets the requests. */
   readonly service: string
-  readonly nameInCopy: string
+  readonly name: string
   /** The domain with the route's path. */
   readonly route: string
   readonly pages: readonly Page[]
   readonly check: DomainCheckJson
+  /** The status of the root in production, for a copy; that of a page, for production. Null if it is not known. */
+  readonly knownRootStatus: number | null
 }
 
 interface RequestOptions {
@@ -39,7 +42,7 @@ interface RequestOptions {
   readonly startingWaitMs: number
   readonly onWait: OnWait
   /** Called when the root page answers after it has said that the application was starting, with the ms since the first request. */
-  readonly onWarm: (elapsedMs: number) => void
+  readonly onWarm?: (elapsedMs: number) => void
   readonly signal: AbortSignal
 }
 
@@ -64,12 +67,12 @@ export async function visitedPaths(
 /** Returns the pages that keep failing; null if the task's node could not be asked. */
 export async function requestPages(
   modules: CheckModules,
-  { service, nameInCopy, route, pages, check }: PageRequests,
+  { service, name, route, pages, check, knownRootStatus }: PageRequests,
   { startingWaitMs, onWait, onWarm, signal }: RequestOptions,
 ): Promise<ProbeFailure[] | null> {
   const { store, clock } = modules
   const request = async ({ path: Path }: Page): Promise<Pick<DomainCheckResult, 'Status' | 'Failure'> | null> => {
-    const task = tasksNamed(store.view(), nameInCopy).find(isRunning)
+    const task = tasksNamed(store.view(), name).find(isRunning)
     if (!task) return { Failure: 'no running task' }
     // A node that fails is asked again with the next attempt.
     return sendCheck(modules, task, { ...check, Path }, signal).catch(() => null)
@@ -93,19 +96,28 @@ export async function requestPages(
       }
     }
     const failures = countedFailures(suspects)
-    if (wasStarting && !isRootStarting(failures)) onWarm(clock.monotonic() - beganMs)
+    if (wasStarting && !isRootStarting(failures)) onWarm?.(clock.monotonic() - beganMs)
     wasStarting = isRootStarting(failures)
-    const limits = failures.map(({ path, status }) => {
-      const limitMs = retryMs(status, unasked.has(path) ? 0 : startingWaitMs)
+    const limits = failures.map((failure) => {
+      const { path } = failure
+      const limitMs = retryMs(failure, unasked.has(path) ? 0 : startingWaitMs, knownRootStatus)
       const sinceMs = firstFailures.get(limitMs + path) ?? clock.monotonic()
       firstFailures.set(limitMs + path, sinceMs)
       return { limitMs, isOver: clock.monotonic() - sinceMs >= limitMs }
     })
     if (failures.length === 0 || (attempt >= ATTEMPTS_MIN && limits.every(({ isOver }) => isOver)))
-      return unasked.size > 0 ? null : failures
+      return unasked.size > 0
+        ? null
+        : failures.map((failure, i) => withLimit(failure, limits[i]!.limitMs, startingWaitMs))
     if (limits.some(({ limitMs }) => limitMs > ERROR_WAIT_MS))
-      await onWait(waitText(`${nameInCopy} to answer for ${route}`, startingWaitMs))
+      await onWait(waitText(`${name} to answer for ${route}`, startingWaitMs))
     pending = pending.filter(({ path }) => suspects.some((suspect) => suspect.path === path))
     await clock.sleep(RETRY_MS, signal)
   }
 }
+
+/** Adds the time limit to the message of a page that may only have needed longer. */
+const withLimit = (failure: ProbeFailure, limitMs: number, startingWaitMs: number): ProbeFailure =>
+  isStartingStatus(failure.status) && limitMs === startingWaitMs
+    ? { ...failure, message: `${failure.message} ${limitText(limitMs)}` }
+    : failure

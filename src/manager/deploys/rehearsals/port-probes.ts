@@ -1,7 +1,6 @@
 // Waits until the tasks of a service listen on the expected ports. Their nodes read the ports.
 import type { ServiceSpec, Task } from '#proto'
 import type { ContainerPorts } from '../../../common/api/rehearsal.js'
-import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { taskName } from '../../../common/rules/task-template.js'
 import { errorOf, hasFinalExit, isLostNode, isRunning, isStopped, isWanted } from '../../objects/index.js'
@@ -9,7 +8,7 @@ import { type ObservedService, verificationsOf } from '../../releases/index.js'
 import { askNode } from '../projects/nodes.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import { type CheckModules, NODE_TIMEOUT_MS, type OnWait } from './domain-checks.js'
-import { portResult, waitText } from './probe-rules.js'
+import { limitText, portResult, waitText } from './probe-rules.js'
 import { ExitTracker, fatalExit, tasksNamed } from './task-exits.js'
 
 const POLL_MS = 1000
@@ -115,7 +114,7 @@ async function pollPorts(modules: CheckModules, wait: PortWait): Promise<PortOut
         message: `a task has ended before it opened ${portsText(expected)}: ${errorOf(fatal) || 'it has exited'}`,
       }
     if (result === 'closed')
-      return { type: 'failed', message: `it has not opened ${portsText(expected)} within ${secondsText(timeoutMs)}` }
+      return { type: 'failed', message: `it has not opened ${portsText(expected)} ${limitText(timeoutMs)}` }
     await wait.onWait(waitText(`${name} to open ${portsText(expected)}`, timeoutMs))
   }
 }

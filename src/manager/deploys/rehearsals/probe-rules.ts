@@ -2,21 +2,15 @@
 import type { ProbeFailure, ServiceSpec } from '#proto'
 import { PATHS_PER_ROUTE_MAX, type PathCount, type RoutePaths } from '../../../common/api/rehearsal.js'
 import { secondsText } from '../../../common/index.js'
+import { isPageStatus, isStartingStatus, NO_RESPONSE, RESPONSE_WAIT_MS } from '../../../common/rules/startup.js'
 import { updateRules } from '../../objects/index.js'
 
 /** How long a service that listens on other ports than expected is awaited, in ms. A metrics port may open before a migration. */
 export const OTHER_PORTS_WAIT_MS = 2 * 60_000
-/** How long a page is requested again, in ms: while the application may still be starting, and after another error. */
-export const STARTING_WAIT_MS = 3 * 60_000
+/** How long a page is requested again after an error that is not that of a start, in ms. */
 export const ERROR_WAIT_MS = 20_000
 /** The monitor period on a copy, in ms, for a service that sets none. Production is open meanwhile, so it can be long. */
 export const COPY_MONITOR_MS = 30_000
-/** Production waits this many times as long as the copy has needed to answer after it had opened its ports. */
-export const WARM_UP_FACTOR = 1.5
-/** The status of a request without a response. */
-export const NO_RESPONSE = 0
-/** The statuses of an application, or of its proxy, while it starts. */
-const STARTING_STATUSES: readonly number[] = [NO_RESPONSE, 502, 503, 504]
 const ROOT_GROUP = 'root'
 const PAGES_GROUP = 'pages'
 /** Matches the path of a file other than a page. It may have a hash that changes with each release. */
@@ -71,6 +65,9 @@ export function pagesToRequest(
   return [...groups].map(([path, group]) => ({ path, group, groupSize: sizeOf(group) }))
 }
 
+/** Whether the page is the root of its route. */
+export const isRoot = ({ group }: Page): boolean => group === ROOT_GROUP
+
 function commonest(entries: readonly PathCount[]): string[] {
   const counts = new Map<string, number>()
   for (const { Path, Requests } of entries) counts.set(Path, (counts.get(Path) ?? 0) + Requests)
@@ -98,13 +95,25 @@ export function countedFailures(
 /** Whether the failure is a 404 that only the present revision can explain. Many applications hide private paths that way. */
 export const mayBePrivate = ({ status, group }: ProbeFailure): boolean => status === 404 && group !== ROOT_GROUP
 
-/** Whether the root page among these failures says that the application is still starting. */
+/** Whether the root page among these failures may be that of an application that is still starting. */
 export const isRootStarting = (failures: readonly ProbeFailure[]): boolean =>
-  failures.some(({ group, status }) => group === ROOT_GROUP && STARTING_STATUSES.includes(status))
+  failures.some(({ group, status }) => group === ROOT_GROUP && (isStartingStatus(status) || status === 404))
 
-/** Returns how long a page that fails with this status is requested again, in ms. */
-export const retryMs = (status: number, startingWaitMs: number): number =>
-  STARTING_STATUSES.includes(status) ? Math.max(ERROR_WAIT_MS, startingWaitMs) : ERROR_WAIT_MS
+/**
+ * Returns how long a page that fails is requested again, in ms. `knownRootStatus` is what the route's root has answered elsewhere. A root
+ * gets a shorter time if its starting page is no change, and also for a 404 in place of a page, which some applications give while they start.
+ */
+export function retryMs(failure: ProbeFailure, startingWaitMs: number, knownRootStatus: number | null): number {
+  const known = isRoot(failure) ? knownRootStatus : null
+  const isStarting = isStartingStatus(failure.status)
+  if (!isStarting && !(failure.status === 404 && isPageStatus(known))) return ERROR_WAIT_MS
+  const limitMs = isStarting && !isStartingStatus(known) ? startingWaitMs : Math.min(startingWaitMs, RESPONSE_WAIT_MS)
+  return Math.max(ERROR_WAIT_MS, limitMs)
+}
+
+/** Returns the end of a message about a wait that has reached its limit. */
+export const limitText = (limitMs: number): string =>
+  `after ${secondsText(limitMs)}; if it needs longer, give a --wait-timeout above that`
 
 /** Whether the present revision has the same failure, which then says nothing about the new one. A 404 excuses no error. */
 export const isShared = (failure: ProbeFailure, present: readonly ProbeFailure[]): boolean =>

@@ -1,29 +1,20 @@
-// Checks the services of a rehearsed deployment: on a copy, and then in production (docs/internals/rehearsals.md, "Probes").
-import { type Deployment, ProbeFailure, ProbeResults, type ServiceSpec } from '#proto'
+// Checks the services of a rehearsed deployment on a copy (docs/internals/rehearsals.md, "Probes").
+import { ProbeFailure, ProbeResults, type ServiceSpec } from '#proto'
 import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { PORT_TIMEOUT_MS } from '../../../common/rules/listening.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import { isStopped, runsOnce, startLimitMs } from '../../objects/index.js'
-import { EPHEMERAL_PORT_MIN, expectedPorts, verificationsOf } from '../../releases/index.js'
-import { hasExited } from '../projects/active-services.js'
-import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
+import { EPHEMERAL_PORT_MIN } from '../../../common/rules/startup.js'
+import { hasEndedByItself, isReady, runsOnce } from '../../objects/index.js'
+import { expectedPorts, verificationsOf } from '../../releases/index.js'
+import { nameOf, servicesOf } from '../stacks/steps.js'
 import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
 import { type PageRequests, requestPages, visitedPaths } from './page-probes.js'
 import { awaitPorts, observeService, observeServices, portsText } from './port-probes.js'
-import {
-  comparedPage,
-  isShared,
-  monitorPeriodMs,
-  pagesToRequest,
-  STARTING_WAIT_MS,
-  WARM_UP_FACTOR,
-} from './probe-rules.js'
+import { comparedPage, isRoot, isShared, monitorPeriodMs, pagesToRequest } from './probe-rules.js'
 import { tasksNamed } from './task-exits.js'
 import { type MonitoredService, TaskMonitor } from './task-monitor.js'
 
-/** How long a service without a domain may take to open its ports on a copy, in ms. It ends before the step is overdue. */
-const START_TIMEOUT_MS = 10 * 60_000
 /** How many failures are stored. */
 const FAILURES_MAX = 200
 /** What no request to a copy can show, for the verdict. */
@@ -65,6 +56,10 @@ export async function probeCopy(
   if (check) return { check, results }
   const lateFailure = await monitorCopy(modules, copy, results)
   results.startMs += results.warmUpMs
+  results.servicesWithoutExits = copy.specs.map(nameOf).filter((service) => {
+    const tasks = tasksNamed(modules.store.view(), nameInCopy(service, copy))
+    return tasks.length > 0 && !tasks.some((task) => hasEndedByItself(task) || task.earlierFailures > 0)
+  })
   results.failures = results.failures.slice(0, FAILURES_MAX)
   return { check: lateFailure, results }
 }
@@ -107,7 +102,7 @@ async function probePorts(
       name,
       expected,
       starting,
-      timeoutMs: timeoutMs || START_TIMEOUT_MS,
+      timeoutMs: timeoutMs || PORT_TIMEOUT_MS,
       onWait: copy.onWait,
       signal,
     })
@@ -154,7 +149,7 @@ async function monitorCopy(
   const ended = new AbortController()
   const signal = AbortSignal.any([copy.signal, ended.signal])
   const monitor = new TaskMonitor(modules, services, {
-    restartTimeoutMs: timeoutMs || START_TIMEOUT_MS,
+    restartTimeoutMs: timeoutMs || PORT_TIMEOUT_MS,
     onWait,
     signal,
   })
@@ -179,7 +174,11 @@ async function monitorCopy(
     .map((request) => ({ ...request, pages: request.pages.filter(({ path }) => hasPassed(request.route, path)) }))
   // While a service is down, the check of its proxy says nothing more.
   const check = specs.map(nameOf).every(isRunning) ? await checkCopy(modules, copy) : null
-  return check ?? probePages(modules, copy, { requests: repeated, results })
+  const failure = check ?? (await probePages(modules, copy, { requests: repeated, results }))
+  results.answeringRoutes = repeated
+    .filter(({ route, pages }) => pages.some((page) => isRoot(page) && hasPassed(route, page.path)))
+    .map(({ service, route }) => ({ service, route }))
+  return failure
 }
 
 /** Waits for the ports of the domains, which the copy's deployment has not done since it has no domains, and runs their checks. */
@@ -208,6 +207,7 @@ async function plannedRequests(
     const service = nameOf(spec)
     const name = nameInCopy(service, copy)
     if (tasksNamed(modules.store.view(), name).length === 0) return []
+    const knownRootStatus = tasksNamed(modules.store.view(), service).find(isReady)?.status?.startup?.rootStatus ?? null
     return routesOf(spec).flatMap((one): PageRequests[] => {
       const route = one.name + one.path
       if (!served.has(route)) {
@@ -216,7 +216,7 @@ async function plannedRequests(
       }
       const pages =
         compared?.filter((failure) => failure.route === route).map(comparedPage) ?? pagesToRequest(one, reports)
-      return [{ service, nameInCopy: name, route, pages, check: one.check }]
+      return [{ service, name, route, pages, check: one.check, knownRootStatus }]
     })
   })
   results.pageCount = requests.reduce((sum, { pages }) => sum + pages.length, 0)
@@ -231,7 +231,7 @@ async function probePages(
   { requests, results }: { readonly requests: readonly PageRequests[]; readonly results: ProbeResults },
 ): Promise<CheckFailure | null> {
   // After a service has failed, its proxy's errors are not those of a slow start.
-  const startingWaitMs = results.failures.some(({ route }) => route === '') ? 0 : timeoutMs || STARTING_WAIT_MS
+  const startingWaitMs = results.failures.some(({ route }) => route === '') ? 0 : timeoutMs || PORT_TIMEOUT_MS
   const onWarm = (elapsedMs: number): void => {
     results.warmUpMs = Math.max(results.warmUpMs, Math.round(elapsedMs))
   }
@@ -241,50 +241,6 @@ async function probePages(
   results.failures.push(...found.flatMap((failures) => failures ?? []))
   const unasked = requests[found.indexOf(null)]
   return unasked
-    ? { code: 'nodeFailed', message: `service ${unasked.nameInCopy}: its node could not be asked for its pages` }
+    ? { code: 'nodeFailed', message: `service ${unasked.name}: its node could not be asked for its pages` }
     : null
-}
-
-/** The phase "check". It waits for the ports that the copy has opened and those of the domains, and requests only `shoal.domain.check`. */
-export async function checkProduction(
-  modules: CheckModules,
-  deployment: Deployment,
-  { onWait, signal }: Pick<ProbedCopy, 'onWait' | 'signal'>,
-): Promise<CheckFailure | null> {
-  const { stack, project } = deployment
-  const [timeoutMs, starting] = [startLimitMs(deployment), new Set<string>()]
-  const failures = await Promise.all(
-    (project!.rehearsal!.probes?.ports ?? []).map(async ({ service: name, ports }): Promise<CheckFailure | null> => {
-      const service = modules.store.view().byName('service', name)
-      if (!service || isStopped(service)) return null
-      const outcome = await awaitPorts(modules, {
-        name,
-        expected: async () => ports,
-        starting,
-        timeoutMs,
-        onWait,
-        signal,
-      })
-      if (!('message' in outcome)) return null
-      return {
-        code: outcome.type === 'failed' ? 'checkFailed' : 'nodeFailed',
-        message: `service ${name}: ${outcome.message}`,
-      }
-    }),
-  )
-  const view = modules.store.view()
-  const deployed = new Set(stepsOf(view, deployment).map(({ name }) => name))
-  // A service that the deploy leaves out, as of an inactive profile, does not run again if it has exited.
-  const services = servicesOf(view, stack)
-    .filter((service) => deployed.has(nameOf(service.spec)) || !hasExited(view, service))
-    .map(({ spec }) => ({ name: nameOf(spec), spec: spec! }))
-  const check = (): Promise<CheckFailure | null> =>
-    checkDomains(modules, services, { portTimeoutMs: timeoutMs, onWait, signal })
-  const failure = failures.find(Boolean) ?? (await check())
-  // Production gets no request for a page, so only the copy tells when an application with an open port is ready.
-  const warmUpMs = WARM_UP_FACTOR * (project!.rehearsal!.probes?.warmUpMs ?? 0)
-  if (failure || warmUpMs === 0) return failure
-  await onWait(`Waiting ${secondsText(warmUpMs)}, since the copy did not answer as soon as it had opened its ports`)
-  await modules.clock.sleep(warmUpMs, signal)
-  return check()
 }

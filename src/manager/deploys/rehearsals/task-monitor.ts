@@ -1,8 +1,8 @@
 // Monitors the tasks of a copy for a period after they were ready (docs/reference/rehearsals.md, "What is verified").
 import { ProbeFailure, type Task } from '#proto'
 import { secondsText } from '../../../common/index.js'
+import { EPHEMERAL_PORT_MIN } from '../../../common/rules/startup.js'
 import { errorOf, hasFailedByItself, isReady, isTerminal, isUnready, isWanted } from '../../objects/index.js'
-import { EPHEMERAL_PORT_MIN } from '../../releases/index.js'
 import type { CheckModules, OnWait } from './domain-checks.js'
 import { observeService } from './port-probes.js'
 import { waitText } from './probe-rules.js'

@@ -31,7 +31,7 @@ import {
   withoutConstantHostname,
 } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
-import { nameOf, serviceNamed, servicesOf, specNamed } from './steps.js'
+import { nameOf, serviceNamed, servicesOf, specNamed, stepTo } from './steps.js'
 import { storedSpec } from './stored-spec.js'
 
 /** By the services' names. */
@@ -66,6 +66,13 @@ export function keepStep(view: ReadView, service: Service): DeploymentStep {
   const wasStable = isRolledBack(service) || (isSettled && hasWorked(view, service.spec!))
   return DeploymentStep.create({ name: nameOf(service.spec), action: StepAction.STEP_KEEP, wasStable })
 }
+
+/**
+ * The step of a rollback for a service that has the wanted specification. If its update is paused, that is resumed, since the
+ * pause is the result of an earlier attempt.
+ */
+export const keepOrResumeStep = (view: ReadView, service: Service): DeploymentStep =>
+  isPaused(service) ? stepTo(service, service.spec) : keepStep(view, service)
 
 /** The service's own stable specification is not enough: it may have replicas that no node has ever taken. */
 function hasWorked(view: ReadView, spec: ServiceSpec): boolean {

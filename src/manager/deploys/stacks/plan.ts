@@ -14,15 +14,16 @@ import {
 } from '#proto'
 import { BLOCKED_TIMEOUT_MS, notAwaitedText } from '../../../common/api/deployment.js'
 import { someOf } from '../../../common/list-of.js'
-import { awaitsPort, isOfProject } from '../../../common/rules/listening.js'
+import { isOfProject } from '../../../common/rules/listening.js'
 import type { ServiceCondition } from '../../../common/rules/service-condition.js'
 import {
   activeCutover,
+  clusterMs,
+  DEPENDENCY_WAIT_MS,
   hostnameOf,
   isJob,
   isLostNode,
   isTerminal,
-  isWanted,
   stackOf,
   stateOf,
   usesGateway,
@@ -30,6 +31,7 @@ import {
 } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { type Conditions, judged } from './convergence.js'
+import { lateStartError, startingTasks, withStartupWarning } from './starting-tasks.js'
 import { hasFailed, isApplied, isWaiting, serviceNamed } from './steps.js'
 import { unattendedLimitMs } from './time-limit.js'
 import { EndpointClaims } from './transfers.js'
@@ -46,6 +48,8 @@ export interface PlanInput {
   readonly steps: readonly DeploymentStep[]
   /** The conditions of the services whose steps are releasing or applied. */
   readonly conditions: Conditions
+  /** The cluster time, in ms. */
+  readonly nowMs: number
   /** The time since the deploy or its rollback began, in ms. */
   readonly elapsedMs: number
   /** Returns how long a service has been blocked without progress, in ms. */
@@ -67,7 +71,7 @@ export function planDeployment(input: PlanInput): Plan {
   const toComplete = new Set(awaited.filter((d) => d.condition === COMPLETED).map((d) => d.name))
   const toBeHealthy = new Set(awaited.filter((d) => d.condition === 'service_healthy').map((d) => d.name))
   const hasFailure = steps.some((step) => step.state === StepState.STEP_FAILED)
-  const ended = steps.flatMap((step) => {
+  const results = steps.flatMap((step) => {
     if (step.state !== StepState.STEP_APPLIED) return []
     const next = checked(input, step, {
       isRequired: required.has(step.name),
@@ -77,6 +81,17 @@ export function planDeployment(input: PlanInput): Plan {
     })
     return next === step ? [] : next
   })
+  // A project is up when all that it has started is ready together. Until then, a service that has converged may still fail.
+  const isStarting = steps.some(
+    (step) =>
+      step.state === StepState.STEP_APPLIED &&
+      isRestarted(input, step) &&
+      !results.some(({ name }) => name === step.name),
+  )
+  const isMonitored = (step: DeploymentStep): boolean =>
+    isStarting && step.state === StepState.STEP_CONVERGED && isRestarted(input, step)
+  for (const step of results.filter(isMonitored)) byName.set(step.name, step)
+  const ended = results.filter((step) => !isMonitored(step))
 
   const ready: DeploymentStep[] = []
   const skip = (step: DeploymentStep, message = ''): unknown =>
@@ -92,7 +107,9 @@ export function planDeployment(input: PlanInput): Plan {
       (isHeld && elapsedMs < SHUTDOWN_TIMEOUT_MS) ||
       (step.state === StepState.STEP_RELEASING && conditions.get(step.name)?.state === 'progressing')
     const isMet = (d: StepDependency): boolean =>
-      failed.includes(d) || meets(byName.get(d.name)!, conditions.get(d.name), d)
+      failed.includes(d) ||
+      meets(byName.get(d.name)!, conditions.get(d.name), d) ||
+      hasDelayedRollback(input, byName.get(d.name)!)
     if (failed.some((d) => !d.isOptional)) skip(step)
     else if (isDelayed && isLate(input)) skip(step, 'timeout: earlier tasks have not stopped')
     else if (!isDelayed && step.dependencies.every(isMet)) {
@@ -119,6 +136,20 @@ export function planDeployment(input: PlanInput): Plan {
   }
   return { ended, ready }
 }
+
+/** Whether the deployment starts the tasks of the step's service anew, and that is a project's and no job. */
+function isRestarted({ view, deployment }: PlanInput, { name, action }: DeploymentStep): boolean {
+  const service = serviceNamed(view, deployment.stack, name)
+  if (!service || !isOfProject(service.spec?.task) || isJob(service)) return false
+  return action !== StepAction.STEP_KEEP || Boolean(activeCutover(deployment) || deployment.dataRestore)
+}
+
+/** Whether a project's rollback has waited for this dependency as long as it does. */
+const hasDelayedRollback = (input: PlanInput, step: DeploymentStep): boolean =>
+  (!isDeploy(input.deployment) || Boolean(input.deployment.options?.rollbackTo)) &&
+  step.state === StepState.STEP_APPLIED &&
+  isRestarted(input, step) &&
+  input.nowMs - clusterMs(step.meta?.updatedAt) > DEPENDENCY_WAIT_MS
 
 /** The facts about a deployment's other steps that matter to one that is applied. */
 interface StepContext {
@@ -147,14 +178,18 @@ function checked(
     return fail('task: exited with status 0, but it is a server: it has a health check or a domain')
   const next = judged(step, condition)
   const isIncomplete = mustComplete && (reason === 'job_running' || reason === 'stable')
-  if (next !== step && !isIncomplete) return next
+  if (next !== step && !isIncomplete)
+    return service && next.state === StepState.STEP_CONVERGED ? withStartupWarning(input.view, next, service) : next
+  const lateStart = service && lateStartError(input.view, input.deployment, service, input.nowMs)
+  if (lateStart) return fail(lateStart)
   if (!isDeploy(input.deployment) && activeCutover(input.deployment)?.isForced)
     return { ...step, state: StepState.STEP_CONVERGED, message: notAwaitedText(step.name) }
   const isBlocked = input.blockedMs(step.name) > BLOCKED_TIMEOUT_MS
   const hasTimeout = timeoutMsOf(input.deployment) < Number.POSITIVE_INFINITY
   const isStillStarting =
-    (isBlocked ? reason === 'port_closed' : hasFailure && isDeploy(input.deployment)) &&
-    input.view.tasksOfService(service?.id ?? '').some((task) => isWanted(task) && awaitsPort(task))
+    (isBlocked ? reason === 'port_closed' || reason === 'no_response' : hasFailure && isDeploy(input.deployment)) &&
+    service !== null &&
+    startingTasks(input.view, service).length > 0
   // The rollback of another service's failure must not wait for a port, which may stay closed because of that failure.
   if (isStillStarting && (hasFailure || !hasTimeout)) return { ...fail(message), isStillStarting }
   if (isBlocked && !isStillStarting) return fail(message + downNodesText(input.view))

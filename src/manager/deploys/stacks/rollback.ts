@@ -1,9 +1,17 @@
-import { CutoverState, type Deployment, type DeploymentStep, type StackRevision, StepAction } from '#proto'
+import {
+  CutoverState,
+  type Deployment,
+  type DeploymentStep,
+  type StackRevision,
+  StepAction,
+  type StepDependency,
+} from '#proto'
+import { isOfProject } from '../../../common/rules/listening.js'
 import { activeCutover, equal, hasSucceeded, hasUnreleasedCutover, runsOnce } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { changesFilesOf } from '../../volume-model/index.js'
 import { tracksJobs } from './completed-jobs.js'
-import { keepStep } from './convergence.js'
+import { keepOrResumeStep, keepStep } from './convergence.js'
 import { jobRollbackSteps, type Rollback } from './job-steps.js'
 import { revisionsOf } from './revisions.js'
 import { isApplied, nameOf, restorable, serviceNamed, servicesOf, specNamed, stepsOf, stepTo } from './steps.js'
@@ -70,24 +78,36 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
     if (runsOnce(spec) && (ofProject || !isStopped)) return []
     const service = serviceNamed(view, stack, nameOf(spec))
     const change = changes.get(nameOf(spec))
+    const keep = isOfProject(spec.task) ? keepOrResumeStep : keepStep
     if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change)))
-      return (isStopped || changesFilesOf(view, spec, revision)) && !runsOnce(spec) ? keepStep(view, service) : []
+      return (isStopped || changesFilesOf(view, spec, revision)) && !runsOnce(spec) ? keep(view, service) : []
     // What the deploy has started after `--no-start` stops again.
     const stops = change?.starts ?? false
-    if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return { ...keepStep(view, service), stops }
+    if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return { ...keep(view, service), stops }
     return { ...stepTo(service, restorable(spec, service, change)), stops }
   })
   const removed = services.filter((s) => !names.has(nameOf(s.spec))).map((s) => stepTo(s, null))
   const steps = [...removed, ...restored, ...jobs].filter((step) => !deployment.updatedByOthers.includes(step.name))
-  return isStopped ? withStartOrder(steps, stepsOf(view, deployment)) : steps
+  const needs = new Map(stepsOf(view, deployment).map(({ name, dependencies }) => [name, dependencies]))
+  return isStopped || target.some(({ task }) => isOfProject(task)) ? withStartOrder(steps, needs) : steps
 }
 
-/** Gives the steps for a stopped stack the dependencies of its deploy. They are optional, so that all services start. */
-function withStartOrder(steps: readonly DeploymentStep[], deployed: readonly DeploymentStep[]): DeploymentStep[] {
+/**
+ * Gives the steps of a project's rollback the dependencies that `needs` has by name. They are optional, so that all services start. A
+ * dependency without a step, such as a job, is replaced by its own.
+ */
+export function withStartOrder(
+  steps: readonly DeploymentStep[],
+  needs: ReadonlyMap<string, readonly StepDependency[]>,
+): DeploymentStep[] {
   const names = new Set(steps.flatMap(({ name, action }) => (action === StepAction.STEP_REMOVE ? [] : name)))
-  const needs = new Map(deployed.map(({ name, dependencies }) => [name, dependencies.filter((d) => names.has(d.name))]))
-  return steps.map((step) => ({
-    ...step,
-    dependencies: (needs.get(step.name) ?? []).map((dependency) => ({ ...dependency, isOptional: true })),
-  }))
+  return steps.map((step) => {
+    const dependencies: StepDependency[] = []
+    const visited = new Set([step.name])
+    for (const name of visited)
+      for (const dependency of needs.get(name) ?? [])
+        if (names.has(dependency.name)) dependencies.push({ ...dependency, isOptional: true })
+        else visited.add(dependency.name)
+    return { ...step, dependencies }
+  })
 }

@@ -1,6 +1,7 @@
 // What a rehearsal expects of ports and pages.
 import test from 'ava'
 import { ProbeFailure, ServiceSpec, Task, UpdateConfig } from '#proto'
+import { NO_RESPONSE } from '../../../../src/common/rules/startup.js'
 import {
   comparedFailures,
   comparedPage,
@@ -10,7 +11,6 @@ import {
   isShared,
   isSuspect,
   monitorPeriodMs,
-  NO_RESPONSE,
   OTHER_PORTS_WAIT_MS,
   type Page,
   type PortFacts,
@@ -48,8 +48,12 @@ test('the monitor period on a copy is 30 s, unless the service has its own', (t)
 })
 
 test('a page is requested again for longer while its application may be starting', (t) => {
-  const limits = [404, 500, 502, 503, NO_RESPONSE].map((status) => retryMs(status, 99_000))
-  t.deepEqual(limits, [ERROR_WAIT_MS, ERROR_WAIT_MS, 99_000, 99_000, 99_000])
+  const limits = (group: string, known: number | null): number[] =>
+    [404, 500, 502, NO_RESPONSE].map((status) => retryMs(ProbeFailure.create({ group, status }), 900_000, known))
+  t.deepEqual(limits('pages', 200), [ERROR_WAIT_MS, ERROR_WAIT_MS, 900_000, 900_000])
+  t.deepEqual(limits('root', null), [ERROR_WAIT_MS, ERROR_WAIT_MS, 900_000, 900_000])
+  t.deepEqual(limits('root', 200), [120_000, ERROR_WAIT_MS, 900_000, 900_000])
+  t.deepEqual(limits('root', 503), [ERROR_WAIT_MS, ERROR_WAIT_MS, 120_000, 120_000])
 })
 
 const counts = (byPath: Record<string, number>) =>

@@ -65,6 +65,7 @@ const planned =
       deployment,
       steps: tx.list('deploymentStep'),
       conditions: new Map([['s_db', condition]]),
+      nowMs: 0,
       elapsedMs,
       blockedMs: () => elapsedMs,
     })

@@ -61,13 +61,8 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
     },
     checkHost: async () => [],
     unreadBytes: () => 0,
-    async checkContainer({ id }, { Path }, signal) {
-      const container = host.containers.get(id)
-      if (!container?.isRunning || container.listeningPorts?.length === 0) return null
-      const { pages, checkStatus = 200 } = container.behaviour
-      if (pages?.[Path] === null) await process.sleep(3_600_000, signal)
-      return Path === '' ? 200 : (pages?.[Path] ?? checkStatus)
-    },
+    checkContainer: async ({ id }, { Path }, signal) =>
+      (await host.containers.get(id)?.respond(Path, process, signal)) ?? null,
     containerPorts: async ({ id }) => host.containers.get(id)?.listeningPorts ?? [],
     visitedPaths: async () => sim.state(Gateways).visitedPaths,
   }

@@ -151,6 +151,14 @@ export class Container {
     return { name: this.service || this.name, netns: this.id, obstacle: '' }
   }
 
+  /** Returns the status of a request, or null if the port is closed. The path "" only connects. */
+  async respond(path: string, process: Daemon['process'], signal: AbortSignal): Promise<number | null> {
+    if (!this.isRunning || this.listeningPorts?.length === 0) return null
+    const { pages, checkStatus = 200 } = this.behaviour
+    if (pages?.[path] === null) await process.sleep(3_600_000, signal)
+    return path === '' ? 200 : (pages?.[path] ?? checkStatus)
+  }
+
   setReady(isReady: boolean): void {
     this.isUnready = !isReady
     this.readinessChanged.emit()

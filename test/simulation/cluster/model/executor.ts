@@ -143,6 +143,11 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
       arePortsClosed = next.arePortsClosed
     },
     listeningPorts: async () => containers.get(task.id)?.listeningPorts ?? null,
+    async observe() {
+      const { listeningPorts: ports } = requireContainer()
+      return { ports, hasHealthCheck: ports === null }
+    },
+    request: ({ Path }, signal) => requireContainer().respond(Path, process, signal),
     async status() {
       const container = containers.get(task.id)
       return {

@@ -57,16 +57,13 @@ test.serial('what fails with both revisions is not verified, and production wait
       'Not verified: writes, pages behind a login, the content of pages and data, and calls to the outside: the copy is sealed, and only the status of GET requests without credentials counts',
       'Not verified: shop_web: as with the present revision on a copy, shop.internal/ has failed: status 404',
     ])
-    t.regex(slow.output, /Waiting up to 10m\S* for shop-rehearsal-\w+_app to open port 80/)
+    t.regex(slow.output, /Waiting up to 15m\S* for shop-rehearsal-\w+_app to open port 80/)
     t.deepEqual(sim.containers('shop_app')[0]!.listeningPorts, [80])
 
     // The application exits three times on the copy while the service that it needs is starting.
     t.is((await rehearse('waits')).status, 0)
     t.regex((await rehearse('error')).output, /shop.internal\/ has failed: status 500.*Production was not changed/s)
-    t.regex(
-      (await rehearse('exits')).output,
-      /shop_app: a task has ended before it opened port 80.*The data is as before/s,
-    )
+    t.regex((await rehearse('exits')).output, /shop_app: .*non-zero exit.*The data is as before/s)
   }),
 )
 
@@ -94,7 +91,7 @@ test.serial('a task may exit once, on the copy and in production, and has to kee
         sim.clock.after(25_000, () => Object.assign(container.behaviour, { checkStatus: 500 }))
         return behaviour
       }
-      const migrationMs = { quick: 1000, slow: 20_000 }[version]
+      const migrationMs = { quick: 1000, slow: 20_000, late: 40_000 }[version]
       return isFirst && migrationMs ? { listenMs: 3_600_000, runMs: migrationMs, exitCode: 1 } : { listenMs: 0 }
     })
     const { project, rehearse } = await deployShop(sim)
@@ -108,9 +105,8 @@ test.serial('a task may exit once, on the copy and in production, and has to kee
     t.regex((await rehearse('crashes')).output, /_web: its tasks do not keep running.*Production was not changed/s)
     t.regex((await rehearse('degrades')).output, /shop.internal\/ has failed: status 500.*Production was not changed/s)
 
-    // An ordinary deploy still fails at the first exit.
-    project.write({ '.env': 'VERSION=quick' })
-    started.delete('shop_web quick')
+    // An ordinary deploy still fails at the first exit, once the other services are ready.
+    project.write({ '.env': 'VERSION=late' })
     t.regex(
       (await project.start('deploy').ended).stderr,
       /the deploy failed and was rolled back: service shop_web: update paused/,
@@ -144,22 +140,22 @@ test.serial('the release waits for the port of a task that has restarted, and th
       const isNew = versionOf(container) === '2'
       if (isNew && container.service === 'shop_app') return { startMs: 30_000 }
       if (!isNew || container.service !== 'shop_web') return undefined
-      return starts++ === 0 ? { listenMs: 0, runMs: 20_000, exitCode: 1 } : { listenMs: 100_000 }
+      return starts++ === 0 ? { listenMs: 0, runMs: 20_000, exitCode: 1 } : { listenMs: 50_000 }
     })
     const { project, rehearse } = await deployShop(sim)
     const ended = rehearse('2')
     const statusIn = async (phase: PhaseName): Promise<string> => {
       const isRunning = (d: Deployment): boolean => d.stack === 'shop' && currentPhase(d)?.name === phase
-      while (!sim.view().list('deployment').some(isRunning)) await sim.clock.sleep(1000)
+      await sim.until(`the phase ${phase}`, () => sim.view().list('deployment').some(isRunning), 300_000)
       await sim.clock.sleep(3000)
       return (await project.start('stack status shop').ended).stdout
     }
     t.regex(await statusIn('rehearse'), /^A rehearsed deploy of shop is running, in the phase rehearse$/m)
-    t.regex(await statusIn('check'), /closed to clients\n {2}Waiting up to 10m\S* for shop_web to open port 80/)
+    t.regex(await statusIn('services'), /closed to clients/)
     const { status, output } = await ended
     t.is(status, 0, output)
     t.deepEqual(sim.containers('shop_web')[0]!.listeningPorts, [80])
-    t.regex(output, /for shop_web to open port 80\n {2}still in progress after 1m/)
+    t.regex(output, /waiting for a task to accept connections on port 80/)
   }),
 )
 

@@ -211,7 +211,7 @@ export class RehearsedStore {
       await sim.clock.sleep(2000)
       const command = await (isScheduled
         ? this.#followUpdate(version, { meanwhile })
-        : this.#run('deploy --rehearse', { meanwhile }))
+        : this.#run(`deploy --rehearse${kind === 'hang' ? ' --wait-timeout 3m' : ''}`, { meanwhile }))
       if (!command) return false
       await this.terminal.awaitConcurrent()
       await settle(sim, STORE, command.isDisturbed ? 10_000 : 0)

@@ -9,7 +9,7 @@ import type { CommandStep, Disturbance, Fault } from './steps.js'
 import { Violation } from './violation.js'
 
 /** A command that has not ended by then waits without a limit. In ms. */
-const COMMAND_LIMIT_MS = 6 * 60_000
+const COMMAND_LIMIT_MS = 20 * 60_000
 /** The time without power after which a node is down, in ms. */
 const NODE_DOWN_MS = 35_000
 /** How long a node stays isolated during a command that waits for it, in ms. */

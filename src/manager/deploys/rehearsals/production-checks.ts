@@ -1,0 +1,83 @@
+// The phase "check" of a cutover: production has to do what the copy has done (docs/internals/rehearsals.md, "Probes").
+import type { Deployment } from '#proto'
+import { isStopped, readyLimitMs } from '../../objects/index.js'
+import { hasExited } from '../projects/active-services.js'
+import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
+import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
+import { type PageRequests, requestPages } from './page-probes.js'
+import { awaitPorts } from './port-probes.js'
+import { failureTexts, pagesToRequest } from './probe-rules.js'
+
+interface CheckOptions {
+  readonly onWait: OnWait
+  readonly signal: AbortSignal
+}
+
+/** Waits for the ports that the copy has opened and those of the domains, for `shoal.domain.check`, and for "/". */
+export async function checkProduction(
+  modules: CheckModules,
+  deployment: Deployment,
+  { onWait, signal }: CheckOptions,
+): Promise<CheckFailure | null> {
+  const { stack, project } = deployment
+  const [timeoutMs, starting] = [readyLimitMs(deployment), new Set<string>()]
+  const failures = await Promise.all(
+    (project!.rehearsal!.probes?.ports ?? []).map(async ({ service: name, ports }): Promise<CheckFailure | null> => {
+      const service = modules.store.view().byName('service', name)
+      if (!service || isStopped(service)) return null
+      const outcome = await awaitPorts(modules, {
+        name,
+        expected: async () => ports,
+        starting,
+        timeoutMs,
+        onWait,
+        signal,
+      })
+      if (!('message' in outcome)) return null
+      return {
+        code: outcome.type === 'failed' ? 'checkFailed' : 'nodeFailed',
+        message: `service ${name}: ${outcome.message}`,
+      }
+    }),
+  )
+  const view = modules.store.view()
+  const deployed = new Set(stepsOf(view, deployment).map(({ name }) => name))
+  // A service that the deploy leaves out, as of an inactive profile, does not run again if it has exited.
+  const services = servicesOf(view, stack)
+    .filter((service) => deployed.has(nameOf(service.spec)) || !hasExited(view, service))
+    .map(({ spec }) => ({ name: nameOf(spec), spec: spec! }))
+  return (
+    failures.find(Boolean) ??
+    (await checkDomains(modules, services, { portTimeoutMs: timeoutMs, onWait, signal })) ??
+    checkRoots(modules, deployment, { onWait, signal })
+  )
+}
+
+/** Requests the root of each route that has answered it on the copy. Other pages may have effects, so they are not requested. */
+async function checkRoots(
+  modules: CheckModules,
+  deployment: Deployment,
+  options: CheckOptions,
+): Promise<CheckFailure | null> {
+  const view = modules.store.view()
+  const requests = (deployment.project!.rehearsal!.probes?.answeringRoutes ?? []).flatMap(
+    ({ service: name, route }): PageRequests[] => {
+      const service = view.byName('service', name)
+      const own = service && !isStopped(service) && routesOf(service.spec!).find((r) => r.name + r.path === route)
+      return own
+        ? [{ service: name, name, route, pages: pagesToRequest(own, []), check: own.check, knownRootStatus: 200 }]
+        : []
+    },
+  )
+  const startingWaitMs = readyLimitMs(deployment)
+  const found = await Promise.all(
+    requests.map((request) => requestPages(modules, request, { ...options, startingWaitMs })),
+  )
+  const unasked = requests[found.indexOf(null)]
+  if (unasked)
+    return { code: 'nodeFailed', message: `service ${unasked.name}: its node could not be asked for its pages` }
+  const lines = failureTexts(found.flatMap((failures) => failures!)).map(
+    ({ service, text }) => `service ${service}: ${text}`,
+  )
+  return lines.length > 0 ? { code: 'checkFailed', message: lines.join('\n') } : null
+}

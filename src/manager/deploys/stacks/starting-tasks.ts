@@ -1,0 +1,33 @@
+// What the tasks of a project that are starting up mean for its deployment (docs/reference/projects.md, "Slow starts"). Pure.
+import { type Deployment, DeploymentState, type DeploymentStep, type Service, StepAction, type Task } from '#proto'
+import { secondsText } from '../../../common/index.js'
+import { isStartingStatus, isStartingUp, rootText, startupText } from '../../../common/rules/startup.js'
+import { activeCutover, isReady, isRunning, readyLimitMs, statusMs } from '../../objects/index.js'
+import type { ReadView } from '../../store/index.js'
+import { nameOf } from './steps.js'
+
+/** Returns the service's tasks that run, but have not finished their start. */
+export const startingTasks = (view: ReadView, service: Service): Task[] =>
+  view.tasksOfService(service.id).filter((task) => isRunning(task) && isStartingUp(task))
+
+/** Returns the error of a service that takes much longer to start in a cutover than on the copy; otherwise "". */
+export function lateStartError(view: ReadView, deployment: Deployment, service: Service, nowMs: number): string {
+  if (deployment.state !== DeploymentState.DEPLOYMENT_RUNNING || !activeCutover(deployment)) return ''
+  const { ports = [], answeringRoutes = [] } = deployment.project!.rehearsal!.probes ?? {}
+  if (![...ports, ...answeringRoutes].some((seen) => seen.service === nameOf(service.spec))) return ''
+  const limitMs = readyLimitMs(deployment)
+  const late = startingTasks(view, service).find((task) => nowMs - statusMs(task) > limitMs)
+  return late
+    ? `after ${secondsText(limitMs)}, a task ${startupText(late)}, unlike on the copy; if it needs longer, give a --wait-timeout`
+    : ''
+}
+
+/** Returns a converged step, with a warning if its service still shows a starting page. That may be its installer's. */
+export function withStartupWarning(view: ReadView, step: DeploymentStep, service: Service): DeploymentStep {
+  const statuses = view
+    .tasksOfService(service.id)
+    .flatMap((task) => (isReady(task) && task.status!.startup ? [task.status!.startup.rootStatus] : []))
+  if (step.action === StepAction.STEP_KEEP || statuses.length === 0 || !statuses.every(isStartingStatus)) return step
+  const warning = `${step.name} runs, but ${rootText(statuses[0]!)}: see \`shoal service logs ${step.name}\``
+  return { ...step, message: [step.message, warning].filter(Boolean).join('; ') }
+}

@@ -1,0 +1,32 @@
+// What a new task of a project is expected to do at its start (common/rules/startup.ts). Pure.
+import { type Service, StartupProbe, StartupWait, type Task } from '#proto'
+import { isOfProject } from '../../common/rules/listening.js'
+import { equal, isJob } from '../objects/index.js'
+import type { ReadView } from '../objects/store-contract.js'
+import { failingRoutesOf } from '../releases/index.js'
+
+/** Returns the probe of a task that follows `previous`. One that has not finished its start passes on its own probe. */
+export function startupProbeAfter(
+  view: Pick<ReadView, 'get' | 'list'>,
+  service: Service,
+  previous: Task | undefined,
+): StartupProbe | null {
+  if (!previous || !isOfProject(service.spec?.task) || isJob(service)) return null
+  const startup = previous.status?.startup
+  const hasSameData = equal(writableSources(previous.spec), writableSources(service.spec!.task))
+  if (startup?.wait !== StartupWait.STARTUP_DONE)
+    return (
+      previous.startupProbe && { ...previous.startupProbe, wasHealthy: previous.startupProbe.wasHealthy && hasSameData }
+    )
+  // The status is from the task's start. The gateways know whether the site has failed since.
+  const hasFailed =
+    startup.rootStatus !== null && failingRoutesOf(view, service).some(({ hasLongHold }) => !hasLongHold)
+  return StartupProbe.create({
+    ports: startup.ports,
+    rootStatus: hasFailed ? null : startup.rootStatus,
+    wasHealthy: startup.hasHealthCheck && hasSameData,
+  })
+}
+
+const writableSources = (spec: Task['spec']): string[] =>
+  (spec?.container?.mounts ?? []).flatMap(({ source, readonly }) => (readonly ? [] : source)).sort()

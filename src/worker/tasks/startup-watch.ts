@@ -1,0 +1,148 @@
+// Observes the start of a project's task, for its status (common/rules/startup.ts).
+import { StartupWait, type Task, TaskStartup } from '#proto'
+import type { DomainCheckJson } from '../../common/api/rehearsal.js'
+import { type Clock, millisOf } from '../../common/index.js'
+import { closedPort, isOfProject, PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
+import {
+  EPHEMERAL_PORT_MIN,
+  isPageStatus,
+  isStartingStatus,
+  NO_RESPONSE,
+  type StartupRequests,
+  startupRequests,
+  startupWait,
+} from '../../common/rules/startup.js'
+import type { TaskController } from '../contract.js'
+
+/** How often a task is observed until it is ready, in ms. The interval grows with the time that it has run. */
+const STARTING_POLL_MIN_MS = 500
+const STARTING_POLL_MAX_MS = 3000
+/** How often its ports are read afterwards, in ms. Its successor is expected to open them too. */
+const READY_POLL_MS = 5000
+/** How often "/" is requested from a task that is ready or overdue while that still gives a starting page, in ms. */
+const LATE_REQUEST_MS = 30_000
+/** How long a task has for the headers of its response, in ms, as with a gateway's check. */
+const REQUEST_TIMEOUT_MS = 9000
+/** The most ports that a task reports. Each new one is a Raft write. */
+const PORTS_MAX = 16
+
+export interface StartupWatchModules {
+  readonly clock: Clock
+  readonly controller: Pick<TaskController, 'observe' | 'request'>
+  /** Returns the task with its present status. */
+  readonly task: () => Task
+}
+
+/** Compares two reports of one task. */
+export const isSameStartup = (a: TaskStartup | null, b: TaskStartup | null): boolean =>
+  a && b ? Buffer.compare(TaskStartup.encode(a), TaskStartup.encode(b)) === 0 : a === b
+
+/** Follows the start of one task. A daemon that restarts begins its waits again. */
+export class StartupWatch {
+  #requestingSinceMs: number | null = null
+  /** Whether the task's ports can be read. Nothing else is observed otherwise. */
+  #hasPorts = true
+
+  constructor(private readonly modules: StartupWatchModules) {}
+
+  /** Returns the report with which the task begins to run; null for a task that is not observed. */
+  async initial(): Promise<TaskStartup | null> {
+    if (!this.#isObserved()) return null
+    return this.#next(TaskStartup.create({ wait: StartupWait.STARTUP_PORT }), 0)
+  }
+
+  /** Reports each change until there is nothing left to observe. @throws the signal's reason */
+  async run(onChange: (startup: TaskStartup) => void, signal: AbortSignal): Promise<void> {
+    const { clock, task } = this.modules
+    while (this.#isObserved() && this.#hasPorts) {
+      const { startup: before, timestamp } = task().status!
+      const runningMs = clock.now() - millisOf(timestamp?.seconds ?? 0, timestamp?.nanos ?? 0)
+      // A task that an earlier version has started is ready already.
+      const startup = await this.#next(before ?? TaskStartup.create(), runningMs, signal)
+      signal.throwIfAborted()
+      if (!isSameStartup(startup, before)) onChange(startup)
+      const isWaiting = startup.wait !== StartupWait.STARTUP_DONE
+      const startingPollMs = Math.min(STARTING_POLL_MAX_MS, Math.max(STARTING_POLL_MIN_MS, runningMs / 30))
+      if (isWaiting && !startup.isOverdue) await clock.sleep(startingPollMs, signal)
+      else if (isWaiting || isStartingStatus(startup.rootStatus)) await clock.sleep(LATE_REQUEST_MS, signal)
+      else if (runningMs < PORT_TIMEOUT_MS) await clock.sleep(READY_POLL_MS, signal)
+      else return
+    }
+  }
+
+  #isObserved(): boolean {
+    const { spec, jobIteration, oneOff } = this.modules.task()
+    return isOfProject(spec) && !jobIteration && !oneOff && this.modules.controller.observe !== undefined
+  }
+
+  /** Observes the task once. Without a signal, it sends no request. */
+  async #next(before: TaskStartup, runningMs: number, signal?: AbortSignal): Promise<TaskStartup> {
+    const { clock, controller } = this.modules
+    const task = this.modules.task()
+    // After an error the task counts as ready, as one whose ports cannot be read.
+    const seen = await controller.observe!().catch(() => ({ ports: null, hasHealthCheck: before.hasHealthCheck }))
+    this.#hasPorts = seen.ports !== null
+    const ports = [...new Set([...before.ports, ...(seen.ports ?? []).filter((port) => port < EPHEMERAL_PORT_MIN)])]
+    const listeningSinceMs = before.listeningSinceMs || (ports.length > 0 ? Math.floor(clock.now()) : 0)
+    const requests = startupRequests(task)
+    const isWaiting = before.wait !== StartupWait.STARTUP_DONE
+    const needsRequest =
+      this.#hasPorts &&
+      !seen.hasHealthCheck &&
+      closedPort(task) === undefined &&
+      (isWaiting || before.rootStatus === null || isStartingStatus(before.rootStatus))
+    const { rootStatus, passesCheck } =
+      signal && requests && needsRequest
+        ? await this.#request(requests, before.rootStatus, signal)
+        : { rootStatus: before.rootStatus, passesCheck: false }
+    const facts = {
+      hasHealthCheck: seen.hasHealthCheck,
+      ports: seen.ports && ports,
+      hasDomain: requests !== null,
+      rootStatus,
+      passesCheck,
+      runningMs,
+      listeningMs: clock.now() - listeningSinceMs,
+      requestingMs: clock.monotonic() - (this.#requestingSinceMs ?? clock.monotonic()),
+    }
+    const wait = isWaiting ? startupWait(facts, task.startupProbe) : before.wait
+    const isDone = wait === StartupWait.STARTUP_DONE
+    return {
+      wait,
+      isOverdue: !isDone && runningMs >= PORT_TIMEOUT_MS,
+      hasHealthCheck: seen.hasHealthCheck,
+      ports: ports.slice(0, PORTS_MAX),
+      listeningSinceMs,
+      rootStatus,
+      answeringSinceMs:
+        isWaiting && isDone && before.rootStatus !== null ? Math.floor(clock.now()) : before.answeringSinceMs,
+    }
+  }
+
+  async #request(
+    { root, check }: StartupRequests,
+    earlier: number | null,
+    signal: AbortSignal,
+  ): Promise<{ rootStatus: number; passesCheck: boolean }> {
+    this.#requestingSinceMs ??= this.modules.clock.monotonic()
+    const [status, checkStatus] = await Promise.all([
+      this.#statusOf(root, signal),
+      check && this.#statusOf(check, signal),
+    ])
+    // A proxy may alternate between errors, and each change would be a Raft write.
+    const isSameError = earlier && isStartingStatus(earlier) && isStartingStatus(status)
+    return { rootStatus: isSameError ? earlier : status, passesCheck: isPageStatus(checkStatus) }
+  }
+
+  async #statusOf(request: DomainCheckJson, signal: AbortSignal): Promise<number> {
+    const { clock, controller } = this.modules
+    const abort = new AbortController()
+    const stop = (): void => abort.abort()
+    const timer = clock.after(REQUEST_TIMEOUT_MS, stop)
+    signal.addEventListener('abort', stop, { once: true })
+    const status = await controller.request?.(request, abort.signal).catch(() => null)
+    timer.cancel()
+    signal.removeEventListener('abort', stop)
+    return status ?? NO_RESPONSE
+  }
+}
