@@ -1,6 +1,6 @@
 import { readBounded } from '../common/bounded-read.js'
 import { Exit } from '../common/exit.js'
-import { fileText, strictFileText } from '../common/file-text.js'
+import { strictFileText } from '../common/file-text.js'
 import { printable } from '../common/printable.js'
 
 /** The kernel's usual limit for a program's arguments and environment together. */
@@ -22,8 +22,7 @@ function readPairs(path: string, kind: string, environment: NodeJS.ProcessEnv | 
     const place = `${path}:${i + 1}`
     if (line.includes('\0')) throw new Exit(125, `invalid ${kind} file: ${place}: the line contains a NUL byte`)
     const why = keyProblem(key)
-    if (key === '' && environment) throw new Exit(125, `invalid ${kind} file: ${place}: ${why}`)
-    if (why) warn(kind, `${place}: ${why}`)
+    if (why) throw new Exit(125, `invalid ${kind} file: ${printable(`${place}: ${why}`)}`)
     if (equals >= 0 || !environment) return [line]
     return Object.hasOwn(environment, key) ? [`${key}=${environment[key]}`] : []
   })
@@ -38,18 +37,12 @@ function keyProblem(key: string): string | null {
   return `the name that begins with "${word.slice(0, 40)}" contains whitespace: write KEY=VALUE, without spaces before "="`
 }
 
-/** Docker refuses such files. Earlier versions of Shoal read them, so scripts depend on that. */
-function warn(kind: string, problem: string): void {
-  process.stderr.write(`WARNING: ${kind} file ${printable(problem)}\n`)
-}
-
 function readText(path: string, kind: string): string {
   const bytes = readBytes(path, kind)
   try {
     return strictFileText(bytes, path)
   } catch (caught) {
-    warn(kind, `${(caught as Error).message}; invalid bytes are replaced by U+FFFD`)
-    return fileText(bytes)
+    throw new Exit(125, `invalid ${kind} file: ${(caught as Error).message}`)
   }
 }
 

@@ -78,6 +78,13 @@ export function parseDuration(text: string): number | null {
 export const parseNonNegativeDuration = (text: string): number | null =>
   text.startsWith('-') ? null : parseDuration(text)
 
+/** Returns the remedy for a duration with the unit M, which can mean minutes or months, or "" for any other text. */
+export function ambiguousUnitRemedy(text: string): string {
+  const [, count] = /([\d.]+)M(?![a-z])/.exec(text.replace(/M(?=S|IN)/g, 'm')) ?? []
+  if (!count || parseDuration(text.trim().toLowerCase()) === null) return ''
+  return `M can mean minutes or months: write ${count}m for minutes, or days such as ${Math.round(Number(count) * 30)}d`
+}
+
 /** Formats nanoseconds as Go's Duration.String does: "1h0m30s", "1.5s", "250ms", "0s". */
 export function goDuration(nanos: Int64): string {
   const ns = Number(nanos)

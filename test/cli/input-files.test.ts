@@ -37,16 +37,7 @@ test.serial('an env file gives the same variables with any line end, and values 
   t.deepEqual(labelFile(file('SHOAL_TEST_SET\na.b=c')), ['SHOAL_TEST_SET', 'a.b=c'])
 })
 
-test.serial('a doubtful line is passed on, with a warning that has its number but not its value', (t) => {
-  const { write } = process.stderr
-  t.teardown(() => {
-    process.stderr.write = write
-  })
-  let warnings = ''
-  process.stderr.write = (text) => {
-    warnings += text
-    return true
-  }
+test.serial('a line that Docker refuses is refused, with its number but not its value', (t) => {
   for (const [line, why] of [
     ['export MODE=secret', /remove "export"/],
     ['MODE = secret', /"MODE" contains whitespace/],
@@ -54,11 +45,10 @@ test.serial('a doubtful line is passed on, with a warning that has its number bu
     [Buffer.from('MODE=secret\xe9', 'latin1'), /:2:12: invalid UTF-8/],
   ] as const)
     for (const read of [envFile, labelFile]) {
-      warnings = ''
-      t.deepEqual(read(file(Buffer.concat([Buffer.from('A=1\n'), Buffer.from(line)]))), ['A=1', String(line)])
-      t.regex(warnings, /^WARNING: (env|label) file .*\/file:2:.*\n$/)
-      t.regex(warnings, why)
-      t.notRegex(warnings, /secret/)
+      const { message } = t.throws(() => read(file(Buffer.concat([Buffer.from('A=1\n'), Buffer.from(line)]))))
+      t.regex(message, /^invalid (env|label) file: .*\/file:2:/)
+      t.regex(message, why)
+      t.notRegex(message, /secret/)
     }
 })
 

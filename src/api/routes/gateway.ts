@@ -152,7 +152,13 @@ function changedDns(old: DnsSpec | null, body: GatewayBody): DnsSpec | null {
   return dns.provider || dns.credentialsSecret || dns.domains.length > 0 || dns.propagationWaitMs ? dns : null
 }
 
-const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): WithOtherFields<GatewayFields> => ({
+const gatewayJson = ({
+  enabled,
+  spec,
+  internalCa,
+  waitsFor,
+  nodes,
+}: GatewaySummary): WithOtherFields<GatewayFields> => ({
   Enabled: enabled,
   Spec: {
     Constraints: spec.constraints,
@@ -171,6 +177,7 @@ const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): With
     AccessLog: !spec.disableAccessLog,
   },
   InternalCA: internalCa,
+  ...(waitsFor.length > 0 && { WaitsFor: waitsFor.map(({ service, port }) => ({ Service: service, Port: port })) }),
   Nodes: nodes.map(
     (n): GatewayNodeJson => ({
       NodeID: n.nodeId,

@@ -10,7 +10,7 @@ import {
   unimplemented,
   volumeSizeBytes,
 } from '../../common/index.js'
-import { labelsToValidate } from '../../common/rules/known-labels.js'
+import { checkLabels, ignoredLabels, labelsToValidate } from '../../common/rules/known-labels.js'
 import type { VolumeRecord } from '../../runtime/index.js'
 import { reportChanged } from '../audit/report.js'
 import { object } from '../body.js'
@@ -65,7 +65,8 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
         'clusterVolume',
         'ClusterVolumeSpec is not supported: this engine has no CSI plugins; create the volume without it',
       )
-    const labels = labelsToValidate(b.Labels, volumes.copies.get(b.Name ?? '')?.labels)
+    checkLabels(ignoredLabels(b.Labels, 'volume'), ignoredLabels(volumes.copies.get(b.Name ?? '')?.labels, 'volume'))
+    const labels = labelsToValidate(b.Labels)
     checkStandbyLabels(labels)
     if (!volumes.copies.get(b.Name ?? '')) await refuseSecondCopy(m, 'volume', b.Labels)
     if (b.Name && labels[SIZE_LABEL] !== undefined) await growExisting(m, b.Name, volumeSizeBytes(labels))

@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander'
-import { parseDuration } from '../../common/duration.js'
+import { ambiguousUnitRemedy, parseDuration } from '../../common/duration.js'
 import { type Cli, type Command, collect, Exit, forEach, type ListFlags, printList } from '../command.js'
 import { type IssuedJson, writeContextFile } from './context-file.js'
 
@@ -123,6 +123,7 @@ export function registerUser(parent: Command, cli: Cli): void {
 
 function lifetime(text: string): number {
   if (text.toLowerCase() === 'never') return 0
+  if (ambiguousUnitRemedy(text)) throw new InvalidArgumentError(ambiguousUnitRemedy(text))
   const nanos = parseDuration(text.toLowerCase())
   if (nanos === null || nanos <= 0) throw new InvalidArgumentError('give a duration such as 12h, 90d or 1y, or "never"')
   return Math.ceil(nanos / 1e9)

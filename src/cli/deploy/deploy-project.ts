@@ -35,10 +35,11 @@ import { pinnedNodes } from './host-paths.js'
 import { changedImageLines, projectUpdates } from './image-updates.js'
 import { abortOnInterrupt } from './interrupt.js'
 import { fetchProjectRecord, manifestOf } from './manifest.js'
-import { misplacedSettings } from './misplaced-settings.js'
+import { checkSettingsPlace } from './misplaced-settings.js'
 import { mountLine } from './mount-lines.js'
 import { type ScannedMounts, scanMounts, withPlan } from './mounts.js'
 import { planLines } from './plan-lines.js'
+import { checkTakenOverPorts } from './port-defaults.js'
 import { sendProjectFiles } from './project-files.js'
 import { projectRehearses, protectionLabels } from './protection.js'
 import { renamedProjectWarnings } from './renamed-project.js'
@@ -134,7 +135,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const { name } = definition.project
   projectUpdates(definition.project)
   projectRehearses(definition.project)
-  for (const warning of misplacedSettings(definition.project)) context.warn(warning)
+  checkSettingsPlace(definition.project)
   print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 
@@ -152,6 +153,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
     return plan
   }
   const layout = await askLeader({ Services: [] })
+  checkTakenOverPorts(definition.project, translation.restrictedPorts, layout.Takeover?.Containers ?? [])
   checkLocalWriters(mounts.classified.project, mounts.sources, layout)
   await warnOfAccess(deploy, mounts.sources, layout)
   const planned = await planServices(run, withPlan(mounts, layout))

@@ -61,8 +61,9 @@ export function phasePrinter(
       const isInError =
         Name === 'undo'
           ? State !== 'running'
-          : ['copy', 'takeover', 'convert', 'import', 'rehearse', 'stop', 'check', 'monitor'].includes(Name) &&
-            ['failed', 'skipped'].includes(State)
+          : ['domains', 'copy', 'takeover', 'convert', 'import', 'rehearse', 'stop', 'check', 'monitor'].includes(
+              Name,
+            ) && ['failed', 'skipped'].includes(State)
       if (Message === '' || isInError || shown.get(Name) === Message) continue
       const earlier = shown.get(Name)?.split('\n') ?? []
       shown.set(Name, Message)

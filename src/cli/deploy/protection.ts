@@ -2,9 +2,12 @@
 
 import { BACKUP_EXCLUDE } from '../../common/rules/backup-exclusions.js'
 import { MIN_AGE_KEY, UPDATES_KEY, updatesText } from '../../common/rules/image-updates.js'
+import { checkLabels, ignoredLabels } from '../../common/rules/known-labels.js'
 import { LABELS } from '../../common/rules/label-table.js'
 import type { Labels } from '../../common/rules/labels.js'
+import { CLOSE_PORTS_KEY, OPEN_PORTS_KEY } from '../../common/rules/port-settings.js'
 import { REHEARSE_KEY, rehearseSetting } from '../../common/rules/rehearse-setting.js'
+import { checkRestorePointsLabel, pointRetentionMs } from '../../common/rules/restore-points.js'
 import { scheduleOf } from '../../common/rules/schedule-words.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
 import { volumeSizeBytes } from '../../common/rules/volume-size.js'
@@ -27,7 +30,17 @@ export function protectionLabels(project: Project): Labels {
   const mistake = (path: readonly string[], text: string): Exit => new Exit(1, project.withLocation(path, text))
   const settings = project.extensions[extension] ?? {}
   if (!isMapping(settings)) throw mistake([extension], `must be a mapping with the key ${key}`)
-  const keys = [key, FOLLOW_PATHS, IMPORT_PATHS, BACKUP_EXCLUDE, UPDATES_KEY, MIN_AGE_KEY, REHEARSE_KEY]
+  const keys = [
+    key,
+    FOLLOW_PATHS,
+    IMPORT_PATHS,
+    BACKUP_EXCLUDE,
+    UPDATES_KEY,
+    MIN_AGE_KEY,
+    REHEARSE_KEY,
+    OPEN_PORTS_KEY,
+    CLOSE_PORTS_KEY,
+  ]
   const unknown = Object.keys(settings).find((other) => !keys.includes(other))
   if (unknown !== undefined) throw mistake([extension, unknown], `unknown key: use ${keys.join(', ')}`)
   const given = settings[key] ?? {}
@@ -60,11 +73,24 @@ export function settingsText({ extensions }: Project): string {
   return JSON.stringify({ ...settings, ...(updates != null && { [UPDATES_KEY]: updatesText(updates) }) })
 }
 
+/** Checks each value of labels for the project's data by itself. @throws Exit with the line of a mistake */
+export function checkLabelValues(project: Project, labels: Labels): void {
+  for (const [key, value] of Object.entries(labels))
+    try {
+      const label = { [key]: value }
+      volumeSizeBytes(label)
+      if (pointRetentionMs(label) === null) checkRestorePointsLabel(label)
+      checkLabels(ignoredLabels(label, 'volume'))
+    } catch (error) {
+      throw new Exit(1, project.withLocation([...VOLUME_LABELS_PATH, key], (error as Error).message))
+    }
+}
+
 /** Reads the labels of the project's data, and checks their values. @throws Exit with the line of a mistake */
 export function checkedProtectionLabels(project: Project): Labels {
   const wanted = protectionLabels(project)
+  checkLabelValues(project, wanted)
   try {
-    volumeSizeBytes(wanted)
     checkStandbyLabels({ ...Object.values(project.volumes).find(isProjectData)?.labels, ...wanted })
   } catch (error) {
     throw new Exit(1, project.withLocation(VOLUME_LABELS_PATH, (error as Error).message))

@@ -15,6 +15,8 @@ import { fetchExisting, type StackDeploy } from '../stack/deploy.js'
 import { withSeccompProfiles } from '../stack/project.js'
 import { fetchVolumesOfImage } from './image-volumes.js'
 import { prepareImages } from './images.js'
+import { type RestrictedPort, restrictedPortLines } from './port-defaults.js'
+import { choosePorts } from './ports.js'
 import { withStorableFiles } from './secrets-configs.js'
 
 /** Checks the project's keys, builds its images, and translates all but its mounts. Only the services that `select` keeps get their images. */
@@ -23,7 +25,12 @@ export async function buildAndTranslate(
   declared: Project,
   record: ProjectRecordJson | null,
   select: (translated: Project) => Project,
-): Promise<Translation & { readonly builtImages: readonly ProjectImageJson[] }> {
+): Promise<
+  Translation & {
+    readonly builtImages: readonly ProjectImageJson[]
+    readonly restrictedPorts: readonly RestrictedPort[]
+  }
+> {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
   const existing = await fetchExisting(api, declared.name)
@@ -31,13 +38,15 @@ export async function buildAndTranslate(
   // Refusals come before the builds, which take long.
   const checked = select(translateProject(input, swarm).project)
   const names = Object.keys(declared.services).filter((name) => serviceKey(declared, name) in checked.services)
+  const ports = await choosePorts(api, input, { names, deployed: existing.services.map(({ Spec }) => Spec) })
   const own = selectServices(declared, names, false)
   const { lines: imageLines, builtImages } = await prepareImages(run, own, existing, record)
   await images.resolveAll(checked, existing.services)
   if (flags.requiresDigests) images.requireResolved(checked, flags.pull ? '--pull' : undefined)
   const imageVolumes = await inheritedVolumes(run, selectServices(declared, names), volumesFromSources(declared))
-  const { project, lines } = translateProject(input, { ...swarm, imageVolumes })
-  return { project, lines: [...imageLines, ...lines], builtImages }
+  const { project, lines } = translateProject(ports.project, { ...swarm, imageVolumes })
+  const allLines = [...imageLines, ...restrictedPortLines(ports.restricted), ...lines]
+  return { project, lines: allLines, builtImages, restrictedPorts: ports.restricted }
 }
 
 async function swarmFacts(api: Api, p: Project, { networks }: Existing): Promise<SwarmFacts> {

@@ -127,7 +127,11 @@ function readRoot(path: string): string {
   return text
 }
 
-function printGateways(cli: Cli, { Nodes }: GatewayJson, flags: ListFlags): void {
+function printGateways(cli: Cli, { Nodes, WaitsFor = [] }: GatewayJson, flags: ListFlags): void {
+  for (const { Service, Port } of WaitsFor)
+    cli.err(
+      `The gateway starts when ${Service} hands over port ${Port}. In its project's directory, run \`shoal protect --domain SERVICE=NAME\` and \`shoal deploy\`.\n`,
+    )
   const rows = Nodes.toSorted((a, b) => a.Hostname.localeCompare(b.Hostname)).map((node) => ({
     ...node,
     ...(node.PublicAddresses && { PublicAddresses: node.PublicAddresses.join(',') }),

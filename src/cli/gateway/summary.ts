@@ -6,6 +6,8 @@ export interface GatewayJson {
   readonly Enabled: boolean
   readonly Spec: { readonly ACMEDirectory: string }
   readonly InternalCA: string
+  /** The published ports that an enabled gateway waits for. */
+  readonly WaitsFor?: readonly { readonly Service: string; readonly Port: number }[]
   readonly Nodes: readonly GatewayNodeJson[]
 }
 

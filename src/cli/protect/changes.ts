@@ -1,5 +1,6 @@
 // Translates the flags of `shoal protect` into labels. Pure.
 import { parseCron } from '../../common/cron.js'
+import { checkLabels, ignoredLabels } from '../../common/rules/known-labels.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
 import { scheduleOf } from '../../common/rules/schedule-words.js'
@@ -38,6 +39,7 @@ export interface ProtectFlags {
   readonly replaceUnhealthy?: readonly string[]
   readonly keepUnhealthy?: readonly string[]
   readonly closePort?: readonly string[]
+  readonly openPort?: readonly string[]
   readonly localPort?: readonly string[]
   readonly limitMemory?: readonly string[]
   readonly dryRun?: boolean
@@ -85,6 +87,7 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
     labels[RESTORE_POINTS_LABEL] = flags.restorePoints.trim()
     if (pointRetentionMs(labels) === null)
       checkFlag('--restore-points', flags.restorePoints, () => checkRestorePointsLabel(labels))
+    checkUnit('--restore-points', RESTORE_POINTS_LABEL, flags.restorePoints)
   }
   if (flags.size !== undefined) {
     labels[SIZE_LABEL] = flags.size.trim()
@@ -106,6 +109,7 @@ function setMaxInterval(labels: Record<string, string>, text: string): void {
   if (!standbyIntervalMs(labels)) throw new Exit(1, '--standby-max-interval needs a standby: use it with --standby')
   labels[MAX_INTERVAL_LABEL] = text.trim()
   checkFlag('--standby-max-interval', text, () => checkMaxIntervalLabel(labels))
+  checkUnit('--standby-max-interval', MAX_INTERVAL_LABEL, text)
 }
 
 function setFailoverAfter(labels: Record<string, string>, text: string): void {
@@ -118,7 +122,12 @@ function setFailoverAfter(labels: Record<string, string>, text: string): void {
   labels[FAILOVER_AFTER_LABEL] = text.trim()
   // A new standby gets its size later.
   checkFlag('--failover-after', text, () => checkStandbyLabels({ ...labels, [SIZE_LABEL]: '1G' }))
+  checkUnit('--failover-after', FAILOVER_AFTER_LABEL, text)
 }
+
+/** Refuses a duration that the label's parser reads only because stored labels may have its unit. */
+const checkUnit = (flag: string, label: string, text: string): void =>
+  checkFlag(flag, text, () => checkLabels(ignoredLabels({ [label]: text }, 'volume')))
 
 export const lacksSize = (labels: Labels): boolean =>
   Boolean(standbyIntervalMs(labels) || pointRetentionMs(labels)) && !labelledSizeBytes(labels)

@@ -8,7 +8,11 @@ import { protectProject } from './protect-project.js'
 export function registerProtect(parent: Command, cli: Cli): void {
   projectFlags(parent.command('protect').description('Add a domain, backups and a standby to a Compose project'))
     .option('--backup <schedule>', 'back up the data: "hourly", "daily", "weekly", a crontab schedule, or "none"')
-    .option('--close-port <port>', 'stop publishing ports: PORT, SERVICE=PORT, SERVICE, or "all"', collect)
+    .option(
+      '--close-port <port>',
+      'stop publishing ports: PORT, SERVICE=PORT, SERVICE, or "all", which covers later ones',
+      collect,
+    )
     .option('--domain <route>', 'serve a service with HTTPS: SERVICE=NAME[/PATH][:PORT], or SERVICE=none', collect)
     .option('--dry-run', 'print compose.shoal.yaml instead of writing it')
     .option(
@@ -36,6 +40,11 @@ export function registerProtect(parent: Command, cli: Cli): void {
       collect,
     )
     .option('--min-age <duration>', 'update only to images that have been known for this long (default: 3d)')
+    .option(
+      '--open-port <port>',
+      "let other machines reach a data store's port, one beside a domain, or a closed one; values as for --close-port",
+      collect,
+    )
     .option('--rehearse', 'rehearse each deploy that changes an image, and undo a failed one with its data')
     .option('--no-rehearse', 'rehearse only the deploys that have the flag --rehearse')
     .option(

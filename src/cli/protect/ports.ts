@@ -1,66 +1,74 @@
-// Translates `shoal protect --close-port` and `--local-port` into overrides of `ports`. Pure.
+// Translates `shoal protect --close-port`, `--local-port` and `--open-port` into overrides of `ports` and keys of x-shoal. Pure.
 
 import { someOf } from '../../common/list-of.js'
+import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
 import { parseRoute } from '../../common/rules/domain-route.js'
-import { isLoopback, portName } from '../../common/rules/open-ports.js'
+import { isLoopback, LOCAL_ADDRESS, portName } from '../../common/rules/open-ports.js'
+import { CLOSE_PORTS_KEY, isNamedOpen, OPEN_PORTS_KEY, type PortSettings } from '../../common/rules/port-settings.js'
 import type { Port, Project, Service } from '../../compose/index.js'
+import { mapServices, publishedPort } from '../../compose/translate/index.js'
+import { Exit } from '../command.js'
 import { checkFlag } from '../deploy/check-flag.js'
 import { containerPorts } from '../deploy/domain-flags.js'
-import { SHOAL_FILE } from '../deploy/load.js'
+import { EXTENSION } from '../deploy/path-settings.js'
+import { gatewayPortsOf, projectPortSettings, restrictedPortLines, withPortDefaults } from '../deploy/port-defaults.js'
 import type { ProtectFlags } from './changes.js'
 import { allServices, requireService } from './services.js'
 import type { LabelEdit } from './shoal-file.js'
 import type { Protection } from './summary.js'
 
-const GATEWAY_PORTS = ['80', '443']
-const LOCAL_ADDRESS = '127.0.0.1'
 const LISTED_MAX = 20
 
-/** The edits of the file, the lines of the summary, and the project with the ports that remain. */
+type PortFlags = Pick<ProtectFlags, 'closePort' | 'localPort' | 'openPort'>
+
 export interface PortChanges {
+  /** The edits of the services. */
   readonly edits: readonly LabelEdit[]
+  /** The edits of x-shoal. */
+  readonly settingEdits: readonly LabelEdit[]
+  /** The lines of the summary. */
   readonly lines: readonly string[]
+  /** The project with these edits. */
   readonly project: Project
 }
 
 /**
- * Returns the changes that `--close-port` and `--local-port` ask for. `loadOriginal` reads the project without
- * compose.shoal.yaml, to tell a port that is closed already from a mistake. @throws Exit for a port that the project
- * does not publish
+ * Returns the changes that the flags ask for. `loadOriginal` reads the project without compose.shoal.yaml, which has the
+ * ports that are closed already. @throws Exit for a port that the project does not publish
  */
-export function portChanges(
-  project: Project,
-  flags: Pick<ProtectFlags, 'closePort' | 'localPort'>,
-  loadOriginal: () => Project,
-): PortChanges {
-  const closed = new Set(
-    flags.closePort?.flatMap((value) =>
-      checkFlag('--close-port', value, () => {
+export function portChanges(declared: Project, flags: PortFlags, loadOriginal: () => Project): PortChanges {
+  const project = flags.openPort ? withReopenedPorts(declared, flags.openPort, loadOriginal()) : declared
+  const select = (flag: string, values: readonly string[] = [], isClosed = (_: string): boolean => false): Port[] =>
+    values.flatMap((value) =>
+      checkFlag(flag, value, () => {
         const found = selectPorts(project, value)
-        if (found.length === 0 && value !== 'all' && selectPorts(loadOriginal(), value).length === 0)
-          throw noSuchPort(project)
+        if (found.length === 0 && value !== 'all' && !isClosed(value)) throw noSuchPort(project)
         return found
       }),
-    ),
-  )
-  const local = new Set(
-    flags.localPort?.flatMap((value) =>
-      checkFlag('--local-port', value, () => {
-        const found = selectPorts(project, value)
-        if (found.length === 0 && value !== 'all') throw noSuchPort(project)
-        return found
-      }),
-    ),
-  )
+    )
+  const closed = select('--close-port', flags.closePort, (value) => selectPorts(loadOriginal(), value).length > 0)
+  const local = select('--local-port', flags.localPort)
+  const opened = select('--open-port', flags.openPort).filter((port) => !isLoopback(port.host_ip))
+  checkOpenedPorts(project, flags)
+
+  const before = projectPortSettings(project)
   const edits: LabelEdit[] = []
   const lines: string[] = []
   const services = { ...project.services }
+  let open = before.open
   for (const [name, service] of Object.entries(allServices(project))) {
     const { ports = [] } = service
-    // A port that both flags name stays, so `--close-port all --local-port 5432` keeps 5432 on loopback.
-    const removed = ports.filter((port) => closed.has(port) && !local.has(port))
-    const moved = ports.filter((port) => local.has(port) && !isLoopback(port.host_ip))
-    if (removed.length + moved.length === 0) continue
+    // A port stays if another flag names it too, so `--close-port all --local-port 5432` keeps 5432 on loopback.
+    const removed = ports.filter((port) => closed.includes(port) && !local.includes(port) && !opened.includes(port))
+    const moved = ports.filter((port) => local.includes(port) && !opened.includes(port) && !isLoopback(port.host_ip))
+    const added = ports.filter((port) => opened.includes(port) && !isNamedOpen(open, name, publishedPort(port)))
+    const isRestricted = (entry: string): boolean =>
+      [...removed, ...moved].some((port) => isNamedOpen([entry], name, publishedPort(port)))
+    open = [...new Set([...open.filter((e) => !isRestricted(e)), ...added.map((port) => `${name}=${nameOf(port)}`)])]
+    const list = (some: readonly Port[]): string => someOf(some.map(nameOf), LISTED_MAX)
+    if (removed.length > 0) lines.push(`Ports:    ${name} no longer publishes ${list(removed)}`)
+    if (moved.length > 0) lines.push(`Ports:    ${name} publishes ${list(moved)} only on ${LOCAL_ADDRESS} of its node`)
+    if (removed.length + moved.length === 0 && service === allServices(declared)[name]) continue
     const kept = ports
       .filter((port) => !removed.includes(port))
       .map((port) => (moved.includes(port) ? { ...port, host_ip: LOCAL_ADDRESS } : port))
@@ -71,15 +79,61 @@ export function portChanges(
     const exposed = containerPorts(service).filter((port) => !known.includes(port))
     if (exposed.length > 0) edits.push({ path, label: 'expose', value: exposed.map(String) })
     if (name in services) services[name] = { ...service, ports: kept }
-    const list = (some: readonly Port[]): string => someOf(some.map(nameOf), LISTED_MAX)
-    if (removed.length > 0) lines.push(`Ports:    ${name} no longer publishes ${list(removed)}`)
-    if (moved.length > 0) lines.push(`Ports:    ${name} publishes ${list(moved)} only on ${LOCAL_ADDRESS} of its node`)
   }
-  return { edits, lines, project: { ...project, services } }
+  const closesAll = !flags.openPort?.includes('all') && (before.closesAll || Boolean(flags.closePort?.includes('all')))
+  if (open.length > 0) lines.push(`Ports:    other machines may reach ${someOf(open, LISTED_MAX)}`)
+  if (closesAll) lines.push('Ports:    those that are added later stay closed, until --open-port names them')
+  const settings = { [OPEN_PORTS_KEY]: [...open], [CLOSE_PORTS_KEY]: closesAll ? 'all' : 'none' }
+  const extensions = {
+    ...project.extensions,
+    [EXTENSION]: { ...(project.extensions[EXTENSION] as object), ...settings },
+  }
+  const settingEdits = editsOfSettings(before, { open, closesAll })
+  return { edits, settingEdits, lines, project: { ...project, services, extensions } }
 }
 
-const nameOf = ({ published = '', target, protocol = 'tcp' }: Port): string =>
-  portName({ published: published === '0' ? '' : published, target: Number(target), protocol })
+/** Returns the project with the ports that `--open-port` names as they are without compose.shoal.yaml. */
+function withReopenedPorts(project: Project, values: readonly string[], original: Project): Project {
+  // The original lacks the services that only compose.shoal.yaml has.
+  const source = { ...original, services: { ...project.services, ...allServices(original) }, disabled: {} }
+  const named = values.flatMap((value) => checkFlag('--open-port', value, () => selectPorts(source, value)))
+  const reopen = (services: Project['services']): Project['services'] =>
+    mapServices({ ...project, services }, (service, name) => {
+      const { ports = [] } = service
+      const isOpen = (port: Port): boolean => ports.some((p) => nameOf(p) === nameOf(port) && !isLoopback(p.host_ip))
+      const missing = (source.services[name]?.ports ?? []).filter(
+        (port) => named.includes(port) && !isLoopback(port.host_ip) && !isOpen(port),
+      )
+      const others = ports.filter((port) => !missing.map(nameOf).includes(nameOf(port)))
+      return missing.length > 0 ? { ...service, ports: [...others, ...missing] } : service
+    }).services
+  return { ...project, services: reopen(project.services), disabled: reopen(project.disabled) }
+}
+
+/** Refuses a value of `--open-port` that opens nothing, or that another flag has too. */
+function checkOpenedPorts(project: Project, { openPort = [], closePort = [], localPort = [] }: PortFlags): void {
+  for (const value of openPort) {
+    if ([...closePort, ...localPort].includes(value))
+      throw new Exit(1, `--open-port ${value} contradicts another flag with that value: leave out one of them`)
+    checkFlag('--open-port', value, () => {
+      if (value !== 'all' && selectPorts(project, value).every((port) => isLoopback(port.host_ip)))
+        throw new Error('the Compose file publishes it only on a loopback address: remove that address there')
+    })
+  }
+}
+
+function editsOfSettings(before: PortSettings, { open, closesAll }: PortSettings): LabelEdit[] {
+  const path = [EXTENSION]
+  const edits: LabelEdit[] = []
+  if (open.join() !== before.open.join()) {
+    if (before.open.length > 0) edits.push({ path, label: OPEN_PORTS_KEY, value: null })
+    if (open.length > 0) edits.push({ path, label: OPEN_PORTS_KEY, value: open })
+  }
+  if (closesAll !== before.closesAll) edits.push({ path, label: CLOSE_PORTS_KEY, value: closesAll ? 'all' : null })
+  return edits
+}
+
+const nameOf = (port: Port): string => portName(publishedPort(port))
 
 /** Returns the ports that a flag's value names: "all", SERVICE, PORT or SERVICE=PORT. */
 function selectPorts(project: Project, value: string): Port[] {
@@ -87,7 +141,7 @@ function selectPorts(project: Project, value: string): Port[] {
   const portsOf = (services: readonly Service[]): Port[] => services.flatMap(({ ports = [] }) => ports)
   if (value === 'all') return portsOf(all)
   if (value === 'none' && !allServices(project).none)
-    throw new Error(`to publish a service's ports again, remove its \`ports\` from ${SHOAL_FILE}`)
+    throw new Error('name the ports: --open-port opens them, and --close-port closes them')
   const [, name, port] = /^(?:(.+)=)?(\d+(?:-\d+)?(?:\/\w+)?)$/.exec(value) ?? []
   if (port === undefined) {
     if (/[=:,]/.test(value)) throw new Error('give one published port as PORT or SERVICE=PORT, a service, or "all"')
@@ -113,22 +167,29 @@ function portValue(port: Port): string | Port {
   return `${host}${target}${protocol === 'tcp' ? '' : `/${protocol}`}`
 }
 
-/** Warns of published ports that conflict with the project's domains, or bypass them. */
-export function portWarnings(project: Project, routes: Protection['routes']): string[] {
-  if ([...routes.values()].flat().length === 0) return []
-  return Object.entries(project.services).flatMap(([name, service]) => {
-    const routed = (routes.get(name) ?? []).map((route) => parseRoute(route).port)
-    return (service.ports ?? []).flatMap((port) => {
-      const { published = '', target, protocol = 'tcp', host_ip } = port
-      if (protocol !== 'tcp') return []
-      const remedy = `to close it, run "shoal protect --close-port ${name}=${nameOf(port)}"`
-      if (GATEWAY_PORTS.includes(published))
-        return `${name} publishes port ${published}, which the gateway needs: ${remedy}`
-      if (routed.includes(Number(published)) && !containerPorts(service).includes(Number(published)))
-        return `${published} is a published port of ${name}, but a domain needs the container's: use ${target}`
-      return routed.includes(Number(target)) && !isLoopback(host_ip)
-        ? `${name} is also reachable without HTTPS, on ${published ? `port ${published}` : 'a random port'}: ${remedy}`
-        : []
-    })
+/** Returns the summary's lines for the ports that a deploy will restrict, and warnings of those that conflict with domains. */
+export function portOutcome(
+  declared: Project,
+  routes: Protection['routes'],
+): { readonly lines: string[]; readonly warnings: string[] } {
+  const routed = mapServices(declared, (service, name) => {
+    const labels = { ...service.deploy?.labels, [DOMAIN_LABEL]: (routes.get(name) ?? []).join() }
+    return { ...service, deploy: { ...service.deploy, labels } }
   })
+  const { project, restricted } = withPortDefaults(routed, { areDomainsServed: true, deployed: [] })
+  const conflicts = ([...routes.values()].flat().length > 0 ? gatewayPortsOf(project) : []).map(
+    (entry) => `the gateway needs the published port ${entry}: to close it, run "shoal protect --close-port ${entry}"`,
+  )
+  const confused = Object.entries(declared.services).flatMap(([name, service]) => {
+    const unknown = (routes.get(name) ?? [])
+      .map((route) => parseRoute(route).port)
+      .filter((port) => !containerPorts(service).includes(port))
+    return (service.ports ?? [])
+      .filter(({ published, protocol = 'tcp' }) => protocol === 'tcp' && unknown.includes(Number(published)))
+      .map(
+        (port) =>
+          `${port.published} is a published port of ${name}, but a domain needs the container's: use ${port.target}`,
+      )
+  })
+  return { lines: restrictedPortLines(restricted), warnings: [...conflicts, ...confused] }
 }

@@ -19,10 +19,10 @@ import { dataGroupName } from '../deploy/data-group.js'
 import { fetchDeployedStack } from '../deploy/deployed-stack.js'
 import { changedRoutes, routesOf } from '../deploy/domain-flags.js'
 import { loadDeployedProject, loadWithoutShoalFile, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
-import { misplacedSettings } from '../deploy/misplaced-settings.js'
+import { checkSettingsPlace } from '../deploy/misplaced-settings.js'
 import { classifyProject } from '../deploy/mounts.js'
 import { EXTENSION } from '../deploy/path-settings.js'
-import { BACKUP_LABEL, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
+import { BACKUP_LABEL, checkLabelValues, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
 import { withStorableFiles } from '../deploy/secrets-configs.js'
 import { writeOutputFile } from '../output-file.js'
 import { withSeccompProfiles } from '../stack/project.js'
@@ -33,7 +33,7 @@ import { healthChanges } from './health.js'
 import { changedHolds, holdEdits } from './holds.js'
 import { memoryChanges } from './memory.js'
 import { pathChanges } from './paths.js'
-import { portChanges } from './ports.js'
+import { portChanges, portOutcome } from './ports.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
 import { rehearseChanges, withRehearsalPoints } from './rehearse.js'
@@ -46,6 +46,7 @@ import { updateChanges } from './updates.js'
 export async function protectProject(context: Context, flags: ProtectFlags): Promise<void> {
   await context.keepResolvedDirectory()
   const declared = loadDeployedProject(context)
+  checkSettingsPlace(declared)
   const path = shoalFilePath(context)
   const prompt = process.stdin.isTTY ? new Prompt(context.cli, process.stdin) : null
   if (!prompt && !hasSettings(flags) && !existsSync(path))
@@ -75,9 +76,11 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const holds = changedHolds(declared, protection.routes, flags.hold)
   const updates = updateChanges(classified.project, protection.labels, flags)
   const rehearse = rehearseChanges(classified.project, protection.labels, flags)
+  const published = portOutcome(ports.project, protection.routes)
   const summary = [
     ...summaryLines(classified, { ...protection, holds }),
     ...ports.lines,
+    ...published.lines,
     ...paths.lines,
     ...dumps.lines,
     ...rehearse.lines,
@@ -97,6 +100,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...dumps.edits,
     ...inOwnExtension(declared, before, [
       ...volumeEdits(declared, protection),
+      ...ports.settingEdits,
       ...paths.edits,
       ...updates.edits,
       ...rehearse.edits,
@@ -110,8 +114,8 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...(flags.standby ? ['', ...STANDBY_COSTS] : []),
   ])
   const warnings = [
-    ...misplacedSettings(declared),
-    ...projectWarnings(ports.project, classified, protection),
+    ...published.warnings,
+    ...projectWarnings(classified, protection),
     ...paths.warnings,
     ...health.warnings,
     ...(protection.labels[BACKUP_LABEL] ? dumps.warnings : []),
@@ -150,7 +154,7 @@ const hasSettings = ({
     flags.minAge,
     flags.rehearse,
   ].some((value) => value !== undefined) ||
-  Boolean(flags.closePort ?? flags.localPort ?? flags.limitMemory) ||
+  Boolean(flags.closePort ?? flags.openPort ?? flags.localPort ?? flags.limitMemory) ||
   Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.exclude ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
@@ -174,6 +178,7 @@ async function chooseProtection(choice: ChoiceContext, given: ProtectFlags): Pro
   const flags = prompt ? await askForFlags(prompt, project, current) : withRehearsalPoints(project, current, given)
   const routes = changedRoutes(project, flags.domain ?? [])
   const labels = changedVolumeLabels(current, flags)
+  checkLabelValues(project, labels)
   if (flags.size === undefined && !lacksSize(labels)) return { routes, labels }
   return { routes, labels: await withSize({ ...choice, prompt }, labels, flags.size) }
 }

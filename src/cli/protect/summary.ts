@@ -25,7 +25,6 @@ import { importRemedy } from '../deploy/mount-lines.js'
 import { excludedSources } from '../deploy/path-settings.js'
 import { BACKUP_LABEL } from '../deploy/protection.js'
 import { KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
-import { portWarnings } from './ports.js'
 
 /** The labels of a project's data, and the routes of its services. */
 export interface Protection {
@@ -79,12 +78,7 @@ export function summaryLines({ project, mounts }: Classification, { labels, rout
 }
 
 /** Warns of what in the project's files limits its protection. */
-export const projectWarnings = (
-  declared: Project,
-  classified: Classification,
-  { labels, routes }: Protection,
-): string[] => [
-  ...portWarnings(declared, routes),
+export const projectWarnings = (classified: Classification, { labels }: Protection): string[] => [
   ...(labels[BACKUP_LABEL] || standbyIntervalMs(labels) ? unprotectedData(classified) : []),
   ...(failoverMaxLossMs(labels) ? unfencedServices(classified.project) : []),
 ]

@@ -10,6 +10,7 @@ import type { Context } from '../compose/context.js'
 import { projectUpdates } from '../deploy/image-updates.js'
 import { loadWithShoalText } from '../deploy/load.js'
 import { classifyProject } from '../deploy/mounts.js'
+import { withPortDefaults } from '../deploy/port-defaults.js'
 import { projectRehearses, settingsText, withProtection } from '../deploy/protection.js'
 import { safetyLines } from '../deploy/safety-lines.js'
 import { withStorableFiles } from '../deploy/secrets-configs.js'
@@ -22,7 +23,8 @@ export async function updateSafetyLines(context: Context, text: string): Promise
   const declared = loadWithShoalText(context, text)
   if (!projectRehearses(declared) && !projectUpdates(declared)?.schedule) return []
   const api = await context.api()
-  const translated = translateProject(withStorableFiles(withSeccompProfiles(declared))).project
+  const published = withPortDefaults(declared, { areDomainsServed: true, deployed: [] }).project
+  const translated = translateProject(withStorableFiles(withSeccompProfiles(published))).project
   const { project } = await classifyProject(api, translated)
   try {
     return ['', ...safetyLines(await fetchUpdateSafety(api, withLiteralText(withProtection(project, []))))]

@@ -149,7 +149,10 @@ export async function planChanges(run: StackDeploy, checked: CheckedStack): Prom
   )
   await checkPermissions(api, p.name, { ...plannedChanges(p, plan, files), Removes })
   await support
-  const specs = plan.services.map((step) => step.spec)
+  // The leader checks the labels of the services that change.
+  const specs = plan.services.flatMap(({ old, changes, spec }) =>
+    checked.hasDeployments && (!old || changes.length > 0) ? [] : spec,
+  )
   const warnings = [
     ...labelWarnings(p, specs),
     ...files.flatMap((file) => file.warning || []),

@@ -168,6 +168,7 @@ export const PHASES = [
   'standby',
   'images',
   'undo',
+  'domains',
 ] as const
 export type PhaseName = (typeof PHASES)[number]
 /** The states of a phase, in the order of `PhaseState` in proto/projects.proto. */

@@ -12,6 +12,9 @@ const METADATA_SUBNETS: readonly string[] = [
   'fd20:ce::254/128', // Google Cloud
 ]
 
+/** The ranges that the tasks of deployers' stacks reach only with a grant. */
+export const LINK_LOCAL_RANGES: readonly string[] = [METADATA, 'fe80::/10']
+
 /** What an error about an invalid range advises. */
 export const RANGE_REMEDY = `give an IP address, a subnet by its first address such as 192.0.2.0/24, or ${METADATA}`
 

@@ -1,3 +1,5 @@
+import { ambiguousUnitRemedy, parseDuration } from '../duration.js'
+import { invalid } from '../errors.js'
 import { printable } from '../printable.js'
 import { nearest } from '../suggest.js'
 import { DOMAIN_LABEL } from './domain-labels.js'
@@ -17,8 +19,10 @@ const WHERE: Partial<Record<LabelPlace, string>> = {
   volume: 'a volume (volume-label in --mount, or labels under the top-level volumes of a stack file)',
 }
 
-/** A label that looks like one of Shoal's and has no effect. */
+/** A label that looks like one of Shoal's and has no effect, or maybe not the intended one. */
 export interface IgnoredLabel {
+  /** The label with its value and its owner, such as "shoal.size=10gigs of volume data". */
+  readonly subject: string
   readonly cause: string
   readonly remedy: string
   /** Whether the label resembles one that Shoal reads. If not, it may be the user's own. */
@@ -28,11 +32,21 @@ export interface IgnoredLabel {
 /** Finds the labels that are misplaced, misspelt or unknown. `owner` names what has them: "volume data". */
 export function ignoredLabels(labels: Labels | null | undefined, place: LabelPlace, owner = ''): IgnoredLabel[] {
   return Object.entries(labels ?? {}).flatMap(([key, value]) => {
+    const named = (text: string): string => printable(`${printable(text, LABEL_LENGTH_MAX)}${owner && ` of ${owner}`}`)
+    const subject = named(`${key}=${value}`)
     const finding = checkLabel(key, String(value), place)
-    if (!finding) return []
-    const label = printable(`${printable(key, LABEL_LENGTH_MAX)}${owner && ` of ${owner}`}`)
-    return { ...finding, cause: `label ${label} has no effect` }
+    if (finding) return { ...finding, subject, cause: `label ${named(key)} has no effect` }
+    const remedy = takesDuration(key) && ambiguousUnitRemedy(String(value))
+    return remedy ? { subject, cause: `label ${subject} is read as minutes`, remedy, isMistake: true } : []
   })
+}
+
+const takesDuration = (key: string): boolean => parseDuration(findLabel(key)?.usage?.example ?? '') !== null
+
+/** Refuses the first of these labels that is a mistake, unless it is stored already. @throws invalid `badLabel` */
+export function checkLabels(found: readonly IgnoredLabel[], stored: readonly IgnoredLabel[] = []): void {
+  const label = found.find(({ isMistake, subject }) => isMistake && !stored.some((old) => old.subject === subject))
+  if (label) throw invalid('badLabel', `label ${label.subject}: ${label.remedy}`)
 }
 
 /** Returns the labels whose value is not the size, duration, number or keyword that they take. */
@@ -66,17 +80,11 @@ export const shoalLabels = (labels: Labels | undefined): Labels =>
 const matchesSyntax = ([key, value]: readonly [string, string]): boolean | undefined =>
   findLabel(key)?.syntax?.matches(String(value).trim().toLowerCase())
 
-/**
- * The labels without those whose value does not match their `syntax`, and so may be the user's own. If one value does match, here or in
- * the `stored` labels, the user has opted in and all are validated: a typo must not turn off a standby.
- */
-export function labelsToValidate(labels: Labels | null | undefined, stored?: Labels | null): Record<string, string> {
-  const entries = Object.entries(labels ?? {})
-  const hasOptedIn = [...entries, ...Object.entries(stored ?? {})].some(matchesSyntax)
-  return Object.fromEntries(entries.filter((entry) => hasOptedIn || matchesSyntax(entry) !== false))
-}
+/** Returns the labels without the malformed ones. `checkLabels` refuses new ones, and stored ones have no effect. */
+export const labelsToValidate = (labels: Labels | null | undefined): Record<string, string> =>
+  Object.fromEntries(Object.entries(labels ?? {}).filter((entry) => matchesSyntax(entry) !== false))
 
-function checkLabel(key: string, value: string, place: LabelPlace): Omit<IgnoredLabel, 'cause'> | null {
+function checkLabel(key: string, value: string, place: LabelPlace): Pick<IgnoredLabel, 'remedy' | 'isMistake'> | null {
   const meant = meantLabel(key)
   if (meant === null)
     return key.startsWith(`${PREFIX}.`) ? { remedy: 'Shoal has no such label', isMistake: false } : null

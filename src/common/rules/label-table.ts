@@ -16,7 +16,7 @@ export interface LabelDefinition {
   readonly usage?: { readonly default: string; readonly example: string }
   /** The values that have a meaning, for a label without a parser. */
   readonly values?: readonly string[]
-  /** The syntax of a label that an earlier version has left to users, whose own values must still be accepted. */
+  /** The syntax of a label that an earlier version has left to users. A stored value without it has no effect. */
   readonly syntax?: LabelSyntax
   /** A change of it on a sized volume restarts no task. A change of any other label of a volume or container does. */
   readonly appliesLive?: true

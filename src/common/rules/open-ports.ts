@@ -1,6 +1,6 @@
 // Describes the published ports that other machines can reach, for the deploy's plan and for `shoal check`. Pure.
 import { listOf } from '../list-of.js'
-import { storeOfImage, storeOfPort } from './data-stores.js'
+import { type DataStore, storeOfImage, storeOfPort } from './data-stores.js'
 import { DOMAIN_LABEL, labelEntries } from './domain-labels.js'
 import { routePort } from './domain-route.js'
 
@@ -29,6 +29,8 @@ export interface OpenPorts<S> {
   readonly isRisky: boolean
   readonly ports: readonly PublishedPort[]
 }
+
+export const LOCAL_ADDRESS = '127.0.0.1'
 
 /** Whether only the host itself can reach this address. */
 export const isLoopback = (ip = ''): boolean => /^(127\.|::1$)/.test(ip)
@@ -68,9 +70,20 @@ interface Risk {
   readonly effect: string
 }
 
-function riskOf({ image, labels }: PublishingService, { target, protocol }: PublishedPort): Risk {
-  const store = storeOfImage(image) ?? (protocol === 'tcp' ? storeOfPort(target) : undefined)
+function riskOf({ image, labels }: PublishingService, port: PublishedPort): Risk {
+  const store = exposedStore(image, port)
   if (store) return { rank: 0, effect: `exposes ${store.name}` }
-  const isRouted = protocol === 'tcp' && labelEntries(labels[DOMAIN_LABEL] ?? '').some((r) => routePort(r) === target)
-  return isRouted ? { rank: 1, effect: "bypasses its domain's HTTPS and access rules" } : { rank: 2, effect: '' }
+  return isRouted(labels, port)
+    ? { rank: 1, effect: "bypasses its domain's HTTPS and access rules" }
+    : { rank: 2, effect: '' }
 }
+
+type ContainerPort = Pick<PublishedPort, 'target' | 'protocol'>
+
+/** Returns the data store that answers on a port of a container, judging by the image or the port's number. */
+export const exposedStore = (image: string, { target, protocol }: ContainerPort): DataStore | undefined =>
+  storeOfImage(image) ?? (protocol === 'tcp' ? storeOfPort(target) : undefined)
+
+/** Whether a domain in a service's labels leads to this port. */
+export const isRouted = (labels: PublishingService['labels'], { target, protocol }: ContainerPort): boolean =>
+  protocol === 'tcp' && labelEntries(labels[DOMAIN_LABEL] ?? '').some((route) => routePort(route) === target)

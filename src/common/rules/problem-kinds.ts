@@ -446,7 +446,7 @@ const DEFINITIONS = {
   label_ignored: {
     subjects: ['service', 'network', 'volume'],
     severity: 'warning',
-    meaning: "One of Shoal's labels is misplaced or misspelt, or has a wrong value",
+    meaning: "One of Shoal's labels is misplaced or misspelt, or has a wrong or ambiguous value",
     remedy: 'Correct the label as the message says',
   },
   container_restarting: {
@@ -478,7 +478,8 @@ const DEFINITIONS = {
     subjects: ['swarm'],
     severity: 'warning',
     criticalIf: 'a service has a domain',
-    meaning: 'Domains are not served: the gateway is not enabled, or no node meets its constraints',
+    meaning:
+      'Domains are not served: the gateway is not enabled, waits for a published port, or no node meets its constraints',
     remedy: 'Run `shoal gateway enable`, or see the constraints in `shoal gateway inspect`',
     isPublic: true,
   },

@@ -18,9 +18,10 @@ import { withVolumesFrom } from './volumes-from.js'
 
 export { hasHealthCheck } from './lifecycle.js'
 export { withLiteralText } from './literal-text.js'
-export { mapServices } from './map-services.js'
+export { hasReplicas, mapServices } from './map-services.js'
 export { serviceKey, swarmServiceName } from './names.js'
 export { referencedService } from './namespaces.js'
+export { publishedPort, whyUnpublished } from './ports.js'
 export { volumesFromSources, withVolumesFrom } from './volumes-from.js'
 
 /** What the translation needs to know of the swarm. */

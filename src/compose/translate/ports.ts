@@ -1,4 +1,4 @@
-import { closeFlags, isLoopback, openPorts } from '../../common/rules/open-ports.js'
+import { closeFlags, isLoopback, openPorts, type PublishedPort } from '../../common/rules/open-ports.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { Port } from '../service-fields.js'
@@ -14,6 +14,14 @@ export const withPublishedPorts = (p: Project): Project =>
     return { ...s, ports: [...new Map(ports.map((port) => [keyOf(port), port])).values()] }
   })
 
+/** Converts a port of a Compose file to the form that the rules for ports take. */
+export const publishedPort = (port: Port): PublishedPort => ({
+  published: port.published === '0' ? '' : (port.published ?? ''),
+  target: Number(port.target),
+  protocol: port.protocol ?? 'tcp',
+  place: hostAddress(port) ?? (port.mode === 'host' ? 'the nodes of its tasks' : 'every node'),
+})
+
 /** The plan's lines for the published ports. Those that are open to other machines come first. */
 export const portLines = (p: Project): string[] => [...openPortLines(p), ...restrictedPortLines(p)]
 
@@ -22,14 +30,7 @@ function openPortLines(p: Project): string[] {
     name,
     image: s.image ?? '',
     labels: { ...s.labels, ...s.deploy?.labels },
-    ports: (s.ports ?? [])
-      .filter((port) => !isLoopback(port.host_ip))
-      .map((port) => ({
-        published: port.published === '0' ? '' : (port.published ?? ''),
-        target: Number(port.target),
-        protocol: port.protocol ?? 'tcp',
-        place: hostAddress(port) ?? (port.mode === 'host' ? 'the nodes of its tasks' : 'every node'),
-      })),
+    ports: (s.ports ?? []).filter((port) => !isLoopback(port.host_ip)).map(publishedPort),
   }))
   return openPorts(services).map((group) => {
     const command = `shoal protect ${closeFlags(group, group.service.name).join(' ')}`
@@ -57,7 +58,7 @@ function restrictedPortLines(p: Project): string[] {
 }
 
 /** Returns why Docker publishes no port of a container, or "" if it does. */
-function whyUnpublished(p: Project, { network_mode: mode, networks = {} }: Service): string {
+export function whyUnpublished(p: Project, { network_mode: mode, networks = {} }: Service): string {
   if (mode) return mode === 'host' || mode === 'none' ? `its network_mode is ${mode}` : ''
   return Object.keys(networks).every((key) => p.networks[key]?.internal) ? 'all its networks are internal' : ''
 }

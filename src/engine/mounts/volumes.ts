@@ -2,6 +2,7 @@ import { chmod, chown, type FileHandle, lstat, mkdir, readdir, stat } from 'node
 import { join, relative } from 'node:path'
 import { hostIdOf, internal, invalid, type UserMaps } from '../../common/index.js'
 import { BIND_SOURCE_MISSING } from '../../common/rules/bind-source.js'
+import { volumeSizeBytes } from '../../common/rules/volume-size.js'
 import { LayerTool, type VolumeRecord } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import { type RequestedMount, requiresSource } from '../container/mount-spec.js'
@@ -81,6 +82,8 @@ async function createVolume(
   want: RequestedMount,
   undo: UndoList,
 ): Promise<VolumeRecord> {
+  // Refuses a malformed size, with which the volume would have no limit.
+  volumeSizeBytes(want.labels)
   // The volume is claimed before it is looked up. So a removal that is asked for now is either refused, or done before
   // the volume is made again.
   if (want.source) ctx.registry.claim(want.source, containerId)

@@ -29,6 +29,7 @@ import { supersedeDeployment, undoneChangeWarnings, withAuthor } from '../deploy
 import type { Admission, AdmittedService, PlannedSpecs, ServiceChange } from '../feature/index.js'
 import {
   badSpec,
+  checkNewLabels,
   checkUnlessStored,
   clusterMs,
   crashLoopsOf,
@@ -111,6 +112,7 @@ export class ServiceControl {
       id,
       spec,
       author: caller?.user ?? '',
+      needsLinkLocalGrant: true,
       specVersion: Version.create(),
       jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, tx.now, options.completed === true) : null,
       halt: options.stopped ? Halt.create({ all: true, untilUpdate: options.untilUpdate ?? false }) : null,
@@ -206,7 +208,9 @@ export class ServiceControl {
     }
     let service = change.next
     const stored = change.old?.spec ?? null
-    const validated = specToValidate(service.spec!, stored)
+    // A deployment's labels are checked when it is accepted.
+    if (!planned && !change.isRollback) checkNewLabels(tx, service.spec!)
+    const validated = specToValidate(service.spec!)
     const warnings = this.admissions.flatMap((admission) =>
       checkUnlessStored(validated, stored, (spec) =>
         admission.validateService?.(tx, { ...change, next: { ...service, spec } }),

@@ -1,18 +1,21 @@
 // Derives the network policy that every node enforces from the cluster's settings, users, grants and services.
-import { type EgressGrant, type NetworkPolicy, type Service, UserRole } from '#proto'
+import type { EgressGrant, NetworkPolicy, Service } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { storedDomainLabels } from '../gateway/labels.js'
-import { adminNames, stackOf } from '../objects/index.js'
+import { isInStacks, stackOf, stacksOfDeployers } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 
 /** Returns the cluster's network policy. Its lists are sorted, so that it is the same on every manager. */
 export function networkPolicyOf(view: ReadView): NetworkPolicy {
   const deniedEgress = view.cluster()?.spec?.deniedEgress?.ranges ?? []
   const restricted = view.list('service').filter(hasAccessRules)
+  const isolatedStacks = stacksOfDeployers(view)
+  const confined = view.list('service').filter((s) => s.needsLinkLocalGrant && isInStacks(isolatedStacks, s))
   return {
     deniedEgress,
-    egressGrants: deniedEgress.length > 0 ? egressGrants(view) : [],
-    isolatedStacks: stacksOfDeployers(view),
+    egressGrants: deniedEgress.length + confined.length > 0 ? egressGrants(view) : [],
+    isolatedStacks,
+    linkLocalDeniedServiceIds: confined.map(({ id }) => id).sort(),
     restrictedServiceIds: restricted.map(({ id }) => id).sort(),
   }
 }
@@ -21,7 +24,7 @@ export function networkPolicyOf(view: ReadView): NetworkPolicy {
 export function affectsNetworkPolicy(event: StoreEvent): boolean {
   if (event.kind !== 'service') return event.kind === 'cluster' || event.kind === 'stackAllowlist'
   const inputsOf = (service: Service | null): string =>
-    service && (service.author || hasAccessRules(service))
+    service && (service.author || stackOf(service.spec) || hasAccessRules(service))
       ? `${service.author} ${stackOf(service.spec)} ${hasAccessRules(service)}`
       : ''
   return inputsOf(event.object) !== inputsOf(event.action === 'update' ? event.old : null)
@@ -38,13 +41,4 @@ function egressGrants(view: ReadView): EgressGrant[] {
     .map(({ id, grants }) => ({ stack: id, ranges: grants.flatMap((g) => (g.kind === 'egress' ? g.value : [])) }))
     .filter(({ ranges }) => ranges.length > 0)
     .sort((a, b) => (a.stack < b.stack ? -1 : 1))
-}
-
-/** Returns the stacks and patterns of deployers. Removing a user must not lift the isolation of what they deployed. */
-function stacksOfDeployers(view: ReadView): string[] {
-  const users = view.cluster()?.access?.users ?? []
-  const admins = adminNames(view)
-  const assigned = users.flatMap(({ role, stacks }) => (role === UserRole.DEPLOYER ? stacks : []))
-  const deployed = view.list('service').filter(({ author }) => author !== '' && !admins.has(author))
-  return [...new Set([...assigned, ...deployed.flatMap(({ spec }) => stackOf(spec) || [])])].sort()
 }

@@ -28,6 +28,7 @@ import { selectedNodes } from './gateway-nodes.js'
 import { internalSuffixes, normalName, quoted, secretOf } from './labels.js'
 import { ensureGatewayNetwork } from './network.js'
 import { ENABLE_TIMEOUT_MS } from './options.js'
+import { canHandOverPorts, isGatewayPort } from './port-holders.js'
 import { probeDomain } from './reachability.js'
 import { RoutingTable, serviceName } from './routing-table.js'
 import { certificateOwner, isManaged, renewalRefusal, sourceFor } from './schedule.js'
@@ -41,7 +42,6 @@ import {
   summarizeDomain,
   summarizeGateway,
 } from './summaries.js'
-import { isGatewayPort } from './validate.js'
 import { createInternalRoot } from './x509.js'
 
 /** The gateway's API on any manager. */
@@ -102,7 +102,7 @@ export class GatewayControl {
       revision: before.revision,
     })
     const after = await this.#waitForGateways()
-    if (before.enabled || after.nodes.some((n) => !n.error)) return after
+    if (before.enabled || after.waitsFor.length > 0 || after.nodes.some((n) => !n.error)) return after
     await this.#configure({ enabled: false, revision: after.revision })
     const errors = after.nodes.slice(0, 5).map((n) => `${n.hostname}: ${n.error}`)
     throw conflict('gatewayFailed', `no node can run the gateway: ${errors.join('; ')}`)
@@ -297,7 +297,10 @@ async function withKeys(
   }
 }
 
-/** Refuses constraints that select no node, and nodes on which a service publishes port 80 or 443. */
+/**
+ * Refuses constraints that select no node, and nodes on which a service publishes port 80 or 443. A project's port in the
+ * routing mesh is no obstacle: the gateway waits until a deploy hands it over.
+ */
 function checkPlacement(view: ReadView, gateway: GatewayState): void {
   const nodeIds = new Set(view.list('node').flatMap((n) => (isSelected(gateway, n) ? [n.id] : [])))
   const constraints = constraintsOf(gateway)
@@ -315,7 +318,8 @@ function checkPlacement(view: ReadView, gateway: GatewayState): void {
     const ports = service.pendingDelete ? [] : (service.spec?.endpoint?.ports.filter(isGatewayPort) ?? [])
     const isOnGateway = (): boolean =>
       view.tasksOfService(service.id).some((t) => holdsNode(t) && nodeIds.has(t.nodeId))
-    const port = ports.find((p) => p.publishMode === PublishMode.INGRESS || isOnGateway())
+    const canWait = (): boolean => isOfProject(service.spec?.task) && canHandOverPorts(view)
+    const port = ports.find((p) => (p.publishMode === PublishMode.INGRESS ? !canWait() : isOnGateway()))
     if (!port) continue
     const remedy = isOfProject(service.spec?.task)
       ? `in its project's directory, run \`shoal protect --close-port ${port.publishedPort}\` and \`shoal deploy\` first`

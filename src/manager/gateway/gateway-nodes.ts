@@ -1,17 +1,20 @@
 import { type GatewayStatus, type Node, NodeState } from '#proto'
 import type { ReadView } from '../store/index.js'
 import { isSelected } from './binding.js'
+import { portHolders } from './port-holders.js'
 
-/** The nodes that are to run the gateway, whether they can or not. */
+/** The nodes that are to run the gateway, whether they can or not. There are none while it waits for its ports. */
 export function selectedNodes(view: ReadView): readonly Node[] {
   const gateway = view.cluster()?.gateway
-  return gateway?.enabled ? view.list('node').filter((n) => isSelected(gateway, n)) : []
+  return gateway?.enabled && portHolders(view).length === 0
+    ? view.list('node').filter((n) => isSelected(gateway, n))
+    : []
 }
 
 /** Whether the node runs the gateway, and so gets the certificates' keys. */
 export function isGatewayNode(view: ReadView, node: Node): boolean {
   const gateway = view.cluster()?.gateway
-  return !!gateway?.enabled && node.description !== null && isSelected(gateway, node)
+  return !!gateway?.enabled && node.description !== null && isSelected(gateway, node) && portHolders(view).length === 0
 }
 
 /** What the node has reported for the current settings; null if it has not yet. */

@@ -10,6 +10,7 @@ import { constraintsOf, unboundNodes } from './binding.js'
 import { gatewayError, nodeName, selectedNodes } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
 import { EXPIRY_WARNING_MS, START_OVERDUE_MS } from './options.js'
+import { portHolders, waitingText } from './port-holders.js'
 import { RoutingTable, serviceName } from './routing-table.js'
 import { isInUse, isManaged } from './schedule.js'
 import { certificateError } from './summaries.js'
@@ -21,7 +22,16 @@ export const gatewayProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
   const domains = view.list('domain').filter(isInUse)
   const nodes = selectedNodes(view)
   const problems = labelProblems(view)
-  if (nodes.length === 0 && (isEnabled || domains.length > 0))
+  const [holder] = isEnabled ? portHolders(view) : []
+  if (holder && domains.length > 0)
+    problems.push({
+      kind: 'gateway_missing',
+      isCritical: true,
+      subject: { type: 'swarm', name: '' },
+      cause: `serves no domains: ${waitingText(holder)}`,
+      ...inProject(step`close that port with \`shoal protect --close-port ${String(holder.port)}\``),
+    })
+  if (!holder && nodes.length === 0 && (isEnabled || domains.length > 0))
     problems.push({
       kind: 'gateway_missing',
       isCritical: domains.length > 0,

@@ -16,6 +16,7 @@ import {
   WorkLoop,
 } from '../objects/index.js'
 import type { ReadView, Store, StoreEvent, Transaction } from '../store/index.js'
+import { announcedServices, announcesRoutes } from './announced-routes.js'
 import { bindStoredSettings } from './binding.js'
 import { certificateOfSecret } from './certificate.js'
 import { withClosure } from './closures.js'
@@ -24,6 +25,7 @@ import { withStoredHold } from './hold-plan.js'
 import { secretOf } from './labels.js'
 import { ensureGatewayNetwork, reconcileAttachments } from './network.js'
 import { DAY_MS, HOUR_MS } from './options.js'
+import { ingressGatewayPorts } from './port-holders.js'
 import { type DesiredDomain, RoutingTable } from './routing-table.js'
 import { withoutBackoff } from './schedule.js'
 import { withTaskPorts } from './task-ports.js'
@@ -82,6 +84,7 @@ const isLiveUser = (service: Parameters<typeof usesGateway>[0] & { pendingDelete
 function affectsDomains(e: StoreEvent): boolean {
   if (e.kind === 'deployment')
     return (
+      announcesRoutes(e.old) !== announcesRoutes(e.object) ||
       holdsRequests(e.old) !== holdsRequests(e.object) ||
       (activeCutover(e.old) !== null && activeCutover(e.object) === null)
     )
@@ -90,8 +93,11 @@ function affectsDomains(e: StoreEvent): boolean {
   return usesGateway(e.object) || (e.old !== null && usesGateway(e.old))
 }
 
-const affectsAttachments = (e: StoreEvent): boolean =>
-  e.kind === 'task' ? isGatewayAttachment(e.object) : e.kind === 'node' || e.kind === 'cluster' || e.kind === 'network'
+function affectsAttachments(e: StoreEvent): boolean {
+  if (e.kind === 'service') return [e.object, e.old].some((service) => ingressGatewayPorts(service).length > 0)
+  if (e.kind === 'task') return isGatewayAttachment(e.object)
+  return e.kind === 'node' || e.kind === 'cluster' || e.kind === 'network'
+}
 
 /** The writes that bring the domains up to date. Each reads its domain again, since the issuer writes them too. */
 function planDomains(view: ReadView, now: Timestamp): ((tx: Transaction) => void)[] {
@@ -113,7 +119,9 @@ type PlannedDomain = DesiredDomain & Pick<Domain, 'wildcard' | 'dnsSettings'>
 /** The domains of services and the shared wildcards, with the way in which each gets its certificate. */
 function desiredDomains(view: ReadView): Map<string, PlannedDomain> {
   const spec = view.cluster()?.gateway?.spec
-  const { domains } = new RoutingTable(view)
+  const table = new RoutingTable(view)
+  for (const service of announcedServices(view)) table.announce(service)
+  const { domains } = table
   for (const name of sharedWildcards(spec))
     if (!domains.has(name)) domains.set(name, { routes: [], redirectTo: '', tls: 'acme', serviceIds: [] })
   // A service may have had the wildcard first, with its own certificate.

@@ -1,8 +1,9 @@
-import { DomainRoute, type GatewaySpec, RouteAccess, type Service } from '#proto'
+import { DomainRoute, type GatewaySpec, RouteAccess, type Service, type ServiceSpec } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { TLS_LABEL } from '../../common/rules/domain-labels.js'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
-import { holdLimitMs } from '../objects/index.js'
+import { HOLD_MS_MAX, isNoHold } from '../../common/rules/request-hold.js'
+import { holdLabelOf, holdLimitMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { defaultTls, usesDns } from './dns-settings.js'
 import { type DomainLabels, secretOf, storedDomainLabels } from './labels.js'
@@ -48,10 +49,23 @@ export class RoutingTable {
     }
   }
 
+  /**
+   * Adds the routes that a deployment is about to give a service. They have no tasks until it has converted the data and
+   * reached that service, so their requests are held for as long as possible.
+   */
+  announce(service: { readonly id: string; readonly spec: ServiceSpec }): void {
+    const labels = storedDomainLabels(service.spec)
+    if (labels && !(labels instanceof ShoalError))
+      this.add(service, labels, isNoHold(holdLabelOf(service)) ? 0 : HOLD_MS_MAX)
+  }
+
   /** Adds the routes and redirects that conflict with no others. Returns the first error; null if there is none. */
-  add(service: Pick<Service, 'id' | 'spec'>, labels: DomainLabels): string | null {
+  add(service: Pick<Service, 'id' | 'spec'>, labels: DomainLabels, holdMs?: number): string | null {
     const stored = this.view.get('service', service.id)
-    const target = { ...this.#targetOf(service, labels), holdLimitMs: stored ? holdLimitMs(this.view, stored) : 0 }
+    const target = {
+      ...this.#targetOf(service, labels),
+      holdLimitMs: holdMs ?? (stored ? holdLimitMs(this.view, stored) : 0),
+    }
     const conflicts = [
       ...labels.routes.map(({ name, path, port, checkPath = '' }) =>
         this.#addRoute(name, { ...target, path, port, checkPath }, this.tlsOf(service, labels, name)),

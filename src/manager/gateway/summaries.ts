@@ -18,6 +18,7 @@ import { addressStates } from './address-states.js'
 import { usesDns } from './dns-settings.js'
 import { currentStatus, gatewayError, isServing, nodeName, selectedNodes } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
+import { portHolders } from './port-holders.js'
 import { healthIdOf, type Reachability } from './reachability.js'
 import { serviceIdOf, serviceName } from './routing-table.js'
 import { certificateOwner, isInUse, nextAttemptMs, sourceFor } from './schedule.js'
@@ -29,6 +30,8 @@ export interface GatewaySummary {
   readonly spec: GatewaySpec
   /** The internal CA's root in PEM; "" if the gateway was never enabled. */
   readonly internalCa: string
+  /** The published ports that the enabled gateway waits for. It has no nodes until they are closed. */
+  readonly waitsFor: readonly { readonly service: string; readonly port: number }[]
   readonly nodes: readonly {
     readonly nodeId: string
     readonly hostname: string
@@ -93,6 +96,10 @@ export function summarizeGateway(view: ReadView, now: Timestamp): GatewaySummary
     revision: gateway?.revision ?? 0,
     spec: gateway?.spec ?? GatewaySpec.create(),
     internalCa: gateway?.internalCaCert ?? '',
+    waitsFor: (gateway?.enabled ? portHolders(view) : []).map(({ service, port }) => ({
+      service: serviceName(service),
+      port,
+    })),
     nodes: selectedNodes(view).map((node) => ({
       nodeId: node.id,
       hostname: nodeName(node),

@@ -1,6 +1,6 @@
 // What the control API checks of services and secrets for the gateway's sake.
 
-import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, type ServiceSpec } from '#proto'
+import { DeploymentState, type Secret, type Service, type ServiceSpec } from '#proto'
 import { invalid, ShoalError } from '../../common/index.js'
 import { ALLOW_LABEL, AUTH_LABEL, DOMAIN_LABEL, hasRouteOptions, TLS_LABEL } from '../../common/rules/domain-labels.js'
 import {
@@ -10,6 +10,7 @@ import {
   networksOf,
   payloadReferences,
   refused,
+  stackOf,
   usesGateway,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -25,12 +26,9 @@ import {
   storedDomainLabels,
 } from './labels.js'
 import { ensureGatewayNetwork } from './network.js'
+import { ingressGatewayPorts, portHolders, waitingText } from './port-holders.js'
 import { type FileKind, findFile, scopedName } from './route-files.js'
 import { RoutingTable, serviceName } from './routing-table.js'
-
-/** Whether a published port is one of the gateway's. */
-export const isGatewayPort = (port: PortConfig): boolean =>
-  port.protocol === PortProtocol.TCP && (port.publishedPort === 80 || port.publishedPort === 443)
 
 /**
  * Checks a service's domains against the cluster, and creates the network that its tasks need for them.
@@ -39,10 +37,11 @@ export const isGatewayPort = (port: PortConfig): boolean =>
  */
 export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: ServiceSpec }, nowMs: number): void {
   const gateway = tx.cluster()?.gateway
-  const port = spec.endpoint?.ports.find((p) => isGatewayPort(p) && p.publishMode === PublishMode.INGRESS)
-  if (port && gateway?.enabled)
+  const held = ingressGatewayPorts(tx.get('service', id))
+  const port = ingressGatewayPorts({ spec }).find((other) => !held.includes(other))
+  if (port && gateway?.enabled && !isHandoverUndone(tx, spec))
     throw badSpec(
-      `port '${port.publishedPort}' is already in use by the gateway: give the service a domain instead (label ${DOMAIN_LABEL}), or run: shoal gateway disable`,
+      `port '${port}' is already in use by the gateway: give the service a domain instead (label ${DOMAIN_LABEL}), or run: shoal gateway disable`,
     )
   const labels = parseDomainLabels(spec)
   if (!labels) return
@@ -67,6 +66,10 @@ export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: 
     if (!isUnchanged) checkTls(tx, name, tls, nowMs)
   }
 }
+
+/** Whether the failed deploy of the service's stack is being rolled back, which returns the ports that it has handed over. */
+const isHandoverUndone = (view: ReadView, spec: ServiceSpec): boolean =>
+  view.list('deployment').some((d) => d.stack === stackOf(spec) && d.state === DeploymentState.DEPLOYMENT_ROLLING_BACK)
 
 const fileNameOf = (labels: DomainLabels, kind: FileKind): string =>
   kind === 'secret' ? labels.authSecret : labels.errorPageConfig
@@ -107,6 +110,7 @@ export function domainWarnings(view: ReadView, serviceId: string): string[] {
   if (!gateway?.enabled)
     return ['the gateway is not enabled, so the domains are not served: shoal gateway enable --email ADDRESS']
   const warnings = [
+    ...portHolders(view).map((holder) => `the domains are not served yet: ${waitingText(holder)}`),
     ...routeOptionWarnings(service),
     ...allowListWarnings(view, service),
     ...chainWarnings(view, service),

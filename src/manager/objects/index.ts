@@ -10,6 +10,7 @@ export { credentialLines, credentialValue, isDnsCredentials } from './credential
 export * from './cutover.js'
 export * from './data-path.js'
 export { parseDeniedEgress } from './denied-egress.js'
+export { isInStacks, keepsMetadataAccess, stacksOfDeployers } from './deployer-stacks.js'
 export * from './deployment-deadlines.js'
 export * from './deployment-operations.js'
 export * from './disruption-budget.js'

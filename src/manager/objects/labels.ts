@@ -1,6 +1,7 @@
 import type { ServiceSpec } from '#proto'
 import { isKind } from '../../common/index.js'
 import {
+  checkLabels,
   type IgnoredLabel,
   ignoredServiceLabels,
   labelsToValidate,
@@ -8,6 +9,9 @@ import {
   shoalLabels,
 } from '../../common/rules/known-labels.js'
 import { equal } from './equal.js'
+import { specName } from './look-up.js'
+import { stackOf } from './stack.js'
+import type { ReadView } from './store-contract.js'
 
 const cache = new WeakMap<ServiceSpec, readonly IgnoredLabel[]>()
 
@@ -17,27 +21,32 @@ export function ignoredLabelsOf(spec: ServiceSpec): readonly IgnoredLabel[] {
   return cache.get(spec)!
 }
 
+/**
+ * Refuses a misplaced, misspelt or malformed label. One that the service or another one of its stack has stored is
+ * accepted, so that these can still be updated, renamed and run once. @throws invalid `badLabel`
+ */
+export function checkNewLabels(view: Pick<ReadView, 'list'>, spec: ServiceSpec): void {
+  const found = ignoredLabelsOf(spec)
+  if (found.length === 0) return
+  const stack = stackOf(spec)
+  const related = view
+    .list('service')
+    .filter((other) => specName(other.spec) === specName(spec) || (stack !== '' && stackOf(other.spec) === stack))
+  checkLabels(
+    found,
+    related.flatMap((other) => (other.spec ? ignoredLabelsOf(other.spec) : [])),
+  )
+}
+
 /** The spec with the `labelsToValidate` of the service, its containers and its mounts. */
-export function specToValidate(spec: ServiceSpec, stored: ServiceSpec | null): ServiceSpec {
-  const [container, before] = [spec.task?.container, stored?.task?.container]
+export function specToValidate(spec: ServiceSpec): ServiceSpec {
+  const container = spec.task?.container
   if (!container) return spec
-  const mounts = container.mounts.map((mount) => ({
-    ...mount,
-    volumeLabels: labelsToValidate(
-      mount.volumeLabels,
-      before?.mounts.find((m) => m.source === mount.source)?.volumeLabels,
-    ),
-  }))
+  const mounts = container.mounts.map((mount) => ({ ...mount, volumeLabels: labelsToValidate(mount.volumeLabels) }))
   return {
     ...spec,
-    annotations: {
-      ...spec.annotations!,
-      labels: labelsToValidate(spec.annotations?.labels, stored?.annotations?.labels),
-    },
-    task: {
-      ...spec.task!,
-      container: { ...container, labels: labelsToValidate(container.labels, before?.labels), mounts },
-    },
+    annotations: { ...spec.annotations!, labels: labelsToValidate(spec.annotations?.labels) },
+    task: { ...spec.task!, container: { ...container, labels: labelsToValidate(container.labels), mounts } },
   }
 }
 

@@ -18,6 +18,7 @@ export interface PhaseRule {
 
 const PHASE_RULES: Readonly<Record<PhaseName, PhaseRule>> = {
   rehearse: { onFailure: 'fail', operation: 'rehearsal' },
+  domains: { onFailure: 'fail' },
   copy: { onFailure: 'fail', operation: 'copy' },
   takeover: { onFailure: 'fail', operation: 'takeover' },
   convert: { onFailure: 'fail', operation: 'conversion' },

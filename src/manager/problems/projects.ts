@@ -60,7 +60,7 @@ export function volumeTitle(view: ReadView, name: string): string | undefined {
 export const volumeText = (view: ReadView, name: string): string => volumeTitle(view, name) ?? `volume ${name}`
 
 /** The remedy that changes a project's files with this step, and deploys them. */
-export const inProject = (change: SafeStep, ...others: readonly string[]): Remedy =>
+export const inProject = (change: SafeStep, ...others: readonly (SafeStep | string)[]): Remedy =>
   remedy({ ...change, text: `in the project's directory, ${change.text}` }, step`then run \`shoal deploy\``, ...others)
 
 /** The remedy for a volume that has to be converted. A project's deploy does that by itself. */

@@ -1,6 +1,6 @@
 // The host's tables that close address ranges to tasks. In a task's own namespace, a packet socket would bypass them.
 import type { NetworkPolicy } from '#proto'
-import { subnetsOfRanges } from '../../common/rules/address-ranges.js'
+import { LINK_LOCAL_RANGES, subnetsOfRanges } from '../../common/rules/address-ranges.js'
 import { matchesStack } from '../../common/rules/stack-pattern.js'
 import { PASS_PRIORITY } from '../firewall/pass-mark.js'
 import { type SetModel, setOf, type TableModel } from '../firewall/table-model.js'
@@ -14,7 +14,8 @@ export const egressTableId = (instance: string) => ({ family: 'inet', name: `${i
 export const sourceCheckTableId = (instance: string) => ({ family: 'bridge', name: `${instance}-egress` }) as const
 
 /**
- * The table that rejects the connections of tasks to denied ranges, by their destination before DNAT. It exempts
+ * The table that rejects the connections of tasks to denied ranges, and those of deployers' tasks to link-local
+ * addresses, by their destination before DNAT. It exempts
  * replies, DNS, granted ranges, and the host's containers, for which the rules of their networks apply.
  *
  * Returns null if no range is denied. Pure.
@@ -24,7 +25,8 @@ export function egressTable(
   policy: NetworkPolicy,
   endpoints: readonly BridgeEndpoint[],
 ): TableModel | null {
-  if (policy.deniedEgress.length === 0) return null
+  const confined = confinedTasks(policy, endpoints)
+  if (policy.deniedEgress.length + confined.length === 0) return null
   const tasks = endpoints.filter(({ owner }) => owner !== null)
   const bridges = tasks.map(({ bridge }) => `"${bridge}"`)
   const sets: Record<string, SetModel> = {
@@ -33,6 +35,12 @@ export function egressTable(
     ...addressSets('containers', endpoints),
     ...rangeSets('denied', policy.deniedEgress),
   }
+  const linkLocal = (source: (ip: 'ip' | 'ip6') => string): string[] =>
+    confined.length > 0
+      ? forFamilies((ip) => `${source(ip)} ct original ${ip} daddr @link-local-${ip} goto to-denied`)
+      : []
+  if (confined.length > 0)
+    Object.assign(sets, addressSets('confined', confined), rangeSets('link-local', LINK_LOCAL_RANGES))
   const exceptions = forFamilies((ip) => `ct original ${ip} daddr @containers-${ip} accept`)
   for (const [i, { stack, ranges }] of policy.egressGrants.entries()) {
     const grantees = tasks.filter(({ owner }) => owner?.stack && matchesStack(stack, owner.stack))
@@ -48,7 +56,8 @@ export function egressTable(
     `type filter hook ${hook} priority ${PASS_PRIORITY - 1}; policy accept;`,
     'ct direction reply accept',
     ...forFamilies((ip) => `iifname @bridges ${ip} saddr @tasks-${ip} goto from-task`),
-    // A task that binds a socket to its ingress address sends through the routing mesh.
+    // A task that binds a socket to its ingress address sends through the routing mesh, where its service is unknown.
+    ...linkLocal(() => `iifname "${meshLink(instance)}"`),
     `iifname "${meshLink(instance)}" goto from-task`,
   ]
   return {
@@ -66,6 +75,7 @@ export function egressTable(
       'from-task': [
         ...forFamilies((ip) => `ct original ${ip} daddr @denied-${ip} goto to-denied`),
         ...forFamilies((ip) => `ct state invalid ${ip} daddr @denied-${ip} drop`),
+        ...linkLocal((ip) => `${ip} saddr @confined-${ip}`),
       ],
       in: baseChain('input'),
       forw: baseChain('forward'),
@@ -82,9 +92,10 @@ export function sourceCheckTable(
   policy: NetworkPolicy,
   endpoints: readonly BridgeEndpoint[],
 ): TableModel | null {
-  if (policy.deniedEgress.length === 0) return null
+  const ranges = [...policy.deniedEgress, ...(confinedTasks(policy, endpoints).length > 0 ? LINK_LOCAL_RANGES : [])]
+  if (ranges.length === 0) return null
   const tasks = endpoints.filter(({ owner }) => owner !== null)
-  const sets = rangeSets('denied', policy.deniedEgress)
+  const sets = rangeSets('denied', ranges)
   sets.links = setOf('type ifname;', tasks.map(quotedLink))
   for (const { protocol, type, field } of IP_FAMILIES) {
     const sources = tasks.flatMap((task) => (task[field] ? `${quotedLink(task)} . ${task[field]}` : []))
@@ -97,6 +108,12 @@ export function sourceCheckTable(
     ...forFamilies((ip) => `${ip} daddr @denied-${ip} iifname . ${ip} saddr != @sources-${ip} drop`),
   ]
   return { ...sourceCheckTableId(instance), sets, chains: { pre } }
+}
+
+/** Returns the endpoints of the tasks to which link-local addresses are denied. A policy that 0.7.0 has saved has no such list. */
+function confinedTasks(policy: NetworkPolicy, endpoints: readonly BridgeEndpoint[]): BridgeEndpoint[] {
+  const serviceIds = new Set(policy.linkLocalDeniedServiceIds ?? [])
+  return endpoints.filter(({ owner }) => owner !== null && serviceIds.has(owner.serviceId))
 }
 
 const forFamilies = (rule: (ip: 'ip' | 'ip6') => string): string[] => IP_FAMILIES.map(({ protocol }) => rule(protocol))

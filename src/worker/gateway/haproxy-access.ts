@@ -1,5 +1,5 @@
 // The parts of HAProxy's configuration that find the client's address, and apply allow lists and passwords. Pure.
-import { hashId, routeField } from './haproxy-maps.js'
+import { GUARDED_MAP, hashId, ROUTES_MAP, routeField } from './haproxy-maps.js'
 import { FORWARDED_HOPS_MAX } from './options.js'
 import { cryptUsers, type ProxyState } from './proxy-state.js'
 
@@ -48,6 +48,23 @@ export function clientAddressRules(trustedProxies: readonly string[]): string[] 
 
 const respond = (status: number, text: string): string =>
   `http-request return status ${status} content-type text/plain string "${text}\\n" hdr cache-control no-store`
+
+/** Matches a path with the segment "..", in any spelling. */
+export const DOT_DOT = String.raw`path_reg -i '(/|%2f|%5c|\\)(\.|%2e){2}(/|%2f|%5c|\\|;|$)'`
+
+/**
+ * The rules that give a request the route with access rules that its normalized path has. Otherwise the service on `/`
+ * would get `//admin`, `/%61dmin` or `/ADMIN`, and may take it for `/admin`. They follow the lookup of `txn.route`.
+ */
+export const NORMALIZED_PATH_RULES: readonly string[] = [
+  `http-request set-var(txn.has_guarded) var(txn.domain),concat(/),map_str(${GUARDED_MAP})`,
+  'acl has_guarded var(txn.has_guarded) -m found',
+  // Servers remove path parameters before they decode a path.
+  String.raw`http-request set-var(txn.normal_path) 'path,regsub(";[^/]*",/,g),url_dec,lower,concat(/),regsub("[\\\\;#]",/,g),regsub("/([.]?/)+",/,g)' if has_guarded`,
+  `http-request deny deny_status 400 if has_guarded !{ var(txn.normal_path) -m found } || has_guarded { path_sub %00 } || has_guarded { ${DOT_DOT} }`,
+  `http-request set-var(txn.guarded) var(txn.domain),concat(,txn.normal_path),map_beg(${GUARDED_MAP}) if has_guarded`,
+  `http-request set-var(txn.route) var(txn.guarded),map_beg(${ROUTES_MAP}) if has_guarded !{ var(txn.guarded) -m str none }`,
+]
 
 const ALLOW_RULES = [
   'acl has_allow var(txn.rules) -m beg allow',

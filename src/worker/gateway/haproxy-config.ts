@@ -1,7 +1,7 @@
 // HAProxy's files for a state. Managers have validated every name, path and number in it. Pure.
 import { createHash } from 'node:crypto'
 import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
-import { ACCESS_RULES, accessSections, clientAddressRules } from './haproxy-access.js'
+import { ACCESS_RULES, accessSections, clientAddressRules, DOT_DOT, NORMALIZED_PATH_RULES } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
 import { FRONTEND_DEFAULTS, HOLD_RULES, holdSections } from './haproxy-hold.js'
 import { HOLD_FILE, holdScript } from './haproxy-hold-script.js'
@@ -186,9 +186,10 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     'http-request redirect prefix https://%[var(txn.host)] code 308 if !{ ssl_fc } !forwarded_https !{ var(txn.mode) -m str http }',
     'http-request set-var(txn.path) path',
     'http-request set-var(txn.route) var(txn.domain),concat(,txn.path,/),map_beg(routes.map)',
+    ...NORMALIZED_PATH_RULES,
     'http-request return status 404 content-type text/plain string "no route for this path\\n" unless { var(txn.route) -m found }',
     // A server would resolve /api/../admin to a path that was not routed to it.
-    `http-request deny deny_status 400 if { var(txn.route) -m end :prefix } { path_reg -i '(/|%2f|%5c|\\\\)(\\.|%2e){2}(/|%2f|%5c|\\\\|;|$)' }`,
+    `http-request deny deny_status 400 if { var(txn.route) -m end :prefix } { ${DOT_DOT} }`,
     ...ACCESS_RULES,
     ...[
       ['x-forwarded-proto', '%[ssl_fc,iif(https,http)]'],

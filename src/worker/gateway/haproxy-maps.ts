@@ -6,6 +6,8 @@ import { FAILED_LOGINS_MS } from './options.js'
 import type { Backend, ProxyState } from './proxy-state.js'
 
 export const ROUTES_MAP = 'routes.map'
+/** The map from a normalized path to the key of its route if that has access rules, and otherwise to `none`. */
+export const GUARDED_MAP = 'guarded.map'
 /** A backend that never has servers. */
 export const CLOSED_BACKEND = 'closed'
 
@@ -36,9 +38,22 @@ export function mapsOf(state: ProxyState): ReadonlyMap<string, ReadonlyMap<strin
   return new Map([
     ['allow.map', new Map<string, string>(allowed)],
     ['users.map', new Map(users)],
+    [GUARDED_MAP, guardedPaths(backends)],
     [ROUTES_MAP, new Map(backends.map((b) => routeEntry(b, backendName(b.index))))],
     ['redirects.map', new Map(hosts.flatMap((h) => (h.redirectTo ? [[h.name, h.redirectTo] as const] : [])))],
     ['hosts.map', new Map<string, string>(hosts.map((h) => [h.name, h.mode]))],
+  ])
+}
+
+/** Returns the entries of `GUARDED_MAP`. It has only the domains on which a route with a path has access rules. */
+function guardedPaths(backends: readonly Backend[]): Map<string, string> {
+  const guarded = backends.filter(({ path, allow, usersId }) => path !== '' && (allow || usersId))
+  const domains = new Set(guarded.map(({ domain }) => domain))
+  const keyOf = ({ domain, path }: Backend): string => `${domain}${path}/`
+  return new Map([
+    ...[...domains].map((domain) => [`${domain}/`, 'none'] as const),
+    ...backends.filter(({ domain }) => domains.has(domain)).map((b) => [keyOf(b).toLowerCase(), 'none'] as const),
+    ...guarded.map((b) => [keyOf(b).toLowerCase(), keyOf(b)] as const),
   ])
 }
 

@@ -1,8 +1,8 @@
 // Settings that are typed into compose.shoal.yaml, and the variables that a copy keeps.
 import test from 'ava'
 import { projectUpdates } from '../../../src/cli/deploy/image-updates.js'
-import { misplacedSettings } from '../../../src/cli/deploy/misplaced-settings.js'
-import { protectionLabels, settingsText } from '../../../src/cli/deploy/protection.js'
+import { checkSettingsPlace } from '../../../src/cli/deploy/misplaced-settings.js'
+import { checkedProtectionLabels, protectionLabels, settingsText } from '../../../src/cli/deploy/protection.js'
 import { sealLines } from '../../../src/cli/deploy/sealed-project.js'
 import { updateChanges } from '../../../src/cli/protect/updates.js'
 import { projectOf } from '../../compose/support.js'
@@ -10,17 +10,31 @@ import { projectOf } from '../../compose/support.js'
 const SETTINGS = '{ volume_labels: { shoal.backup: daily } }'
 const projectWith = (top: string, service = '') => projectOf(`${top}\nservices: { db: { image: a, ${service} } }`)
 
-test('settings that are misspelt or indented are named with their line', (t) => {
+test('settings that are misspelt or indented are refused with their line', (t) => {
   for (const [top, service, expected] of [
     [`x-Shoal: ${SETTINGS}`, '', /^\/p\/compose.yaml:1:\d+: x-Shoal: .*rename it to x-shoal$/],
     ['x-shaol: { updates: weekly }', '', /x-shaol: .*rename/],
     [`x-settings: ${SETTINGS}`, '', /x-settings: .*rename/],
     ['', `x-shoal: ${SETTINGS}`, /:2:\d+: services.db.x-shoal: .*move it to the top level/],
     ['', 'deploy: { x-shoal: { updates: notify } }', /services.db.deploy.x-shoal/],
-    [`x-settings: &a ${SETTINGS}\nx-shoal: *a`, '', /^$/],
-    ['x-common: { restart: always }', 'x-other: { updates: no }', /^$/],
   ] as const)
-    t.regex(misplacedSettings(projectWith(top, service)).join(), expected)
+    t.throws(() => checkSettingsPlace(projectWith(top, service)), { message: expected })
+  t.notThrows(() => checkSettingsPlace(projectWith(`x-settings: &a ${SETTINGS}\nx-shoal: *a`)))
+  t.notThrows(() => checkSettingsPlace(projectWith('x-common: { restart: always }', 'x-other: { updates: no }')))
+})
+
+test('a value of a label that is not understood is refused with its line', (t) => {
+  const labels = (text: string) => checkedProtectionLabels(projectWith(`x-shoal: { volume_labels: { ${text} } }`))
+  for (const [text, message] of [
+    ['shoal.size: "20,5G"', /:1:\d+: x-shoal.volume_labels.*shoal.size=20,5G: give a size/],
+    ['shoal.size: 50', /shoal.size=50: give a size/],
+    ['shoal.restore-points: 1M', /=1M: M can mean minutes or months: write 1m for minutes, or days such as 30d/],
+    ['shoal.restore-points: 90d', /from 1m to 30d/],
+    ['shoal.backup.max-pause: 2M', /minutes or months/],
+  ] as const)
+    t.throws(() => labels(text), { message })
+  for (const value of ['1m', '1MIN', '1D', '60000MS'])
+    t.notThrows(() => labels(`shoal.size: 500M, shoal.restore-points: ${value}`))
 })
 
 test('the file takes the words of the flags, and the leader gets their schedule', (t) => {

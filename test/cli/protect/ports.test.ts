@@ -1,9 +1,10 @@
 // The plan's lines about open ports, and the overrides of `shoal protect` for ports and memory.
 import test from 'ava'
 import { changedRoutes } from '../../../src/cli/deploy/domain-flags.js'
+import { checkTakenOverPorts, type PortFacts, withPortDefaults } from '../../../src/cli/deploy/port-defaults.js'
 import type { ProtectFlags } from '../../../src/cli/protect/changes.js'
 import { memoryChanges } from '../../../src/cli/protect/memory.js'
-import { portChanges, portWarnings } from '../../../src/cli/protect/ports.js'
+import { portChanges, portOutcome } from '../../../src/cli/protect/ports.js'
 import { editLabels } from '../../../src/cli/protect/shoal-file.js'
 import type { Project } from '../../../src/compose/index.js'
 import { translateProject } from '../../../src/compose/translate/index.js'
@@ -19,10 +20,15 @@ const FILE = `services:
 
 const load = (shoalFile: string, text = FILE): Project =>
   shoalFile ? projectOf(text, { 's.yaml': shoalFile }, { files: ['compose.yaml', 's.yaml'] }) : projectOf(text)
-const protect = (flags: ProtectFlags, before = ''): string =>
-  editLabels(before, portChanges(load(before), flags, () => load('')).edits)
-const portsOf = (shoalFile: string): string =>
-  Object.values(load(shoalFile).services)
+function protect(flags: ProtectFlags, before = ''): string {
+  const { edits, settingEdits } = portChanges(load(before), flags, () => load(''))
+  return editLabels(before, [...edits, ...settingEdits])
+}
+const portsOf = (shoalFile: string): string => portList(load(shoalFile))
+const deployedPorts = (project: Project, facts: Partial<PortFacts> = {}): string =>
+  portList(withPortDefaults(project, { areDomainsServed: true, deployed: [], ...facts }).project)
+const portList = (project: Project): string =>
+  Object.values(project.services)
     .flatMap(({ ports = [] }) => ports.map((p) => `${p.host_ip ? 'local:' : ''}${p.published ?? p.target}`))
     .join(' ')
 
@@ -64,15 +70,59 @@ test('a port that the project does not publish is refused', (t) => {
     ['db=8080', /no such published port/],
     ['www', /no such service: the project has db, files, web/],
     ['8080:3000', /give one published port/],
-    ['none', /remove its `ports` from compose.shoal.yaml/],
+    ['none', /--open-port opens them/],
   ] as const)
-    for (const flags of [{ closePort: [value] }, { localPort: [value] }]) t.throws(() => protect(flags), { message })
+    for (const flags of [{ closePort: [value] }, { localPort: [value] }, { openPort: [value] }])
+      t.throws(() => protect(flags), { message })
 })
 
-test('the warning of a port without HTTPS ends with its remedy', (t) => {
-  const warnings = (text: string): string[] => portWarnings(load(text), new Map([['web', ['a.test:3000']]]))
-  const [, value] = /--close-port (\S+)"/.exec(warnings('').join())!
-  t.deepEqual(warnings(protect({ closePort: [value!] })), [])
+test('a deploy restricts the ports of data stores and domains, until the project names them as open', (t) => {
+  for (const [flags, expected] of [
+    [{}, '222 53 81 local:5432 local:9000 local:9001'],
+    [{ openPort: ['5432', 'web=8080'] }, '222 8080 53 81 5432 local:9000 local:9001'],
+    [{ openPort: ['all'] }, '222 8080 53 81 5432 9000 local:9001'],
+    [{ closePort: ['all'], openPort: ['222'] }, '222'],
+  ] as const) {
+    const text = protect(flags)
+    t.is(deployedPorts(load(text)), expected)
+    t.is(protect(flags, text), text)
+  }
+  t.regex(deployedPorts(load(''), { areDomainsServed: false }), /8080/)
+  for (const [keys, expected] of [
+    ["image: redis, ports: ['10.0.0.5:7000:7000']", 'local:7000'],
+    ["image: redis, ports: ['6379:6379'], deploy: { replicas: 2 }", ''],
+    ["image: a, ports: ['8080:80'], labels: { shoal.domain: a.test, shoal.domain.allow: 192.0.2.1 }", ''],
+  ])
+    t.is(deployedPorts(load('', `services: { a: { ${keys} } }`), { areDomainsServed: false }), expected!)
+})
+
+test('--close-port all covers later services, and --open-port opens a closed or local port again', (t) => {
+  const closed = protect({ closePort: ['all'], localPort: ['5432'] })
+  const later = `${FILE}\n  adminer: { image: a, ports: ['8081:80'] }`
+  t.is(deployedPorts(load(closed, later)), 'local:5432')
+  const opened = protect({ openPort: ['db', 'web=53/udp'] }, closed)
+  t.is(deployedPorts(load(opened, later)), '53 5432')
+  t.notRegex(protect({ closePort: ['db'] }, opened), /db=5432/)
+  t.regex(deployedPorts(load(protect({ openPort: ['all'] }, closed), later)), /8081/)
+  t.throws(() => protect({ openPort: ['9001'] }), { message: /only on a loopback address/ })
+  t.throws(() => protect({ openPort: ['db'], closePort: ['db'] }), { message: /contradicts/ })
+  t.throws(() => deployedPorts(load('x-shoal: { open_ports: [5432] }')), { message: /s.yaml:1.*SERVICE=PORT/ })
+})
+
+test('a takeover does not close the open port of a container unasked', (t) => {
+  const project = load('')
+  const { restricted } = withPortDefaults(project, { areDomainsServed: true, deployed: [] })
+  t.notThrows(() => checkTakenOverPorts(project, restricted, [`${project.name}-web-1`]))
+  t.throws(() => checkTakenOverPorts(project, restricted, [`${project.name}-db-1`]), {
+    message: /--open-port db=5432.*--local-port db=5432/,
+  })
+})
+
+test("the gateway's ports cause a warning only if no domain replaces them", (t) => {
+  const project = load('', "services: { web: { image: a, ports: ['80:8080', '443:8443'] } }")
+  const { lines, warnings } = portOutcome(project, new Map([['web', ['a.test:8080']]]))
+  t.regex(lines.join(), /^Port 80 of web is not published, since its domain replaces it/)
+  t.regex(warnings.join(), /^the gateway needs the published port web=443: .*--close-port web=443"$/)
 })
 
 test('a memory limit agrees with the other resource keys of its service', (t) => {

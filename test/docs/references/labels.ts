@@ -41,15 +41,9 @@ export const labelsPage = (): string =>
       labels.flatMap(([name, { alias }]) => (alias ? [[code(alias), code(name)]] : [])),
     ),
     '## Validation',
-    `A wrong value is refused, with the exceptions below. An ignored label causes a warning, and \`shoal status\` reports
-[label_ignored](problems.md#label_ignored) until it is corrected.`,
-    `| label | result |
-|---|---|
-| misplaced or misspelt | ignored |
-| unlike any of Shoal's | only a warning |
-| a wrong value of ${labels.flatMap(([name, { values }]) => (values ? code(name) : [])).join(', ')} | ignored |
-| a value without the syntax of ${labels.flatMap(([name, { syntax }]) => (syntax ? code(name) : [])).join(', ')} | ignored, since the label may be your own. Refused if the service or volume uses another of these correctly |`,
-    "Of a volume's own labels, `shoal status` reports only those of the last row, and only in a swarm.",
+    `A label of a service, its containers or a volume is refused if it is misplaced or misspelt, or has a wrong value. So is a duration such as \`1M\`,
+which can mean a minute or a month. A label that is unlike any of Shoal's, or is on a network, secret or config, only causes a warning.`,
+    'Such a label that an earlier release has stored keeps its effect, or its lack of one. `shoal status` reports [label_ignored](problems.md#label_ignored) until it is corrected.',
     `An update is validated for what it changes. A service with a stored value that is now refused can still be scaled and updated,
 with a warning. The labels of a group, such as \`shoal.domain\` and \`shoal.domain.tls\`, are validated together.`,
   ])

@@ -47,17 +47,22 @@ test('suffixes are left to their parsers, and labels of other programs alone', (
     t.like(ignoredLabels({ [key]: '' }, 'service'), [{ isMistake: false }], key)
 })
 
-test('such a label is a warning of create and update, and a problem until it is corrected', async (t) => {
+test('such a label is refused, and a stored one is a warning and a problem until it is corrected', async (t) => {
   const lab = await ControlLab.create()
   const problems = (): string[] => labelProblems(lab.store.view(), 0).map((p) => `${p.subject.name}: ${p.cause}`)
   const wrong = spec({}, { labels: { 'shoal.backup': '@daily' }, mounts: [mount({ 'shoal.backups': '@daily' })] })
-  const { object, warnings } = await lab.create({ service: wrong })
+  await t.throwsAsync(lab.create({ service: wrong }), {
+    message: /^label shoal\.backup=@daily of the containers: set it on a volume/,
+  })
+  const { id } = await lab.service(spec())
+  await lab.store.update((tx) => tx.update('service', { ...tx.get('service', id)!, spec: wrong }))
+  const { warnings } = await lab.update(ObjectKind.KIND_SERVICE, id, { service: wrong })
   t.regex(warnings[0]!, /^label shoal\.backup of the containers has no effect: set it on a volume/)
   t.is(warnings[1], 'label shoal.backups of volume data has no effect: write shoal.backup')
   t.deepEqual(problems(), ['web: label shoal.backup of the containers has no effect, nor has one other'])
 
   const own = labelled({ 'shoal.scheduled-by': 'me' })
-  const updated = await lab.update(ObjectKind.KIND_SERVICE, object!.service!.id, { service: own })
+  const updated = await lab.update(ObjectKind.KIND_SERVICE, id, { service: own })
   t.deepEqual(updated.warnings, ['label shoal.scheduled-by has no effect: Shoal has no such label'])
   t.deepEqual(problems(), [])
   await lab.create({ network: NetworkSpec.create({ annotations: named('front', { 'shoal.domain': 'a.test' }) }) })
@@ -73,8 +78,6 @@ test('what an earlier version has stored can be scaled and rolled back with a wa
     spec({}, { mounts: [mount({ 'shoal.size': '1M' })] }),
     labelled({ 'shoal.job.timeout': '30min' }),
     spec({}, { mounts: [mount({ 'shoal.size': '10Gi', 'shoal.standby': '1d' })] }),
-    spec({}, { mounts: [mount({ 'shoal.size': '10Gi', 'shoal.standby': 'yes' })] }),
-    spec({}, { labels: { 'shoal.rebalance': 'false' } }),
     spec({}, { mounts: [mount({ 'shoal.backup': 'nightly' })] }),
     spec({}, { mounts: [mount({}, MountType.CLUSTER_VOLUME)] }),
   ]) {
@@ -91,31 +94,31 @@ test('what an earlier version has stored can be scaled and rolled back with a wa
   }
 })
 
-test("a user's own value of a label that 0.2.0 did not have is stored, with a warning and a problem", async (t) => {
-  for (const own of [
-    labelled({ 'shoal.min-available': '50%' }),
-    labelled({ 'shoal.health': '/healthz' }),
-    spec({}, { labels: { 'shoal.job.timeout': 'never' } }),
-    spec({}, { mounts: [mount({ 'shoal.size': '' })] }),
-    spec({}, { mounts: [mount({ 'shoal.size': 'large', 'shoal.standby': 'yes', 'shoal.failover.max-loss': 'low' })] }),
-  ]) {
-    const lab = await ControlLab.create()
-    const { object, warnings } = await lab.create({ service: own })
-    const { annotations, task } = object!.service!.spec!
-    t.deepEqual([annotations, task!.container!.mounts], [own.annotations, own.task!.container!.mounts])
-    t.regex(warnings[0]!, /^label shoal\..* has no effect: (give|use) /)
-    t.like(labelProblems(lab.store.view(), 0), [{ kind: 'label_ignored' }])
+test('a malformed or ambiguous value is refused, unless the service has it already', async (t) => {
+  for (const [service, message] of [
+    [labelled({ 'shoal.min-available': '50%' }), /=50%: use a number/],
+    [labelled({ 'shoal.health': '/healthz' }), /use liveness or readiness/],
+    [labelled({ 'shoal.affinity': 'yes' }), /use the value client or none/],
+    [labelled({ 'shoal.allow': '192.0.2.1' }), /write shoal.domain.allow/],
+    [spec({}, { labels: { 'shoal.job.timeout': 'never' } }), /give a duration/],
+    [spec({}, { mounts: [mount({ 'shoal.size': '10gigs' })] }), /=10gigs of volume data: give a size/],
+    [spec({}, { mounts: [mount({ 'shoal.size': '1G', 'shoal.standby': 'yes' })] }), /give a duration/],
+    [spec({}, { mounts: [mount({ 'shoal.size': '1G', 'shoal.restore-points': '1M' })] }), /minutes or months/],
+  ] as const) {
+    await t.throwsAsync((await ControlLab.create()).create({ service }), { message })
+    const { warnings } = await (await storedService(service))(service)
+    t.regex(warnings.join(), /(has no effect|is read as minutes): /)
   }
 })
 
 test('such a value is refused where one of these labels is in use', async (t) => {
   const update = await storedService(spec({}, { mounts: [mount({ 'shoal.size': '1G' })] }))
   await t.throwsAsync(update(spec({}, { mounts: [mount({ 'shoal.size': '2Gigs' })] })), {
-    message: /2Gigs: give a size/,
+    message: /2Gigs of volume data: give a size/,
   })
   const lab = await ControlLab.create()
   const service = spec({}, { mounts: [mount({ 'shoal.size': 'large', 'shoal.standby': '10s' })] })
-  await t.throwsAsync(lab.create({ service }), { message: /large: give a size/ })
+  await t.throwsAsync(lab.create({ service }), { message: /large of volume data: give a size/ })
 })
 
 test('a stored invalid shoal.min-available is no minimum', async (t) => {
@@ -133,9 +136,9 @@ async function storedService(stored: ServiceSpec) {
   return (service: ServiceSpec) => lab.update(ObjectKind.KIND_SERVICE, id, { service })
 }
 
-test('labels that only begin like those of Shoal are accepted', async (t) => {
+test('labels that resemble none of Shoal are accepted', async (t) => {
   const lab = await ControlLab.create()
-  const names = ['scheduled-by', 'domain-owner', 'autoscaler', 'placements', 'backup-owner', 'homepage', 'rebalanced']
+  const names = ['scheduled-by', 'owner', 'homepage']
   const labels = Object.fromEntries(names.map((name) => [`shoal.${name}`, 'me']))
   const service = await lab.service(spec({ annotations: named('web', labels) }, { labels, mounts: [mount(labels)] }))
   t.deepEqual(service.spec!.annotations!.labels, labels)

@@ -57,6 +57,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         scopedNames: [],
         ownVolumes: [],
         quotaConstraints: [],
+        needsLinkLocalGrant: false,
         survivalRisk: null,
         addressJob: null,
         hostnameSource: '',

@@ -84,7 +84,7 @@ test('a label that cannot be applied is refused', async (t) => {
     [spec({ annotations: named('web', { [LABEL]: 'A=pw' }) }), /--container-label/],
   ] as const)
     await t.throwsAsync(lab.service(service), { message })
-  t.regex((await lab.create({ service: user(id, 'mine') })).warnings.join(), /has no effect: .*VARIABLE=SECRET/)
+  await t.throwsAsync(lab.service(user(id, 'mine')), { message: /VARIABLE=SECRET/ })
 })
 
 test('the flags edit the label, and name the secrets that have to be mounted', async (t) => {

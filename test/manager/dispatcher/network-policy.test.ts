@@ -18,7 +18,7 @@ import { FEATURES } from '../../../src/common/rules/features.js'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { networkPolicyOf } from '../../../src/manager/dispatcher/network-policy.js'
 import { allowListWarnings } from '../../../src/manager/gateway/allow-warnings.js'
-import { parseDeniedEgress, withFormerAdmins } from '../../../src/manager/objects/index.js'
+import { keepsMetadataAccess, parseDeniedEgress, withFormerAdmins } from '../../../src/manager/objects/index.js'
 import { stackPolicy } from '../../../src/manager/stack-policy/feature.js'
 import { updateGrants } from '../../../src/manager/stack-policy/grants.js'
 import { DispatcherFixture, description, type FakeCall, task } from './fixture.js'
@@ -118,4 +118,26 @@ test("an allow list with a node's address or a bridge's subnet causes a warning"
   t.regex(allowListWarnings(view, site('192.0.2.0/24,10.1.0.1')).join(), /10.1.0.1\/32 includes a node's address/)
   t.regex(allowListWarnings(view, site('172.16.0.0/12')).join(), /default pool/)
   t.deepEqual(allowListWarnings(view, site('192.0.2.0/24,2001:db8::/32')), [])
+})
+
+test("link-local addresses are denied to a deployer's services, except those of an earlier release", async (t) => {
+  const users = [User.create({ name: 'ci', role: UserRole.DEPLOYER, stacks: ['pr-*'] })]
+  const d = await DispatcherFixture.create(0, { access: AccessState.create({ users }) })
+  const created = (id: string, stack: string) => ({
+    ...service(id, { [STACK_LABEL]: stack }),
+    needsLinkLocalGrant: true,
+  })
+  await d.add('service', [created('new', 'pr-1'), created('admin', 'shop'), service('old', { [STACK_LABEL]: 'pr-2' })])
+  const open = (): string[] =>
+    d.store
+      .view()
+      .list('service')
+      .filter(keepsMetadataAccess(d.store.view()))
+      .map(({ id }) => id)
+  t.deepEqual(networkPolicyOf(d.store.view()).linkLocalDeniedServiceIds, ['new'])
+  t.deepEqual(open(), ['old'])
+  const request = UpdateGrantsRequest.create({ stack: 'pr-*', add: [{ kind: 'egress', value: 'metadata' }] })
+  await d.write([(tx) => void updateGrants(tx, request)])
+  t.deepEqual(networkPolicyOf(d.store.view()).egressGrants, [{ stack: 'pr-*', ranges: ['metadata'] }])
+  t.deepEqual(open(), [])
 })

@@ -75,7 +75,7 @@ scripted('a deploy that is refused names the cause and changes nothing', async (
   await refused(/put \{\{.Task.Slot\}\} in its name too/, { 'shoal.group': 'g{{.Task.Slot}}' })
   const two = mounts(mount('shop_a', { ...STANDBY, 'shoal.group': 'a' }), mount('shop_b', { 'shoal.group': 'b' }))
   await refused(/also mounts volume shop_b.group.*the same label shoal.group/, {}, two)
-  t.regex(await shop.put('files', { 'shoal.group': 'a/b' }), /has no effect: give a name of up to 63 letters/)
+  await refused(/give a name of up to 63 letters/, { 'shoal.group': 'a/b' })
 })
 
 scripted('a group keeps a label until all services agree, but grows at once', async (t, shop) => {

@@ -41,3 +41,24 @@ for (const build of [egressTable, sourceCheckTable, defaultBridgeTable])
     t.truthy(tableBatch(renderReplace(build('shoal', policy, endpoints)!)))
     t.is(build('shoal', NetworkPolicy.create(), endpoints), null)
   })
+
+test("link-local addresses are denied only to deployers' tasks, and a grant exempts them", (t) => {
+  const own = NetworkPolicy.create({
+    linkLocalDeniedServiceIds: ['s0', 's1'],
+    egressGrants: [{ stack: 'blog', ranges: ['metadata'] }],
+  })
+  const rules = renderReplace(egressTable('shoal', own, endpoints)!)
+  for (const text of [
+    'confined-ip { 10.112.0.10, 10.112.0.11 }',
+    'link-local-ip { 100.100.100.200/32, 168.63.129.16/32, 169.254.0.0/16 }',
+    'link-local-ip6 { fd00:ec2::/64, fd20:ce::254/128, fe80::/10 }',
+    'from-task ip saddr @confined-ip ct original ip daddr @link-local-ip goto to-denied',
+    'stack0-ip { 10.112.0.11 }',
+    'ip saddr @stack0-ip ct original ip daddr @granted0-ip accept',
+  ])
+    t.true(rules.includes(text), text)
+  t.notRegex(rules, /add element .* denied-ip/)
+  t.truthy(tableBatch(rules))
+  t.regex(renderReplace(sourceCheckTable('shoal', own, endpoints)!), /denied-ip \{.*169\.254\.0\.0\/16/)
+  t.is(egressTable('shoal', own, endpoints.slice(2)), null)
+})

@@ -125,12 +125,10 @@ script(
   },
 )
 
-script("another value is the user's own, but does not replace a valid one", async (t, sim) => {
-  const { warnings } = await createService(sim, 'own', data('alice', { volumes: ['own'], replicas: 2 }))
-  t.regex(warnings.join(), /shoal.writers of volume own has no effect: use one or shared/)
+script('another value is refused', async (t, sim) => {
   await createService(sim, 'db', data('one'))
   await t.throwsAsync(
     updateService(sim, 'db', () => serviceSpec('db', data('onee'))),
-    { message: /shoal.writers=onee: use one or shared/ },
+    { message: /shoal.writers=onee of volume .*: use one or shared/ },
   )
 })

@@ -66,6 +66,22 @@ proxyTest("an allow list admits its clients to its service's routes, and changes
   t.is(await kit.pid(), pid)
 })
 
+proxyTest('no spelling of a path bypasses its access rules by the route on /', async (t, kit) => {
+  const port = await kit.task('ok')
+  const admin = { port, path: '/admin', ...restricted({ serviceId: 'admin', allow: ['127.0.0.9/32'] }) }
+  const routes = [{ port }, admin, { port, path: '/admin/Public' }]
+  await kit.apply([site('a.test', { port })])
+  await kit.apply([site('a.test', ...routes), site('b.test', { port })])
+  for (const [status, paths] of [
+    [403, '/admin //admin ///admin/x /%61dmin /ADMIN /./admin /%2e/admin /%2fadmin /admin%2fx /\\admin /%5cadmin'],
+    [403, '/admin;a=1 /;a%2fb/admin /admin%3b'],
+    [400, '/x/../admin /x/%2e%2e/admin /x/..;/admin /%61dmin/%zz /admin%00'],
+    [200, '/ /administrator //other /x/admin /a%20b /admin/Public/x'],
+  ] as const)
+    for (const path of paths.split(' ')) t.is(await kit.status(`a.test${path}`), status, path)
+  t.is(await kit.status('b.test/x/../%zz'), 200)
+})
+
 proxyTest('each kind of hash that htpasswd writes admits its password and no other', async (t, kit) => {
   const passwords = ['x', '', 'sixteen bytes...', `pä:ß "'$%[src],\\ ${'long'.repeat(10)}`]
   const users = ['-m', '-B', '-2', '-5', '-s'].flatMap((flag) =>

@@ -21,7 +21,7 @@ import {
 } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
 import { isOfProject } from '../../../common/rules/listening.js'
-import { equal, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
+import { checkNewLabels, equal, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
 import { checkQuotas } from '../../quotas/index.js'
 import { isRestricted, requireStack } from '../../stack-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
@@ -219,6 +219,9 @@ export async function validateDeployment(
   // The checks of the services must not ask for what the deployment does itself.
   if (conversions.length > 0)
     tx.create('deployment', Deployment.create({ id: newObjectId(), stack, project: plan!.deployment }))
+  // Rollbacks, and the deployments that the leader starts without a checkout, repeat labels that were accepted before.
+  if (!request.options?.rollbackTo && request.project?.checkout !== '')
+    for (const { name, spec } of steps) if (spec) await check(`service ${name}`, () => checkNewLabels(tx, spec))
   const batch = new ServiceBatch(
     tx,
     { writer, stack, caller },

@@ -5,6 +5,7 @@ import { isKind, ShoalError } from '../../../common/index.js'
 import { clusterMs, deploymentPart, type Operation } from '../../objects/index.js'
 import { advanceCopy } from '../copies/copy-phase.js'
 import { advanceConversions } from '../projects/convert-phase.js'
+import { advanceDomains } from '../projects/domains-phase.js'
 import { importHostPaths } from '../projects/import-phase.js'
 import { authorizeImport } from '../projects/imports.js'
 import type { PhaseContext, PhaseStep, ProjectModules } from '../projects/phase-contract.js'
@@ -42,6 +43,7 @@ type PhaseRunner = (context: RunContext, deployment: Deployment, phase: PhaseNam
  */
 export const PHASE_RUNNERS: Readonly<Record<PhaseName, PhaseRunner>> = {
   rehearse: inBackground(rehearse),
+  domains: inTransaction(advanceDomains),
   copy: inTransaction(advanceCopy),
   takeover: runTakeover,
   convert: inTransaction(advanceConversions),

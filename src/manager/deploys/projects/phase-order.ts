@@ -7,6 +7,8 @@ export interface PhaseNeeds {
   readonly takeover?: Takeover | null
   /** Whether it gives a sealed copy its data. */
   readonly copies?: boolean
+  /** Whether it waits for new domains that replace published ports. */
+  readonly awaitsDomains?: boolean
   readonly converts?: boolean
   /**
    * Whether the conversion comes last, since a volume that joins a group also gets new files. A conversion takes only
@@ -31,6 +33,7 @@ export function phaseOrder(needs: PhaseNeeds): PhaseName[] {
   const convertsBeforeCleanup = needs.converts && !convertsAfterCleanup
   const phases: [PhaseName, isNeeded: boolean | null | undefined][] = [
     ['rehearse', rehearsal !== undefined],
+    ['domains', needs.awaitsDomains],
     ['copy', needs.copies],
     ['takeover', beginsTakeover],
     // An earlier deployment's takeover has left its containers.

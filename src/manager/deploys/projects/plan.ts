@@ -13,12 +13,15 @@ import {
 import { STEP_ACTIONS } from '../../../common/api/deployment.js'
 import type { PhaseName, PlanJson, Removal } from '../../../common/api/project-plan.js'
 import { standbyIntervalMs } from '../../../common/index.js'
+import { selectedNodes } from '../../gateway/gateway-nodes.js'
+import { canHandOverPorts } from '../../gateway/port-holders.js'
 import type { ObservedService } from '../../releases/index.js'
 import type { ReadView } from '../../store/index.js'
 import { servicesOf } from '../stacks/steps.js'
 import { checkDefinition, originsOfFiles } from './absence.js'
 import type { PlanContext, PlanInput } from './contract.js'
 import { describeConversion, neededConversions, protectionRestart } from './conversions.js'
+import { replacingDomains } from './domains-phase.js'
 import { checkOtherData } from './first-deploy.js'
 import { planHostPaths, storedHostPaths } from './host-paths.js'
 import { checkEndedImports, planImport } from './imports.js'
@@ -80,7 +83,11 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
     ...paths.flatMap(({ plan, upload }) => (upload ? plan.Source : [])),
     ...checkout.Sources.flatMap(({ Volume, IsSent }) => (IsSent ? Volume : [])),
   ]
+  const replacesPorts = replacingDomains(steps).length > 0
   const phaseNeeds: PhaseNeeds = {
+    // A gateway that waits for the project's port 80 cannot serve before that is closed.
+    awaitsDomains:
+      replacesPorts && !takeover.stored && selectedNodes(view).length > 0 && canHandOverPorts(view),
     takeover: takeover.stored,
     converts: conversions.length > 0,
     convertsLast: conversions.some(({ regrouped }) => regrouped.some((name) => sent.includes(name))),
@@ -125,7 +132,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       }),
       phases: storedPhases(phases),
       imports: copies,
-      holdsRequests: conversions.length > 0 || protectionRestart(steps) !== null,
+      holdsRequests: replacesPorts || conversions.length > 0 || protectionRestart(steps) !== null,
       conversions: conversions.map(({ name, regrouped, labels, nodeId }) =>
         PlannedConversion.create({ name, regrouped, labels, nodeId }),
       ),

@@ -38,7 +38,7 @@ test.serial('the remedies close ports and set limits, and a domain stands in for
     const check = async (id: string): Promise<CheckJson> =>
       (JSON.parse((await project.run('check --json')).stdout) as ChecklistJson).Checks.find(({ ID }) => ID === id)!
     await project.succeed('gateway enable')
-    await project.succeed('protect --domain app=shop.internal')
+    await project.succeed('protect --domain app=shop.internal --open-port all')
     t.regex(await project.succeed('deploy'), /nothing backs it up\n.*Port 5432 of db is open.*Port 8080 of app/s)
 
     const ports = await check('ports')

@@ -233,11 +233,3 @@ testOn('m1', 'start --wait fails for a container of compose up that exits', asyn
   t.is(status, 1)
   t.regex(stderr, /container shop-web-1 exited \(3\)/)
 })
-
-testOn('m1', "gateway enable names the commands that close a project's port", async (t, sim) => {
-  const project = checkout(sim, { web: { port: 80 } })
-  await project.succeed('deploy')
-  const commands = [...(await project.run('gateway enable')).stderr.matchAll(/`shoal (.*?)`/g)].map(([, line]) => line!)
-  t.deepEqual(commands, ['protect --close-port 80', 'deploy'])
-  for (const line of [...commands, 'gateway enable']) await project.succeed(line)
-})

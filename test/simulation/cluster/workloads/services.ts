@@ -128,7 +128,7 @@ export const services: Workload = {
     {
       name: 'change label',
       async run(context) {
-        const key = pick(context.rng, ['team', 'shoal.rebalanse'])
+        const key = pick(context.rng, ['team', 'shoal.owner'])
         const { warnings } = await updateService(context.sim, 'api', (s) => ({
           ...s,
           annotations: annotations('api', { [key]: 'false' }),
@@ -148,5 +148,4 @@ export const services: Workload = {
         sim.containerStarted.on((c) => c.secrets.includes('') && fail(`${c.service} has started without its secret`)),
     },
   ],
-  explains: (_, { kind, subject }) => kind === 'label_ignored' && subject.name === 'api',
 }

@@ -1,0 +1,94 @@
+// Which ports of a project are open, and how a domain replaces one.
+import test, { type ExecutionContext } from 'ava'
+import type { ChecklistJson } from '../../../../src/common/api/checklist.js'
+import { Checkout } from '../operator/checkout.js'
+import { simulate } from '../run.js'
+import type { Simulation } from '../simulation.js'
+import { publishImages } from './containers.js'
+import { composeFile, type Project } from './project.js'
+
+type Script = (t: ExecutionContext, sim: Simulation, project: Checkout) => Promise<void>
+
+function testWith(services: Project['services'], title: string, script: Script): void {
+  test.serial(title, (t) =>
+    simulate({ hosts: ['m1'] }, (sim) => {
+      publishImages(sim)
+      return script(t, sim, new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }) }))
+    }),
+  )
+}
+
+const ports = (sim: Simulation, name: string): string[] =>
+  (sim.view().byName('service', `shop_${name}`)!.spec!.endpoint?.ports ?? []).map(
+    ({ hostIp, publishedPort }) => `${hostIp}:${publishedPort}`,
+  )
+const gatewayState = async (project: Checkout): Promise<string> =>
+  (await project.run('gateway ls --format {{.State}}')).stdout.trim()
+
+testWith(
+  { db: { more: { ports: ['5432:5432'] } } },
+  "a database's port is local, and an open one fails the check and stops a deploy until the project chooses",
+  async (t, sim, project) => {
+    const check = async (): Promise<string> =>
+      (JSON.parse((await project.run('check --json')).stdout) as ChecklistJson).Checks.find(({ ID }) => ID === 'ports')!
+        .Result
+    t.regex(await project.succeed('deploy'), /Port 5432 of db is only on 127.0.0.1/)
+    t.deepEqual([ports(sim, 'db'), await check()], [['127.0.0.1:5432'], 'passed'])
+    // This is what an earlier release has deployed.
+    await project.succeed('service update --publish-rm 5432 shop_db')
+    await project.succeed('service update --publish-add 5432:5432 shop_db')
+    t.is(await check(), 'failed')
+    const { status, stderr } = await project.run('deploy')
+    t.is(status, 1)
+    t.regex(stderr, /"shoal protect --open-port db=5432".*"shoal protect --local-port db=5432"/)
+    await project.succeed('protect --open-port db=5432')
+    await project.succeed('deploy')
+    t.deepEqual([ports(sim, 'db'), await check()], [[':5432'], 'unknown'])
+  },
+)
+
+testWith(
+  { web: { port: 80 } },
+  'one deploy hands port 80 over, and a failed one takes it back',
+  async (t, sim, project) => {
+    await project.succeed('deploy')
+    t.regex(await project.succeed('gateway enable'), /starts when shop_web hands over port 80/)
+    await project.succeed('status')
+    await project.succeed('protect --domain web=shop.internal')
+    const broken = composeFile({ name: 'shop', services: { web: { port: 80, more: { environment: { BAD: '1' } } } } })
+    project.write({ 'compose.yaml': broken })
+    sim.programs.unshift(({ env }) => (env.includes('BAD=1') ? { runMs: 1, exitCode: 3 } : undefined))
+    t.is((await project.run('deploy')).status, 1)
+    t.deepEqual([ports(sim, 'web'), await gatewayState(project)], [[':80'], ''])
+    project.write({ 'compose.yaml': composeFile({ name: 'shop', services: { web: { port: 80 } } }) })
+    await project.succeed('deploy')
+    t.deepEqual([ports(sim, 'web'), await gatewayState(project)], [[], 'serving'])
+  },
+)
+
+testWith(
+  { db: { mounts: ['db:/db'] }, web: { port: 8080, dependsOn: 'db' } },
+  'a port stays open until the gateway has its domain, with a certificate and a hold',
+  async (t, sim, project) => {
+    await project.succeed('deploy')
+    await project.succeed('gateway enable')
+    await project.succeed('protect --domain web=shop.example.com')
+    const { status, stderr } = await project.run('deploy')
+    t.is(status, 1)
+    t.regex(stderr, /cannot serve shop.example.com: the gateway has no ACME account/)
+    t.deepEqual(ports(sim, 'web'), [':8080'])
+
+    await project.succeed('protect --domain web=shop.internal --size 1G')
+    const deploy = project.start('deploy')
+    const volumes = () => sim.view().list('volume')
+    await sim.until('the conversion begins', () => volumes().some(({ move }) => move), 120_000)
+    const { certificate, routes } = sim.view().get('domain', 'shop.internal')!
+    t.true(certificate !== null && routes[0]!.holdLimitMs > 0)
+    t.deepEqual(ports(sim, 'web'), [':8080'])
+    t.is((await deploy.ended).status, 0)
+    t.deepEqual(ports(sim, 'web'), [])
+    await project.succeed('gateway disable')
+    await project.succeed('deploy')
+    t.deepEqual(ports(sim, 'web'), [])
+  },
+)
