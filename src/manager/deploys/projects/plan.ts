@@ -86,8 +86,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
   const replacesPorts = replacingDomains(steps).length > 0
   const phaseNeeds: PhaseNeeds = {
     // A gateway that waits for the project's port 80 cannot serve before that is closed.
-    awaitsDomains:
-      replacesPorts && !takeover.stored && selectedNodes(view).length > 0 && canHandOverPorts(view),
+    awaitsDomains: replacesPorts && !takeover.stored && selectedNodes(view).length > 0 && canHandOverPorts(view),
     takeover: takeover.stored,
     converts: conversions.length > 0,
     convertsLast: conversions.some(({ regrouped }) => regrouped.some((name) => sent.includes(name))),
