@@ -151,7 +151,7 @@ const refusedSettings = (): [field: string, parts: Parts, grant?: string][] => [
   ],
   ['Labels["shoal.placement.avoid"]', { Labels: { 'shoal.placement.avoid': 'blog_db' } }],
   ['Labels["shoal.placement.with"]', { Labels: { 'shoal.placement.with': 'blog_later' } }],
-  ['Labels["shoal.gateway"]', container({ Labels: { 'shoal.gateway': '' } })],
+  ['Labels["shoal.simulated"]', container({ Labels: { 'shoal.simulated': '' } })],
   ['Labels["shoal.future"]', { Labels: { 'shoal.future': '1' } }],
   ['Labels["com.docker.swarm.task.id"]', container({ Labels: { 'com.docker.swarm.task.id': 'x' } })],
   ['ContainerSpec.Labels["com.docker.stack.namespace"]', container({ Labels: inStack('blog') })],
@@ -190,6 +190,9 @@ test.serial('each forbidden setting is refused in a create, update, rollback and
     refused(await team.update('ci', plain, '&rollback=previous'), 'rollback')
     await team.must('ci', 'DELETE', `/services/${name}`)
   }
+  // This label is misplaced on a container, so an admin cannot set it either.
+  const gateway = serviceBody('shop_gateway', container({ Labels: { 'shoal.gateway': '' } }))
+  t.like(await team.ask('ci', 'POST', '/services/create', gateway), { status: 403 })
 })
 
 test.serial('ordinary settings need no grant', async (t) => {
