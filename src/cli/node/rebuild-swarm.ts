@@ -69,7 +69,7 @@ export function registerRebuild(parent: Command, cli: Cli): void {
     .option('--name <context>', "name of the host's context (default: swarm; with --read-only: rehearsal)")
     .option('--no-volumes', "restore only the swarm's state, since the nodes still have their volumes")
     .option('--package <file>', PACKAGE_HELP)
-    .option('--read-only', 'write no backups from the new swarm, as for a rehearsal')
+    .option('--read-only', 'rehearse: the new swarm writes no backups, and its services cannot connect to the outside')
     .option('--use', "make the host's context the current one of shoal (default true, except with --read-only)")
     .action(async (location: string, host: string | undefined, f: Flags) => {
       if (host === undefined) {

@@ -2,6 +2,7 @@ import {
   type BackupImage,
   type BackupJob,
   BackupRun,
+  type BackupSnapshot,
   type BackupTarget,
   type Node,
   NodeState,
@@ -12,13 +13,14 @@ import {
   VolumeState,
 } from '#proto'
 import { conflict } from '../../common/index.js'
-import { equal, hostnameOf, lastBackupOf, timestamp, volumeJobId, withAddressJobsStopped } from '../objects/index.js'
+import { equal, hostnameOf, lastBackupOf, timestamp, volumeJobId } from '../objects/index.js'
 import { viewOfSnapshot } from '../store/index.js'
 import { homeName, memberNames, newVolume, VolumeIndex, volumeName } from '../volume-model/index.js'
-import { activeRun, jobOf, volumeOfJob, withRun } from './jobs.js'
+import { activeRun, jobOf, shortId, volumeOfJob, withRun } from './jobs.js'
 import { replicaWithLaterBackup } from './replicas.js'
+import { sealRehearsal } from './sealed-rebuild.js'
 import { inLoadOrder, savedImages } from './service-images.js'
-import { shrinkageRemedy, shrinkageText } from './shrinkage.js'
+import { shrinkageText } from './shrinkage.js'
 import { readBackup, writeBackup } from './swarm-backup-file.js'
 import { credentialsText, parseCredentials, type TargetAccess } from './targets.js'
 
@@ -29,7 +31,7 @@ export interface RebuildOptions {
   /** Volumes get their latest backup up to this time; 0: the latest. */
   readonly atMs: number
   readonly restoresVolumes: boolean
-  /** The new swarm writes to no target, since the old one still does. */
+  /** Whether this is a rehearsal beside the old swarm. The new one writes to no target, and its services are sealed. */
   readonly isReadOnly: boolean
   readonly nowMs: number
   readonly newId: () => string
@@ -42,7 +44,7 @@ export interface RebuildPlan {
   readonly withoutBackup: readonly string[]
   /** Volumes with a backup that are not restored: no service names them. */
   readonly unused: readonly string[]
-  /** For volumes whose latest backup has shrunk. */
+  /** For the volumes that wait for a choice of their backup, and for what a rehearsal seals. */
   readonly warnings: readonly string[]
 }
 
@@ -80,8 +82,11 @@ export function planRebuild(
   saved: StoreSnapshot,
   options: RebuildOptions,
 ): { state: StoreSnapshot; plan: RebuildPlan } {
-  const state = withAccess(saved, options)
-  if (!options.restoresVolumes) return { state, plan: { restores: [], withoutBackup: [], unused: [], warnings: [] } }
+  const accessible = withAccess(saved, options)
+  const { state, warnings } = options.isReadOnly
+    ? sealRehearsal(accessible)
+    : { state: accessible, warnings: [] as string[] }
+  if (!options.restoresVolumes) return { state, plan: { restores: [], withoutBackup: [], unused: [], warnings } }
 
   // The copies that the former nodes have reported do not count.
   const index = new VolumeIndex(viewOfSnapshot({ ...state, nodes: [] }))
@@ -100,7 +105,6 @@ export function planRebuild(
     .map((name) => ({ ...jobOf(view, volumeJobId(name)), meta: volumes.get(name)!.meta }))
   const restores: { jobId: string; run: BackupRun }[] = []
   const unused: string[] = []
-  const warnings: string[] = []
   const backupJobs = [...state.backupJobs, ...newJobs].map((job): BackupJob => {
     const name = volumeOfJob(job.id)
     if (name === null || homeName(view, name) !== name) return job
@@ -131,10 +135,15 @@ export function planRebuild(
           state: VolumeState.VOLUME_CREATED,
         },
       })
-    if (job.shrinkage)
+    const idle = { ...job, runs: job.runs.filter((r) => r !== activeRun(job)), rebuiltMs: Math.floor(options.nowMs) }
+    if (job.shrinkage) {
+      const command = (backup: BackupSnapshot): string =>
+        `"shoal volume restore --force --snapshot ${shortId(backup)} ${name}"`
       warnings.push(
-        `${name}: the backup ${shrinkageText(job.shrinkage)}; ${shrinkageRemedy(job.shrinkage, name).remedy}`,
+        `${name} is not restored, since its latest backup ${shrinkageText(job.shrinkage)}: its tasks wait until you restore that one with ${command(job.shrinkage.previous!)}, or the latest with ${command(last.snapshot!)}`,
       )
+      return idle
+    }
     const restore = RestoreSource.create({ volume: name, atMs: options.atMs })
     const run = BackupRun.create({
       id: options.newId(),
@@ -143,10 +152,7 @@ export function planRebuild(
       restore,
     })
     restores.push({ jobId: job.id, run })
-    return withRun(
-      { ...job, runs: job.runs.filter((r) => r !== activeRun(job)), rebuiltMs: Math.floor(options.nowMs) },
-      run,
-    )
+    return withRun(idle, run)
   })
   return {
     state: { ...state, backupJobs, volumes: [...volumes.values()], nodes: state.nodes.map(asDown) },
@@ -180,8 +186,7 @@ function withAccess(state: StoreSnapshot, { access, isReadOnly, nowMs }: Rebuild
   // The old managers are gone. The nodes with volumes may still run restic, unless the volumes are restored too.
   const rebuiltMs = (job: BackupJob): number => (volumeOfJob(job.id) === null ? Math.floor(nowMs) : 0)
   const backupJobs = state.backupJobs.map((job) => ({ ...job, next: null, rebuiltMs: rebuiltMs(job) }))
-  const services = isReadOnly ? withAddressJobsStopped(state.services) : state.services
-  return { ...state, backupTargets, secrets, backupJobs, services }
+  return { ...state, backupTargets, secrets, backupJobs }
 }
 
 /** Services may use the same secret, so its text is kept if it is still valid. */

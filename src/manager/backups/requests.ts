@@ -270,9 +270,17 @@ export function startRestore(
     warnings.push(
       `the newest backup that is known to restore is of ${timeText(restorable.snapshot!.timeMs)}${restorable.snapshot!.isForRepair ? ', and has the data as a repair found it' : ''}: use --target ${restorable.target} --snapshot ${shortId(restorable.snapshot!)}`,
     )
-  if (isShrunken(source, snapshot))
-    warnings.push(`the backup ${shrinkageText(source.shrinkage!)}: --snapshot restores that one`)
-  const later = request.atMs === 0 && request.snapshot === '' ? replicaWithLaterBackup(catalog.index, volume) : null
+  const isLatest = request.atMs === 0 && request.snapshot === ''
+  if (isShrunken(source, snapshot)) {
+    const cause = `backup ${shrinkageText(source.shrinkage!)}`
+    if (isLatest)
+      throw conflict(
+        'backupAmbiguous',
+        `volume ${volume}: the latest ${cause}: restore that one with --snapshot ${shortId(source.shrinkage!.previous!)}, or the latest with --snapshot ${shortId(snapshot)}`,
+      )
+    warnings.push(`the ${cause}: --snapshot restores that one`)
+  }
+  const later = isLatest ? replicaWithLaterBackup(catalog.index, volume) : null
   if (later !== null) warnings.push(`another replica has a later backup: ${restoreFromReplica(later, name)}`)
 
   const needsHome = !request.force && current.length > 0

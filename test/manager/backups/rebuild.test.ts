@@ -1,10 +1,28 @@
 // Which backups a rebuild restores.
 
 import test from 'ava'
-import { BackupResult } from '#proto'
+import {
+  Annotations,
+  BackupResult,
+  Cluster,
+  ClusterSpec,
+  ContainerSpec,
+  Driver,
+  Mount,
+  MountType,
+  Network,
+  NetworkAttachmentConfig,
+  NetworkSpec,
+  Service,
+  ServiceSpec,
+  StackAllowlist,
+  StoreSnapshot,
+  TaskSpec,
+} from '#proto'
 import { newObjectId } from '../../../src/common/index.js'
 import { checkOtherClusters } from '../../../src/manager/backups/other-clusters.js'
 import { planRebuild } from '../../../src/manager/backups/rebuild.js'
+import { sealRehearsal } from '../../../src/manager/backups/sealed-rebuild.js'
 import { type BackupScript, MINUTE, SNAPSHOT, testBackups, withBackups } from './script.js'
 
 function rebuild(old: BackupScript, key: string): ReturnType<typeof planRebuild> {
@@ -32,7 +50,7 @@ test.serial("a rebuild restores the volume that the service used, not a later ba
   })
 })
 
-testBackups('a rebuild warns before it restores a backup that has shrunk', async (t, old) => {
+testBackups('a rebuild leaves a volume waiting whose latest backup has shrunk', async (t, old) => {
   const key = await old.addTarget()
   await old.deploy({})
   await old.backUp()
@@ -42,7 +60,55 @@ testBackups('a rebuild warns before it restores a backup that has shrunk', async
     result: BackupResult.create({ snapshots: [{ ...SNAPSHOT, id: 'ffff', timeMs: 2000 }], shrinkage }),
   }
   await old.backUp()
-  t.regex(rebuild(old, key).plan.warnings.join(), /^db: the backup has shrunk .* restore --snapshot abcd db/)
+  const { warnings, restores, withoutBackup } = rebuild(old, key).plan
+  t.regex(
+    warnings.join(),
+    /^db is not restored, .* has shrunk .* --snapshot abcd db", or the latest .* --snapshot ffff db"$/,
+  )
+  t.deepEqual([restores, withoutBackup], [[], []])
+})
+
+test('a rehearsal denies all egress, and stops the services that would bypass that', (t) => {
+  const service = (id: string, task: Partial<TaskSpec>) =>
+    Service.create({
+      id,
+      spec: ServiceSpec.create({ annotations: Annotations.create({ name: id }), task: TaskSpec.create(task) }),
+    })
+  const mounting = (type: string, readonly = false) => {
+    const volumeDriver = Driver.create({ name: 'local', options: { type } })
+    return {
+      container: ContainerSpec.create({
+        mounts: [Mount.create({ type: MountType.VOLUME, source: 'v', readonly, volumeDriver })],
+      }),
+    }
+  }
+  const grants = ['egress', 'port'].map((kind) => ({ kind, value: '' }))
+  const { state } = sealRehearsal(
+    StoreSnapshot.create({
+      clusters: [Cluster.create({ spec: ClusterSpec.create() })],
+      networks: ['overlay', 'macvlan'].map((name) =>
+        Network.create({ id: `${name}-id`, spec: NetworkSpec.create({ driverConfig: Driver.create({ name }) }) }),
+      ),
+      stackAllowlists: [StackAllowlist.create({ id: 'shop', grants })],
+      services: [
+        ...['overlay-id', 'macvlan-id', 'host', 'none'].map((target) =>
+          service(target, { networks: [NetworkAttachmentConfig.create({ target })] }),
+        ),
+        service('nfs', mounting('nfs')),
+        service('nfs-reader', mounting('nfs', true)),
+        service('tmpfs', mounting('tmpfs')),
+      ],
+    }),
+  )
+  t.deepEqual(state.clusters[0]!.spec!.deniedEgress!.ranges, ['0.0.0.0/0', '::/0'])
+  t.deepEqual(
+    state.stackAllowlists[0]!.grants.map(({ kind }) => kind),
+    ['port'],
+  )
+  t.deepEqual(
+    state.services.flatMap(({ id, halt }) => (halt ? id : [])),
+    ['macvlan-id', 'host', 'nfs'],
+  )
 })
 
 test('the empty state of a new cluster that was given the target is not rebuilt in place of the old one', (t) => {

@@ -87,7 +87,13 @@ testBackups(
     await c.wait(31 * MINUTE)
     t.regex(c.problems().join(), /^backup_shrunk: has a backup that has shrunk from 589kB to 7B/)
     c.setBackups([previous, { ...SNAPSHOT, id: 'eeee', timeMs: c.now() }])
-    t.regex((await c.restore({ dryRun: true })).warnings.join(), /has shrunk .* --snapshot restores that one/)
+    await t.throwsAsync(c.restore({ force: true }), {
+      message: /has shrunk .* --snapshot abcd, or the latest with --snapshot eeee$/,
+    })
+    t.regex(
+      (await c.restore({ dryRun: true, snapshot: 'eeee' })).warnings.join(),
+      /has shrunk .* --snapshot restores that one/,
+    )
     t.deepEqual((await c.restore({ dryRun: true, snapshot: 'abcd' })).warnings, [])
     c.answers.pin = { result: BackupResult.create() }
     await pin(c, { isPinned: false })
