@@ -13,7 +13,7 @@ import { SOURCE_LABEL } from '../common/rules/source-label.js'
 import { isSharedLabel } from '../common/rules/volume-group.js'
 import { networkBody } from '../compose/executor/engine.js'
 import { imageOf, type Project, type Service, selectServices, withoutUnused } from '../compose/index.js'
-import { planStack, type ServiceSpec, STACK } from '../compose/stack/index.js'
+import { type Existing, isOneOffService, planStack, type ServiceSpec, STACK } from '../compose/stack/index.js'
 import { mapServices, serviceKey, swarmServiceName, withLiteralText } from '../compose/translate/index.js'
 import { parseVolumesFrom } from '../compose/translate/volumes-from.js'
 import { Exit } from './command.js'
@@ -33,10 +33,14 @@ import { type ScannedMounts, scanMounts, withPlan } from './deploy/mounts.js'
 import { importedPaths } from './deploy/path-settings.js'
 import { sendProjectFiles } from './deploy/project-files.js'
 import { buildAndTranslate } from './deploy/translate.js'
+import { checkUnsentFiles } from './deploy/unsent-files.js'
+import { confirm } from './stack/confirm.js'
 import { checkStack, createDeploy, once, planChanges, type StackDeploy } from './stack/deploy.js'
 import { fetchPlan } from './stack/deployment.js'
 import { stackNetwork } from './stack/permissions.js'
 import { createFile, finder } from './stack/secrets-configs.js'
+import { dataMountsOfSpec, mountsOfSpec } from './stack/spec-mounts.js'
+import { isInteractive } from './stdin.js'
 
 /** The labels of Shoal that apply to a one-off container. The others are about requests, schedules and backups of a service. */
 const KEPT_LABELS = [SECRET_ENV_LABEL, 'shoal.placement', 'shoal.placement.with', 'shoal.placement.avoid']
@@ -91,6 +95,7 @@ export async function prepareOneOffService(
     Checkout: await checkoutOf(deploy, definition, scanned),
   }
   const plan = (await fetchPlan(api, stack.name, body, run.warn))!
+  checkUnsentFiles(scanned.classified, plan)
   for (const { Code, Message } of plan.Warnings) if (Code.startsWith('path_')) run.warn(Message)
   checkLocalWriters(translated, scanned.sources, plan)
   const project = (mounts: ScannedMounts): Project => withDeployedMounts(withPlan(mounts, plan), deployed)
@@ -98,6 +103,8 @@ export async function prepareOneOffService(
   const planned = await planChanges(run, await checkStack(run, withLiteralText(project(scanned))))
 
   const files = await abortOnInterrupt(interrupt, async () => {
+    const spec = withInheritedMounts(planned.plan.services[0]!.spec, stack, definition.project, request.service)
+    if (!request.flags.yes && reachesData(spec, planned.existing)) await confirmDataAccess(deploy, stack, request)
     await confirmCopies(deploy, plan)
     await sendSources(deploy, project(scanned), scanned.sources, { ...plan, Takeover: null })
     return sendProjectFiles(deploy, stack.name, scanned.files, plan)
@@ -108,6 +115,36 @@ export async function prepareOneOffService(
   const sent = withLiteralText(project({ ...scanned, files }))
   const { spec } = planStack(sent, planned.existing, finder(planned.files), run.images.pin).services[0]!
   return oneOffSpec(withInheritedMounts(spec, stack, definition.project, request.service), sent, request.service)
+}
+
+/** Whether a service mounts data of the stack, or shares a network with a stack that has data. */
+function reachesData(spec: ServiceSpec, { services, networks }: Existing): boolean {
+  const deployed = services.map(({ Spec }) => Spec).filter((other) => !isOneOffService(other))
+  const data = deployed.flatMap(dataMountsOfSpec)
+  const networksOf = ({ TaskTemplate }: ServiceSpec): string[] =>
+    (TaskTemplate.Networks ?? []).map(({ Target }) => networks.find(({ Id }) => Id === Target)?.Name ?? Target)
+  // The host's network reaches the published ports.
+  const shared = ['host', ...deployed.flatMap(networksOf)].filter((name) => name !== 'none')
+  const own = networksOf(spec)
+  const mounts = [...mountsOfSpec(spec, 'volume'), ...mountsOfSpec(spec, 'bind')]
+  return (
+    mounts.some(({ Source }) => Source && data.some((other) => overlap(Source, other.Source!))) ||
+    (data.length > 0 && (own.length === 0 || own.some((name) => shared.includes(name))))
+  )
+}
+
+/** Asks before a service that is not deployed gets the stack's data. @throws Exit unless the answer is yes */
+async function confirmDataAccess(
+  deploy: DeployContext,
+  { name }: ProjectStack,
+  { service }: RunRequest,
+): Promise<void> {
+  const question = `Service ${service} is not deployed. Run it on the data of the deployed stack ${name}?`
+  if (isInteractive() && (await confirm(deploy, question))) return
+  throw new Exit(
+    1,
+    `service ${service} is not deployed, and would run on the data of the deployed stack ${name}: add --yes to allow that, or choose another project name with -p`,
+  )
 }
 
 /** The command's context with the service's profiles. A build prints on standard error, since the output may be a dump. */

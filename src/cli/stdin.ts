@@ -1,7 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileTooLarge, readStreamBounded } from '../common/bounded-read.js'
-import { systemClock } from '../common/clock.js'
 import { fileText } from '../common/file-text.js'
 
 /** The limit for answers, keys and passwords. The longest passwords are JSON service account keys of a few KiB. */
@@ -35,19 +34,23 @@ export const isInteractive = ({ stdin, stderr, env }: Terminal = process): boole
 /** Reads one line of standard input; "" at its end. */
 export const readLine = async (): Promise<string> => (await readUntil((text) => text.includes('\n'))).split('\n')[0]!
 
-/** Reads one line from a terminal. Returns null if none is typed in time, also if the input has ended. */
-export async function readLineWithin(timeoutMs: number): Promise<string | null> {
-  const answered = new AbortController()
-  let text = ''
-  const onData = (chunk: Buffer): void => {
-    text += chunk.toString()
-    if (text.includes('\n')) answered.abort()
-  }
-  process.stdin.on('data', onData).resume()
-  // The sleep rejects when the answer has come.
-  await systemClock.sleep(timeoutMs, answered.signal).catch(() => {})
-  process.stdin.off('data', onData).pause()
-  return answered.signal.aborted ? text.split('\n')[0]! : null
+/** Reads one line from a terminal; "" at its end. Standard input stays open, for another question or a container. */
+export function readTerminalLine(): Promise<string> {
+  const { stdin } = process
+  if (stdin.readableEnded) return Promise.resolve('')
+  return new Promise((resolve) => {
+    let text = ''
+    const finish = (line: string): void => {
+      stdin.off('data', onData).off('end', onEnd).off('error', onEnd).pause()
+      resolve(line)
+    }
+    const onEnd = (): void => finish('')
+    const onData = (chunk: Buffer): void => {
+      text += chunk.toString()
+      if (text.includes('\n')) finish(text.split('\n')[0]!)
+    }
+    stdin.on('data', onData).on('end', onEnd).on('error', onEnd).resume()
+  })
 }
 
 /** Whether this process is in the foreground of its terminal. A job in the background is stopped when it reads from there. */

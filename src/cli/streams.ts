@@ -88,7 +88,8 @@ export async function streamTerminal(
     if (left) s.socket.write('', () => detach())
   }
   const typedAll = (): void => void s.socket.end()
-  if (s.stdin) process.stdin.on('data', typed).once('end', typedAll).once('error', typedAll)
+  // An earlier question has paused the input.
+  if (s.stdin) process.stdin.on('data', typed).once('end', typedAll).once('error', typedAll).resume()
   // A reset after the last byte is a normal end, since the exit status is asked for separately.
   s.socket.on('error', () => {})
   const output = (async (): Promise<'ended'> => {

@@ -34,7 +34,9 @@ export function parseEnvFile(
   fallback: Lookup = () => undefined,
 ): Map<string, string> {
   const out = new Map<string, string>()
-  const find = limitExpansion()((name) => lookup(name) ?? out.get(name) ?? fallback(name))
+  const find = limitExpansion()(
+    (name, hasDefault) => lookup(name, hasDefault || out.has(name)) ?? out.get(name) ?? fallback(name),
+  )
   const text = decode(bytes, file).replaceAll('\r\n', '\n')
   let line = 1
   const fail = (why: string): never => {

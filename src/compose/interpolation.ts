@@ -1,7 +1,7 @@
 import { MAX_DEPTH, MAX_TEXT_LENGTH } from './limits.js'
 
-/** Finds the value of a variable; undefined if it is not set. */
-export type Lookup = (name: string) => string | undefined
+/** Finds the value of a variable; undefined if it is not set. `hasDefault` says that the text provides for that case. */
+export type Lookup = (name: string, hasDefault?: boolean) => string | undefined
 
 /** An interpolation error. */
 export class TemplateError extends Error {
@@ -11,8 +11,8 @@ export class TemplateError extends Error {
 /** Wraps a lookup so that all values which it returns are within a limit together. @throws TemplateError above it */
 export function limitExpansion(): (lookup: Lookup) => Lookup {
   let length = 0
-  return (lookup) => (name) => {
-    const value = lookup(name)
+  return (lookup) => (name, hasDefault) => {
+    const value = lookup(name, hasDefault)
     length += value?.length ?? 0
     if (length > MAX_TEXT_LENGTH)
       throw new TemplateError(`variables expand to more than ${MAX_TEXT_LENGTH / 1024 / 1024} MiB, at ${name}`)
@@ -102,7 +102,7 @@ function braced(name: string, rest: string, lookup: Lookup, unset: (name: string
     )
   // The text is expanded only if it is used, so ${A:-${B:?}} needs one of the two.
   const text = (): string => substitute(rest.slice(modifier.length), lookup, unset)
-  const value = lookup(name)
+  const value = lookup(name, !modifier.endsWith('?'))
   const given = value !== undefined && (modifier[0] !== ':' || value !== '')
   switch (modifier.at(-1)) {
     case '-':

@@ -292,7 +292,7 @@ export class Loader {
   /** The variables for an included project. Those from here win over those of its own files. */
   #includedVariables(given: readonly string[], directory: string, outer: Lookup, at: DocumentPath): Lookup {
     const own = new Map<string, string>()
-    const lookup: Lookup = (name) => outer(name) ?? own.get(name)
+    const lookup: Lookup = (name, hasDefault) => outer(name, hasDefault || own.has(name)) ?? own.get(name)
     for (const path of given.length > 0 ? given : [posix.join(directory, '.env')]) {
       const bytes = this.files.read(path)
       if (!bytes && given.length > 0) at.fail(`no such file: ${path}`)

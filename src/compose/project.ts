@@ -89,9 +89,9 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   const loader = new Loader(files, { interpolates, resolvesPaths, isStack: o.isStack ?? false, warn: o.warn })
   const name = nameOf(loader, o)
   let workingDirectory: string | undefined
-  const lookup: Lookup = (n) => {
+  const lookup: Lookup = (n, hasDefault) => {
     if (n === 'PWD') workingDirectory = o.lookup(n)
-    return n === 'COMPOSE_PROJECT_NAME' ? name : o.lookup(n)
+    return n === 'COMPOSE_PROJECT_NAME' ? name : o.lookup(n, hasDefault)
   }
   const model = loader.model(o.files, { directory: o.directory, lookup, chain: [] })
   if (Object.keys(model).length === 0) throw composeError(`${o.files[0]}: the file is empty`)
@@ -191,7 +191,7 @@ function assemble(model: Mapping, name: string, o: ProjectOptions): Project {
     extensions,
     profiles: o.profiles,
     separator: o.separator ?? '-',
-    platform: o.lookup('DOCKER_DEFAULT_PLATFORM') || undefined,
+    platform: o.lookup('DOCKER_DEFAULT_PLATFORM', true) || undefined,
     withLocation: (path, what) => locate(model, path).withLocation(what),
   }
 }
@@ -249,7 +249,7 @@ function withFiles(
   for (const { path = '', required = true, format } of s.env_file ?? []) {
     const bytes = files.read(path)
     if (!bytes && required) at.env.fail(`no such file: ${path} (required: false makes it optional)`)
-    const find: Lookup = (n) => environment.get(n) ?? lookup(n)
+    const find: Lookup = (n, hasDefault) => environment.get(n) ?? lookup(n, hasDefault)
     if (!bytes) continue
     const raw = loader.options.isStack ? literalValues(bytes, path, find) : null
     for (const [key, value] of raw ?? []) literal.set(key, value)

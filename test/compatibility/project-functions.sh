@@ -12,6 +12,8 @@ SERVER="image: '$IMAGE', $RUNNING"
 write_compose() { printf 'services: {%s}\n%s\n' "$1" "${2-}" >compose.yaml; }
 # The output of a deploy is for people, and is not compared.
 deploy() { shoal deploy "$@" >&2; }
+# The flag that confirms a removal, on the releases that have it.
+YES=$(shoal deploy --help | grep -o -m1 -e --yes || true)
 # in_task SERVICE COMMAND...
 in_task() { shoal exec "${COMPOSE_PROJECT_NAME}_$1.1" "${@:2}"; }
 version_of() { version_in "${COMPOSE_PROJECT_NAME}_$1.1"; }

@@ -9,6 +9,7 @@ import { Readable } from 'node:stream'
 import { pack } from 'tar-stream'
 import type { ChecklistJson } from '../../src/common/api/checklist.js'
 import type { Project } from '../../src/compose/index.js'
+import { shellWords } from '../../src/compose/short-forms.js'
 import { SHOAL } from '../../src/lab/index.js'
 import { run } from '../support/run.js'
 import { sharedDir } from '../support/shared.js'
@@ -122,6 +123,10 @@ async function soak(name: string, images: { image: string; databaseImage: string
   assert.deepEqual(await check('writes and an unchanged deploy'), before, 'an unchanged deploy has replaced tasks')
 
   model.editProject('# fourth deploy\n')
+  // Edits beside data need a choice, and the model keeps the cluster's files.
+  const refused = await shoal(name, ['deploy', ...flags, '-f', 'stand-ins.yaml', '--dry-run'], 2)
+  const keep = /"shoal protect (--keep [^"]+)"/.exec(refused.stderr)?.[1]
+  if (keep) output(await shoal(name, ['protect', ...flags, '-f', 'stand-ins.yaml', ...shellWords(keep)!]))
   output(await deploy(2))
   const replaced = await check('a new release', { withJobs: true })
   assert.ok(!replaced.some((root) => before.includes(root)), 'a new release has kept a task')

@@ -49,6 +49,7 @@ export interface RunFlags {
   readonly user?: string
   readonly volume?: string[]
   readonly workdir?: string
+  readonly yes?: boolean
 }
 
 export function registerRun(parent: Command, context: Context): void {
@@ -78,6 +79,7 @@ export function registerRun(parent: Command, context: Context): void {
     .option('-u, --user <user>', 'run as specified username or uid')
     .option('-v, --volume <list>', 'bind mount a volume', collect)
     .option('-w, --workdir <dir>', 'working directory inside the container')
+    .option('-y, --yes', "let a service that is not deployed use the deployed stack's data")
     .action((service: string, command: string[], f: RunFlags) => run(context, service, command, f))
 }
 

@@ -33,6 +33,8 @@ export interface ScannedSource {
   readonly json: CheckoutSource
   /** Whether its volume has neither data nor a service yet. */
   readonly isNew: boolean
+  /** Whether a container has written to its volume, or the home cannot tell. */
+  readonly mayHaveData: boolean
 }
 
 /** Scans a path. A large one is read only if nothing else tells whether it has changed. */
@@ -105,11 +107,12 @@ export async function describeSource(
       ? { Parts: [], Followed: [], HasFileList: false }
       : await describeParts(deploy, project, {
           ...{ source, ...requests, sent: contents?.Sent },
+          kept: contents?.State === 'data' ? requests.kept : [],
           mayHaveOtherChanges:
             !replaces && contents?.State !== 'empty' && local?.fingerprint !== version?.LocalFingerprint,
         })),
   }
-  return { source, local: scanned, json, isNew }
+  return { source, local: scanned, json, isNew, mayHaveData: status === null || contents?.State === 'data' }
 }
 
 /** Scans a local path, and reads none of its files. */

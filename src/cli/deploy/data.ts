@@ -7,6 +7,7 @@ import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { confirm } from '../stack/confirm.js'
+import { isInteractive } from '../stdin.js'
 import { workingDirectory } from '../working-directory.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { uploadSource } from './data-copy.js'
@@ -91,7 +92,7 @@ export async function confirmCopies(deploy: DeployContext, { Uploads }: PlanJson
   if (large.length === 0 || deploy.flags.data === 'copy') return
   const list = large.map(({ Path, SizeBytes }) => `${Path} (${humanSize(SizeBytes, 3)})`).join(', ')
   const remedy = 'use --data copy to copy it to the cluster, or --data empty to start without it'
-  if (!process.stdin.isTTY) throw new Exit(1, `the project has local data in ${list}: ${remedy}`)
+  if (!isInteractive()) throw new Exit(1, `the project has local data in ${list}: ${remedy}`)
   if (!(await confirm(deploy, `Copy ${list} to the cluster?`))) throw new Exit(1, `nothing was deployed: ${remedy}`)
 }
 

@@ -14,6 +14,7 @@ import { copySettings } from './copy.js'
 import { fetchDeployedStack } from './deployed-stack.js'
 import { deployedAnonymousVolumes } from './image-volumes.js'
 import { shoalFilePath } from './load.js'
+import { findLostVariables } from './lost-variables.js'
 import { omittedOfProject } from './omitted-services.js'
 import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
 
@@ -23,6 +24,8 @@ export interface Definition {
   readonly copy?: { readonly settings: CopySettings; readonly lines: readonly string[] }
   readonly project: Project
   readonly record: ProjectRecordJson | null
+  /** The variables of the last deploy's shell that are unset now, with the services that use them without a default. */
+  readonly lostVariables: ReadonlyMap<string, readonly string[]>
   readonly manifest: Pick<
     ManifestJson,
     'Files' | 'EnvFiles' | 'OtherFiles' | 'Variables' | 'ShoalFile' | 'ShoalFileText'
@@ -33,6 +36,8 @@ export interface Definition {
 /** The keys whose values may be secrets, and the largest compose.shoal.yaml that a record keeps. */
 const SECRET_KEYS = ['environment', 'content', 'args', 'command', 'entrypoint', 'test', 'driver_opts', 'options']
 const TEXT_BYTES_MAX = 64 * 1024
+/** A value that is valid as a text, a tag, a port and a number. */
+const ASSUMED_VALUE = '1'
 
 /**
  * Reads a project, with the named services enabled. If the checkout lacks the compose.shoal.yaml of the last deploy, that of the record
@@ -76,32 +81,46 @@ async function loadFiles(
   context.findPathsBehindLink()
   const warn = once(context.warn)
   const path = shoalFilePath(context)
-  const found = read(context, warn, existsSync(path) ? { path, text: null } : null, services)
+  const present = existsSync(path) ? { path, text: null } : null
+  const found = read(context, warn, present, services)
   const record = await fetchRecord(found.project.name)
   const { ShoalFile = '', ShoalFileText: text = null } = record?.Manifest ?? {}
   const kept = resolve(found.project.directory, ShoalFile)
-  if (found.manifest.ShoalFile || text === null || isAllowedMissing(kept)) return { ...found, record }
-  return { ...read(context, warn, { path: kept, text }, services), record }
+  const shoalFile = found.manifest.ShoalFile || text === null || isAllowedMissing(kept) ? present : { path: kept, text }
+  const files = shoalFile === present ? found : read(context, warn, shoalFile, services)
+  const lostVariables = findLostVariables(
+    files,
+    record,
+    (name) => read(context, () => {}, shoalFile, services, name).project,
+  )
+  // The services of an inactive profile keep their values, so the record keeps their variables.
+  const retained = [...lostVariables].flatMap(([Name, users]) =>
+    users.some((user) => user in files.project.disabled) ? { Name, IsFromFile: false } : [],
+  )
+  const manifest = { ...files.manifest, Variables: [...files.manifest.Variables, ...retained] }
+  return { ...files, manifest, record, lostVariables }
 }
 
+/** Reads the files. Wherever the variable `assumed` has no default, it gets `ASSUMED_VALUE`. */
 function read(
   context: Context,
   warn: (text: string) => void,
   shoalFile: { readonly path: string; readonly text: string | null } | null,
   services: readonly string[],
-): Omit<Definition, 'record'> {
+  assumed?: string,
+): Omit<Definition, 'record' | 'lostVariables'> {
   const { files: given, envFiles, directory, lookup } = context.projectFiles()
   const files = shoalFile && given.length > 0 ? [...given.filter((f) => f !== shoalFile.path), shoalFile.path] : given
   const contents = new Map<string, Uint8Array | null>()
-  const variables = new Map<string, boolean>()
+  const variables = new Map<string, string | undefined>()
   const loaded = context.fullProject(
     {
       files,
       warn,
       checksProfiles: false,
-      lookup(name) {
-        variables.set(name, lookup(name) !== undefined)
-        return lookup(name)
+      lookup(name, hasDefault) {
+        variables.set(name, lookup(name))
+        return name === assumed && !hasDefault ? ASSUMED_VALUE : lookup(name)
       },
     },
     {
@@ -116,7 +135,7 @@ function read(
   const full = context.withEnabled(loaded, services)
   const shown = (path: string): string => (path === '-' ? path : relative(directory, path))
   const others = [...contents.keys()].filter((path) => !files.includes(path))
-  const names = (isSet: boolean): string[] => [...variables.keys()].filter((n) => variables.get(n) === isSet).sort()
+  const names = [...variables.keys()].sort()
   return {
     // Labels can refer to secrets and configs that no service mounts, such as a domain's certificate.
     project: { ...withoutUnused(full), secrets: full.secrets, configs: full.configs },
@@ -124,7 +143,10 @@ function read(
       Files: files.map(shown),
       EnvFiles: envFiles.map(shown),
       OtherFiles: others.filter((path) => contents.get(path)).map(shown),
-      Variables: names(true).map((Name) => ({ Name, IsFromFile: process.env[Name] === undefined })),
+      // An empty variable has no value that a later deploy could lose.
+      Variables: names
+        .filter((name) => variables.get(name))
+        .map((Name) => ({ Name, IsFromFile: process.env[Name] === undefined })),
       ShoalFile: shoalFile ? shown(shoalFile.path) : '',
       ShoalFileText: shoalFile && storableText(contents.get(shoalFile.path), shoalFile.path),
     },
@@ -132,7 +154,7 @@ function read(
       NamesFiles: Boolean(context.flags().file?.length || lookup('COMPOSE_FILE')),
       MissingFiles: others.filter((path) => !contents.get(path)).map(shown),
       KeptFiles: typeof shoalFile?.text === 'string' ? [shown(shoalFile.path)] : [],
-      UnsetVariables: names(false),
+      UnsetVariables: names.filter((name) => variables.get(name) === undefined),
     },
   }
 }

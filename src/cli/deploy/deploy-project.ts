@@ -9,8 +9,9 @@ import { withLiteralText } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
+import { nameList } from '../polling.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
-import { confirm, removalLines } from '../stack/confirm.js'
+import { checkUnattendedRemovals, confirm, removalLines } from '../stack/confirm.js'
 import {
   checkStack,
   createDeploy,
@@ -34,10 +35,12 @@ import { printForecast } from './forecast.js'
 import { pinnedNodes } from './host-paths.js'
 import { changedImageLines, projectUpdates } from './image-updates.js'
 import { abortOnInterrupt } from './interrupt.js'
+import { checkLostVariables } from './lost-variables.js'
 import { fetchProjectRecord, manifestOf } from './manifest.js'
 import { checkSettingsPlace } from './misplaced-settings.js'
 import { mountLine } from './mount-lines.js'
 import { type ScannedMounts, scanMounts, withPlan } from './mounts.js'
+import { checkMovedTags } from './moved-tags.js'
 import { planLines } from './plan-lines.js'
 import { checkTakenOverPorts } from './port-defaults.js'
 import { sendProjectFiles } from './project-files.js'
@@ -47,6 +50,7 @@ import { selected } from './selection.js'
 import { withStartFirst } from './start-first.js'
 import { stoppedServicesText } from './stopped-services.js'
 import { buildAndTranslate } from './translate.js'
+import { checkUnsentFiles } from './unsent-files.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
 
@@ -148,6 +152,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const body = { Manifest, Checkout: await checkoutOf(deploy, definition, mounts), Copy }
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {
     const plan = (await fetchPlan(run.api, name, { ...request, ...body }, run.warn))!
+    checkUnsentFiles(mounts.classified, plan)
     warnings.push(...plan.Warnings.filter(({ Message }) => !warnings.some((known) => known.Message === Message)))
     for (const { Message } of plan.Warnings) run.warn(Message)
     return plan
@@ -157,11 +162,14 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   checkLocalWriters(mounts.classified.project, mounts.sources, layout)
   await warnOfAccess(deploy, mounts.sources, layout)
   const planned = await planServices(run, withPlan(mounts, layout))
+  checkLostVariables(definition, planned.plan)
   // The warning about a renamed project comes first, since it explains why the managers find the project's ports and
   // domains in use.
   if (planned.existing.services.length === 0 && !definition.copy)
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   const plan = await askLeader(planned.request!)
+  // A failed rehearsed deploy restores the data, and that of a copy can be copied again.
+  if (!plan.Rehearsal?.RestoresData && !definition.copy) checkMovedTags(run, planned, mounts.sources)
   return { run, deploy, interrupt, definition, translation, mounts, body, layout, planned, plan }
 }
 
@@ -250,14 +258,27 @@ async function planServices(run: StackDeploy, project: Project): Promise<Planned
   )
 }
 
-/** Asks a person before a removal, a rehearsed deploy that could not restore the data, and a large first copy. @throws Exit */
-function confirmPlan({ deploy, interrupt, plan }: PreparedDeploy): Promise<void> {
+/**
+ * Asks a person before a removal, the replacement of a value that `secret update` has set, a rehearsed deploy that could not
+ * restore the data, and a large first copy. @throws Exit
+ */
+function confirmPlan({ deploy, interrupt, plan, planned }: PreparedDeploy): Promise<void> {
+  const overwritten = nameList(planned.files.flatMap(({ kind, name, warning }) => (warning ? `${kind} ${name}` : [])))
   const questions = [
     plan.Removals.length > 0 && 'Deploy with these removals?',
+    overwritten && `Replace the value of ${overwritten}?`,
     plan.Warnings.some(({ Code }) => Code === 'restore_unavailable') &&
       'Deploy although a failure would not undo its writes?',
   ]
   return abortOnInterrupt(interrupt, async () => {
+    if (!deploy.flags.yes && !isInteractive()) {
+      checkUnattendedRemovals(plan.Removals, 'deploy')
+      if (overwritten)
+        throw new Exit(
+          1,
+          `the deploy would replace the value that a command has given ${overwritten}: put that value into the project's files, or add --yes`,
+        )
+    }
     for (const question of deploy.flags.yes || !isInteractive() ? [] : questions)
       if (question && !(await confirm(deploy, question))) throw new Exit(1, 'nothing was deployed')
     await confirmCopies(deploy, plan)

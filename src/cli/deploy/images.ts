@@ -38,7 +38,7 @@ export async function prepareImages(
       : `Image ${imageOf(withBases, name)}: exists, and is built only with --build`
     if (line) lines.push(line)
   }
-  await keepImages(run, p, { existing: existing.services, record, builds })
+  lines.push(...(await keepImages(run, p, { existing: existing.services, record, builds })))
   // An earlier build stays valid for its inputs, also after --no-build or without the service's profile.
   const skipped = recorded.filter(
     ({ Service }) =>

@@ -36,7 +36,10 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     .option('--no-start', 'create new services stopped, until the next deploy, and run no job')
     .option('--open', 'let a copy reach the outside, until its next --copy-of')
     .option('--point <id>', 'with --copy-of: take the data of this restore point')
-    .option('--pull', 'follow the tags of images, also with the setting "updates" or "pull_policy: missing"')
+    .option(
+      '--pull',
+      'follow the tags of images, also for data stores, the setting "updates" and "pull_policy: missing"',
+    )
     .option('--rehearse', 'first run the new revision on a copy of the data, and undo a failed update with its data')
     .option('--no-rehearse', 'skip the rehearsal that "shoal protect --rehearse" has turned on')
     .option(
@@ -49,7 +52,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       'replace the cluster\'s data of this path or volume with that of "compose up"',
       collect,
     )
-    .option('-y, --yes', 'do not ask before a deploy that removes protection, a domain or a mount of data')
+    .option('-y, --yes', 'confirm the removal of protection, a domain, a mount of data or an updated secret value')
     .action(async (services: string[], given: Flags, command: Command) => {
       const flags = checkDeployFlags(given, command)
       if (flags.data !== undefined && !['copy', 'empty'].includes(flags.data))

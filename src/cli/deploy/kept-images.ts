@@ -1,11 +1,14 @@
 // Decides which services of a project do not follow their tag. The leader chooses their images again when it accepts the deploy.
 import type { ProjectRecordJson } from '../../common/api/project.js'
-import { imageSource } from '../../common/rules/project-images.js'
+import { isDataStore } from '../../common/rules/data-stores.js'
+import { shortDigest } from '../../common/rules/image-updates.js'
+import { imageSource, taggedName } from '../../common/rules/project-images.js'
 import { findImage } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
 import { runsOnce, type Service } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
+import { nameList } from '../polling.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { fetchExisting, type StackDeploy } from '../stack/deploy.js'
 import { stackPath } from '../stack/history.js'
@@ -38,11 +41,16 @@ export function isBuildOfCopy(
 }
 
 /**
- * Fills in `keepsImage`. With `missing`, `never` or the setting `updates`, a service gets the image that the project has under
- * its name. So it does if a copy's build has moved the tag, or if only the images for other platforms are new.
+ * Fills in `keepsImage`. A data store, and any service with `missing`, `never` or the setting `updates`, gets the image that the
+ * project has under its name. So it does if a copy's build has moved the tag, or if only the images for other platforms are new.
+ * Returns the plan's lines about the data stores whose tag has another image.
  * @throws Exit if the project has no such image, and the tag's must not be used
  */
-export async function keepImages(run: StackDeploy, p: Project, { existing, record, builds }: Deployed): Promise<void> {
+export async function keepImages(
+  run: StackDeploy,
+  p: Project,
+  { existing, record, builds }: Deployed,
+): Promise<string[]> {
   const { api, images, flags } = run
   // A copy with the source's data gets the source's images too.
   const stack = flags.copyOf ?? ((existing.length === 0 && record?.Copy?.Source) || p.name)
@@ -54,6 +62,11 @@ export async function keepImages(run: StackDeploy, p: Project, { existing, recor
     (isCurrent ? record : await fetchProjectRecord(api, stack).catch(ifRefused(null)))?.CurrentImages ?? []
   const compared = new Map<string, Promise<boolean>>()
   const lookups = new Map(Object.values(p.services).map(({ image = '' }) => [image, images.lookupOf(image)]))
+  const storeImages = new Set(
+    Object.values(p.services).flatMap((s) => (isDataStore(s.image, writablePaths(s)) ? s.image : [])),
+  )
+  const restored = new Map<string, string>()
+  const outdated = new Map<string, string[]>()
 
   for (const [key, { image, pull_policy: policy }] of Object.entries(p.services)) {
     if (!image || images.built.has(image)) continue
@@ -84,12 +97,28 @@ export async function keepImages(run: StackDeploy, p: Project, { existing, recor
       }
       continue
     }
-    const isKept = (policy === 'missing' || policy === 'never' || projectUpdates(p) !== null) && !isBuiltHere
-    if (isKept && source && (!flags.requiresDigests || (flags.pull && policy === 'never'))) keep()
-    else if (isKept && !source && policy === 'never' && !found?.isCached && !(await findImage(api, image)))
+    const isKeptBySetting = policy === 'missing' || policy === 'never' || projectUpdates(p) !== null
+    const isKept = (isKeptBySetting || (!policy && storeImages.has(image))) && !isBuiltHere
+    const keepsName = isKept && (!flags.requiresDigests || (flags.pull && policy === 'never'))
+    // After `stack rm`, only the record knows which image has written the data.
+    const recorded = storeImages.has(image)
+      ? current.find((c) => taggedName(c.Reference) === taggedName(image))
+      : undefined
+    const reference = source?.reference ?? recorded?.Reference
+    if (keepsName && reference) {
+      const digest = reference.split('@')[1]
+      const hasMoved = !isKeptBySetting && digest && found && !found.isCached && found.digest !== digest
+      if (hasMoved && !(await isSameImage(run, { stack, image, source: { reference }, compared }))) {
+        const line = `Image ${image}: --pull would deploy ${shortDigest(found.digest)}, and ${shortDigest(digest)} stays`
+        outdated.set(line, [...(outdated.get(line) ?? []), swarmServiceName(p, key)])
+      }
+      if (source) keep()
+      else if (digest && !image.includes('@')) restored.set(image, digest)
+    } else if (isKept && !source && policy === 'never' && !found?.isCached && !(await findImage(api, image)))
       refuse('pull_policy', `the manager does not have ${image}: build, load or pull it there first`)
     else if (source && found && !found.isCached && (await isSameImage(run, { stack, image, source, compared }))) keep()
   }
+  for (const [image, digest] of restored) images.setDigest(image, digest)
   // The volumes and users of an image are then looked up in the one that runs.
   for (const [key, { image }] of flags.requiresDigests ? [] : Object.entries(p.services)) {
     const kept = images.keepsImage.get(swarmServiceName(p, key))
@@ -98,7 +127,11 @@ export async function keepImages(run: StackDeploy, p: Project, { existing, recor
     )
     if (kept && !isFollowed && !runsOnce(kept.Spec)) images.setDeployed(image!, kept)
   }
+  return [...outdated].map(([line, names]) => `${line} in ${nameList(names)}`)
 }
+
+const writablePaths = ({ volumes = [] }: Project['services'][string]): string[] =>
+  volumes.flatMap(({ target = '', read_only }) => (read_only ? [] : target))
 
 const imageUser = (deployed: Service) => ({
   deployed,

@@ -23,7 +23,7 @@ import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
 import { describeProjectFiles, type ScannedFiles, withFileVersions } from './project-files.js'
 import { checkedProtectionLabels, withProtection } from './protection.js'
-import { emptiedVolume, followedParts, replacedPaths, withDeployedVersions } from './replaced-paths.js'
+import { emptiedVolume, followedParts, keptParts, replacedPaths, withDeployedVersions } from './replaced-paths.js'
 import { selected, selectedMounts } from './selection.js'
 import { serviceUsers } from './service-users.js'
 import type { SourcePart } from './source-parts.js'
@@ -77,6 +77,7 @@ export async function scanMounts(
         replaces: source.path === '' || namesIn(source, replaced.parts).includes(''),
         replaced: namesIn(source, replaced.parts).filter(Boolean),
         followed: namesIn(source, followed),
+        kept: namesIn(source, keptParts(all)),
         isMounted: mounted.includes(project.volumes[source.volumeKey]!.name),
       }),
     ),

@@ -6,17 +6,18 @@ import { isMapping, type Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 
 export const EXTENSION = 'x-shoal'
-/** The keys of the local paths that follow the checkout, and of the absolute paths that become volumes. */
+/** The keys of the local paths that follow the checkout, of those that do not, and of the absolute paths that become volumes. */
 export const FOLLOW_PATHS = 'follow_paths'
+export const KEEP_PATHS = 'keep_paths'
 export const IMPORT_PATHS = 'import_paths'
-export type PathListKey = typeof FOLLOW_PATHS | typeof IMPORT_PATHS | typeof BACKUP_EXCLUDE
+export type PathListKey = typeof FOLLOW_PATHS | typeof KEEP_PATHS | typeof IMPORT_PATHS | typeof BACKUP_EXCLUDE
 
 /** Reads one of the lists. @throws Exit with the line of a mistake */
 export function listedPaths(project: Project, key: PathListKey): string[] {
   const settings = project.extensions[EXTENSION]
   const given = (isMapping(settings) ? settings[key] : null) ?? []
   if (Array.isArray(given) && given.every((path) => typeof path === 'string' && path !== '')) return given as string[]
-  const example = key === FOLLOW_PATHS ? './data/app.ini' : '/srv/db'
+  const example = key === IMPORT_PATHS ? '/srv/db' : './data/app.ini'
   throw new Exit(1, project.withLocation([EXTENSION, key], `must be a list of paths, such as [${example}]`))
 }
 

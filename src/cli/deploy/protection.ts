@@ -16,7 +16,7 @@ import { didYouMean } from '../../common/suggest.js'
 import { isMapping, type Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { isProjectData } from './data-group.js'
-import { FOLLOW_PATHS, IMPORT_PATHS } from './path-settings.js'
+import { FOLLOW_PATHS, IMPORT_PATHS, KEEP_PATHS } from './path-settings.js'
 
 /** The top-level extension with Shoal's settings, and its key for the labels of the project's data. */
 export const VOLUME_LABELS_PATH = ['x-shoal', 'volume_labels'] as const
@@ -33,6 +33,7 @@ export function protectionLabels(project: Project): Labels {
   const keys = [
     key,
     FOLLOW_PATHS,
+    KEEP_PATHS,
     IMPORT_PATHS,
     BACKUP_EXCLUDE,
     UPDATES_KEY,

@@ -1,4 +1,4 @@
-// Resolves `--replace` and x-shoal.follow_paths to the project's volumes.
+// Resolves `--replace`, x-shoal.follow_paths and x-shoal.keep_paths to the project's volumes.
 import { resolve } from 'node:path'
 import { HOST_PATH_LABEL } from '../../common/rules/project-labels.js'
 import { labelledVersion, SOURCE_LABEL } from '../../common/rules/source-label.js'
@@ -8,7 +8,7 @@ import { mountsOfSpec } from '../stack/spec-mounts.js'
 import type { Classification } from './classify-mounts.js'
 import type { DataSource, DeployContext } from './contract.js'
 import type { DeployedStack } from './deployed-stack.js'
-import { EXTENSION, FOLLOW_PATHS, listedPaths } from './path-settings.js'
+import { EXTENSION, FOLLOW_PATHS, KEEP_PATHS, listedPaths } from './path-settings.js'
 import { findPart, type SourcePart } from './source-parts.js'
 
 /** What `--replace` names. `volumes` are the keys of volumes without a local path, which start empty. */
@@ -62,6 +62,10 @@ export function followedParts({ project, sources, files }: Classification, warn:
     return []
   })
 }
+
+/** The parts of writable paths whose local changes are left out without a refusal. */
+export const keptParts = ({ project, sources }: Classification): SourcePart[] =>
+  listedPaths(project, KEEP_PATHS).flatMap((given) => findPart(sources, given, [project.directory]) ?? [])
 
 /** A volume without a local path, as a source that starts empty. */
 export const emptiedVolume = (project: Project, volumeKey: string): DataSource => ({

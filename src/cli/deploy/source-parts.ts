@@ -1,6 +1,6 @@
 // Finds the files and subdirectories of a writable path that a deploy sends by themselves (docs/reference/projects.md, "Data").
 
-import { lstatSync } from 'node:fs'
+import { lstatSync, readFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import {
   type CheckoutFollowed,
@@ -12,14 +12,14 @@ import type { Tree } from '../../common/directory-tree.js'
 import { isDesktopFile } from '../../common/rules/desktop-files.js'
 import { isWithin } from '../../common/rules/mount-paths.js'
 import { LISTED_FILES_MAX, listFiles, parentsOf, sizeOfDigest } from '../../common/rules/source-files.js'
-import { type SentFiles, summarizeTree } from '../../common/rules/volume-source.js'
+import { type SentFiles, SMALL_SOURCE_BYTES, summarizeTree } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { isBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { readError, resolveSource } from './local-source.js'
 
-/** How many changed files are sent to the leader for its warning. */
+/** How many changed files the leader compares with the cluster's. */
 const CHANGES_MAX = 100
 
 export const MISSING_PART =
@@ -55,6 +55,8 @@ export const shownPart = ({ source, name }: SourcePart<Pick<DataSource, 'display
 export interface PartRequests {
   readonly replaced: readonly string[]
   readonly followed: readonly string[]
+  /** The parts whose other changes are not listed. */
+  readonly kept: readonly string[]
 }
 
 interface PartsInput extends PartRequests {
@@ -68,7 +70,7 @@ interface PartsInput extends PartRequests {
 export async function describeParts(
   { flags, signal }: DeployContext,
   project: Project,
-  { source, sent, replaced, followed, mayHaveOtherChanges }: PartsInput,
+  { source, sent, replaced, followed, kept, mayHaveOtherChanges }: PartsInput,
 ): Promise<Pick<CheckoutSource, 'Parts' | 'Followed' | 'HasFileList'>> {
   const sentDigests = new Map(sent?.Files.filter(([name]) => !isDesktopFile(name)))
   const path = resolveSource(source, project.directory)
@@ -79,7 +81,6 @@ export async function describeParts(
     throw readError(error, { ...source, path })
   }
   const listRequested = (name: string): Promise<Map<string, string> | null> => list(name).catch(fail)
-  const isBelow = (name: string, part: string): boolean => part === '' || isWithin(name, part)
   const parts = new Map<string, CheckoutPart>()
   const add = (
     Name: string,
@@ -124,12 +125,31 @@ export async function describeParts(
   // A file that cannot be read only makes the warning less exact.
   const all = sent?.IsComplete && mayHaveOtherChanges ? await list('').catch(() => null) : null
   if (all) compare(all, '', 'changed')
-  const isListed = ({ Name }: CheckoutPart, i: number): boolean =>
-    i < requested || !replaced.some((part) => isWithin(Name, part))
+  const others = [...parts.values()]
+    .slice(requested)
+    .filter(({ Name }) => ![...replaced, ...kept].some((part) => isBelow(Name, part)))
+  // Text files come first, so that the limit does not hide one behind caches or uploads.
+  const texts = new Set(others.filter(({ Name }) => isTextFile(source.fileName ? path : join(path, Name))))
   return {
-    Parts: [...parts.values()].filter(isListed).slice(0, requested + CHANGES_MAX),
+    Parts: [...[...parts.values()].slice(0, requested), ...[...new Set([...texts, ...others])].slice(0, CHANGES_MAX)],
     Followed,
     HasFileList: Boolean(sent?.IsComplete) && (all !== null || !mayHaveOtherChanges),
+  }
+}
+
+/** Whether a relative path is in a part, which is "" for the whole source. */
+export const isBelow = (name: string, part: string): boolean => part === '' || isWithin(name, part)
+
+/** Whether a path is a small regular file without a zero byte, or with the byte order mark of UTF-16. */
+export function isTextFile(path: string): boolean {
+  try {
+    const stats = lstatSync(path)
+    if (!stats.isFile() || stats.size > SMALL_SOURCE_BYTES) return false
+    const bytes = readFileSync(path)
+    return !bytes.includes(0) || ['fffe', 'feff'].includes(bytes.toString('hex', 0, 2))
+  } catch {
+    // A file that is missing or unreadable cannot be sent.
+    return false
   }
 }
 

@@ -27,6 +27,7 @@ export interface ProtectFlags {
   readonly dump?: readonly string[]
   readonly follow?: readonly string[]
   readonly exclude?: readonly string[]
+  readonly keep?: readonly string[]
   readonly import?: readonly string[]
   readonly updates?: string
   readonly minAge?: string

@@ -28,6 +28,7 @@ export function registerProtect(parent: Command, cli: Cli): void {
       'add an absolute path of a host or an external volume to the project\'s data, or "none"',
       collect,
     )
+    .option('--keep <path>', 'deploy without the local changes of a path in writable data, or "none"', collect)
     .option(
       '--keep-unhealthy <service>',
       'leave unhealthy tasks of a service running, as Compose does (default)',

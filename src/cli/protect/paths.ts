@@ -15,6 +15,7 @@ import {
   IMPORT_PATHS,
   importedPaths,
   importObstacle,
+  KEEP_PATHS,
   listedPaths,
   type PathListKey,
 } from '../deploy/path-settings.js'
@@ -33,12 +34,12 @@ export interface PathChanges {
 }
 
 /**
- * Returns the changes that `--follow`, `--import` and `--exclude` ask for. Each flag adds a path, and `none` removes all earlier
+ * Returns the changes that `--follow`, `--keep`, `--import` and `--exclude` ask for. Each flag adds a path, and `none` removes all earlier
  * ones. @throws Exit for a path that the project does not mount
  */
 export function pathChanges(
   classified: Classification,
-  flags: Pick<ProtectFlags, 'follow' | 'import' | 'exclude'>,
+  flags: Pick<ProtectFlags, 'follow' | 'keep' | 'import' | 'exclude'>,
 ): PathChanges {
   const { project } = classified
   const edits: LabelEdit[] = []
@@ -59,7 +60,8 @@ export function pathChanges(
     if (all.length > kept.length) edits.push({ path: [EXTENSION], label: key, value: all.slice(kept.length) })
     return all
   }
-  const followed = change(FOLLOW_PATHS, '--follow', flags.follow ?? [], (given) => followedPath(classified, given))
+  const followed = change(FOLLOW_PATHS, '--follow', flags.follow ?? [], (given) => writablePath(classified, given))
+  const keptPaths = change(KEEP_PATHS, '--keep', flags.keep ?? [], (given) => writablePath(classified, given))
   const keyOf = (given: string): string | undefined => (given === 'none' ? undefined : volumeKey(classified, given))
   const paths = (flags.import ?? []).filter((given) => keyOf(given) === undefined)
   const imported = change(IMPORT_PATHS, '--import', paths, (given, all) => importedPath(classified, given, all))
@@ -86,6 +88,9 @@ export function pathChanges(
     lines: [
       ...followed.map(
         (path) => `Follow:   ${path} is sent when it has changed here, even if a container has changed it`,
+      ),
+      ...keptPaths.map(
+        (path) => `Keep:     ${path} is not sent once a container has written to its volume, except for followed paths`,
       ),
       ...imported.map((path) => `Import:   ${path} is a volume, which starts as a copy of the host's path`),
       ...importedVolumes.map((key) => `Import:   volume ${key} is no longer external, and joins the project's data`),
@@ -125,7 +130,7 @@ const volumeKey = ({ project, mounts }: Classification, given: string): string |
     return hasHome && [mount.source, volume.name].includes(given)
   })?.mount.source
 
-function followedPath({ project, sources }: Classification, given: string): string {
+function writablePath({ project, sources }: Classification, given: string): string {
   const part = findPart(sources, given, [resolve(), project.directory])
   if (part?.name && part.source.fileName) throw new Error(`${part.source.displayPath} is a file`)
   if (part) return shownPart(part)

@@ -155,7 +155,8 @@ const hasSettings = ({
     flags.rehearse,
   ].some((value) => value !== undefined) ||
   Boolean(flags.closePort ?? flags.openPort ?? flags.localPort ?? flags.limitMemory) ||
-  Boolean(flags.dump ?? flags.follow ?? flags.import ?? flags.exclude ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
+  Boolean(flags.follow ?? flags.keep ?? flags.import ?? flags.exclude) ||
+  Boolean(flags.dump ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

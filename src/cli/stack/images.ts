@@ -143,6 +143,12 @@ export class ImageResolver {
     if (digest) this.#digests.set(image, { digest, platforms, warning: undefined, isCached: false })
   }
 
+  /** Makes a name stand for an earlier image of its tag, which is taken to have the same platforms. */
+  setDigest(image: string, digest: string): void {
+    const platforms = this.#digests.get(image)?.platforms ?? []
+    this.#digests.set(image, { digest, platforms, warning: undefined, isCached: false })
+  }
+
   /** The image's name with the digest that it was resolved to, if any. */
   pinnedName(image: string): string {
     const digest = this.#digests.get(image)?.digest

@@ -86,7 +86,7 @@ export function registerStack(parent: Command, cli: Cli): void {
     .argument('<stack...>')
     .option('-d, --detach', 'do not wait for the tasks to stop')
     .option('-v, --volumes', "also remove the stack's volumes on all nodes, with their data")
-    .option('-y, --yes', 'with --volumes: do not wait 20 s for an objection on a terminal')
+    .option('-y, --yes', 'with --volumes: do not prompt for confirmation on a terminal')
     .action((stacks: string[], f: RemoveFlags) => removeStacks(cli, stacks, f))
   listFlags(parent.command('services').description('List the services in the stack'))
     .argument('<stack>')
@@ -184,7 +184,10 @@ function registerOperations(parent: Command, cli: Cli): void {
     .argument('<stack>')
     .argument('[revision]')
     .option('--with-data', "also return the volumes to that revision's restore point, which discards later writes")
-    .option('-f, --force', "do not prompt for confirmation of --with-data, or of a project's removals")
+    .option(
+      '-f, --force',
+      "do not prompt for confirmation of --with-data, or of a project's removals, which fail without a terminal",
+    )
     .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')
     .option('--dry-run', 'validate and show the planned changes without applying them')
     .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')

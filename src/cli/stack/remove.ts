@@ -6,7 +6,7 @@ import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { pollerFor } from '../polling.js'
-import { canBeStopped, homedVolumes, waitBeforeDeletion } from '../volume/deletion-wait.js'
+import { canConfirmDeletion, confirmDeletion, homedVolumes } from '../volume/confirm-deletion.js'
 import { cancelDeployment } from './cancel.js'
 import { stackPath } from './history.js'
 import { requireVisible } from './permissions.js'
@@ -47,7 +47,7 @@ export async function removeStacks(
   const pattern = volumes && stacks.find(isStackPattern)
   if (pattern) throw new Exit(1, `invalid stack name ${JSON.stringify(pattern)}: name each stack to remove`)
   const api = await cli.api()
-  if (volumes && !yes && canBeStopped()) await waitBeforeDeletion(cli, api, await volumesOfStacks(api, stacks))
+  if (volumes && !yes && canConfirmDeletion()) await confirmDeletion(cli, api, await volumesOfStacks(api, stacks))
   const failures: string[] = []
   for (const stack of stacks) {
     const isCopy = volumes && (await removeCopy(cli, api, stack).catch((e: Error) => failures.push(e.message)))

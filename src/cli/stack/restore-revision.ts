@@ -17,7 +17,7 @@ import { isInteractive } from '../stdin.js'
 import { confirmPointRestore } from '../volume/points.js'
 import { cancelDeployment } from './cancel.js'
 import { canSubmitDeployment, type DeploymentBody, sizeOf } from './capabilities.js'
-import { confirm, removalLines } from './confirm.js'
+import { checkUnattendedRemovals, confirm, removalLines } from './confirm.js'
 import { dryRunDeployment, fetchPlan, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { rollBackFromClient } from './fallback/deploy.js'
 import { fetchRevisions, type Revision, stackPath } from './history.js'
@@ -102,13 +102,11 @@ export async function restoreRevision(
       context.cli,
       `This restarts ${stack} with the services and data of revision ${revision.Revision}. The present data is kept as a restore point.`,
     )
-  else if (
-    removals.length > 0 &&
-    !f.force &&
-    isInteractive() &&
-    !(await confirm({ context, progress }, 'Roll back with these removals?'))
-  )
-    throw new Exit(1, 'nothing was rolled back')
+  else if (removals.length > 0 && !f.force) {
+    if (!isInteractive()) checkUnattendedRemovals(ofLeader!.Removals, 'rollback')
+    else if (!(await confirm({ context, progress }, 'Roll back with these removals?')))
+      throw new Exit(1, 'nothing was rolled back')
+  }
   for (const name of skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
   if (hasDeployments && isEmpty) await cancelDeployment(api, stack)
   if (isEmpty) return

@@ -124,7 +124,7 @@ export function registerVolume(parent: Command, cli: Cli, volumeOfPath: VolumeNa
     .argument('<volume...>')
     .option('-f, --force', 'do not error if the volume does not exist')
     .option('--cluster', 'remove a volume from its home, on whichever node that is')
-    .option('-y, --yes', 'do not wait 20 s for an objection on a terminal before a protected volume is deleted')
+    .option('-y, --yes', 'do not prompt for confirmation on a terminal before a protected volume is deleted')
     .action((names: string[], f: RemoveFlags) => removeVolumes(cli, names, f))
   parent
     .command('move')

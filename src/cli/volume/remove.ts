@@ -4,7 +4,7 @@ import { printable } from '../../common/printable.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, forEach } from '../command.js'
 import { volumePath } from './cluster.js'
-import { canBeStopped, homedVolumes, waitBeforeDeletion } from './deletion-wait.js'
+import { canConfirmDeletion, confirmDeletion, homedVolumes } from './confirm-deletion.js'
 
 export interface RemoveFlags {
   readonly cluster?: boolean
@@ -17,7 +17,7 @@ const localPath = (name: string): string => `/volumes/${encodeURIComponent(name)
 export async function removeVolumes(cli: Cli, names: readonly string[], flags: RemoveFlags): Promise<void> {
   const { cluster, force = false, yes } = flags
   const api = await cli.api()
-  if (!yes && canBeStopped()) await waitBeforeDeletion(cli, api, await protectedVolumes(api, names, flags))
+  if (!yes && canConfirmDeletion()) await confirmDeletion(cli, api, await protectedVolumes(api, names, flags))
   if (cluster) return forEach(cli, names, (name) => api.delete(volumePath(name), { force }))
   await forEach(cli, names, async (name) => {
     await api.delete(localPath(name), { force }).catch(async (caught: unknown) => {

@@ -190,7 +190,6 @@ export type WarningCode =
   | 'variable_unset'
   | 'hosts_unreachable'
   | 'takeover_mount_left'
-  | 'takeover_undone'
   | 'compose_containers'
   | 'standby_pending'
   | 'failover_pending'
@@ -211,6 +210,8 @@ export interface Removal {
   readonly Kind: 'backup' | 'standby' | 'failover' | 'restore_points' | 'dump' | 'domain' | 'access_rule' | 'data'
   /** The text that follows the word "Remove" in the plan. */
   readonly Message: string
+  /** Whether a flag or a setting names the data that is replaced, so that a script needs no `--yes`. */
+  readonly IsRequested?: boolean
 }
 
 /** A file, path or service that the checkout lacks, and that stays as it was deployed. */
@@ -235,6 +236,8 @@ export interface PathPlan {
   readonly Message: string
   /** The relative paths that the action `parts` changes. Nothing else in the volume changes. */
   readonly Parts?: readonly PartPlan[]
+  /** The relative paths of the files that are new or have changed only in the checkout, and that the deploy does not send. */
+  readonly UnsentFiles?: readonly string[]
 }
 
 export interface PartPlan {

@@ -54,3 +54,7 @@ export const storeOfPort = (port: number): DataStore | undefined =>
 /** Returns the data store whose official image keeps its data at this path. */
 export const storeOfDirectory = (path: string): DataStore | undefined =>
   DATA_STORES.find(({ directory }) => directory?.test(path))
+
+/** Whether a service runs a known data store, by the name of its image or by the paths that it mounts writable. */
+export const isDataStore = (image: string | undefined, writablePaths: readonly string[]): boolean =>
+  Boolean(storeOfImage(image)) || writablePaths.some(storeOfDirectory)

@@ -20,6 +20,7 @@ export {
 } from './plan.js'
 export { planRollback, type RollbackPlan, specChanges } from './rollback-plan.js'
 export { type FindFile, isOneShot, networkName, networksOf, serviceSpec } from './spec.js'
+export { differences } from './spec-diff.js'
 export { hasEnded, hasFailed, type State, slotOf, stateOf } from './state.js'
 export {
   deployedSpec,

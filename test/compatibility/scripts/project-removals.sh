@@ -8,6 +8,6 @@ with_mounts "'data:/data', 'cache:/cache'"
 text without-prune 'deploy && services'
 text prune 'deploy --prune && services'
 with_mounts "'data:/data'"
-text without-mount 'deploy && in_task app sh -c "cat /data/rows; ls /cache/entry 2>/dev/null || echo none"'
+text without-mount 'deploy $YES && in_task app sh -c "cat /data/rows; ls /cache/entry 2>/dev/null || echo none"'
 with_mounts "'data:/data', 'cache:/cache'"
 text mount-returns 'deploy && in_task app cat /data/rows /cache/entry'

@@ -133,5 +133,6 @@ export function withCopy(
 const replacedData = (stack: string): Removal => ({
   ID: `data/${stack}`,
   Kind: 'data',
+  IsRequested: true,
   Message: `the services and the present data of the copy ${stack}`,
 })

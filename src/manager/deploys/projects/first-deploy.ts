@@ -27,12 +27,11 @@ export function checkOtherData(context: PlanContext, isTakeover: boolean): void 
     const status = facts.sources.get(Volume)!
     return status instanceof ShoalError ? [] : { Path, contents: status.Contents }
   })
-  for (const { Path, contents } of sources)
-    if (record?.staleVersions.includes(contents?.Version?.ID ?? ''))
-      warnings.push({
-        Code: 'takeover_undone',
-        Message: `${Path} has the copy of a takeover that was undone, without what the containers have written since. To get that, run "shoal compose create" in the project's directory on their host before you deploy`,
-      })
+  const stale = sources.find(({ contents }) => record?.staleVersions.includes(contents?.Version?.ID ?? ''))
+  if (stale && checkout.Data === '')
+    throw refusal(
+      `${stale.Path} has the copy of a takeover that was undone, without what the containers have written since: run "shoal compose create" in the project's directory on their host so that the deploy takes that, or use --data copy to go on without it`,
+    )
   const other = facts.composeHosts.find(({ NodeID }) => !checkout.IsLocal || NodeID !== checkout.NodeID)
   if (other && sources[0] && checkout.Data === '' && !sources.some(({ contents }) => contents))
     throw refusal(

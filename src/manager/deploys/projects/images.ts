@@ -11,6 +11,7 @@ import {
   StepAction,
 } from '#proto'
 import { runAtOnce } from '../../../common/index.js'
+import { isDataStore } from '../../../common/rules/data-stores.js'
 import {
   type CurrentImageJson,
   DECLARED_IMAGE_LABEL,
@@ -22,7 +23,7 @@ import type { ReadView, Transaction } from '../../store/index.js'
 import { deployStepsOf, isApplied, nameOf, runningDeployment, serviceNamed, servicesOf } from '../stacks/steps.js'
 import { storedSpec } from '../stacks/stored-spec.js'
 import { copiesData, copyOf } from './copy-record.js'
-import { updateRecord } from './record.js'
+import { mountsOf, updateRecord } from './record.js'
 import { settingsOf } from './tags.js'
 
 export const imageOf = (spec: ServiceSpec | null): string => spec?.task?.container?.image ?? ''
@@ -82,10 +83,24 @@ function imagesAfter(view: ReadView, deployment: Deployment): CurrentImage[] {
   return [...remaining, ...added]
 }
 
+/** Adds the images of the stack's data stores, so that a deploy after `stack rm` starts the same ones on the data. */
+function withDataStoreImages(view: ReadView, stack: string, images: readonly CurrentImage[]): CurrentImage[] {
+  const all = [...images]
+  for (const { spec } of servicesOf(view, stack)) {
+    const reference = imageOf(spec)
+    const writable = mountsOf(spec).flatMap(({ target, readonly }) => (readonly ? [] : target))
+    const isKnown = all.some((image) => taggedName(image.reference) === taggedName(reference))
+    if (!isKnown && !runsOnce(spec!) && writable.length > 0 && isDataStore(reference, writable))
+      all.push({ reference, outdatedServices: [] })
+  }
+  return all
+}
+
 /** Stores the images of a deployment that has ended. */
 export function recordImages(tx: Transaction, deployment: Deployment): void {
-  if (tx.get('projectRecord', deployment.stack))
-    updateRecord(tx, deployment.stack, { currentImages: imagesAfter(tx, deployment) })
+  if (!tx.get('projectRecord', deployment.stack)) return
+  const currentImages = withDataStoreImages(tx, deployment.stack, imagesAfter(tx, deployment))
+  updateRecord(tx, deployment.stack, { currentImages })
 }
 
 export const currentImagesJson = (images: readonly CurrentImage[]): CurrentImageJson[] =>

@@ -11,7 +11,7 @@ import { absenceOf, isSender, keepPath, type Senders, withSender } from './absen
 import { type PlanContext, refusal } from './contract.js'
 import { mountsOf } from './record.js'
 import { type Decision, decide } from './source-decision.js'
-import { conflictWarning, partPlans, planParts, selectParts } from './source-parts.js'
+import { conflictWarning, partPlans, planParts, selectParts, unsentFiles } from './source-parts.js'
 import type { HostCopy } from './takeover-mounts.js'
 
 /** A path in the plan, in the record, and as an upload. */
@@ -125,7 +125,7 @@ function sendersAfter(
   return hasAll ? withSender(checkout, Path, earlier) : earlier
 }
 
-type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message' | 'Parts'>
+type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message' | 'Parts' | 'UnsentFiles'>
 
 const localDigest = ({ Digest, Fingerprint, Permissions, SizeBytes }: CheckoutSource): string =>
   `${(SizeBytes <= SMALL_SOURCE_BYTES && Digest) || Fingerprint} ${Permissions}`
@@ -173,9 +173,17 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
   const isData = contents?.State === 'data'
   const parts = hasFiles && storedName === FileName ? selectParts(context, local, { decision, isOwn }) : []
   if (decision.action === 'keep') noteKeptPath(context, local, { ...decision, isData, hasParts: parts.length > 0 })
+  const unsent = decision.action === 'keep' && decision.conflict ? { UnsentFiles: unsentFiles(context, local) } : {}
   if (parts.length > 0) {
     const Message = planParts(context, { local, parts, status })
-    return { Action: 'parts', Version: NewVersion, FileName, Message, Parts: partPlans(context, local, parts) }
+    return {
+      Action: 'parts',
+      Version: NewVersion,
+      FileName,
+      Message,
+      Parts: partPlans(context, local, parts),
+      ...unsent,
+    }
   }
   if (decision.action !== 'keep') {
     const size = humanSize(local.DiskBytes, 3)
@@ -185,6 +193,7 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
       context.removals.push({
         ID: `data/${local.Volume}/all`,
         Kind: 'data',
+        IsRequested: true,
         Message: `all data of ${Path} on ${Hostname}${replaced}, of which a retired copy is kept`,
       })
     const start = decision.action === 'empty' ? 'starts empty' : `copy ${size}`
@@ -202,6 +211,7 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
     Version: (isUnchanged ? '' : status.WantedVersion) || contents?.Version?.ID || NO_VERSION,
     FileName: storedName,
     Message: isUnchanged ? 'unchanged' : kept,
+    ...unsent,
   }
 }
 

@@ -91,6 +91,7 @@ export function planParts(
     context.removals.push({
       ID: `data/${local.Volume}/parts`,
       Kind: 'data',
+      IsRequested: true,
       Message: `what a container has written to ${namesText(local, written)} (${humanSize(bytes, 3)}), of which a retired copy is kept. To merge it into yours first: shoal volume cp ${shellWord(`${local.Volume}:/${written[0]!.Name}`)} DIRECTORY`,
     })
   }
@@ -112,6 +113,15 @@ export const partPlans = (context: PlanContext, local: CheckoutSource, parts: re
     const isFile = ['text', 'other'].includes(stateOf(context, local, Name).Type)
     return { Name, Action: isFile ? 'empty_file' : 'empty_directory' }
   })
+
+/** Returns the files outside the followed paths that the checkout has added or changed, and that the cluster has as they were sent. */
+export const unsentFiles = (context: PlanContext, local: CheckoutSource): string[] =>
+  local.Parts.filter(({ Name, Reason, Digest, SentDigest }) => {
+    if (Reason !== 'changed' || Digest === '' || !context.facts.parts.has(local.Volume)) return false
+    const present = stateOf(context, local, Name)
+    const isAsSent = SentDigest === '' ? present.Type === 'missing' : hasSameBytes(present.Digest, SentDigest)
+    return isAsSent && !hasSameBytes(present.Digest, Digest)
+  }).map(({ Name }) => Name)
 
 /** Returns the warning about a path that has changed on both sides, or null if the cluster has all local changes. */
 export function conflictWarning(context: PlanContext, local: CheckoutSource): string | null {

@@ -120,7 +120,9 @@ function judge(view: ReadView, deployment: Deployment, { volume, path, target }:
   if (isUndoing || !isChanged) return [PATH_UNCHANGED, '']
   if (isReturning) return [PATH_UNCHANGED, `keeps its data, since a container has written to it${former}`]
   const remedy = 'To see which files can be sent by themselves: shoal deploy --dry-run'
-  return [PATH_UNCHANGED, `was changed by a container during the deploy, so the cluster keeps its own. ${remedy}`]
+  // The services must not stay updated without their files. A volume that has had no version has no files to update.
+  const result = path.previousVersion ? PATH_FAILED : PATH_UNCHANGED
+  return [result, `was changed by a container during the deploy, so the cluster keeps its own. ${remedy}`]
 }
 
 /** Returns the path in the project, such as "./db". Without a service that mounts it, the volume. */

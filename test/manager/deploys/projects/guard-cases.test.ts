@@ -81,9 +81,15 @@ testTable(
     'it has no local path': [[], checkout({ Sources: [] })],
     'the cluster has the path': [[], IN_CLUSTER],
     'that is the copy of an undone takeover': [
-      ['takeover_undone'],
+      /^refused: .* takeover that was undone.* --data copy/,
       IN_CLUSTER,
       record('shop', { staleVersions: ['old'] }),
+    ],
+    '--data copy accepts that': [
+      [],
+      IN_CLUSTER,
+      record('shop', { staleVersions: ['old'] }),
+      checkout({ Data: 'copy' }),
     ],
   },
 )

@@ -152,17 +152,22 @@ testOn('m1 m2', "a profile's tool gets the stack's data and its own paths, and l
   const history = await project.succeed('stack history -q shop')
   const paths = ['/uploads/f', '/conf/f', '/db/f', '/run/secrets/token', '/in/f', '/bin2/f', '/VERSION']
 
-  const first = await startRun(sim, project, 'tool')
+  for (const name of ['tool', 'copy'])
+    t.regex(
+      (await project.run(`compose run ${name} true`)).stderr,
+      /would run on the data .* shop: add --yes .* with -p$/m,
+    )
+  const first = await startRun(sim, project, '--yes tool')
   t.is(paths.map((path) => first.container.files.read(path)).join(' '), 'seed one row one in bin 2')
   first.container.end(0)
   t.like(await first.command.ended, { status: 0, stdout: '' })
   project.write({ 'in/f': 'changed' })
-  const second = await startRun(sim, project, 'tool')
+  const second = await startRun(sim, project, '--yes tool')
   t.is(second.container.files.read('/in/f'), 'changed')
   second.command.kill()
   await sim.until('the leader has removed the service', () => serviceNames(sim).join() === 'shop_db', 120_000)
 
-  const copy = await startRun(sim, project, 'copy')
+  const copy = await startRun(sim, project, '-y copy')
   t.is(copy.container.files.read('/cache/f'), 'row')
   copy.container.end(0)
   await copy.command.ended
@@ -189,7 +194,7 @@ testOn('m1', "a deployer's tool has the limits of a deploy, and does not end a d
   }
   project.write({ '.env': 'VERSION=2' })
   await project.succeed('deploy --detach', { user: 'ci' })
-  const { command, container } = await startRun(sim, project, 'tool', 'ci')
+  const { command, container } = await startRun(sim, project, '--yes tool', 'ci')
   container.end(0)
   t.is((await command.ended).status, 0)
   await project.succeed('stack wait shop')

@@ -109,7 +109,7 @@ testOn(
     t.is(readFileSync(`${project.directory}/former/row`, 'utf8'), 'row')
 
     project.write(compose({ app: { mounts: ['./db:/path'] } }))
-    await project.succeed('deploy')
+    await project.succeed('deploy --yes')
     await project.succeed('volume rm shop_db')
   },
 )
@@ -159,7 +159,7 @@ testOn(
     t.is(`${task(sim).host.name} ${read(sim, '/db/a', '/db/b')}`, 'm2 a,b')
     task(sim).files.write('/db/c', 'c')
     t.regex(await project.succeed('deploy'), /Data \/srv\/db: keep the volume's data/)
-    t.regex(await project.succeed('stack rollback shop'), /Remove the import of \/srv\/db/)
+    t.regex(await project.succeed('stack rollback --force shop'), /Remove the import of \/srv\/db/)
     t.is(`${task(sim).host.name} ${read(sim, '/db/a', '/db/b', '/db/c')}`, 'm1 a,b,')
   },
 )

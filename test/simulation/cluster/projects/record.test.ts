@@ -66,7 +66,10 @@ testOn('m1', 'what a checkout lacks is kept or refused, and a removal has its li
     JSON.parse(stdout).Removals.map(({ Kind }: { Kind: string }) => Kind),
     ['backup', 'domain'],
   )
-  const removed = await clone.succeed('deploy --allow-missing compose.shoal.yaml --allow-missing ./certs')
+  const removal = 'deploy --allow-missing compose.shoal.yaml --allow-missing ./certs'
+  t.regex((await clone.run(removal)).stderr, /the deploy would remove backups, .* or add --yes$/m)
+  t.is(task(sim, 'db').id, id)
+  const removed = await clone.succeed(`${removal} --yes`)
   t.regex(removed, /^Remove the backups of shop_data.group\nRemove the domain shop.internal of shop_db$/m)
   t.is(task(sim, 'db').files.read('/certs/key.pem'), null)
   t.notRegex(await clone.succeed('deploy'), /Keep|Remove/)
@@ -77,7 +80,8 @@ testOn('m1', 'what a checkout lacks is kept or refused, and a removal has its li
     /Keep the settings/,
     "a rollback brings the revision's manifest back",
   )
-  t.regex(await project.succeed('stack rollback shop 2'), /^Remove the backups/m)
+  t.regex((await project.run('stack rollback shop 2')).stderr, /the rollback would remove backups, .* or add --force$/m)
+  t.regex(await project.succeed('stack rollback --force shop 2'), /^Remove the backups/m)
   t.regex(
     await project.succeed('service update -d --label-add a=b shop_db'),
     /the next `shoal deploy` undoes this change/,

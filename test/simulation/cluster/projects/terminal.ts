@@ -68,7 +68,7 @@ export class Terminal {
     { on = 'm1', as, api }: Options,
     onRequest?: CommandOptions['onRequest'],
   ): RunningCommand {
-    return checkout.laptop.start(line.split(' '), {
+    return checkout.laptop.start(confirmed(line).split(' '), {
       cwd: checkout.directory,
       host: on,
       ...(as && { user: as }),
@@ -197,6 +197,10 @@ export class Terminal {
     if (this.#concurrent.length > 0) await this.awaitConcurrent()
   }
 }
+
+/** Adds the flag that answers a command's question, since the simulation has no terminal. */
+const confirmed = (line: string): string =>
+  line.replace(/^(deploy|compose run)\b/, '$& --yes').replace(/^stack rollback(?!.*--(with-data|force))/, '$& --force')
 
 const ignore = (): void => {}
 

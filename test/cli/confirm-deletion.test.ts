@@ -1,16 +1,17 @@
-// The time that a person gets to stop the deletion of data.
+// The question before the deletion of data.
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { deletionText } from '../../src/cli/volume/deletion-wait.js'
+import { deletionText } from '../../src/cli/volume/confirm-deletion.js'
 import type { ClusterVolumeJson } from '../../src/common/api/cluster-volume.js'
 import { lastWriteIn } from '../../src/runtime/volume/last-write.js'
 import { requireProgram } from '../support/skip.js'
 import { CTRL_C, Terminal } from '../support/terminal.js'
 
+const CTRL_D = '\x04'
 const NOW = Date.parse('2026-03-01T12:00:00Z')
 const HOME = { NodeID: 'n1', Hostname: 'm1' }
 const COPY = { ...HOME, State: 'active', Generation: 1, Size: 5e6 }
@@ -81,7 +82,7 @@ async function onTerminal(t: ExecutionContext, line: string, { keys = '', CI = '
   const env = { PATH: process.env.PATH, SHOAL_HOST: `unix://${dir}/s.sock`, DOCKER_CONFIG: '/nonexistent', CI }
   const terminal = new Terminal(line.replace('shoal', resolve('bin/shoal')), { env })
   if (keys) {
-    await terminal.shows('To stop it')
+    await terminal.shows('Are you sure')
     terminal.type(keys)
   }
   const status = await terminal.end
@@ -91,6 +92,8 @@ async function onTerminal(t: ExecutionContext, line: string, { keys = '', CI = '
 
 const CASES: [line: string, input: { keys?: string; CI?: string }, status: number, hasDeleted: boolean][] = [
   ['shoal stack rm --volumes shop', { keys: 'n\n' }, 1, false],
+  ['shoal stack rm --volumes shop', { keys: '\n' }, 1, false],
+  ['shoal stack rm --volumes shop', { keys: CTRL_D }, 1, false],
   ['shoal stack rm --volumes shop', { keys: CTRL_C }, 130, false],
   ['shoal stack rm --volumes shop', { keys: 'y\n' }, 0, true],
   ['shoal stack rm --volumes --yes shop', {}, 0, true],

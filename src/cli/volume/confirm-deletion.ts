@@ -1,18 +1,15 @@
-// Says what a command is about to delete, and gives a person at a terminal time to stop it.
+// Says what a command is about to delete, and asks a person at a terminal to confirm it.
 import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
-import { isInForeground, isInteractive, readLineWithin } from '../stdin.js'
+import { isInForeground, isInteractive, readTerminalLine } from '../stdin.js'
 import { volumePath } from './cluster.js'
 
-/** How long a person has to stop the deletion, in ms. After that it goes on, so that no script with a terminal hangs. */
-const WAIT_MS = 20_000
-
-/** Whether a person is there to stop a deletion. */
-export const canBeStopped = (): boolean => isInteractive() && isInForeground()
+/** Whether a person can confirm a deletion. In a script, the command itself is the confirmation. */
+export const canConfirmDeletion = (): boolean => isInteractive() && isInForeground()
 
 /** Returns the volumes that have a home. A worker, and a daemon that is in no swarm, know none. */
 export async function homedVolumes(api: Api): Promise<ClusterVolumeJson[]> {
@@ -21,7 +18,7 @@ export async function homedVolumes(api: Api): Promise<ClusterVolumeJson[]> {
 }
 
 /** Describes the volumes, and returns when they may be deleted. @throws Exit if the answer is not yes */
-export async function waitBeforeDeletion(cli: Cli, api: Api, volumes: readonly ClusterVolumeJson[]): Promise<void> {
+export async function confirmDeletion(cli: Cli, api: Api, volumes: readonly ClusterVolumeJson[]): Promise<void> {
   if (volumes.length === 0) return
   const homed = [...new Set(volumes.map(({ Name, Group }) => Group ?? Name))]
   const lines = await Promise.all(
@@ -34,10 +31,9 @@ export async function waitBeforeDeletion(cli: Cli, api: Api, volumes: readonly C
     }),
   )
   cli.err(`WARNING! This deletes data for good:\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`)
-  cli.err(`It goes on in ${WAIT_MS / 1000} s. To stop it, type n and Enter, or Ctrl-C. To go on now, type y: `)
-  const answer = await readLineWithin(WAIT_MS)
-  if (answer === null) cli.err('\n')
-  else if (!/^y(es)?$/i.test(answer.trim())) throw new Exit(1, 'nothing was removed')
+  cli.err('Are you sure you want to continue? [y/N] ')
+  if (!/^y(es)?$/i.test((await readTerminalLine()).trim()))
+    throw new Exit(1, 'nothing was removed: confirm, or use --yes')
 }
 
 /**

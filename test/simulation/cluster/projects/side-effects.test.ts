@@ -1,0 +1,180 @@
+// A deploy does what was changed, and nothing else: images, edited files and variables. Also who gets the stack's data.
+import test, { type ExecutionContext } from 'ava'
+import { Checkout } from '../operator/checkout.js'
+import { simulate } from '../run.js'
+import type { Simulation } from '../simulation.js'
+import { publishImages } from './containers.js'
+import { REPOSITORY } from './project.js'
+
+const APP = `${REPOSITORY}:1`
+const POSTGRES = REPOSITORY.replace(/[^/]+$/, 'postgres:17')
+const SERVER = { image: APP, restart: 'always' }
+
+const task = (sim: Simulation, service: string) => sim.containers(`shop_${service}`)[0]!
+const file = (services: object) => ({
+  'compose.yaml': JSON.stringify({ name: 'shop', services, volumes: { data: null, db: null } }),
+})
+
+/** Returns the standard error of a command that exits with 1. */
+async function refusal(t: ExecutionContext, project: Checkout, line: string, env = {}): Promise<string> {
+  const { status, stderr } = await project.run(line, { env })
+  t.is(status, 1, `shoal ${line}: ${stderr}`)
+  return stderr
+}
+
+function testOn(title: string, script: (t: ExecutionContext, sim: Simulation) => Promise<void>): void {
+  test.serial(title, (t) =>
+    simulate({ hosts: ['m1'] }, (sim) => {
+      publishImages(sim)
+      return script(t, sim)
+    }),
+  )
+}
+
+testOn('a data store keeps its image, and no edit upgrades data that cannot be restored', async (t, sim) => {
+  const publish = (release: string): void => {
+    for (const image of [APP, POSTGRES]) sim.registry.publish(image, { files: { '/release': release } })
+  }
+  const releases = (): string => ['db', 'app', 'web'].map((name) => task(sim, name).files.read('/release')).join('')
+  const project = new Checkout(sim, 'shop', { 'web.conf': 'settings' })
+  const edit = (title: string, { db = {}, app = {} } = {}): void =>
+    project.write(
+      file({
+        db: { ...SERVER, image: POSTGRES, volumes: ['db:/db'], ...db },
+        app: { ...SERVER, volumes: ['data:/data'], ...app },
+        web: { ...SERVER, volumes: ['./web.conf:/web.conf'], environment: { title } },
+      }),
+    )
+  publish('a')
+  edit('1')
+  await project.succeed('deploy')
+  publish('b')
+  t.regex(
+    await project.succeed('deploy'),
+    /^Image \S+postgres:17: --pull would deploy \w{12}, and \w{12} stays in shop_db$/m,
+  )
+  t.is(releases(), 'abb')
+
+  publish('c')
+  edit('2')
+  t.regex(await refusal(t, project, 'deploy'), /give shop_app another image .* --pull .*protect --updates notify"$/m)
+  t.is(releases(), 'abb')
+  await project.succeed('deploy --pull')
+  t.is(releases(), 'ccc')
+
+  publish('d')
+  edit('3', { db: { pull_policy: 'always' }, app: { pull_policy: 'always' } })
+  await project.succeed('deploy')
+  t.is(releases(), 'ddd')
+
+  await project.succeed('protect --size 256M')
+  await project.succeed('deploy')
+  publish('e')
+  edit('4')
+  await project.succeed('deploy')
+  t.is(releases(), 'dee', 'restore points can undo it')
+
+  await project.succeed('stack rm shop')
+  t.regex(await project.succeed('deploy'), /stays in shop_db$/m)
+  t.is(releases(), 'dee')
+})
+
+testOn('an edited text file is sent or refused, and the choice is made once', async (t, sim) => {
+  const project = new Checkout(sim, 'shop', {
+    ...file({ web: { ...SERVER, volumes: ['./app:/app'] } }),
+    'app/a.py': '1',
+  })
+  const read = (name: string): string | null => task(sim, 'web').files.read(`/app/${name}`)
+  await project.succeed('deploy')
+  task(sim, 'web').files.write('/app/cache', 'written')
+  project.write(Object.fromEntries(Array.from({ length: 120 }, (_, i) => [`app/${i}.pyc`, '\0'])))
+  await project.succeed('deploy')
+
+  project.write({ 'app/a.py': '2', 'app/new.py': '2' })
+  const [, follow] = /run "shoal (protect --follow .*?)" .*"shoal protect --keep .\/app"/.exec(
+    await refusal(t, project, 'deploy'),
+  )!
+  await project.succeed(follow!)
+  await project.succeed('deploy')
+  t.deepEqual(['a.py', 'new.py', 'cache', '0.pyc'].map(read), ['2', '2', 'written', null])
+
+  project.write({ 'app/local.log': 'text', 'app/a.py': '3' })
+  t.regex(await refusal(t, project, 'deploy'), /changes of .\/app\/local.log,/)
+  await project.succeed('protect --keep ./app')
+  t.notRegex(await project.succeed('deploy'), /has changed both/)
+  t.deepEqual(['a.py', 'local.log'].map(read), ['3', null])
+})
+
+testOn('a lost variable without a default refuses a deploy in which it changes a service', async (t, sim) => {
+  const project = new Checkout(sim, 'shop')
+  const edit = (title: string): void =>
+    project.write(
+      file({
+        db: { ...SERVER, environment: ['PASSWORD=$PASSWORD', 'TOKEN', `TITLE=${title}`] },
+        web: { ...SERVER, environment: [`MODE=\${MODE:-normal}`] },
+        tool: { ...SERVER, environment: ['KEY=$KEY'], profiles: ['tools'] },
+      }),
+    )
+  edit('1')
+  await project.succeed('deploy --profile tools', { env: { PASSWORD: 'p', TOKEN: 't', MODE: 'debug', KEY: 'k' } })
+  t.regex(
+    await refusal(t, project, 'deploy'),
+    /had PASSWORD and TOKEN in .* change shop_db: .*"export PASSWORD= TOKEN="$/m,
+  )
+  await project.succeed('deploy web')
+  t.true(task(sim, 'web').env.includes('MODE=normal'))
+  t.true(task(sim, 'db').env.includes('PASSWORD=p'))
+
+  await project.succeed('deploy', { env: { PASSWORD: '', TOKEN: '' } })
+  edit('2')
+  await project.succeed('deploy')
+  t.regex(await refusal(t, project, 'deploy --profile tools'), /had KEY in .* change shop_tool:/)
+})
+
+testOn('a service that is not deployed needs --yes only if it can reach data', async (t, sim) => {
+  const tool = { image: APP, profiles: ['tools'] }
+  const tools = { client: tool, alone: { ...tool, network_mode: 'none' } }
+  const project = new Checkout(sim, 'shop', file({ db: SERVER, ...tools }))
+  const isRefused = async (name: string): Promise<boolean> => {
+    const command = project.start(`compose run ${name}`)
+    const timer = sim.clock.after(20_000, () => command.kill())
+    const { stderr } = await command.ended
+    timer.cancel()
+    t.regex(stderr, /add --yes|The container runs on/)
+    return stderr.includes('add --yes')
+  }
+  await project.succeed('deploy')
+  t.false(await isRefused('client'))
+  project.write(file({ db: { ...SERVER, volumes: ['db:/db'] }, ...tools }))
+  await project.succeed('deploy')
+  t.deepEqual([await isRefused('client'), await isRefused('alone')], [true, false])
+})
+
+testOn('a deploy fails if a container writes to a changed path before its files are installed', async (t, sim) => {
+  const services = (title: string) => file({ web: { ...SERVER, volumes: ['./app:/app'], environment: { title } } })
+  const project = new Checkout(sim, 'shop', { ...services('1'), 'app/a.py': '1' })
+  await project.succeed('deploy')
+  project.write({ ...services('2'), 'app/a.py': '2' })
+  const { files } = task(sim, 'web')
+  const stop = sim.onCommit(() => {
+    if (sim.view().list('deployment').length < 2) return
+    stop()
+    files.write('/app/cache', 'written')
+  })
+  t.regex(await refusal(t, project, 'deploy'), /.\/app was changed by a container during the deploy.*rolled back/s)
+  t.true(task(sim, 'web').env.includes('title=1'))
+  t.regex(await refusal(t, project, 'deploy'), /protect --follow .\/app\/a.py/)
+})
+
+testOn('a deploy does not undo a secret update unasked', async (t, sim) => {
+  const secrets = { token: { file: 'token' } }
+  const compose = JSON.stringify({ name: 'shop', services: { web: { ...SERVER, secrets: ['token'] } }, secrets })
+  const project = new Checkout(sim, 'shop', { 'compose.yaml': compose, token: 'leaked', rotated: 'rotated' })
+  const token = (): string | null => task(sim, 'web').files.read('/run/secrets/token')
+  await project.succeed('deploy')
+  await project.succeed('secret update shop_token rotated')
+  t.regex(await refusal(t, project, 'deploy'), /has given secret shop_token: .* or add --yes$/m)
+  t.is(token(), 'rotated')
+  await project.succeed('deploy --yes')
+  t.is(token(), 'leaked')
+})
