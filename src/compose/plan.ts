@@ -7,6 +7,7 @@ import { preStartRuns } from './pre-start.js'
 import type { Project } from './project.js'
 import { type ContainerRef, referredServices, resolveReferences } from './references.js'
 import { resources } from './resources.js'
+import { withDependents } from './select.js'
 import {
   type Container,
   containerName,
@@ -155,7 +156,33 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
       })
     }
   }
-  return { steps, kept, warnings, version: hashVersion(own) }
+  return { steps: withStopOrder(p, steps), kept, warnings, version: hashVersion(own) }
+}
+
+/**
+ * Orders the replacement of containers. One stops after those of its dependents that are replaced or restarted too, and
+ * none starts before all old ones have ended, so that no job runs under the old version.
+ */
+function withStopOrder(p: Project, steps: readonly Step[]): Step[] {
+  const replacements = steps.flatMap((step) => (step.do === 'create' && step.replaces ? step.id : []))
+  if (replacements.length === 0) return [...steps]
+  const stoppedOf = (service: string): Container[] =>
+    steps.flatMap((step) => {
+      const container = step.do === 'create' ? step.replaces : step.do === 'restart' ? step.container : null
+      return container?.Labels[LABEL.service] === service ? container : []
+    })
+  const stopped = inOrder(p)
+    .reverse()
+    .map((name) => ({ name, containers: stoppedOf(name) }))
+    .filter(({ containers }) => containers.length > 0)
+  return steps.map((step): Step => {
+    if (step.do === 'start' || step.do === 'restart' || step.do === 'preStart')
+      return { ...step, after: [...new Set([...step.after, ...replacements])] }
+    if (step.do !== 'create' || !step.replaces) return step
+    const dependents = withDependents(p, [step.service]).slice(1)
+    const stopsFirst = stopped.flatMap(({ name, containers }) => (dependents.includes(name) ? [containers] : []))
+    return stopsFirst.length > 0 ? { ...step, stopsFirst } : step
+  })
 }
 
 /** Whether a container is attached to the networks that the project names now. The hash has only their keys. */

@@ -40,6 +40,8 @@ export type Step = { readonly id: string; readonly after: readonly string[] } & 
       readonly number: number
       readonly name: string
       readonly replaces: Container | null
+      /** The containers that stop before the replaced one: those of each service, with its dependents before it. */
+      readonly stopsFirst?: readonly (readonly Container[])[]
     }
   | { readonly do: 'preStart'; readonly service: string; readonly runs: readonly PreStartRun[] }
   | { readonly do: 'remove' | 'rename'; readonly name: string; readonly container: Container }

@@ -320,3 +320,19 @@ test('a stopped container whose network was pruned starts once that is created a
   const plan = planUp(p, existing(p, [container(p, 'a', 1, { State: 'exited' })], { networks: [] }), OPTIONS)
   t.deepEqual(plan.steps.find((s) => s.id === 'start p-a-1')!.after, ['network default'])
 })
+
+test('a container stops after its dependents, and nothing starts before all replaced ones have ended', (t) => {
+  const p = projectOf(
+    'name: p\nservices: {db: {image: i}, job: {image: i, depends_on: [db]}, web: {image: i, depends_on: [job]}, kept: {image: i, depends_on: [db]}}',
+  )
+  const containers = [
+    ...['db', 'job', 'web'].map((name) => container(p, name, 1, { hash: 'old' })),
+    container(p, 'kept', 1),
+  ]
+  const { steps } = planUp(p, { containers, networks: [], volumes: [], images: {} }, OPTIONS)
+  const stopsFirst = steps.flatMap((step) =>
+    step.do === 'create' ? [step.stopsFirst?.flat().map((c) => c.Labels[LABEL.service])] : [],
+  )
+  t.deepEqual(stopsFirst, [['web', 'job'], ['web'], undefined])
+  t.true(steps.find(({ id }) => id === 'start p-job-1')!.after.includes('create p-web-1'))
+})

@@ -63,6 +63,7 @@ type Body = Optional<{
   RollbackOnFailure: boolean
   RollbackTo: number
   Rehearse: boolean
+  InterruptJobs: boolean
   RestorePoint: string
   TimeoutSeconds: number
   Manifest: Partial<ManifestJson>
@@ -91,6 +92,7 @@ const BODY = {
   RollbackOnFailure: 'boolean',
   RollbackTo: 'number',
   Rehearse: 'boolean',
+  InterruptJobs: 'boolean',
   RestorePoint: 'string',
   TimeoutSeconds: 'number',
   Manifest: MANIFEST,
@@ -277,6 +279,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
       rollbackOnFailure: body.RollbackOnFailure ?? false,
       rollbackTo: body.RollbackTo ?? 0,
       rehearse: body.Rehearse ?? false,
+      interruptsJobs: body.InterruptJobs ?? false,
       timeoutMs: body.TimeoutSeconds == null ? null : Math.min(body.TimeoutSeconds * 1000, Number.MAX_SAFE_INTEGER),
     },
     services,

@@ -42,6 +42,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     )
     .option('--rehearse', 'first run the new revision on a copy of the data, and undo a failed update with its data')
     .option('--no-rehearse', 'skip the rehearsal that "shoal protect --rehearse" has turned on')
+    .option('--interrupt-jobs', 'stop running jobs and one-off containers instead of waiting for them')
     .option(
       '--replace <path>',
       "replace the cluster's file or directory with this local one, and keep a retired copy",

@@ -48,6 +48,8 @@ export interface DeployFlags {
   readonly requiresDigests?: boolean
   /** Whether to rehearse the deploy. Only `shoal deploy` has this flag. */
   readonly rehearse?: boolean
+  /** Whether a cutover stops running jobs instead of waiting for them. Only `shoal deploy` has this flag. */
+  readonly interruptJobs?: boolean
   readonly pull?: boolean
   readonly rollbackOnFailure?: boolean
   readonly waitTimeout?: number
@@ -185,6 +187,7 @@ async function deploymentRequest(
     RollbackOnFailure: flags.rollbackOnFailure,
     TimeoutSeconds: flags.waitTimeout,
     ...(flags.rehearse !== undefined && { Rehearse: flags.rehearse }),
+    ...(flags.interruptJobs && { InterruptJobs: true }),
   }
   checkStackSize(p.name, sizeOf(request))
   return request

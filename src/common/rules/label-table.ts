@@ -18,7 +18,7 @@ export interface LabelDefinition {
   readonly values?: readonly string[]
   /** The syntax of a label that an earlier version has left to users. A stored value without it has no effect. */
   readonly syntax?: LabelSyntax
-  /** A change of it on a sized volume restarts no task. A change of any other label of a volume or container does. */
+  /** A change of it on a sized volume restarts no task. `live-labels.ts` has the whole rule. */
   readonly appliesLive?: true
   /** A volume loses it when an update removes it from the mount. So it does with all labels of backups. */
   readonly isRemovable?: true

@@ -41,7 +41,11 @@ export interface Run {
   readonly hookOutput?: (name: string, service: string) => HookOutput | undefined
 }
 
-type StepContext = Run & { readonly version: string }
+interface StepContext extends Run {
+  readonly version: string
+  /** Stops a container. Several steps may ask for that, and it gets one signal. */
+  readonly stopOnce: (container: Container) => Promise<void>
+}
 
 /** The error of a step that was skipped because an earlier one failed. Only the error of that one is reported. */
 class StepSkipped extends Error {}
@@ -68,11 +72,16 @@ export async function runPlan(run: Run, plan: Plan): Promise<Map<string, string>
     ...run,
     containers: (service) => [...ids].filter(([name]) => services.get(name) === service),
   })
+  const stops = new Map<string, Promise<void>>()
+  const stopOnce = (container: Container): Promise<void> => {
+    if (!stops.has(container.Id)) stops.set(container.Id, stop(run.api, container, run.timeout))
+    return stops.get(container.Id)!
+  }
   for (const step of plan.steps) {
     const work = async (): Promise<void> => {
       const before = await Promise.allSettled(step.after.map((id) => done.get(id)))
       if (before.some((b) => b.status === 'rejected')) throw new StepSkipped()
-      await perform({ ...run, version: plan.version }, step, ids, services, waits)
+      await perform({ ...run, version: plan.version, stopOnce }, step, ids, services, waits)
     }
     // A step can come before one that it waits for, so `done` must be complete before the first step begins.
     done.set(step.id, Promise.resolve().then(work))
@@ -216,7 +225,7 @@ async function recreate(
   services: ReadonlyMap<string, string>,
 ): Promise<void> {
   const id = await create(run, s, `${old.Id.slice(0, 12)}_${s.name}`, ids, services)
-  await stop(run.api, old, run.timeout)
+  for (const containers of [...(s.stopsFirst ?? []), [old]]) await Promise.all(containers.map(run.stopOnce))
   await remove(run.api, old, false)
   await rename(run.api, id, s.name)
 }

@@ -1,4 +1,6 @@
 import { incrementUint64 } from '../../common/int64.js'
+import type { Labels } from '../../common/rules/labels.js'
+import { restartingLabels } from '../../common/rules/live-labels.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import type { ExistingNetwork } from '../drift.js'
 import type { Project } from '../project.js'
@@ -87,7 +89,11 @@ function withComposeRestarts(
   const getsNewTasks = ({ do: action, spec, old }: ServiceStep): boolean =>
     action === 'update'
       ? spec.TaskTemplate.ForceUpdate !== (old!.Spec.TaskTemplate.ForceUpdate ?? 0) ||
-        differences({ ...spec, TaskTemplate: old!.Spec.TaskTemplate }, spec, networks).length > 0
+        differences(
+          withoutLiveLabels({ ...spec, TaskTemplate: old!.Spec.TaskTemplate }),
+          withoutLiveLabels(spec),
+          networks,
+        ).length > 0
       : action !== 'keep'
   return steps.map((step): ServiceStep => {
     const { composeOptions, depends_on: dependencies = {} } = p.services[step.service]!
@@ -99,6 +105,15 @@ function withComposeRestarts(
     if (reasons.length === 0) return step
     return { ...step, do: 'update', spec: forceUpdate(step.spec), changes: [...step.changes, ...reasons] }
   })
+}
+
+/** Returns a project's specification without the labels of mounts whose change replaces no task. */
+function withoutLiveLabels(spec: ServiceSpec): ServiceSpec {
+  const copy = structuredClone(spec)
+  const mounts = (copy.TaskTemplate.ContainerSpec?.Mounts ?? []) as { VolumeOptions?: { Labels?: Labels } }[]
+  for (const { VolumeOptions: options } of mounts)
+    if (options?.Labels) options.Labels = restartingLabels(options.Labels, { isOfProject: true })
+  return copy
 }
 
 /** Null unless the service has failed. The managers decide that, except those that serve no conditions. */

@@ -9,8 +9,12 @@ import { hasReplicas, mapServices, mapValues } from './map-services.js'
 /** Gives `restart` and health checks the meaning that they have in Compose. */
 export function withLifecycle(p: Project): Project {
   return mapServices(p, (s, name): Service => {
-    if (isOneShot(p, name) || s.deploy?.mode?.endsWith('-job')) return s
     const isNeverRestarted = ['no', 'none', 'false'].includes(s.restart ?? '')
+    const finalExit = isNeverRestarted && !s.deploy?.restart_policy && { ExitIsFinal: true }
+    if (isOneShot(p, name) || s.deploy?.mode?.endsWith('-job')) {
+      const hasSchedule = 'shoal.schedule' in { ...s.labels, ...s.deploy?.labels }
+      return hasSchedule && finalExit ? { ...s, composeOptions: { ...s.composeOptions, ...finalExit } } : s
+    }
     // With the condition "none", the task of a lost host would not be replaced.
     const restart = !s.restart || isNeverRestarted ? 'on-failure' : s.restart
     const condition = s.deploy?.restart_policy ? s.deploy.restart_policy.condition : restart.split(':')[0]
@@ -28,7 +32,7 @@ export function withLifecycle(p: Project): Project {
       composeOptions: {
         ...s.composeOptions,
         ...(mayComplete && { MayComplete: true }),
-        ...(isNeverRestarted && !s.deploy?.restart_policy && { ExitIsFinal: true }),
+        ...finalExit,
       },
     }
   })

@@ -1,7 +1,7 @@
 // Closes a stack's routes during its cutover (docs/internals/rehearsals.md, "Requests"). Pure.
 import type { DomainRoute, Node } from '#proto'
-import { DEFAULT_HOLD_MS, isNoHold } from '../../common/rules/request-hold.js'
-import { closingDeployment, equal, holdLabelOf, stackOf } from '../objects/index.js'
+import { isNoHold } from '../../common/rules/request-hold.js'
+import { closingDeployment, equal, holdLabelOf, plannedHoldMs, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { gatewayError, nodeName, selectedNodes } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
@@ -11,7 +11,7 @@ export function withClosure(view: ReadView, route: DomainRoute): DomainRoute {
   const service = view.get('service', serviceIdOf(route))
   const deployment = service && closingDeployment(view, stackOf(service.spec))
   if (!deployment) return route.closure ? { ...route, closure: null } : route
-  const holdLimitMs = route.holdLimitMs || (isNoHold(holdLabelOf(service)) ? 0 : DEFAULT_HOLD_MS)
+  const holdLimitMs = route.holdLimitMs || (isNoHold(holdLabelOf(service)) ? 0 : plannedHoldMs(view, deployment.stack))
   return { ...route, closure: { id: deployment.id, holdLimitMs } }
 }
 

@@ -1,14 +1,15 @@
 // When the leader begins and ends the hold of a route, and when a task that waits for one may be stopped. Pure.
 import type { DomainRoute, RouteHold, Service, Task } from '#proto'
+import { holdPeriodMs } from '../../common/rules/request-hold.js'
 import {
   clusterMs,
   equal,
   holdLimitMs,
   isAwaitedInHolds,
+  isHeldFor,
   isLostNode,
   isReady,
   isRunning,
-  stackOf,
   statusMs,
   usesGateway,
 } from '../objects/index.js'
@@ -77,12 +78,11 @@ interface HoldInput {
 
 function nextHold(view: ReadView, input: HoldInput, hasPassed: (timeMs: number) => boolean): RouteHold | null {
   const { service, route, waiting, nowMs } = input
-  const hold = route.hold && !hasPassed(route.hold.sinceMs + route.holdLimitMs) ? route.hold : null
-  const stack = stackOf(service.spec)
+  const hold = route.hold && !hasPassed(route.hold.sinceMs + holdPeriodMs(route)) ? route.hold : null
   // Gateways hold for the service's own tasks without the leader.
   const asking = waiting
-    .map((task) => task.serviceId)
-    .filter((id) => id !== service.id && stackOf(view.get('service', id)?.spec) === stack)
+    .flatMap((task) => view.get('service', task.serviceId) ?? [])
+    .flatMap((restarted) => (isHeldFor(view, service, restarted) ? restarted.id : []))
   const restarting = (hold?.serviceIds ?? []).filter((id) => isRestarting(view, id, hasPassed))
   const serviceIds = [...new Set([...restarting, ...asking])].sort()
   if (serviceIds.length === 0) return null

@@ -8,7 +8,7 @@ import {
   clusterMs,
   equal,
   gatewayNetwork,
-  holdsRequests,
+  isDeploying,
   isGatewayAttachment,
   millis,
   throwUnavailable,
@@ -85,9 +85,11 @@ function affectsDomains(e: StoreEvent): boolean {
   if (e.kind === 'deployment')
     return (
       announcesRoutes(e.old) !== announcesRoutes(e.object) ||
-      holdsRequests(e.old) !== holdsRequests(e.object) ||
+      (e.old !== null && isDeploying(e.old)) !== isDeploying(e.object) ||
+      e.old?.project?.rehearsal?.startMs !== e.object.project?.rehearsal?.startMs ||
       (activeCutover(e.old) !== null && activeCutover(e.object) === null)
     )
+  if (e.kind === 'volume') return !e.old?.move !== !e.object.move
   if (e.kind === 'domain') return isWildcard(e.object.id) && e.object.certificate?.chain !== e.old?.certificate?.chain
   if (e.kind !== 'service') return e.kind === 'secret' || e.kind === 'config' || e.kind === 'cluster'
   return usesGateway(e.object) || (e.old !== null && usesGateway(e.old))

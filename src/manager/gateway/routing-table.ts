@@ -3,7 +3,7 @@ import { ShoalError } from '../../common/index.js'
 import { TLS_LABEL } from '../../common/rules/domain-labels.js'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
 import { HOLD_MS_MAX, isNoHold } from '../../common/rules/request-hold.js'
-import { holdLabelOf, holdLimitMs } from '../objects/index.js'
+import { holdLabelOf, holdLimitMs, isRestartPlanned } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { defaultTls, usesDns } from './dns-settings.js'
 import { type DomainLabels, secretOf, storedDomainLabels } from './labels.js'
@@ -62,9 +62,11 @@ export class RoutingTable {
   /** Adds the routes and redirects that conflict with no others. Returns the first error; null if there is none. */
   add(service: Pick<Service, 'id' | 'spec'>, labels: DomainLabels, holdMs?: number): string | null {
     const stored = this.view.get('service', service.id)
+    const limitMs = holdMs ?? (stored ? holdLimitMs(this.view, stored) : 0)
     const target = {
       ...this.#targetOf(service, labels),
-      holdLimitMs: holdMs ?? (stored ? holdLimitMs(this.view, stored) : 0),
+      holdLimitMs: limitMs,
+      isRestartPlanned: limitMs > 0 && stored !== null && isRestartPlanned(this.view, stored),
     }
     const conflicts = [
       ...labels.routes.map(({ name, path, port, checkPath = '' }) =>

@@ -1,6 +1,6 @@
 // The steps of deployments, with their time limits (docs/internals/operations.md, "Deadlines"). Pure.
 
-import { type Cutover, CutoverState, type Deployment } from '#proto'
+import { type Cutover, CutoverState, type Deployment, type Timestamp } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
 import { PORT_TIMEOUT_MS } from '../../common/rules/listening.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
@@ -8,6 +8,7 @@ import { type OperationStep, transferLimitMs } from './operation-contract.js'
 import { isPhaseRunning } from './phases.js'
 import { isDeploying } from './stack.js'
 import type { ReadView } from './store-contract.js'
+import { stopGraceMs } from './task.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName'>
 
@@ -73,6 +74,27 @@ export function scheduledRolloutStep(deployment: Deployment): OperationStep {
     remedy: remedy(
       step`see what it waits for with \`shoal stack wait ${stack}\``,
       step`or end the update where it is with \`shoal stack cancel ${stack}\``,
+    ),
+  }
+}
+
+/** Returns the step in which a cutover waits for jobs, or for the workers with these ids to use their grace periods. */
+export function preparationStep(
+  view: View,
+  {
+    stack,
+    since,
+    serviceIds,
+  }: { readonly stack: string; readonly since: Timestamp | null; readonly serviceIds: readonly string[] | null },
+): OperationStep {
+  const gracesMs = (serviceIds ?? []).map((id) => stopGraceMs(view.get('service', id)?.spec?.task))
+  return {
+    name: serviceIds ? 'stopping the workers' : 'waiting for jobs',
+    since,
+    limitMs: STEP_LIMIT_MS + Math.max(0, ...gracesMs),
+    remedy: remedy(
+      step`see what it waits for with \`shoal stack wait ${stack}\``,
+      step`or end the update with \`shoal stack cancel ${stack}\``,
     ),
   }
 }

@@ -7,20 +7,31 @@ import {
   DeploymentState,
   type DeploymentStep,
   PhaseState,
+  PreparationState,
   StepAction,
   StepState,
   type Task,
 } from '#proto'
 import { groupOf } from '../../common/rules/volume-kind.js'
+import { databaseUpdates, storedSteps } from './client-stops.js'
 import { activeCutover, hasSameCopies, hasUnreleasedCutover, waitsForRelease } from './cutover.js'
-import { cutoverStep, outageStep, rehearsalStep, scheduledRolloutStep } from './deployment-deadlines.js'
+import {
+  cutoverStep,
+  outageStep,
+  preparationStep,
+  rehearsalStep,
+  scheduledRolloutStep,
+} from './deployment-deadlines.js'
 import { type DeploymentPartKind, type Operation, type TaskHold, volumeClaims } from './operation-contract.js'
 import { isDirty } from './outdated-task.js'
 import { operationPhaseState } from './phases.js'
+import { isScheduledProjectJob } from './running-work.js'
 import { hasRollback, isDeploying, isScheduledUpdate, stackOf } from './stack.js'
+import { isWorker } from './stop-order.js'
 import type { ReadView } from './store-contract.js'
+import { isJob } from './task.js'
 
-type View = Pick<ReadView, 'get' | 'list' | 'byName'>
+type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>
 /**
  * A function that returns what a part of a deployment declares beside its identity, or null while the part does not
  * run. `phase` is the state of the phase that begins the part.
@@ -69,9 +80,6 @@ export const changedServiceIds = (view: View, deployment: Deployment): string[] 
 
 const isChange = ({ action }: DeploymentStep): boolean => action !== StepAction.STEP_KEEP
 
-const storedSteps = (view: View, { id, firstStep, stepCount }: Deployment): DeploymentStep[] =>
-  Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`) ?? []).flat()
-
 /** Returns the chosen steps by the ids of their services. It leaves out those whose service does not exist. */
 function stepsByService(
   view: View,
@@ -108,7 +116,9 @@ function holdUntilUpdated(
 function update(view: View, deployment: Deployment): Partial<Operation> | null {
   const isReady =
     operationPhaseState(deployment, 'rehearsal') === PHASE_SUCCEEDED &&
-    operationPhaseState(deployment, 'rollout') === PHASE_PENDING
+    operationPhaseState(deployment, 'rollout') === PHASE_PENDING &&
+    // Backups must not wait for a long job.
+    deployment.project!.rehearsal?.preparation?.state !== PreparationState.PREPARATION_WAITING
   return isReady && !activeCutover(deployment) && isScheduledUpdate(view, deployment) ? {} : null
 }
 
@@ -119,12 +129,41 @@ function rollout(view: View, deployment: Deployment, phase: PhaseState | undefin
   return {
     claims: [`stack/${stack}`, ...volumeClaims(paths.map(({ volume }) => volume))],
     ...(isScheduledUpdate(view, deployment) && { step: scheduledRolloutStep(deployment) }),
+    ...clientStops(view, deployment),
   }
 }
 
-function cutover(view: View, deployment: Deployment): Partial<Operation> | null {
+/** Declares the clients that stop before their database is replaced. They start again with their new specifications. */
+function clientStops(view: View, deployment: Deployment): Pick<Operation, 'stops' | 'holds'> {
+  const updates = databaseUpdates(view, deployment)
+  const names = new Set(updates.flatMap(({ clients }) => clients.map(({ step }) => step.name)))
+  if (names.size === 0) return {}
+  const reason = 'its database is being updated'
+  return {
+    stops: { taskIds: updates.flatMap(({ isPrepared, oldTasks }) => (isPrepared ? oldTasks.map(({ id }) => id) : [])) },
+    holds: holdUntilUpdated(view, deployment, { reason, isChosen: ({ name }) => names.has(name) }),
+  }
+}
+
+/** Declares what a cutover holds and stops while the stack is still open: new runs, and then the workers. */
+function preparation(view: View, { stack, project }: Deployment): Partial<Operation> | null {
+  const { state, since = null } = project?.rehearsal?.preparation ?? {}
+  if (state === undefined || state === PreparationState.PREPARATION_WAITING) return null
+  const stopsWorkers = state === PreparationState.PREPARATION_STOPPING_WORKERS
+  const services = stopsWorkers ? view.list('service').filter(({ spec }) => stackOf(spec) === stack) : []
+  const serviceIds = services.filter((service) => !isJob(service) && isWorker(view, service)).map(({ id }) => id)
+  const mayStart = (task: Task): boolean =>
+    !task.oneOff && !serviceIds.includes(task.serviceId) && !isScheduledProjectJob(view.get('service', task.serviceId))
+  return {
+    stops: { serviceIds },
+    holds: { stack, reason: `stack ${stack} is being updated`, mayStart },
+    step: preparationStep(view, { stack, since, serviceIds: stopsWorkers ? serviceIds : null }),
+  }
+}
+
+function cutover(view: View, deployment: Deployment, phase: PhaseState | undefined): Partial<Operation> | null {
   const active = activeCutover(deployment)
-  if (!active) return null
+  if (!active) return phase === PHASE_RUNNING ? preparation(view, deployment) : null
   const { stack } = deployment
   const { state, networkIds } = active
   const volumes = active.volumes.map(({ name }) => name)

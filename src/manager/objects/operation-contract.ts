@@ -36,7 +36,7 @@ export interface Operation {
   readonly message: string
   /** The objects that the operation reads or changes. The claims hold while it is running. */
   readonly claims: readonly OperationClaim[]
-  /** The tasks that have to stop now. With `isOutdatedOnly`, only those that lack their service's present specification. */
+  /** The tasks that have to stop now, in their project's order. With `isOutdatedOnly`, only those that lack their service's present specification. */
   readonly stops?: TaskScope & { readonly isOutdatedOnly?: boolean }
   /** The tasks that the scheduler must not assign. */
   readonly holds?: TaskHold
@@ -47,6 +47,7 @@ export interface Operation {
 export interface TaskScope {
   readonly stack?: string
   readonly serviceIds?: readonly string[]
+  readonly taskIds?: readonly string[]
   /** The names of volumes or groups. */
   readonly volumes?: readonly string[]
 }

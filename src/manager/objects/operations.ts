@@ -32,7 +32,7 @@ import {
 import { isDeploying } from './stack.js'
 import type { ReadView } from './store-contract.js'
 
-type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'cluster'>
+type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'cluster' | 'tasksOfService'>
 
 /** Returns the running operations that keep one of this kind from changing the objects. A kind that waits for backups needs `nowMs`. */
 export function claimHolders(

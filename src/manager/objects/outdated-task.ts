@@ -1,7 +1,7 @@
-import { type Mount, type Node, type Service, type Task, type TaskSpec, TaskState } from '#proto'
+import { type Node, type Service, type Task, type TaskSpec, TaskState } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
-import { LABELS } from '../../common/rules/label-table.js'
 import { awaitsPort, domainPorts } from '../../common/rules/listening.js'
+import { restartingLabels } from '../../common/rules/live-labels.js'
 import { usesReadiness } from '../../common/rules/readiness.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import { awaitsResponse, startupRequests } from '../../common/rules/startup.js'
@@ -34,7 +34,10 @@ function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
 const comparedContainer = (container: TaskSpec['container'] | undefined): object => ({
   ...container,
   pullOptions: null,
-  mounts: container?.mounts.map(withoutLiveLabels),
+  mounts: container?.mounts.map((mount) => ({
+    ...mount,
+    volumeLabels: restartingLabels(mount.volumeLabels, { isOfProject: Boolean(container.host?.compose) }),
+  })),
   // Only the managers read this option, from the service.
   host: container?.host?.compose
     ? { ...container.host, compose: { ...container.host.compose, mayComplete: false } }
@@ -48,14 +51,6 @@ export const hasSameContainer = (a: Task, b: Task): boolean =>
     { ...comparedContainer(a.spec?.container), hostname: '' },
     { ...comparedContainer(b.spec?.container), hostname: '' },
   )
-
-/** One value for each label whose change takes effect while the task runs, so that all its values compare as equal. */
-const LIVE_LABELS = Object.fromEntries(
-  Object.keys(LABELS).flatMap((key) => (LABELS[key]!.appliesLive ? [[key, 'any']] : [])),
-)
-
-const withoutLiveLabels = (mount: Mount): Mount =>
-  labelledSizeBytes(mount.volumeLabels) ? { ...mount, volumeLabels: { ...mount.volumeLabels, ...LIVE_LABELS } } : mount
 
 const sizesOf = (spec: TaskSpec): number[] =>
   (spec.container?.mounts ?? []).flatMap((mount) => labelledSizeBytes(mount.volumeLabels) ?? []).sort((a, b) => a - b)

@@ -89,14 +89,14 @@ const nameOf = ({ spec }: OrderedService): string => spec.annotations?.name ?? '
 const keyOf = (service: OrderedService): string => nameOf(service).replace(`${stackOf(service.spec)}_`, '')
 
 /** Whether the service runs a known data store. A job with such an image is its client, such as a dump. */
-function isDataStore({ spec }: OrderedService): boolean {
+export function isDataStore({ spec }: Pick<OrderedService, 'spec'>): boolean {
   const { image, mounts = [] } = spec.task?.container ?? {}
   const hasDirectory = mounts.some(({ target, readonly }) => !readonly && storeOfDirectory(target))
   return !isJob({ spec }) && (storeOfImage(image) !== undefined || hasDirectory)
 }
 
 /** Whether clients outside the project can connect to the service. */
-const isReachable = ({ spec }: OrderedService): boolean =>
+export const isReachable = ({ spec }: Pick<OrderedService, 'spec'>): boolean =>
   usesGateway({ spec }) || (spec.endpoint?.ports.length ?? 0) > 0
 
 /** Returns the candidates that the service's environment or command has as hosts. */

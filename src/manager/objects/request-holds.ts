@@ -1,11 +1,16 @@
 // Decides which services have their requests held, and for which restarts (docs/internals/gateway.md, "Holds"). Pure.
-import type { Deployment, Service } from '#proto'
-import { DEFAULT_HOLD_MS, HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
+import { OperationState, type Service } from '#proto'
+import { isOfProject } from '../../common/rules/listening.js'
+import { expectedHoldMs, HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
+import { groupOf } from '../../common/rules/volume-kind.js'
 import { usesGateway } from './gateway.js'
 import { desiredReplicas } from './replicas.js'
 import { isDeploying, stackOf } from './stack.js'
+import { isWorker, keepsData, runningOrder } from './stop-order.js'
 import type { ReadView } from './store-contract.js'
 import { isJob } from './task.js'
+
+type View = Pick<ReadView, 'get' | 'list' | 'byName'>
 
 /** Returns the value of the service's label `shoal.domain.hold`. */
 export const holdLabelOf = ({ spec }: Pick<Service, 'spec'>): string | undefined =>
@@ -16,20 +21,34 @@ export const isStopped = (service: Service): boolean =>
   (service.halt?.all ?? false) ||
   (service.spec?.mode?.replicated != null && desiredReplicas(service) <= (service.halt?.places.length ?? 0))
 
-/** Whether the deployment is in progress, and has the requests of its stack held also without the label. */
-export const holdsRequests = (deployment: Deployment | null): boolean =>
-  deployment?.project?.holdsRequests === true && isDeploying(deployment)
+/** Whether the service is a project's, and a deploy, a move or restore of its data, or a reboot may restart that project. */
+export function isRestartPlanned(view: View, { spec }: Service): boolean {
+  const stack = stackOf(spec)
+  if (!isOfProject(spec?.task) || stack === '') return false
+  if (view.list('deployment').some((d) => d.stack === stack && isDeploying(d) && d.baseRevision > 0)) return true
+  if (view.list('cluster')[0]?.maintenance?.operation?.state === OperationState.OPERATION_RUNNING) return true
+  const isMoving = (name: string): boolean =>
+    Boolean(view.byName('volume', groupOf(view.byName('volume', name)) ?? name)?.move)
+  return view
+    .list('service')
+    .some((s) => stackOf(s.spec) === stack && s.spec!.task?.container?.mounts.some(({ source }) => isMoving(source)))
+}
 
-/** Returns how long gateways may hold the service's requests, in ms, or 0 if they must not. */
-export function holdLimitMs(view: Pick<ReadView, 'list'>, service: Service): number {
+/** Returns how long gateways may hold each request of the service, in ms, or 0 if they must not. */
+export function holdLimitMs(view: View, service: Service): number {
   if (!usesGateway(service) || service.pendingDelete || isStopped(service)) return 0
   const label = holdLabelOf(service)
   if (label !== undefined) return holdMsOf(label)
-  const stack = stackOf(service.spec)
-  return view.list('deployment').some((d) => d.stack === stack && holdsRequests(d)) ? DEFAULT_HOLD_MS : 0
+  return isRestartPlanned(view, service) ? plannedHoldMs(view, stackOf(service.spec)) : 0
 }
 
-/** Whether the routes of the service's stack wait for it while it restarts. */
+/** Returns the limit that follows from the start on a rehearsal's copy, and from the project's last restart, in ms. */
+export function plannedHoldMs(view: View, stack: string): number {
+  const rehearsal = view.list('deployment').find((d) => d.stack === stack && isDeploying(d))?.project?.rehearsal
+  return expectedHoldMs(Math.max(rehearsal?.startMs ?? 0, view.get('projectRecord', stack)?.restartMs ?? 0))
+}
+
+/** Whether the routes of the service's stack may wait for it while it restarts. */
 export const isAwaitedInHolds = (service: Service): boolean =>
   stackOf(service.spec) !== '' &&
   !service.pendingDelete &&
@@ -37,11 +56,21 @@ export const isAwaitedInHolds = (service: Service): boolean =>
   !isStopped(service) &&
   !isNoHold(holdLabelOf(service))
 
+/**
+ * Whether the routes of `held` wait for another service of its stack. They never wait for a worker. Without the label,
+ * they wait only for a service that `held` uses, or that keeps data.
+ */
+export function isHeldFor(view: View, held: Service, restarted: Service): boolean {
+  const stack = stackOf(held.spec)
+  if (held.id === restarted.id || stackOf(restarted.spec) !== stack || isWorker(view, restarted)) return false
+  if (holdLabelOf(held) !== undefined || keepsData(restarted.spec!)) return true
+  return (
+    runningOrder(view, stack).get(held.spec!.annotations!.name)?.uses.has(restarted.spec!.annotations!.name) ?? false
+  )
+}
+
 /** Returns the other services whose requests are held while this one restarts. */
-export function servicesHeldFor(view: Pick<ReadView, 'list'>, service: Service): Service[] {
+export function servicesHeldFor(view: View, service: Service): Service[] {
   if (!isAwaitedInHolds(service)) return []
-  const stack = stackOf(service.spec)
-  return view
-    .list('service')
-    .filter((s) => s.id !== service.id && stackOf(s.spec) === stack && holdLimitMs(view, s) > 0)
+  return view.list('service').filter((s) => usesGateway(s) && isHeldFor(view, s, service) && holdLimitMs(view, s) > 0)
 }

@@ -1,6 +1,7 @@
-import type { NetworkAttachmentConfig, Node, PortConfig, Service, ServiceSpec, Task } from '#proto'
+import type { NetworkAttachmentConfig, Node, PortConfig, Service, ServiceSpec, Task, TaskSpec } from '#proto'
 import { NodeAvailability, NodeState, PublishMode, TaskMoveState, TaskState } from '#proto'
-import { clusterMs } from './time.js'
+import { DEFAULT_STOP_GRACE_MS } from '../../common/rules/spec-normal-form.js'
+import { clusterMs, NANOS_PER_MS } from './time.js'
 
 /** Whether the task has ended. The observed state says how. */
 export const isTerminal = (task: Task): boolean => task.status !== null && task.status.state > TaskState.TASK_RUNNING
@@ -103,3 +104,9 @@ export const mayStillRun = (task: Task): boolean =>
  */
 export const keepsAddresses = (task: Task): boolean =>
   isTerminal(task) ? mayStillRun(task) : task.nodeId !== '' || isWanted(task)
+
+/** Returns how long a task may take to stop before it is killed, in ms. */
+export function stopGraceMs(spec: TaskSpec | null | undefined): number {
+  const grace = spec?.container?.stopGracePeriod ?? null
+  return grace === null ? DEFAULT_STOP_GRACE_MS : Number(grace) / NANOS_PER_MS
+}

@@ -1,7 +1,7 @@
-import type { Task, TaskSpec } from '#proto'
+import type { Service, Task, TaskSpec } from '#proto'
 import { RestartCondition, TaskEndReason, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from '../../common/rules/spec-normal-form.js'
+import { DEFAULT_RESTART_DELAY_MS } from '../../common/rules/spec-normal-form.js'
 import {
   clusterMs,
   createdMs,
@@ -13,6 +13,7 @@ import {
   isMoving,
   isPaused,
   isReady,
+  isScheduledProjectJob,
   isStable,
   isTerminal,
   isWaitingForVolume,
@@ -20,6 +21,7 @@ import {
   NANOS_PER_MS,
   stateOf,
   statusMs,
+  stopGraceMs,
 } from '../objects/index.js'
 import { keepsRunningForSuccessor } from './prepared-eviction.js'
 import { attemptsBefore, endedWithoutShutdown } from './restart-history.js'
@@ -61,11 +63,22 @@ export function mayRestart(task: Task, slot: readonly Task[], rules: RestartRule
   return rules.maxAttempts === 0 || !hasEndedByItself(task) || attemptsBefore(task, slot) < rules.maxAttempts
 }
 
+/**
+ * Whether the task is the only attempt of a scheduled run, also after a drain or the loss of its host: its project has
+ * `restart: "no"` for it, and it may have begun its work.
+ */
+function isOnlyAttempt(service: Service, task: Task): boolean {
+  const { container, restart } = task.spec ?? {}
+  const isFinal = container?.host?.compose?.exitIsFinal || restart?.condition === RestartCondition.RESTART_NONE
+  return isFinal && isScheduledProjectJob(service) && task.nodeId !== '' && stateOf(task) !== TaskState.TASK_REJECTED
+}
+
 /** Whether a slot's restarts are exhausted: its newest task is terminal, and the policy forbids another one. */
 export const restartsExhausted = (draft: ServiceDraft) => {
   const job = isJob(draft.service)
   return (task: Task, slot: readonly Task[]): boolean =>
-    task.replace === null && !mayRestart(task, slot, restartRules(task.spec, job))
+    isOnlyAttempt(draft.service, task) ||
+    (task.replace === null && !mayRestart(task, slot, restartRules(task.spec, job)))
 }
 
 /**
@@ -89,7 +102,8 @@ export function* planRestarts(draft: ServiceDraft): Steps {
       // A task that fails for lack of its database must not have used up its attempts when that returns.
       const keepsAttempts = !job && rules.maxAttempts > 0 && hasEndedByItself(task) && draft.hasUnavailableDependency()
       const isReplaced =
-        task.replace !== null || mayRestart(task, slot, keepsAttempts ? { ...rules, maxAttempts: 0 } : rules)
+        !isOnlyAttempt(draft.service, task) &&
+        (task.replace !== null || mayRestart(task, slot, keepsAttempts ? { ...rules, maxAttempts: 0 } : rules))
       if (order === UpdateOrder.START_FIRST && !job && isReplaced && stateOf(task) === TaskState.TASK_RUNNING) {
         handOver(draft, key, task, slot.slice(position + 1), rules)
         continue
@@ -179,7 +193,7 @@ export function* planPromotions(draft: ServiceDraft): Steps {
       if (stopping.some((t) => draft.isExclusiveWriter(t))) continue
       // A predecessor is stopped only after the pull, however long that took.
       const sinceMs = Math.max(createdMs(task), ...stopping.map((t) => clusterMs(t.meta?.updatedAt)))
-      const giveUpMs = sinceMs + Math.max(0, ...stopping.map(graceMs)) + PREDECESSOR_TIMEOUT_MS
+      const giveUpMs = sinceMs + Math.max(0, ...stopping.map(({ spec }) => stopGraceMs(spec))) + PREDECESSOR_TIMEOUT_MS
       if (stopping.length > 0 && giveUpMs > draft.nowMs) draft.wakeAt(giveUpMs)
       else if (!draft.waitsForDependency(task)) draft.setDesired(task, wantedState)
     }
@@ -196,9 +210,4 @@ function stopBlockingPredecessor(draft: ServiceDraft, slot: readonly Task[]): vo
   const old = slot.find((t) => t.status?.container?.containerId === successor.status!.blockingContainerId)
   if (old && isWanted(old) && !draft.stops.request(old, 'the replacement'))
     draft.setDesired(old, TaskState.TASK_SHUTDOWN)
-}
-
-const graceMs = (task: Task): number => {
-  const grace = task.spec?.container?.stopGracePeriod ?? null
-  return grace === null ? DEFAULT_STOP_GRACE_MS : Number(grace) / NANOS_PER_MS
 }

@@ -17,6 +17,7 @@ import {
   byCreation,
   clusterMs,
   constantHostname,
+  databaseUpdates,
   dependenciesOf,
   dependencyWait,
   hasFullDisk,
@@ -24,6 +25,7 @@ import {
   hasUnavailableDependency,
   holdsNode,
   hostnameOf,
+  isDeploying,
   isDirty,
   isDrained,
   isGlobal,
@@ -46,6 +48,7 @@ import {
   replicaCount,
   rulesFor,
   serviceConstraints,
+  stackOf,
   stateOf,
   type UpdateRules,
 } from '../objects/index.js'
@@ -87,6 +90,9 @@ export type PlanView = Pick<
 
 /** The most empty slots that one plan fills. Its writes cause the next plan, so the others follow. */
 export const NEW_SLOTS_PER_PLAN = 10_000
+
+/** How often a database's update checks whether its clients have stopped, in ms. */
+const CLIENT_POLL_MS = 250
 
 /** Writes that belong together, as one transaction. */
 export type Unit = (tx: Transaction) => void
@@ -287,6 +293,16 @@ export class ServiceDraft {
     if (wait === null) return false
     this.awaitedServices.add(wait.service.id)
     this.wakeAt(wait.untilMs)
+    return true
+  }
+
+  /** Whether the service is a project's database whose old task has to wait for the stop of its clients. */
+  waitsForClients(): boolean {
+    const stack = stackOf(this.service.spec)
+    const deployment = this.view.list('deployment').find((d) => d.stack === stack && isDeploying(d))
+    const update = deployment && databaseUpdates(this.view, deployment).find((u) => u.database.id === this.service.id)
+    if (!update?.isPrepared || update.oldTasks.length === 0) return false
+    this.wakeAt(this.nowMs + CLIENT_POLL_MS)
     return true
   }
 

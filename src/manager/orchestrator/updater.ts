@@ -404,6 +404,7 @@ function finishStopFirst(
   if (successor !== undefined) {
     // `planPromotions` sets the timer for a restart delay.
     const isPrepared = stateOf(successor) === TaskState.TASK_READY && clusterMs(successor.startAfter) <= draft.nowMs
+    if (isPrepared && draft.waitsForClients()) return false
     if (!(isPrepared || mayBeDeadlocked(draft, successor)) || !mayStop(draft.predecessorOf(successor)!, isPrepared))
       return false
   } else if (!slot.clean.some(holdsNode)) {

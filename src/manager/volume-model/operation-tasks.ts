@@ -12,6 +12,7 @@ import {
   stackOf,
   type TaskHold,
   type TaskScope,
+  tasksDueToStop,
 } from '../objects/index.js'
 import type { ReadView, StoreEvent, Transaction } from '../objects/store-contract.js'
 import { volumeName, volumeObject } from './lookup.js'
@@ -21,7 +22,7 @@ import { VolumeIndex } from './volume-index.js'
 /** The work that is left until the writers of some operations have stopped. */
 export interface StopPlan {
   /**
-   * The writes that stop the tasks which have not been told to stop yet. A task's replacement waits if the operation
+   * The writes that stop the tasks which are next in their project's order. A task's replacement waits if the operation
    * holds it.
    */
   readonly writes: ((tx: Transaction) => void)[]
@@ -43,14 +44,17 @@ export function stopWriters(
   })
   const tasks = [...new Set(selected)]
   return {
-    writes: tasks.filter(needsReplacement).map((task) => (tx) => replaceTask(tx, task)),
+    writes: tasksDueToStop(view, tasks)
+      .filter(needsReplacement)
+      .map((task) => (tx) => replaceTask(tx, task)),
     running: tasks.filter(({ nodeId }) => nodeId === '' || !isLostNode(view.get('node', nodeId))),
   }
 }
 
-/** Stops the tasks that use the volume, for a change that needs no further step, such as a new version of its files. */
+/** Stops all tasks that use the volume at once, for a change that waits for nobody, such as a failover. */
 export function restartUsers(tx: Transaction, volume: Volume): void {
-  for (const write of stopWriters(tx, [{ stops: { volumes: [volumeName(volume)] } }]).writes) write(tx)
+  const tasks = tasksOfScope(tx, new VolumeIndex(tx), { volumes: [volumeName(volume)] })
+  for (const task of tasks.filter(holdsNode)) replaceTask(tx, task)
 }
 
 /** Marks a task, so that the orchestrator stops it and then replaces it. */
@@ -62,10 +66,11 @@ export function replaceTask(tx: Transaction, { id }: Task): void {
 const needsReplacement = (task: Task): boolean => isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST
 
 function tasksOfScope(view: ReadView, index: VolumeIndex, scope: TaskScope): Task[] {
-  const { stack, serviceIds = [], volumes = [] } = scope
+  const { stack, serviceIds = [], taskIds = [], volumes = [] } = scope
   const ofStack = stack ? view.list('service').filter(({ spec }) => stackOf(spec) === stack) : []
   return [
     ...[...ofStack.map(({ id }) => id), ...serviceIds].flatMap((id) => view.tasksOfService(id)),
+    ...taskIds.flatMap((id) => view.get('task', id) ?? []),
     ...oneOffTasks(view).filter((task) => isOfServices(scope, task)),
     ...volumes.flatMap((name) => volumeObject(view, name) ?? []).flatMap((volume) => index.users(volume)),
   ]
@@ -91,6 +96,5 @@ export function operationWaits(view: ReadView): (task: Task) => string | undefin
 export function mayEndHold(view: Pick<ReadView, 'get'>, event: StoreEvent): boolean {
   if (event.kind !== 'deployment' && event.kind !== 'deploymentStep') return false
   const deployment = event.kind === 'deployment' ? event.object : view.get('deployment', event.object.id.split('/')[0]!)
-  const { dataRestore, project } = deployment ?? {}
-  return Boolean(dataRestore || project?.rehearsal?.cutover || project?.conversions.length || project?.imports.length)
+  return Boolean(deployment?.dataRestore || view.get('projectRecord', deployment?.stack ?? ''))
 }

@@ -3,6 +3,7 @@ import {
   FormerCopyReason,
   MovePhase,
   type Node,
+  type Task,
   type Volume,
   type VolumeCopy,
   type VolumeMove,
@@ -20,9 +21,13 @@ import {
   equal,
   hostnameOf,
   isLostNode,
+  isRunInProgress,
   isRunning,
+  isScheduledProjectJob,
   moveBlocker,
   moveOperation,
+  runsText,
+  type StopRefusal,
   stopRefusal,
   timestamp,
 } from '../objects/index.js'
@@ -32,7 +37,6 @@ import {
   hasGroupData,
   memberNames,
   objectionTo,
-  restartUsers,
   standbyStatus,
   stopWriters,
   VolumeIndex,
@@ -147,14 +151,27 @@ export function planMove(
 function beginSwitch(tx: Transaction, volumes: readonly Volume[]): void {
   const index = new VolumeIndex(tx)
   const users = volumes.flatMap((volume) => index.users(volume))
-  const refusal = replacesData(volumes[0]!.move) ? null : stopRefusal(tx, users)
+  const refusal = replacesData(volumes[0]!.move) ? null : (stopRefusal(tx, users) ?? runRefusal(tx, users))
   for (const volume of volumes) {
     const move: VolumeMove = refusal
       ? { ...volume.move!, blockedStop: blockedStop('the move', refusal, volume.move!.blockedStop?.since ?? tx.now) }
       : { ...volume.move!, blockedStop: null, phase: MovePhase.MOVE_SWITCHING }
     if (!equal(move, volume.move)) tx.update('volume', { ...volume, move })
-    if (!refusal) restartUsers(tx, volume)
   }
+  const operations = volumes.map(({ id }) => moveOperation(tx, tx.get('volume', id)!))
+  for (const write of stopWriters(tx, operations).writes) write(tx)
+}
+
+/** Returns why the tasks have to keep running for a scheduled job of a project; null if none is in progress. */
+function runRefusal(view: ReadView, tasks: readonly Task[]): StopRefusal | null {
+  const run = tasks.find(
+    (task) => isScheduledProjectJob(view.get('service', task.serviceId)) && isRunInProgress(view, task),
+  )
+  if (!run) return null
+  const name = run.serviceAnnotations?.name
+  const cause = `${runsText([run])} is running`
+  const remedy = `wait, or interrupt it with \`shoal service stop ${name}\`, and run \`shoal service start ${name}\` afterwards`
+  return { serviceId: run.serviceId, cause, remedy, message: `${cause}: ${remedy}`, isTransient: true }
 }
 
 /** The volume without its move, and with the move's result. */

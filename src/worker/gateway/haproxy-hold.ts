@@ -13,8 +13,8 @@ import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HELD_BODY_BYTES, H
 export const SHOW_HOLDS = 'show table waiting'
 
 /**
- * The header that passes DEADLINE:SERVICE:DOMAIN through the socket. The deadline is that of the request's first hold,
- * or 0.
+ * The header that passes DEADLINE:SERVICE:DOMAIN through the socket. The deadline is 0 until the request first
+ * waits.
  */
 const HEADER = 'x-shoal-hold'
 const REFUSE = 'http-request deny deny_status 503'
@@ -82,7 +82,7 @@ export function holdSections(dir: string): string[] {
   const http2Socket = `${dir}/hold.sock`
   const http1Socket = `${dir}/hold1.sock`
   const backend = [
-    'http-request set-var(txn.deadline) var(txn.held_until) unless { var(txn.deadline) -m int gt 0 }',
+    'http-request set-var(txn.deadline) int(0) unless { var(txn.deadline) -m int gt 0 }',
     `http-request set-header ${HEADER} %[var(txn.deadline)]:%[${routeField('service')}]:%[var(txn.domain)]`,
     ...KEEPS_HTTP1_ACL,
     'use-server http1 if { fc_http_major 1 } keeps_http1',
@@ -103,7 +103,8 @@ export function holdSections(dir: string): string[] {
     HELD_ACL,
     'acl has_time date(0,ms),sub(txn.deadline) -m int lt 0',
     'acl waits var(txn.wait_ms) -m found',
-    'http-request set-var(txn.deadline) var(txn.held_until) if { var(txn.deadline) -m str 0 }',
+    `http-request set-var(txn.limit_ms) ${routeField('wait')}`,
+    'http-request set-var(txn.deadline) date(0,ms),add(txn.limit_ms) if held { var(txn.deadline) -m str 0 }',
     'http-request set-var(txn.wait_ms) date(0,ms),neg,add(txn.deadline) if held has_time',
     `http-request track-sc0 ${routeField('backend')},concat(/,txn.held_until) if waits`,
     `${REFUSE} if waits { sc0_conn_cur gt ${HELD_REQUESTS_MAX} }`,

@@ -12,7 +12,7 @@ export const GUARDED_MAP = 'guarded.map'
 export const CLOSED_BACKEND = 'closed'
 
 /** The fields of a value in the routes' map, separated by colons. One lookup gives all, so that they change together. */
-const ROUTE_FIELDS = ['backend', 'service', 'rules', 'hold', 'scope'] as const
+const ROUTE_FIELDS = ['backend', 'service', 'rules', 'hold', 'scope', 'wait'] as const
 
 /** The sample expression for a field of the request's route. */
 export const routeField = (name: (typeof ROUTE_FIELDS)[number]): string =>
@@ -69,6 +69,8 @@ function routeEntry(route: Backend, backend: string): [string, string] {
     // When its hold expires, in ms since 1970; 0 while it is not held.
     hold: route.holdLimitMs && backend !== CLOSED_BACKEND ? (route.heldUntilMs ?? 0) : 'none',
     scope: route.path === '' ? 'root' : 'prefix',
+    // How long each request may wait, in ms.
+    wait: route.holdLimitMs ?? 0,
   }
   return [`${route.domain}${route.path}/`, ROUTE_FIELDS.map((name) => fields[name]).join(':')]
 }

@@ -1,5 +1,5 @@
 // When this gateway holds a route, and until when. Pure.
-import { LONG_HOLD_MS } from '../../common/rules/request-hold.js'
+import { holdPeriodMs, LONG_HOLD_MS } from '../../common/rules/request-hold.js'
 import type { HoldStats } from './contract.js'
 import { backendName } from './haproxy-maps.js'
 import type { Backend, ProxyState } from './proxy-state.js'
@@ -16,7 +16,7 @@ export function withHolds(state: ProxyState, previous: ProxyState | null, nowMs:
     const { holdLimitMs, holdId, servers } = backend
     const isHeld = held.has(backend.domain + backend.path)
     if (!holdLimitMs || (!holdId && servers.some((s) => s.isReady && !(isHeld && s.isStarting)))) return backend
-    const newUntilMs = Math.floor(nowMs) + holdLimitMs
+    const newUntilMs = Math.floor(nowMs) + holdPeriodMs(backend)
     const { heldUntilMs = newUntilMs, holdId: oldId } = held.get(backend.domain + backend.path) ?? {}
     const isRenewed = heldUntilMs <= nowMs && holdId !== undefined && holdId !== oldId
     return { ...backend, heldUntilMs: isRenewed ? newUntilMs : Math.min(heldUntilMs, newUntilMs) }
@@ -26,13 +26,14 @@ export function withHolds(state: ProxyState, previous: ProxyState | null, nowMs:
 
 /** Returns the figures of a backend's hold; null if it has none. `held`: the result of `parseHeldRequests`. */
 export function holdStats(
-  { index, holdId = '', holdLimitMs = 0, heldUntilMs }: Backend,
+  backend: Backend,
   counts: { readonly held: ReadonlyMap<string, number>; readonly running: number; readonly nowMs: number },
 ): HoldStats | null {
+  const { index, holdId = '', heldUntilMs } = backend
   if (heldUntilMs === undefined) return null
   return {
     id: heldUntilMs > counts.nowMs ? holdId : '',
-    elapsedMs: counts.nowMs - (heldUntilMs - holdLimitMs),
+    elapsedMs: counts.nowMs - (heldUntilMs - holdPeriodMs(backend)),
     heldRequests: counts.held.get(`${backendName(index)}/${heldUntilMs}`) ?? 0,
     runningRequests: counts.running,
   }

@@ -54,8 +54,10 @@ export interface Route {
   readonly usersId?: string
   readonly errorPageId?: string
   readonly checkPath?: string
-  /** How long its requests may be held, in ms. */
+  /** How long each of its requests may be held, in ms. */
   readonly holdLimitMs?: number
+  /** Set while an operation may restart its project, which lengthens the period of a hold. */
+  readonly isRestartPlanned?: boolean
   /** The id of the leader's hold. */
   readonly holdId?: string
   /** Set while the route is closed. It then has no ready server. */
@@ -66,7 +68,7 @@ export interface Route {
 export interface Backend extends Route {
   readonly index: number
   readonly servers: readonly Server[]
-  /** When its hold expires or has expired, in ms since 1970. */
+  /** Until when its hold accepts new requests, in ms since 1970. */
   readonly heldUntilMs?: number
 }
 
@@ -163,6 +165,7 @@ function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string
     ...(Object.keys(taskPorts).length > 0 ? { taskPorts } : {}),
     ...(checkPath ? { checkPath } : {}),
     ...(holdLimitMs > 0 ? { holdLimitMs, ...(hold && { holdId: hold.id }) } : {}),
+    ...(given.isRestartPlanned ? { isRestartPlanned: true } : {}),
     ...(given.closure && closedRoute(given.closure, hold)),
     ...(h2c ? { isH2c: true } : {}),
     ...(h2cOnly ? { isH2cOnly: true } : {}),
@@ -182,7 +185,7 @@ function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string
 /** A closure is also a hold, so that the gateway reports when the running requests have finished. */
 const closedRoute = ({ id, holdLimitMs }: RouteClosure, hold: RouteHold | null): Partial<Route> => ({
   closureId: id,
-  ...(holdLimitMs > 0 && { holdLimitMs, holdId: hold?.id ?? id }),
+  ...(holdLimitMs > 0 && { holdLimitMs, isRestartPlanned: true, holdId: hold?.id ?? id }),
 })
 
 /** The ids of the closures that a state has. */

@@ -2,13 +2,11 @@
 import test, { type ExecutionContext } from 'ava'
 import {
   Deployment,
-  DeploymentState,
   FailingRoute,
   GatewaySpec,
   GatewayState,
   GatewayStatus,
   type NodeDescription,
-  ProjectDeployment,
   Service,
 } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
@@ -106,26 +104,19 @@ test('a service that is stopped ends the hold, and its own route has none', asyn
   t.is(route().holdLimitMs, 0)
 })
 
-test('a deployment that changes the protection holds the routes of its stack without the label', async (t) => {
-  for (const [stack, label, limitMs] of [
-    ['shop', undefined, 60_000],
-    ['shop', '30s', 30_000],
-    ['shop', 'none', 0],
-    ['blog', undefined, 0],
+test('a deployment of a stack that is no project holds only the routes with the label', async (t) => {
+  for (const [label, limitMs] of [
+    [undefined, 0],
+    ['30s', 30_000],
   ] as const) {
     const labels = { 'shoal.domain': 'shop.test', ...(label && { 'shoal.domain.hold': label }) }
-    const { c, ids, describe, route, update } = await startShop(t, {}, labels)
-    const project = ProjectDeployment.create({ holdsRequests: true })
-    await c.store.update((tx) => tx.create('deployment', Deployment.create({ id: 'd1', stack, project })))
+    const { c, ids, route, update } = await startShop(t, {}, labels)
+    await c.store.update((tx) =>
+      tx.create('deployment', Deployment.create({ id: 'd1', stack: 'shop', baseRevision: 1 })),
+    )
     await update(ids.db)
-    t.is(route().holdLimitMs, limitMs)
+    t.like(route(), { holdLimitMs: limitMs, isRestartPlanned: false })
     t.is(route().hold !== null, limitMs > 0)
-    await describe({ gateway: GatewayStatus.create({ lacksLua: true }) })
-    t.is(holdProblems(c.store.view(), 0).length, label === '30s' ? 1 : 0)
-    const state = DeploymentState.DEPLOYMENT_SUCCEEDED
-    await c.store.update((tx) => tx.update('deployment', { ...tx.get('deployment', 'd1')!, state }))
-    await c.clock.settle()
-    t.is(route().holdLimitMs, label === '30s' ? 30_000 : 0)
   }
 })
 

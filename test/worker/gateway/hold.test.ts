@@ -68,6 +68,18 @@ proxyTest('a hold expires without the daemon, and a stopped service answers 503'
   t.deepEqual(site.urls, ['/expired'])
 })
 
+proxyTest('in a planned restart, a request that arrives after another one has expired waits too', async (t, kit) => {
+  const planned = { holdLimitMs: 300, isRestartPlanned: true, task: '' }
+  const site = await HeldSite.start(kit, planned)
+  t.is(await site.post('/expired'), 503)
+  await site.apply({ ...planned, holdLimitMs: 300_000 })
+  const held = site.post('/later')
+  await site.untilWaiting(1)
+  await site.apply({ task: 'next' })
+  t.is(await held, 200)
+  t.deepEqual(site.urls, ['/later'])
+})
+
 proxyTest('a large upload waits in its client, and arrives whole', async (t, kit) => {
   const site = await HeldSite.start(kit, { holdId: 'h1' })
   const before = await site.memoryBytes()

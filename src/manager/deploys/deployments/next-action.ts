@@ -15,8 +15,9 @@ import {
 import { STILL_STARTING } from '../../../common/api/deployment.js'
 import type { PhaseName } from '../../../common/api/project-plan.js'
 import { isOfProject } from '../../../common/rules/listening.js'
-import { activeCutover, clusterMs, hasRollback, isDeploying, phaseRule } from '../../objects/index.js'
+import { activeCutover, clusterMs, deploymentPart, hasRollback, isDeploying, phaseRule } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
+import { stopWriters } from '../../volume-model/index.js'
 import { currentPhase, isFollowUp, isOpen, needsUndo, takeoverOf, withPhase } from '../projects/phases.js'
 import { interruptionOf, stopForCutover } from '../rehearsals/cutover.js'
 import { isRestorable } from '../rehearsals/cutover-restore.js'
@@ -128,6 +129,8 @@ function advanceServices(view: ReadView, deployment: Deployment, now: Timestamp)
     const plan = planDataRestore(view, deployment, now)
     return plan.type === 'fail' ? afterFailure(view, deployment, { cause: plan.error, now }) : plan
   }
+  const { writes } = stopWriters(view, [deploymentPart(view, deployment, 'rollout')])
+  if (writes.length > 0) return { type: 'write', writes }
   const steps = stepsOf(view, deployment)
   if (steps.some((step) => isWaiting(step) || step.state === StepState.STEP_APPLIED))
     return { type: 'run', phase: 'services' }

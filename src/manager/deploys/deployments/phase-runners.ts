@@ -16,7 +16,7 @@ import { TakeoverAttempt } from '../projects/takeover.js'
 import { UPDATE_WAIT_MS, updateBlocker } from '../projects/update-waits.js'
 import { advanceMonitoring } from '../rehearsals/monitor-phase.js'
 import type { Job } from './background-jobs.js'
-import { check, rehearse, runCutover } from './rehearsal-phases.js'
+import { check, prepareStop, rehearse, runCutover } from './rehearsal-phases.js'
 import type { StepRunner } from './step-runner.js'
 import { callerOf, updatePhase } from './transactions.js'
 
@@ -48,7 +48,7 @@ export const PHASE_RUNNERS: Readonly<Record<PhaseName, PhaseRunner>> = {
   takeover: runTakeover,
   convert: inTransaction(advanceConversions),
   import: inBackground(importPaths),
-  stop: runCutover,
+  stop: runStop,
   services: ({ steps }, deployment) => steps.advance(deployment),
   check: inBackground(check),
   release: runCutover,
@@ -94,6 +94,14 @@ function inBackground(
 ): PhaseRunner {
   return async ({ modules, startJob }, deployment, phase) =>
     startJob(deployment.id, { phase }, (signal) => job(modules, deployment, signal))
+}
+
+/** Asks the nodes what the stop needs, and then advances the cutover. */
+function runStop(context: RunContext, deployment: Deployment, phase: PhaseName): Promise<void> {
+  const { preparation, cutover } = deployment.project!.rehearsal!
+  return preparation || cutover
+    ? runCutover(context, deployment)
+    : inBackground(prepareStop)(context, deployment, phase)
 }
 
 /** Carries out the present state of the deployment's takeover. */

@@ -16,12 +16,14 @@ import { isOfProject } from '../../../common/rules/listening.js'
 import { remedy, step } from '../../../common/rules/remedy.js'
 import { announcePastProblem } from '../../alerts/index.js'
 import {
+  clusterMs,
   hasSucceeded,
   hasUnreleasedCutover,
   millis,
   phaseNamed,
   phaseRule,
   stackRevisions,
+  usesGateway,
 } from '../../objects/index.js'
 import type { Problem } from '../../problems/contract.js'
 import type { Transaction } from '../../store/index.js'
@@ -41,6 +43,7 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
   const steps = deployStepsOf(tx, ended)
   const changes = steps.filter((s) => s.action !== StepAction.STEP_KEEP && isApplied(s))
   recordManifest(tx, ended, { hasChanged: changes.length > 0, isRestored })
+  recordRestartTime(tx, ended, changes)
   announceRemovals(tx, ended, changes)
   discardPartialCopy(tx, ended)
   if (!ended.project) return ended
@@ -129,4 +132,14 @@ export function removalProblem(
     ...remedy(step`if that was not intended, run \`shoal stack rollback ${stack}\``),
     sinceMs: millis(meta?.createdAt ?? null),
   }
+}
+
+/** Stores how long a deployment has taken to restart a service with domains. Later holds follow from that. */
+function recordRestartTime(tx: Transaction, ended: Deployment, changes: readonly DeploymentStep[]): void {
+  const hasRestarted = changes.some(({ spec }) => usesGateway({ spec }))
+  if (ended.state !== DeploymentState.DEPLOYMENT_SUCCEEDED || !hasRestarted || !tx.get('projectRecord', ended.stack))
+    return
+  const began = phaseNamed(ended, 'services')?.startedAt ?? ended.meta?.createdAt
+  const finished = phaseNamed(ended, 'monitor')?.startedAt ?? tx.now
+  updateRecord(tx, ended.stack, { restartMs: Math.max(0, Math.round(clusterMs(finished) - clusterMs(began))) })
 }

@@ -1,5 +1,5 @@
 // Runs the phases of rehearsed deployments (docs/internals/rehearsals.md).
-import { type Deployment, PhaseState } from '#proto'
+import { type Deployment, PhaseState, StopPreparation } from '#proto'
 import { isKind, newObjectId, ShoalError } from '../../../common/index.js'
 import { activeCutover, equal } from '../../objects/index.js'
 import type { Store, Transaction } from '../../store/index.js'
@@ -8,6 +8,8 @@ import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, stopForCutov
 import { waitReporter } from '../rehearsals/domain-checks.js'
 import { checkProduction } from '../rehearsals/production-checks.js'
 import { RehearsalAttempt } from '../rehearsals/rehearsal-copies.js'
+import { advancePreparation } from '../rehearsals/stop-preparation.js'
+import { fetchImages, observeListeners } from '../rehearsals/stop-requests.js'
 import { nameOf, writeEach } from '../stacks/steps.js'
 import { updatePhase } from './transactions.js'
 
@@ -42,6 +44,19 @@ export async function check(modules: ProjectModules, deployment: Deployment, sig
   }))
 }
 
+/** Runs the first step of the phase "stop", in which production is not changed. */
+export async function prepareStop(modules: ProjectModules, deployment: Deployment, signal: AbortSignal): Promise<void> {
+  const { id, stack } = deployment
+  const state = PhaseState.PHASE_RUNNING
+  const onProgress = (message: string): Promise<void> => updatePhase(modules, id, 'stop', () => ({ state, message }))
+  await fetchImages(modules, deployment, { signal, onProgress })
+  const listeners = await observeListeners(modules, stack, signal)
+  await updatePhase(modules, id, 'stop', ({ tx, deployment: { project } }) => {
+    const preparation = StopPreparation.create({ ...listeners, since: tx.now })
+    return { state, message: '', project: { rehearsal: { ...project!.rehearsal!, preparation } } }
+  })
+}
+
 /** Runs the phases "stop", "release" and "restore": it begins the cutover, or makes its next transition. */
 export async function runCutover(
   { modules: { store } }: { readonly modules: ProjectModules },
@@ -53,12 +68,16 @@ export async function runCutover(
     store.update((tx) => {
       if (isCurrent(tx)) write(tx)
     })
+  await writeEach(store, stopForCutover(store.view(), deployment).writes, (tx, write) => isCurrent(tx) && write(tx))
   if (!activeCutover(deployment))
-    return update((tx) => beginCutover(tx, deployment, newObjectId())).catch((caught: unknown) => {
+    return update((tx) => {
+      const next = advancePreparation(tx, deployment)
+      if (!next) beginCutover(tx, deployment, newObjectId())
+      else if (!equal(next, deployment)) tx.update('deployment', next)
+    }).catch((caught: unknown) => {
       if (!isKind(caught, 'conflict')) throw caught
       return update((tx) => tx.update('deployment', failedToStop(deployment, ShoalError.from(caught).message)))
     })
-  await writeEach(store, stopForCutover(store.view(), deployment).writes, (tx, write) => isCurrent(tx) && write(tx))
   const repeated = stepsToRepeat(store.view(), deployment)
   await writeEach(store, repeated, (tx, step) => isCurrent(tx) && tx.update('deploymentStep', step))
   await update((tx) => {

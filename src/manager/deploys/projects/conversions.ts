@@ -4,9 +4,10 @@ import type { ConversionPlan, PlanJson } from '../../../common/api/project-plan.
 import { binarySize, labelledSizeBytes, requireSizeForData, SIZE_LABEL } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { LABELS } from '../../../common/rules/label-table.js'
+import { restartingLabels } from '../../../common/rules/live-labels.js'
 import { GROUP_LABEL, isSharedLabel } from '../../../common/rules/volume-group.js'
 import { groupOf } from '../../../common/rules/volume-kind.js'
-import { hostnameOf } from '../../objects/index.js'
+import { hostnameOf, isJob } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import {
   findVolume,
@@ -98,12 +99,15 @@ export function conversionText({ name, regrouped, labels }: PlannedConversion, h
 /** The services whose tasks are replaced because the protection of their volumes changes. */
 export function protectionRestart(steps: readonly DeploymentStep[]): PlanJson['Restart'] {
   const changed = steps.flatMap(({ name, action, spec, previousSpec }) =>
-    (action === StepAction.STEP_UPDATE ? mountsOf(spec) : []).flatMap(({ source, volumeLabels: after }) => {
-      const before = mountsOf(previousSpec).find((mount) => mount.source === source)?.volumeLabels ?? after
-      return Object.keys({ ...before, ...after })
-        .filter((key) => isSharedLabel(key) && !LABELS[key]?.appliesLive && before[key] !== after[key])
-        .map((key) => ({ name, key }))
-    }),
+    (action === StepAction.STEP_UPDATE && !isJob({ spec }) ? mountsOf(spec) : []).flatMap(
+      ({ source, volumeLabels: after }) => {
+        const before = mountsOf(previousSpec).find((mount) => mount.source === source)?.volumeLabels ?? after
+        return [before, after]
+          .flatMap((labels) => Object.keys(restartingLabels(labels, { isOfProject: true })))
+          .filter((key) => isSharedLabel(key) && !LABELS[key]?.appliesLive && before[key] !== after[key])
+          .map((key) => ({ name, key }))
+      },
+    ),
   )
   if (changed.length === 0) return null
   return {

@@ -131,7 +131,6 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
       }),
       phases: storedPhases(phases),
       imports: copies,
-      holdsRequests: replacesPorts || conversions.length > 0 || protectionRestart(steps) !== null,
       conversions: conversions.map(({ name, regrouped, labels, nodeId }) =>
         PlannedConversion.create({ name, regrouped, labels, nodeId }),
       ),

@@ -74,7 +74,7 @@ export async function prepareFailoverImages(modules: ImageModules, request: Imag
       (isOnManagers && managerStatus !== null) || standbys.some((s) => s.nodeId === id && s.images.includes(reference))
     const lacking = await nodesWithout(modules, reference, ready.filter(keeps))
     if (lacking.length > 0) await onProgress(`Copying image ${name} to ${lacking.map(hostnameOf).join(', ')}`)
-    const path = `/shoal/node/images?${new URLSearchParams({ reference, digest })}`
+    const path = imageRoute(reference, digest)
     const fetchOn = (node: Node): Promise<string[]> =>
       askNode(modules, { nodeId: node.id, path, body: {}, signal }).then(
         () => [],
@@ -86,7 +86,12 @@ export async function prepareFailoverImages(modules: ImageModules, request: Imag
   return errors
 }
 
-async function nodesWithout(modules: ImageModules, reference: string, nodes: readonly Node[]): Promise<Node[]> {
+/** Returns the route by which a node fetches an image from the other nodes. */
+export const imageRoute = (reference: string, digest: string): string =>
+  `/shoal/node/images?${new URLSearchParams({ reference, digest })}`
+
+/** Returns those of the nodes that do not have the whole image. */
+export async function nodesWithout(modules: ImageModules, reference: string, nodes: readonly Node[]): Promise<Node[]> {
   if (nodes.length === 0) return []
   const query = ImageQuery.create({ reference, digest: digestIn(reference) })
   const answers = await modules.queryNodesForImage(

@@ -2,7 +2,7 @@
 import type { ServiceSpec } from '#proto'
 import type { UpdateGap } from '../../../common/api/update-safety.js'
 import { secondsText } from '../../../common/index.js'
-import { DEFAULT_HOLD_MS, HOLD_MS_MAX, holdMsOf, isNoHold } from '../../../common/rules/request-hold.js'
+import { expectedHoldMs, HOLD_MS_MAX, holdMsOf, isNoHold } from '../../../common/rules/request-hold.js'
 import { holdLabelOf, usesGateway } from '../../objects/index.js'
 
 /** A proposed hold is this multiple of the start, since production also has to stop and to take a restore point. */
@@ -14,7 +14,7 @@ const PROPOSAL_STEP_MS = 10_000
 export function holdGap(specs: readonly ServiceSpec[], startMs: number): UpdateGap | null {
   const labels = specs.filter((spec) => usesGateway({ spec })).map((spec) => holdLabelOf({ spec }))
   const holdMs = Math.min(
-    ...labels.filter((label) => !isNoHold(label)).map((label) => holdMsOf(label) || DEFAULT_HOLD_MS),
+    ...labels.filter((label) => !isNoHold(label)).map((label) => holdMsOf(label) || expectedHoldMs(startMs)),
   )
   if (startMs <= holdMs) return null
   const proposalMs = Math.min(HOLD_MS_MAX, Math.ceil((startMs * PROPOSAL_FACTOR) / PROPOSAL_STEP_MS) * PROPOSAL_STEP_MS)

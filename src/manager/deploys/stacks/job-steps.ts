@@ -8,6 +8,7 @@ import {
   StepAction,
   StepState,
 } from '#proto'
+import { isEquivalent } from '../../../common/rules/spec-normal-form.js'
 import { runsOnce } from '../../objects/index.js'
 import { missingDependencies } from '../../orchestrator/index.js'
 import type { ReadView } from '../../store/index.js'
@@ -69,7 +70,7 @@ export function jobRollbackSteps(view: ReadView, { target, hasData, isStopped }:
   })
 }
 
-/** Marks the steps of a deploy that change a job to a version which has completed on the data, and which a rollback has passed. */
+/** Marks the steps of a deploy whose version of a job has completed on the data: the present one, or one that a rollback has passed. */
 export function withCompletedJobs(view: ReadView, stack: string, steps: readonly DeploymentStep[]): DeploymentStep[] {
   const isCandidate = ({ action, spec, previousSpec, isForced }: DeploymentStep): boolean =>
     action !== StepAction.STEP_KEEP &&
@@ -78,9 +79,25 @@ export function withCompletedJobs(view: ReadView, stack: string, steps: readonly
     runsOnce(spec) &&
     !(previousSpec && jobDigest(previousSpec) === jobDigest(spec))
   const jobs = tracksJobs(specsOf(view, stack)) && steps.some(isCandidate) ? presentJobs(view, stack) : []
-  return steps.map((step) =>
-    isCandidate(step) && findJob(jobs, step.spec!)?.isSuperseded === false ? { ...step, isComplete: true } : step,
-  )
+  const hasCompleted = (step: DeploymentStep): boolean =>
+    isCandidate(step) ? findJob(jobs, step.spec!)?.isSuperseded === false : keepsResult(view, stack, step)
+  return steps.map((step) => (hasCompleted(step) ? { ...step, isComplete: true } : step))
+}
+
+/** Whether the step changes only the labels, resources or placement of a project's job that has completed. */
+function keepsResult(view: ReadView, stack: string, { action, spec, previousSpec, isForced }: DeploymentStep): boolean {
+  if (action !== StepAction.STEP_UPDATE || isForced || !tracksJobs([previousSpec]) || !runsOnce(spec!)) return false
+  const workOf = ({ mode, task }: ServiceSpec): object => ({
+    mode,
+    container: {
+      ...task!.container,
+      labels: {},
+      pullOptions: null,
+      mounts: task!.container!.mounts.map((mount) => ({ ...mount, volumeLabels: {} })),
+    },
+    forceUpdate: task!.forceUpdate,
+  })
+  return completedNow(view, stack, [spec!]).length > 0 && isEquivalent(workOf(spec!), workOf(previousSpec!))
 }
 
 /** Returns the completed jobs after a deployment that is a rollback, or has been rolled back. */

@@ -156,14 +156,14 @@ test('a conversion comes before the services, and too small a size is refused', 
   t.throws(() => planned('500M'), { code: 'sizeBelowData' })
 })
 
-test('requests are held in a conversion and in a restart for the failover, once all managers support that', (t) => {
-  const holds = (change: s.Change, from: Record<string, string>, to: Record<string, string>) => {
-    const given = { specs: mounting(to, 'p_db'), previousSpec: mounting(from, 'p_db')[0]! }
-    return wholePlan(state('m1 m2 m3', change), given).deployment!.holdsRequests
+test('the plan names the restart for a failover, and none for a standby or for backups', (t) => {
+  const restartFor = (to: Record<string, string>) => {
+    const given = { specs: mounting(to, 'p_db'), previousSpec: mounting(SIZED, 'p_db')[0]! }
+    return wholePlan(state('m1 m2 m3', group(2)), given).json.Restart?.Labels
   }
-  t.true(holds(group(), GROUP, SIZED))
-  t.true(holds(group(2), SIZED, AUTOMATIC))
-  t.false(holds(group(2), SIZED, MANUAL))
+  t.deepEqual(restartFor(AUTOMATIC), ['shoal.failover.max-loss'])
+  t.is(restartFor(MANUAL), undefined)
+  t.is(restartFor({ ...SIZED, 'shoal.backup': '@daily' }), undefined)
 })
 
 test('a first deploy with data is refused while a host cannot be asked, unless --data decides', (t) => {

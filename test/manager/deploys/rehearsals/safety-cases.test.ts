@@ -355,8 +355,11 @@ afterStart(45, {
   ],
   'turned off': [null, served('shop_web', 'none')],
 })
-afterStart(250, { 'the longest hold': [/--hold 300s`/, served('shop_web')] })
-afterStart(300, { 'no hold is long enough': [/: no hold is that long/, served('shop_web')] })
+afterStart(250, {
+  'the longest hold': [/--hold 300s`/, served('shop_web', '1m')],
+  'the default hold follows the start': [null, served('shop_web')],
+})
+afterStart(301, { 'no hold is long enough': [/: no hold is that long/, served('shop_web')] })
 
 const rehearsed = (id: string, stack: string, startMs: number): Change =>
   put(
@@ -370,7 +373,7 @@ const rehearsed = (id: string, stack: string, startMs: number): Change =>
   )
 testTable(
   "the stack's last rehearsal tells whether the hold is too short",
-  [...SHOP, ...ROOM, served('shop_web')],
+  [...SHOP, ...ROOM, served('shop_web', '1m')],
   gapsOf(['hold']),
   {
     'none yet': [''],

@@ -139,7 +139,7 @@ test.serial('no other writer of the data runs between the restore point and the 
     )
 
     write('2')
-    const command = project.start('deploy --rehearse')
+    const command = project.start('deploy --rehearse --interrupt-jobs')
     const isClosed = (): boolean => Boolean(sim.view().byName('volume', 'shop_data.group')?.cutover)
     await sim.until('the point is taken', isClosed, 300_000)
     const started: string[] = []

@@ -1,0 +1,80 @@
+// What a cutover waits for before it closes its stack (docs/internals/rehearsals.md, "Before the routes close"). Pure.
+//
+//   waiting <─> finishing jobs ─> stopping workers ─> the cutover begins
+
+import { type Deployment, PreparationState, StepAction, type Task } from '#proto'
+import { secondsText } from '../../../common/index.js'
+import { listOf } from '../../../common/list-of.js'
+import {
+  clusterMs,
+  createdMs,
+  deploymentPart,
+  isRunInProgress,
+  isScheduledProjectJob,
+  isScheduledUpdate,
+  oneOffTasks,
+  phaseNamed,
+  runsOnce,
+  runsText,
+  stackOf,
+} from '../../objects/index.js'
+import type { ReadView, Transaction } from '../../store/index.js'
+import { withPhase } from '../projects/phases.js'
+import { UPDATE_WAIT_MS, updateBlocker } from '../projects/update-waits.js'
+import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
+import { failedToStop, stopForCutover } from './cutover.js'
+import { withRehearsal } from './rehearsal-result.js'
+
+const { PREPARATION_WAITING, PREPARATION_FINISHING_JOBS, PREPARATION_STOPPING_WORKERS } = PreparationState
+/** How long a command without a timeout waits for jobs, in ms. */
+const JOB_WAIT_MS = 10 * 60_000
+/** A run that is this old no longer keeps other runs and backups from beginning, in ms. It may take hours. */
+const LONG_RUN_MS = 5 * 60_000
+
+/** Makes the transition that is due. Returns the deployment to store, or null if the cutover may begin. */
+export function advancePreparation(tx: Transaction, deployment: Deployment): Deployment | null {
+  const { state, since } = deployment.project!.rehearsal!.preparation!
+  if (state !== PREPARATION_STOPPING_WORKERS) return awaitJobs(tx, deployment)
+  const names = [...new Set(stopForCutover(tx, deployment).running.map((task) => task.serviceAnnotations!.name))]
+  if (names.length === 0) return null
+  if (clusterMs(tx.now) - clusterMs(since) > deploymentPart(tx, deployment, 'cutover')!.step!.limitMs)
+    return failedToStop(deployment, `timeout: a task of ${listOf(names)} has not stopped`)
+  return withPhase(deployment, 'stop', { message: `Stopping ${listOf(names)}, while the other services still run` })
+}
+
+function awaitJobs(tx: Transaction, deployment: Deployment): Deployment {
+  const { stack, options, project } = deployment
+  const preparation = project!.rehearsal!.preparation!
+  const enter = (state: PreparationState): Deployment =>
+    state === preparation.state
+      ? deployment
+      : withRehearsal(deployment, { preparation: { ...preparation, state, since: tx.now } })
+  const nowMs = clusterMs(tx.now)
+  const isScheduled = isScheduledUpdate(tx, deployment)
+  const runs = options?.interruptsJobs ? [] : awaitedRuns(tx, deployment)
+  const blocker = isScheduled && preparation.state === PREPARATION_WAITING && updateBlocker(tx, stack, tx.now)
+  if (!blocker && runs.length === 0) return enter(PREPARATION_STOPPING_WORKERS)
+
+  const limitMs = isScheduled ? UPDATE_WAIT_MS : (options?.timeoutMs ?? JOB_WAIT_MS)
+  if (nowMs - clusterMs(phaseNamed(deployment, 'stop')!.startedAt) > limitMs) {
+    const remedy = isScheduled ? '' : ': deploy again later, or add --interrupt-jobs'
+    const cause = blocker ? blocker.message : `${runsText(runs)} did not end within ${secondsText(limitMs)}${remedy}`
+    return failedToStop(deployment, `timeout: ${cause}`)
+  }
+  const isLong = blocker || runs.some((task) => nowMs - createdMs(task) > LONG_RUN_MS)
+  const message = blocker ? `Waiting, since ${blocker.message}` : `Waiting for ${runsText(runs)} to end`
+  return withPhase(enter(isLong ? PREPARATION_WAITING : PREPARATION_FINISHING_JOBS), 'stop', { message })
+}
+
+/** Returns the stack's one-off tasks and runs of jobs. A job that the deployment runs again may be what it has to repair. */
+function awaitedRuns(view: ReadView, deployment: Deployment): Task[] {
+  const { stack } = deployment
+  const changed = stepsOf(view, deployment).flatMap(({ action, name }) => (action === StepAction.STEP_KEEP ? [] : name))
+  const jobs = servicesOf(view, stack).filter(
+    (service) => isScheduledProjectJob(service) || (runsOnce(service.spec!) && !changed.includes(nameOf(service.spec))),
+  )
+  return [
+    ...jobs.flatMap(({ id }) => view.tasksOfService(id)),
+    ...oneOffTasks(view).filter((task) => stackOf({ annotations: task.serviceAnnotations }) === stack),
+  ].filter((task) => isRunInProgress(view, task))
+}

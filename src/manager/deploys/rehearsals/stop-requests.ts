@@ -1,0 +1,72 @@
+// What the leader asks of the nodes before a cutover stops anything: the images, and the open ports. Only on the leader.
+import { type Deployment, MountType, type ServiceSpec, type StopPreparation } from '#proto'
+import { imagesOfTask } from '../../../common/rules/task-images.js'
+import { holdsNode, hostnameOf, isJob, isLostNode, isReachable } from '../../objects/index.js'
+import type { ReadView } from '../../store/index.js'
+import { findVolume } from '../../volume-model/index.js'
+import { askNode } from '../projects/nodes.js'
+import type { ProjectModules } from '../projects/phase-contract.js'
+import { imageRoute, nodesWithout } from '../projects/protection-phases.js'
+import { mountsOf } from '../projects/record.js'
+import { nameOf, serviceNamed, servicesOf } from '../stacks/steps.js'
+import { newSpecsOf } from './cutover.js'
+import { observeServices } from './port-probes.js'
+
+/** How long a node may take to fetch an image, in ms. */
+const FETCH_TIMEOUT_MS = 10 * 60_000
+
+/**
+ * Has the nodes that may run the new tasks fetch their images from the copy's node. After a failure the task pulls its
+ * image itself, and reports the error.
+ */
+export async function fetchImages(
+  modules: ProjectModules,
+  deployment: Deployment,
+  { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (message: string) => Promise<void> },
+): Promise<void> {
+  const view = modules.store.view()
+  const wanted = new Map<string, Set<string>>()
+  for (const spec of newSpecsOf(view, deployment))
+    for (const reference of imagesOfTask(spec.task))
+      wanted.set(reference, new Set([...(wanted.get(reference) ?? []), ...likelyNodeIds(view, deployment.stack, spec)]))
+  for (const [reference, nodeIds] of wanted) {
+    const nodes = [...nodeIds].flatMap((id) => view.get('node', id) ?? []).filter((node) => !isLostNode(node))
+    const lacking = await nodesWithout(modules, reference, nodes)
+    const digest = lacking.length > 0 ? (await modules.lookUpImage(reference)).digest : ''
+    if (digest === '') continue
+    await onProgress(`Copying image ${reference.split('@')[0]} to ${lacking.map(hostnameOf).join(', ')}`)
+    const request = { path: imageRoute(reference, digest), body: {}, timeoutMs: FETCH_TIMEOUT_MS, signal }
+    await Promise.allSettled(lacking.map(({ id }) => askNode(modules, { ...request, nodeId: id })))
+    signal.throwIfAborted()
+  }
+}
+
+/** Returns the homes of a service's volumes or, without any, the nodes on which its stack runs. */
+function likelyNodeIds(view: ReadView, stack: string, spec: ServiceSpec): string[] {
+  const homes = mountsOf(spec).flatMap(({ source }) => findVolume(view, source)?.home || [])
+  if (homes.length > 0) return homes
+  const own = serviceNamed(view, stack, nameOf(spec))
+  const services = own && !isJob(own) && spec.task?.placement?.constraints.length ? [own] : servicesOf(view, stack)
+  return services.flatMap(({ id }) => view.tasksOfService(id).filter(holdsNode)).map(({ nodeId }) => nodeId)
+}
+
+/** Asks which of the stack's services listen on a port. One that may listen on a Unix socket for a proxy is in neither list. */
+export async function observeListeners(
+  modules: ProjectModules,
+  stack: string,
+  signal: AbortSignal,
+): Promise<Pick<StopPreparation, 'listeningServices' | 'nonListeningServices'>> {
+  const specs = servicesOf(modules.store.view(), stack).map(({ spec }) => spec!)
+  const sourcesOf = (spec: ServiceSpec): string[] =>
+    mountsOf(spec).flatMap(({ type, source }) => (type === MountType.TMPFS || source === '' ? [] : source))
+  const shared = new Set(specs.filter((spec) => isReachable({ spec })).flatMap(sourcesOf))
+  const asked = specs.filter((spec) => !isReachable({ spec }) && !isJob({ spec }))
+  const observed = await observeServices(modules, asked, signal)
+  const portCount = (spec: ServiceSpec): number | undefined => observed.get(nameOf(spec))?.ports?.length
+  return {
+    listeningServices: asked.filter(portCount).map(nameOf),
+    nonListeningServices: asked
+      .filter((spec) => portCount(spec) === 0 && !sourcesOf(spec).some((source) => shared.has(source)))
+      .map(nameOf),
+  }
+}

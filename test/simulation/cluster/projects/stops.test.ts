@@ -1,0 +1,218 @@
+// The order in which operations stop a project, what they wait for, and what they hold meanwhile.
+import test from 'ava'
+import { JobResult } from '#proto'
+import type { Behaviour } from '../model/container.js'
+import { Gateways } from '../model/gateway-holds.js'
+import { Checkout } from '../operator/checkout.js'
+import { simulate } from '../run.js'
+import type { Simulation } from '../simulation.js'
+import { publishImages } from './containers.js'
+import { composeFile, type Project } from './project.js'
+
+const DOMAIN = 'shop.internal'
+const web = { env: true, dependsOn: 'db', more: { deploy: { labels: { 'shoal.domain': `${DOMAIN}:80` } } } }
+const worker = { env: true, dependsOn: 'db', more: { stop_grace_period: '5m' } }
+const db = { mounts: ['db:/db'] }
+const invoices = { kind: 'scheduled job', mounts: ['db:/db'], more: { restart: 'no' } } as const
+
+/** A deployed project, with a record of what its containers and its gateway do. */
+class Shop extends Checkout {
+  readonly events: string[] = []
+  readonly behaviours: Record<string, Behaviour> = { worker: { stopMs: 20_000 }, web: { stopMs: 3000 } }
+  #version = 0
+
+  constructor(private readonly simulation: Simulation) {
+    super(simulation, 'shop')
+    publishImages(simulation)
+    simulation.programs.push(({ service }) => this.behaviours[service.replace(/^shop.*_/, '')])
+  }
+
+  async create(services: Project['services'], protection = '--size 1G'): Promise<void> {
+    this.release(services)
+    for (const line of ['gateway enable', `protect ${protection}`, 'deploy']) await this.succeed(line)
+    const { simulation: sim, events } = this
+    let before = this.#state()
+    sim.clock.every(100, () => {
+      const now = this.#state()
+      for (const [id, name] of before) if (!now.has(id)) events.push(`-${name}`)
+      for (const [id, name] of now) if (!before.has(id)) events.push(`+${name}`)
+      before = now
+    })
+  }
+
+  release(services: Project['services']): void {
+    this.write({ 'compose.yaml': composeFile({ name: 'shop', services }), '.env': `VERSION=${++this.#version}` })
+  }
+
+  /** The running containers by their tasks, and the domain while it is open. */
+  #state(): Map<string, string> {
+    const { simulation: sim } = this
+    const own = sim.containers().filter(({ service }) => service.startsWith('shop_'))
+    const isOpen = sim.state(Gateways).openDomains.get(sim.hosts[0]!)?.has(DOMAIN)
+    return new Map([
+      ...own.map(({ task, service }) => [task.id, service.slice('shop_'.length)] as const),
+      ...(isOpen ? [['routes', 'routes'] as const] : []),
+    ])
+  }
+
+  /** Returns what has ended since the last call. */
+  takeStops(): string {
+    return this.events
+      .splice(0)
+      .flatMap((event) => (event.startsWith('-') ? event.slice(1) : []))
+      .join(' ')
+  }
+
+  async beginRun(): Promise<void> {
+    await this.succeed('service restart --detach shop_invoices')
+    await this.simulation.until('the job runs', () => this.simulation.containers('shop_invoices').length > 0, 60_000)
+  }
+
+  get lastRun(): JobResult | undefined {
+    return this.simulation.view().byName('service', 'shop_invoices')!.jobStatus!.runs.at(-1)?.result
+  }
+}
+
+test.serial('a cutover, a deploy and a move stop workers first, and the database after its clients', (t) =>
+  simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    const shared = { mounts: ['files:/files'] }
+    const services = { db: { ...db, env: true }, web: { ...web, ...shared }, worker: { ...worker, ...shared } }
+    await shop.create(services)
+    shop.release(services)
+    t.regex(await shop.succeed('deploy --rehearse'), /Stopping shop_worker, while the other services still run/)
+    t.is(shop.takeStops(), 'worker routes web db')
+
+    shop.release(services)
+    await shop.succeed('deploy')
+    t.deepEqual(shop.events.slice(0, 4), ['-worker', '-web', '-db', '+db'])
+    t.is(shop.takeStops(), 'worker web db')
+
+    const target = sim.containers('shop_db')[0]!.host.name === 'm1' ? 'w1' : 'm1'
+    await shop.succeed(`volume move shop_data.group ${target}`)
+    t.is(shop.takeStops(), 'worker web db')
+  }),
+)
+
+test.serial('a client that was stopped for its database does not start again before the migration has ended', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    shop.behaviours.migrate = { runMs: 50_000 }
+    const migrate = { kind: 'job', env: true, dependsOn: 'db' } as const
+    const services = { db: { ...db, env: true }, migrate, web: { ...web, dependsOn: 'migrate' } }
+    await shop.create(services)
+    shop.release(services)
+    await shop.succeed('deploy')
+    t.deepEqual(shop.events, ['-web', '-db', '+db', '+migrate', '-migrate', '+web'])
+  }),
+)
+
+test.serial('without depends_on, a cutover orders the services by their open ports', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    Object.assign(shop.behaviours, { db: { listenMs: 0, stopMs: 200 }, mail: { stopMs: 9000 } })
+    const services = { db, web: { env: true, more: web.more }, mail: {} }
+    await shop.create(services)
+    shop.release(services)
+    await shop.succeed('deploy --rehearse')
+    t.is(shop.takeStops(), 'mail routes web db')
+  }),
+)
+
+test.serial('a cutover and a move wait for a run, and an interrupted run fails instead of running again', (t) =>
+  simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    shop.behaviours.invoices = { runMs: 150_000 }
+    const services = { db, web, invoices }
+    await shop.create(services)
+    await shop.beginRun()
+    shop.release(services)
+    t.regex(await shop.succeed('deploy --rehearse'), /Waiting for job shop_invoices to end/)
+    t.is(shop.takeStops(), 'invoices routes web db')
+    t.is(shop.lastRun, JobResult.RUN_COMPLETE)
+
+    await shop.beginRun()
+    await shop.succeed(`volume move shop_data.group ${sim.containers('shop_db')[0]!.host.name === 'm1' ? 'w1' : 'm1'}`)
+    t.is(shop.lastRun, JobResult.RUN_COMPLETE)
+
+    shop.behaviours.invoices = { runMs: 3_600_000 }
+    await shop.beginRun()
+    await sim.clock.sleep(10_000)
+    shop.takeStops()
+    shop.release(services)
+    const { status, stderr } = await shop.run('deploy --rehearse --wait-timeout 90')
+    t.is(status, 1)
+    t.regex(stderr, /job shop_invoices did not end within .* --interrupt-jobs\nNo service and no data was changed/)
+    t.deepEqual(shop.events, [])
+
+    await shop.succeed('deploy --rehearse --interrupt-jobs')
+    await sim.clock.sleep(20_000)
+    t.false(shop.events.includes('+invoices'))
+    t.is(shop.lastRun, JobResult.RUN_FAILED)
+    t.regex((await shop.run('status')).stdout, /shop_invoices/)
+  }),
+)
+
+test.serial('a run with restart "no" is not repeated after a drain or the loss of its host', (t) =>
+  simulate({ hosts: ['m1', 'w1', 'w2'] }, async (sim) => {
+    const shop = new Shop(sim)
+    shop.behaviours.invoices = { runMs: 3_600_000 }
+    const more = { restart: 'no', deploy: { placement: { constraints: ['node.role==worker'] } } }
+    await shop.create({ db, invoices: { kind: 'scheduled job', more } })
+    for (const isDrain of [true, false]) {
+      await shop.beginRun()
+      const { host } = sim.containers('shop_invoices')[0]!
+      if (isDrain) await shop.succeed(`node update --availability drain ${host.name}`)
+      else void host.powerOff(600_000)
+      await sim.until('the run has failed', () => shop.lastRun === JobResult.RUN_FAILED, 120_000)
+      if (isDrain) await shop.succeed(`node update --availability active ${host.name}`)
+      await sim.clock.sleep(20_000)
+      t.deepEqual(sim.containers('shop_invoices').length, 0)
+    }
+  }),
+)
+
+test.serial('a planned restart holds requests for as long as the last start suggests', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    const services = { db, web }
+    await shop.create(services)
+    const limitsMs: number[] = []
+    sim.containerStarted.on(({ service }) => {
+      const { closure, holdLimitMs } = sim.view().get('domain', DOMAIN)!.routes[0]!
+      if (service === 'shop_web') limitsMs.push(closure?.holdLimitMs ?? holdLimitMs)
+    })
+    shop.release(services)
+    await shop.succeed('deploy')
+    shop.behaviours.web = { listenMs: 70_000 }
+    shop.release(services)
+    t.notRegex(await shop.succeed('deploy --rehearse'), /requests are held for only/)
+    await shop.succeed('stack rollback --with-data --force shop')
+    t.is(limitsMs[0], 60_000)
+    t.deepEqual(
+      limitsMs.slice(1).map((ms) => ms > 100_000 && ms < 150_000),
+      [true, true],
+    )
+    await sim.clock.sleep(1000)
+    t.is(sim.view().get('domain', DOMAIN)!.routes[0]!.holdLimitMs, 0)
+  }),
+)
+
+test.serial('new settings of backups restart no task, and no protection runs a completed job again', (t) =>
+  simulate({ hosts: ['m1', 'm2', 'm3'] }, async (sim) => {
+    const shop = new Shop(sim)
+    const restartsWithDb = { depends_on: { db: { condition: 'service_started', restart: true } } }
+    const migrate = { kind: 'job', mounts: ['db:/db'] } as const
+    await shop.create({ db, migrate, api: { more: restartsWithDb }, web: { dependsOn: 'migrate' } })
+    const started: string[] = []
+    sim.containerStarted.on(({ service }) => void started.push(service))
+    await shop.succeed('backup target add main /mnt/backups')
+    await shop.succeed('protect --backup daily')
+    t.notRegex(await shop.succeed('deploy'), /Restart /)
+    t.deepEqual(shop.events, [])
+    t.truthy(sim.view().byName('volume', 'shop_data.group')!.spec!.annotations!.labels['shoal.backup'])
+    await shop.succeed('protect --standby')
+    await shop.succeed('deploy')
+    t.false(started.includes('shop_migrate'))
+  }),
+)
