@@ -4,7 +4,9 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import test from 'ava'
 import { requireBtrfs } from '../support/btrfs.js'
+import { REBOOT_VOLUME, REPORTS_AFTER_REBOOT, rebootStackFile, reportsAfterReboot } from '../support/restart-contract.js'
 import { daemonLogs, fails, inTask, shoal, succeeds } from './backup-kit.js'
+import { storedDescriptions } from './stored-descriptions.js'
 import { type LabHost, lab, swarm, until, webImage } from './support.js'
 
 let cluster: Awaited<ReturnType<typeof lab>>
@@ -166,4 +168,26 @@ test.serial('a rehearsed release fails on the copy, is undone in production with
     60,
     async () => !/rehearsal/.test((await run('volume ls --cluster')) + (await run('network ls'))),
   )
+})
+
+test.serial('after a reboot, the daemon reports a volume and its points as the simulated one does', async (t) => {
+  t.timeout(600_000)
+  for (const release of [1, 2]) await run('stack deploy -c - reboot', rebootStackFile(image, release))
+  const nodeId = await run('info --format {{.Swarm.NodeID}}')
+  const points = (): Promise<string> => run(`volume points -q ${REBOOT_VOLUME}`).catch(() => '')
+  await until('the volume has a point', 60, points)
+  const task = await run('service ps -q --filter desired-state=running reboot_app')
+  await cluster.kill(host)
+  const before = await storedDescriptions(host, nodeId)
+
+  await cluster.start(host)
+  await until('the task is replaced, and the point is reported', 300, async () => {
+    const tasks = await run('service ps --filter desired-state=running --format {{.ID}}:{{.CurrentState}} reboot_app').catch(() => '')
+    return tasks.includes(':Running') && !tasks.includes(task.slice(0, 12)) && (await points()) !== ''
+  })
+  await cluster.kill(host)
+  const reports = reportsAfterReboot(before.at(-1)!, (await storedDescriptions(host, nodeId)).slice(before.length))
+  t.log(reports)
+  t.deepEqual(reports, REPORTS_AFTER_REBOOT.filter((report) => reports.includes(report)))
+  t.is(reports.at(-1), REPORTS_AFTER_REBOOT.at(-1))
 })

@@ -5,7 +5,8 @@ import { ACTIONS, FAULTS } from '../../integration/operations/generator.js'
 import { testSeed } from '../../support/seed.js'
 import type { Scenario } from './contract.js'
 import { PLANTS, planted } from './plants.js'
-import { ACTIONS as PROJECT_ACTIONS } from './projects/generator.js'
+import { type Action, ACTIONS as PROJECT_ACTIONS } from './projects/generated/actions.js'
+import { PROJECT_PLANTS } from './projects/generated/plants.js'
 import { type Result, runScenario } from './run.js'
 import { formatScenario, generate, parseScenario, scenarioOf } from './scenario.js'
 import { shrink } from './shrink.js'
@@ -29,7 +30,7 @@ async function passes(t: ExecutionContext, scenario: Scenario): Promise<Result> 
 test('every feature of the manager has actions', (t) => {
   const covered = [
     ...WORKLOADS.flatMap((workload) => (workload.actions.length > 0 && workload.features) || []),
-    ...PROJECT_ACTIONS.flatMap((action) => action.features ?? []),
+    ...Object.values<Action>(PROJECT_ACTIONS).flatMap((action) => action.features ?? []),
   ]
   t.deepEqual(
     MANAGER_FEATURES.map(([name]) => name).filter((name) => !covered.includes(name)),
@@ -65,8 +66,9 @@ test('a failure shrinks to the steps that cause it', async (t) => {
 })
 
 test('the planted bugs fit the code', (t) => {
-  for (const [name, { file }] of Object.entries(PLANTS))
-    t.notThrows(() => planted(name, readFileSync(`build/src/${file}`, 'utf8')))
+  for (const plants of [PLANTS, PROJECT_PLANTS])
+    for (const [name, { file }] of Object.entries(plants))
+      t.notThrows(() => planted(name, readFileSync(`build/src/${file}`, 'utf8'), plants))
 })
 
 test.serial('a scenario repeats exactly, also with certificates and backups, and another seed does not', async (t) => {

@@ -4,15 +4,18 @@
 import type { LoadHook } from 'node:module'
 import { join } from 'node:path'
 
-export interface Plant {
+export interface CodeChange {
   readonly bug: string
-  /** The check that usually finds it, and the steps that lead to it. */
-  readonly check: string
-  readonly steps: readonly string[]
   /** Relative to build/src. */
   readonly file: string
   /** Code, and its replacement. In that, BUG says whether the bug is active, and $& is the code. */
   readonly replace: readonly [string, string]
+}
+
+export interface Plant extends CodeChange {
+  /** The check that usually finds it, and the steps that lead to it. */
+  readonly check: string
+  readonly steps: readonly string[]
 }
 
 export const PLANTS: Readonly<Record<string, Plant>> = {
@@ -183,18 +186,21 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
 }
 
 /** @throws if the code has changed, so that the plant does not fit */
-export function planted(name: string, source: string): string {
+export function planted(name: string, source: string, plants: Readonly<Record<string, CodeChange>> = PLANTS): string {
   const {
     file,
     replace: [code, faulty],
-  } = PLANTS[name]!
+  } = plants[name]!
   if (!source.includes(code)) throw new Error(`${file} does not have "${code}"`)
   return source.replaceAll(code, faulty.replace('BUG', `globalThis.plantedBugs.includes('${name}')`))
 }
 
-export const load: LoadHook = async (url, context, next) => {
+/** Returns a loader hook that puts these bugs into the built code. */
+export const plantingHook = (plants: Readonly<Record<string, CodeChange>>): LoadHook => async (url, context, next) => {
   const loaded = await next(url, context)
-  const names = Object.keys(PLANTS).filter((key) => url.endsWith(join('/build/src', PLANTS[key]!.file)))
+  const names = Object.keys(plants).filter((key) => url.endsWith(join('/build/src', plants[key]!.file)))
   if (names.length === 0) return loaded
-  return { ...loaded, source: names.reduce((source, name) => planted(name, source), String(loaded.source)) }
+  return { ...loaded, source: names.reduce((source, name) => planted(name, source, plants), String(loaded.source)) }
 }
+
+export const load: LoadHook = plantingHook(PLANTS)

@@ -1,5 +1,6 @@
 import { MountType, type Task } from '#proto'
 import { Emitter, intBetween } from '../../../../src/common/index.js'
+import { DEFAULT_STOP_GRACE_MS } from '../../../../src/common/rules/spec-normal-form.js'
 import { expandContainerSpec } from '../../../../src/common/rules/task-template.js'
 import { secondWriterError, writersOnNode } from '../../../../src/common/rules/volume-writers.js'
 import { commandOf } from '../../../../src/engine/container/merge-config.js'
@@ -36,6 +37,8 @@ export interface Behaviour {
   /** Whether the container keeps a connection to the outside, as a tunnel does. */
   readonly connectsToOutside?: boolean
   readonly stopMs?: number
+  /** Handles the stop signal, in place of `stopMs`. The container is killed if it has not ended after its grace period. */
+  readonly onStopSignal?: () => void
   readonly cpus?: number
   /** The engine starts no second one on its volume. */
   readonly isDatabase?: boolean
@@ -213,6 +216,13 @@ export async function startContainer(container: Container, daemon: Daemon, behav
 
 /** Sends the stop signal, and waits for the exit. */
 export async function stopContainer(container: Container, { host, process }: Daemon): Promise<void> {
+  if (container.isRunning && container.behaviour.onStopSignal) {
+    const graceNs = container.task.spec?.container?.stopGracePeriod ?? null
+    const killMs = process.monotonic() + (graceNs === null ? DEFAULT_STOP_GRACE_MS : Number(graceNs) / 1e6)
+    container.behaviour.onStopSignal()
+    while (container.isRunning && process.monotonic() < killMs) await process.sleep(250)
+    return container.end(137)
+  }
   if (container.isRunning)
     await process.sleep(intBetween(host.sim.rng, 1, container.behaviour.stopMs ?? DEFAULT_STOP_MS))
   container.end(0)

@@ -3,7 +3,7 @@ import { Application, type Row, withRow } from './application.js'
 import { Checkout } from './checkout.js'
 import { checkListing, checkRepeatedDeploy, checkResult, isByLostVersion, snapshot } from './checks/commands.js'
 import { checkCompose, checkToolData, watchCompose } from './checks/compose.js'
-import { checkCopy, copyName, isAboutCopy } from './checks/copies.js'
+import { checkCopy, isAboutCopy } from './checks/copies.js'
 import { checkIsolation, checkQuota, DOWNLOADS, measureUsage, type Usage } from './checks/deployers.js'
 import { checkHistoryCommand, withEntryId } from './checks/history.js'
 import { changedHostnames, separatedServices } from './checks/one-host.js'
@@ -314,7 +314,7 @@ export class Operator {
   }
 
   async #settleAfter(stack: StackModel, command: Command, step: CommandStep): Promise<void> {
-    if (command.isDisturbed && (step.meanwhile?.fault || step.whileOff || step.whileIsolated))
+    if (command.isDisturbed && step.meanwhile?.fault)
       await this.#checkAfterFault(command.beganMs, () => this.#updates.follow(stack, command.checkout))
     await this.#terminal.awaitConcurrent()
     const hasEnded = command.status === 0 && !command.isDisturbed && !DETACHED.test(command.line)
@@ -443,18 +443,5 @@ export class Operator {
         throw remains(`shoal ${after.line} is still refused: ${lastLines(again.output)}`)
     }
     return command
-  }
-
-  /** Removes a stack whose state the model no longer knows. Nothing is checked. */
-  async abandon(stack: string): Promise<void> {
-    // A command that waits for the same cause is no further finding.
-    await this.#terminal.awaitConcurrent().catch(() => {})
-    for (const container of oneOffContainers(this.sim, stack)) container.end(0)
-    const own = [...this.checkouts.values()].filter(({ project }) => project.name === stack)
-    if (own[0]) await this.#terminal.run(`stack rm --volumes ${stack}`, own[0])
-    if (own[0]) await this.#terminal.run(`stack rm --volumes ${copyName(stack)}`, own[0])
-    for (const { name } of own) this.checkouts.delete(name)
-    this.model.stacks.delete(stack)
-    this.remedies = []
   }
 }

@@ -1,22 +1,24 @@
+// The fixed seeds of the project simulation (docs/internals/project-simulation.md).
 import test from 'ava'
-import { testSeed } from '../../../support/seed.js'
-import { runSeed, Tally } from './generator.js'
-import { readKnownFaults } from './known-faults.js'
+import { fixedFaults, readKnownFaults } from './generated/findings.js'
+import { runSeed } from './generated/seeds.js'
 
-/** The seeds go on until each of these has taken effect. The soak requires that of all actions. */
-const REQUIRED = ['release', 'bad release', 'replace', 'rollback', 'rollback with data', 'stack rm', 'kill']
-const SEEDS_MAX = 8
+/** Each seed, with a state that it has to reach. */
+const SEEDS: readonly (readonly [number, string])[] = [
+  [332, 'twin runs compared'],
+  [1263, 'data rollback: succeeded'],
+  [3471, 'action: bad setting'],
+  [11026, 'action: backup'],
+  [23218, 'power failure in state updating'],
+]
+const knownFaults = readKnownFaults()
 
-test.serial(
-  'under generated actions, only known faults violate a check, and the main actions take effect',
-  async (t) => {
-    t.timeout(900_000)
-    const [tally, knownFaults] = [new Tally(), readKnownFaults()]
-    const favoured = (): string[] => tally.withoutEffect.filter((name) => REQUIRED.includes(name))
-    for (let i = 0; i < SEEDS_MAX && favoured().length > 0; i++) {
-      const { violation, script } = await runSeed(testSeed() + i, { tally, knownFaults, favoured })
-      t.is(violation && `${violation.check}: ${violation.message}`, null, script)
-    }
-    t.deepEqual(favoured(), [])
-  },
-)
+for (const [seed, state] of SEEDS)
+  test.serial(`seed ${seed} meets only its known faults, and reaches "${state}"`, async (t) => {
+    t.timeout(600_000)
+    const { violation, met, reached } = await runSeed(seed, { knownFaults })
+    if (violation) return t.fail(`${violation}\nTo repeat it: npm run soak -- project-simulation --seed ${seed} --trace`)
+    const fixed = fixedFaults(knownFaults, seed, met)
+    if (fixed.length > 0) return t.fail(fixed.join('\n'))
+    t.true(reached.has(state), `it has reached only ${[...reached].join('; ')}`)
+  })

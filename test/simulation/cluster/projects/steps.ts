@@ -1,5 +1,5 @@
 // The steps of a scenario: what a person does on a laptop, what the application writes, and faults.
-import { Document, isSeq, parse, visit } from 'yaml'
+import { parse } from 'yaml'
 import type { Project } from './project.js'
 
 /** Everything that determines a run. */
@@ -63,10 +63,6 @@ export interface CommandStep {
   /** Whether the application writes to its data every second meanwhile. */
   readonly writes?: boolean | undefined
   readonly meanwhile?: Disturbance | undefined
-  /** A host that loses power shortly before the command, and starts again after it. */
-  readonly whileOff?: string
-  /** A host that loses its network shortly before the command, and has it again after it, or after a minute. */
-  readonly whileIsolated?: string
 }
 
 /** What happens just before a command sends one of its requests. */
@@ -141,17 +137,6 @@ export interface RehearsalStep {
   /** Whether the release is an image under the same tag, which the leader deploys by its schedule. */
   readonly isScheduled?: boolean
   readonly meanwhile?: Disturbance | undefined
-}
-
-/** Returns YAML with one line for each step. */
-export function formatScenario(scenario: Scenario): string {
-  const document = new Document(scenario, { aliasDuplicateObjects: false })
-  visit(document, {
-    Map(_, node, path) {
-      node.flow = isSeq(path.at(-1))
-    },
-  })
-  return document.toString({ lineWidth: 0 })
 }
 
 export function parseScenario(text: string): Scenario {

@@ -10,10 +10,6 @@ import { Violation } from './violation.js'
 
 /** A command that has not ended by then waits without a limit. In ms. */
 const COMMAND_LIMIT_MS = 20 * 60_000
-/** The time without power after which a node is down, in ms. */
-const NODE_DOWN_MS = 35_000
-/** How long a node stays isolated during a command that waits for it, in ms. */
-const ISOLATION_MS = 60_000
 /** The commands that wait for a migration without a limit. */
 const WAITS_FOR_MIGRATION =
   /^(deploy|stack wait|compose (up|start|restart)|service (update|rollback))(?!.*--wait-timeout)/
@@ -48,7 +44,7 @@ export class CommandTimeout extends Violation {
   }
 }
 
-type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile' | 'whileOff' | 'whileIsolated'> & {
+type Options = Pick<CommandStep, 'on' | 'as' | 'api' | 'meanwhile'> & {
   /** Carries out `meanwhile.publish`. */
   readonly publish?: (release: string) => Promise<unknown>
   /** Whether it runs during another command. */
@@ -79,20 +75,6 @@ export class Terminal {
 
   /** Runs a command in a checkout. @throws CommandTimeout if the command does not end */
   async run(line: string, checkout: Checkout, options: Options = {}): Promise<Command> {
-    const { whileOff, whileIsolated } = options
-    const host = whileOff || whileIsolated ? this.sim.host(whileOff ?? whileIsolated) : undefined
-    if (!host) return this.#run(line, checkout, options)
-    const command = this.sim.clock.sleep(NODE_DOWN_MS).then(() => this.#run(line, checkout, options))
-    const ended = command.then(ignore, ignore)
-    this.#concurrent.push(
-      whileOff
-        ? host.powerOff(ended)
-        : host.isolate(Promise.race([ended, this.sim.clock.sleep(NODE_DOWN_MS + ISOLATION_MS)])),
-    )
-    return { ...(await command), isDisturbed: true }
-  }
-
-  async #run(line: string, checkout: Checkout, options: Options): Promise<Command> {
     const { clock } = this.sim
     const { meanwhile, on: host = 'm1', as: user } = options
     const beganMs = clock.now()
@@ -201,7 +183,5 @@ export class Terminal {
 /** Adds the flag that answers a command's question, since the simulation has no terminal. */
 const confirmed = (line: string): string =>
   line.replace(/^(deploy|compose run)\b/, '$& --yes').replace(/^stack rollback(?!.*--(with-data|force))/, '$& --force')
-
-const ignore = (): void => {}
 
 export const lastLines = (output: string): string => output.trim().split('\n').slice(-3).join(' | ')

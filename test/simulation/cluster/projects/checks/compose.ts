@@ -12,8 +12,6 @@ import { Violation } from '../violation.js'
 /** The service in a profile that is never deployed. */
 export const TOOL = 'tool'
 
-export const isSecondCopy = ({ stderr }: Command): boolean => stderr.includes('would create a second copy')
-
 /** The running containers before a command: the tasks of each server, and those of `compose up`. */
 export interface Running {
   readonly tasks: ReadonlyMap<string, readonly Container[]>

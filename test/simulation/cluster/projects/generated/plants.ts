@@ -1,0 +1,38 @@
+// Bugs in conditions that protect data, to show that the generated projects find them. This module is also their loader hook.
+import type { LoadHook } from 'node:module'
+import { type CodeChange, plantingHook } from '../../plants.js'
+
+export const PROJECT_PLANTS: Readonly<Record<string, CodeChange>> = {
+  openPorts: {
+    bug: 'a cutover leaves published ports open',
+    file: 'manager/objects/cutover.js',
+    replace: ["return stack !== '' &&", "return !BUG && stack !== '' &&"],
+  },
+  earlyTunnel: {
+    bug: 'a tunnel runs during a cutover',
+    file: 'manager/objects/cutover.js',
+    replace: ['deployment.project.rehearsal.deferredServices.includes(', '!BUG && $&'],
+  },
+  skippedRestore: {
+    bug: 'an undo takes the data for restored',
+    file: 'manager/deploys/rehearsals/cutover-restore.js',
+    replace: ['!isRestored(volume)', '!BUG && $&'],
+  },
+  uncommittedStandby: {
+    bug: 'the standby gets the data of a cutover that can still be undone',
+    file: 'worker/volumes/standby/sender.js',
+    replace: ['!cutover || cutover.isCommitted', 'BUG || $&'],
+  },
+  lossBound: {
+    bug: 'a failover states a tenth of the time that it has lost',
+    file: 'manager/volumes/promote-standby.js',
+    replace: ['Math.ceil(maxLossMs)', 'Math.ceil(BUG ? maxLossMs / 10 : maxLossMs)'],
+  },
+  repeatedJob: {
+    bug: 'a rollback runs the job of the earlier release',
+    file: 'manager/deploys/stacks/apply.js',
+    replace: ['if (step.isComplete)', 'if (!BUG && step.isComplete)'],
+  },
+}
+
+export const load: LoadHook = plantingHook(PROJECT_PLANTS)
