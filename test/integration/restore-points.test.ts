@@ -4,7 +4,12 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import test from 'ava'
 import { requireBtrfs } from '../support/btrfs.js'
-import { REBOOT_VOLUME, REPORTS_AFTER_REBOOT, rebootStackFile, reportsAfterReboot } from '../support/restart-contract.js'
+import {
+  REBOOT_VOLUME,
+  REPORTS_AFTER_REBOOT,
+  rebootStackFile,
+  reportsAfterReboot,
+} from '../support/restart-contract.js'
 import { daemonLogs, fails, inTask, shoal, succeeds } from './backup-kit.js'
 import { storedDescriptions } from './stored-descriptions.js'
 import { type LabHost, lab, swarm, until, webImage } from './support.js'
@@ -182,12 +187,17 @@ test.serial('after a reboot, the daemon reports a volume and its points as the s
 
   await cluster.start(host)
   await until('the task is replaced, and the point is reported', 300, async () => {
-    const tasks = await run('service ps --filter desired-state=running --format {{.ID}}:{{.CurrentState}} reboot_app').catch(() => '')
+    const tasks = await run(
+      'service ps --filter desired-state=running --format {{.ID}}:{{.CurrentState}} reboot_app',
+    ).catch(() => '')
     return tasks.includes(':Running') && !tasks.includes(task.slice(0, 12)) && (await points()) !== ''
   })
   await cluster.kill(host)
   const reports = reportsAfterReboot(before.at(-1)!, (await storedDescriptions(host, nodeId)).slice(before.length))
   t.log(reports)
-  t.deepEqual(reports, REPORTS_AFTER_REBOOT.filter((report) => reports.includes(report)))
+  t.deepEqual(
+    reports,
+    REPORTS_AFTER_REBOOT.filter((report) => reports.includes(report)),
+  )
   t.is(reports.at(-1), REPORTS_AFTER_REBOOT.at(-1))
 })

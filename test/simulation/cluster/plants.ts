@@ -196,11 +196,13 @@ export function planted(name: string, source: string, plants: Readonly<Record<st
 }
 
 /** Returns a loader hook that puts these bugs into the built code. */
-export const plantingHook = (plants: Readonly<Record<string, CodeChange>>): LoadHook => async (url, context, next) => {
-  const loaded = await next(url, context)
-  const names = Object.keys(plants).filter((key) => url.endsWith(join('/build/src', plants[key]!.file)))
-  if (names.length === 0) return loaded
-  return { ...loaded, source: names.reduce((source, name) => planted(name, source, plants), String(loaded.source)) }
-}
+export const plantingHook =
+  (plants: Readonly<Record<string, CodeChange>>): LoadHook =>
+  async (url, context, next) => {
+    const loaded = await next(url, context)
+    const names = Object.keys(plants).filter((key) => url.endsWith(join('/build/src', plants[key]!.file)))
+    if (names.length === 0) return loaded
+    return { ...loaded, source: names.reduce((source, name) => planted(name, source, plants), String(loaded.source)) }
+  }
 
 export const load: LoadHook = plantingHook(PLANTS)

@@ -8,7 +8,7 @@ import { simulate } from './run.js'
 const IMAGE = 'registry.example.com/app:1'
 
 test.serial('after a reboot, the simulated daemon reports a volume and its points as a real one does', (t) =>
-  simulate({ hosts: ['m1'] }, async (sim) => {
+  simulate({ hosts: ['m1'], readsPointsLate: true }, async (sim) => {
     const host = sim.host('m1')!
     const checkout = new Checkout(sim, 'reboot')
     sim.registry.publish(IMAGE)

@@ -38,6 +38,8 @@ export interface SimulationOptions {
   /** Of the hosts' packages at the start. */
   readonly version?: string
   readonly cluster?: Partial<ClusterSpec>
+  /** Whether the leader can act on a rebooted node's first report, which lacks the restore points, as it can with real disks. */
+  readonly readsPointsLate?: boolean
   /** Gets the steps, the changes of the store and the daemons' logs. */
   readonly trace?: ((line: string) => void) | undefined
 }

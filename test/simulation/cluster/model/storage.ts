@@ -6,6 +6,8 @@ import type { Host } from './host.js'
 import type { Process } from './process.js'
 
 const LAYER_TOOL = '/usr/lib/shoal/shoal-layer'
+/** How long it takes to read a volume's restore points after a reboot. That is longer than a pass of the leader's loops. */
+const POINT_LOAD_MS = 250
 
 /** The real volume service of one daemon, on its host's disk. */
 export class Storage {
@@ -25,6 +27,11 @@ export class Storage {
       { root: this.path(VOLUME_ROOT), layerTool: this.path(LAYER_TOOL) },
       { clock, logger, rng: sim.rng, boot: { id: () => `boot${boots}`, uptimeMs: () => sim.time.now } },
     )
+    if (sim.options.readsPointsLate && boots > 0) {
+      const { points } = this.volumes.copies
+      const load = points.load.bind(points)
+      points.load = (name) => clock.sleep(POINT_LOAD_MS).then(() => load(name))
+    }
     // The result is cached for the whole process. Read later, it would make a snapshot take more steps in the first run.
     void cgroupMounts()
   }

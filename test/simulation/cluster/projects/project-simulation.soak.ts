@@ -8,6 +8,8 @@ import { REQUIRED_STATES, runSeed, Totals, wholeNumber } from './generated/seeds
 
 /** The default number of actions. A run of at least this length has to reach all required states. */
 const LONG_RUN_ACTIONS = 2000
+/** A long run fails while one of these has a known fault. */
+const DATA_CHECKS = ['rows', 'schema', 'writers', 'isolation', 'undo', 'status']
 
 const { values } = parseArgs({
   options: {
@@ -20,7 +22,8 @@ const { values } = parseArgs({
 })
 const listed = readKnownFaults()
 const unknown = values.report.find((name) => name !== 'all' && !listed.some((fault) => fault.name === name))
-if (unknown) throw new Error(`no known fault "${unknown}": choose from all, ${listed.map(({ name }) => name).join(', ')}`)
+if (unknown)
+  throw new Error(`no known fault "${unknown}": choose from all, ${listed.map(({ name }) => name).join(', ')}`)
 if (values.known && (values.seed || values.actions))
   throw new Error('--known runs the seeds of the known faults: remove --seed and --actions')
 const knownFaults = listed.filter(({ name }) => !values.report.includes(name) && !values.report.includes('all'))
@@ -40,7 +43,11 @@ else for (let seed = soakSeed(values.seed); totals.actionCount < actionsMax; see
 
 const missing = REQUIRED_STATES.filter((state) => !totals.reached.has(state))
 if (totals.runCount > 1 && missing.length > 0) console.log(`not reached: ${missing.join('; ')}`)
-if (totals.actionCount >= LONG_RUN_ACTIONS && missing.length > 0) errors.push('a long run has to reach all required states')
+if (totals.actionCount >= LONG_RUN_ACTIONS && missing.length > 0)
+  errors.push('a long run has to reach all required states')
+if (totals.actionCount >= LONG_RUN_ACTIONS)
+  for (const { name } of listed.filter(({ check }) => DATA_CHECKS.includes(check)))
+    errors.push(`known fault ${name} is a wrong result or lost data, which has to be fixed`)
 for (const error of errors) console.log(error)
 totals.print()
 process.exitCode = totals.failureCount + errors.length > 0 ? 1 : 0

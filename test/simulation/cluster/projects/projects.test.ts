@@ -5,6 +5,8 @@ import { runSeed } from './generated/seeds.js'
 
 /** Each seed, with a state that it has to reach. */
 const SEEDS: readonly (readonly [number, string])[] = [
+  [2, 'action: release'],
+  [40, 'twin runs compared'],
   [332, 'twin runs compared'],
   [1263, 'data rollback: succeeded'],
   [3471, 'action: bad setting'],
@@ -17,7 +19,8 @@ for (const [seed, state] of SEEDS)
   test.serial(`seed ${seed} meets only its known faults, and reaches "${state}"`, async (t) => {
     t.timeout(600_000)
     const { violation, met, reached } = await runSeed(seed, { knownFaults })
-    if (violation) return t.fail(`${violation}\nTo repeat it: npm run soak -- project-simulation --seed ${seed} --trace`)
+    if (violation)
+      return t.fail(`${violation}\nTo repeat it: npm run soak -- project-simulation --seed ${seed} --trace`)
     const fixed = fixedFaults(knownFaults, seed, met)
     if (fixed.length > 0) return t.fail(fixed.join('\n'))
     t.true(reached.has(state), `it has reached only ${[...reached].join('; ')}`)

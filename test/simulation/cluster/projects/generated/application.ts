@@ -82,12 +82,16 @@ export class Application {
   /** The release in the web server's specification. */
   storedRelease(): Release | undefined {
     const image = this.sim.service(`${this.project.name}_web`)?.spec?.task?.container?.image ?? ''
-    return this.#releases.get(image.split('@')[1] ?? '') ?? [...this.#releases.values()][Number(image.split(':')[1]) - 1]
+    return (
+      this.#releases.get(image.split('@')[1] ?? '') ?? [...this.#releases.values()][Number(image.split(':')[1]) - 1]
+    )
   }
 
   /** The running programs of a service, by default in production. */
   running(service: string, stack = this.project.name): Program[] {
-    return this.#programs.filter((program) => program.isRunning && program.service === service && program.stack === stack)
+    return this.#programs.filter(
+      (program) => program.isRunning && program.service === service && program.stack === stack,
+    )
   }
 
   /** Whether no command, fault, deployment, update, move, restore or migration is in progress. */
@@ -157,7 +161,8 @@ export class Application {
   #onVolume(volume: Volume, old: Volume): void {
     this.rows.onVolume(volume, old)
     if (volume.home !== old.home) this.homes.push(volume.home)
-    const isPointRestored = volume.pointRestore?.id !== old.pointRestore?.id && volume.pointRestore && !this.deployments.running
+    const isPointRestored =
+      volume.pointRestore?.id !== old.pointRestore?.id && volume.pointRestore && !this.deployments.running
     const isBackupRestored = volume.copyId !== old.copyId && this.rows.requestedBackupMs !== null
     if (isPointRestored || isBackupRestored) this.operation = 'restore'
     if (volume.copyId === old.copyId || volume.lastFailover?.copyId !== volume.copyId) return

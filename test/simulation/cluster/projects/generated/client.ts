@@ -36,7 +36,10 @@ export class Client {
     const servers = this.app.running('web').filter((web) => web.isListening && this.#isReachable(web))
     const direct =
       this.#behindGateway() ??
-      servers.find(({ container: { isTask, task, arePortsClosed } }) => !isTask || (task.endpoint?.ports.length && !arePortsClosed))
+      servers.find(
+        ({ container: { isTask, task, arePortsClosed } }) =>
+          !isTask || (task.endpoint?.ports.length && !arePortsClosed),
+      )
     if (direct) this.#write(direct)
     else if (servers[0] && this.app.running('tunnel').some((tunnel) => this.#isReachable(tunnel)))
       this.#write(servers[0], { isTunnelled: true })
@@ -55,7 +58,9 @@ export class Client {
     if (![...sim.state(Gateways).openDomains].some(isOpen)) return undefined
     const ready = this.app.running('web').filter((web) => {
       const task = sim.view().get('task', web.container.id)
-      return task && isRunning(task) && isPortOpen(task.status!.listening, 80) && web.isListening && this.#isReachable(web)
+      return (
+        task && isRunning(task) && isPortOpen(task.status!.listening, 80) && web.isListening && this.#isReachable(web)
+      )
     })
     return ready[(this.served + this.failed) % ready.length]
   }

@@ -5,7 +5,16 @@ import type { Simulation } from '../../simulation.js'
 export const KNOWN_FAULTS_FILE = 'test/simulation/cluster/projects/generated/known-faults.txt'
 
 /** The checks of docs/internals/project-simulation.md, "Checks". */
-export type CheckName = 'rows' | 'schema' | 'writers' | 'isolation' | 'undo' | 'status' | 'outcome' | 'liveness' | 'twin'
+export type CheckName =
+  | 'rows'
+  | 'schema'
+  | 'writers'
+  | 'isolation'
+  | 'undo'
+  | 'status'
+  | 'outcome'
+  | 'liveness'
+  | 'twin'
 
 export interface Finding {
   readonly check: CheckName
@@ -39,8 +48,6 @@ export const readKnownFaults = (): KnownFault[] => parseKnownFaults(readFileSync
 export const knownFaultOf = (faults: readonly KnownFault[], { check, tags }: Finding): KnownFault | undefined =>
   faults.find((fault) => fault.check === check && fault.tags.every((tag) => tags.includes(tag)))
 
-export const findingText = ({ check, tags, message }: Finding): string => `${check} [${tags.join(', ')}]: ${message}`
-
 /** Returns a message for each known fault that its seed has not met. `met` has the names of those that it has. */
 export const fixedFaults = (faults: readonly KnownFault[], seed: number, met: ReadonlySet<string>): string[] =>
   faults
@@ -60,8 +67,10 @@ export class Findings {
   /** Ends the run, unless the finding is a known fault. */
   report(finding: Finding): void {
     const known = knownFaultOf(this.knownFaults, finding)
-    if (!known) return this.sim.fail(finding.check, `[${finding.tags.join(', ')}] ${finding.message}`)
-    this.sim.log(`known fault ${known.name}: ${findingText(finding)}`)
-    this.met.add(known.name)
+    const text = `[${finding.tags.join(', ')}] ${finding.message}`
+    if (known) {
+      this.sim.log(`known fault ${known.name}: ${finding.check}: ${text}`)
+      this.met.add(known.name)
+    } else this.sim.fail(finding.check, text)
   }
 }

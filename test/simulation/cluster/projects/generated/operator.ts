@@ -89,7 +89,9 @@ export class Operator {
       const records = app.deployments.all.slice(count)
       // A command that has nothing to change stores no deployment.
       if (records.length === 0) return hasRelease(app.storedRelease()?.number)
-      return records.some(({ deployment, release }) => deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && hasRelease(release))
+      return records.some(
+        ({ deployment, release }) => deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && hasRelease(release),
+      )
     })
   }
 
@@ -130,7 +132,10 @@ export class Operator {
   /** The project's specifications, and the identity of its data. */
   #state(): string {
     const { sim, project } = this.app
-    const services = sim.view().list('service').filter(({ spec }) => stackOf(spec) === project.name)
+    const services = sim
+      .view()
+      .list('service')
+      .filter(({ spec }) => stackOf(spec) === project.name)
     const volume = dataVolume(sim, project.name)
     return JSON.stringify([services.map(({ spec, halt }) => [spec, halt]), volume?.copyId, volume?.pointRestore?.id])
   }

@@ -83,7 +83,12 @@ export function drawPlan(seed: number): Plan {
     const release = drawRelease(rng)
     const hasCutover = action === 'release' && protection.rehearsal !== 'none'
     const fault = chance(rng, rates.fault) ? drawFault(rng, hasCutover ? release : null) : undefined
-    return { action, release, fault, nextAfterMs: chance(rng, rates.overlap) ? intBetween(rng, 3000, 40_000) : undefined }
+    return {
+      action,
+      release,
+      fault,
+      nextAfterMs: chance(rng, rates.overlap) ? intBetween(rng, 3000, 40_000) : undefined,
+    }
   })
   const startsWithCompose = project.replicas === 1 && chance(rng, 0.15)
   return { seed, hosts, project, protection, startsWithCompose, hasSecondProject: chance(rng, 0.15), steps }
@@ -135,7 +140,13 @@ function drawFault(rng: Rng, release: Omit<Release, 'number'> | null): Fault {
   const states = CUTOVER_STATES.filter((state) => !unreached.includes(state))
   const at = release && chance(rng, 0.8) ? pick(rng, states) : intBetween(rng, 1, release ? 100 : 25)
   const delayMs = at === 'updating' ? intBetween(rng, 0, 8000) : 0
-  return { kind, victim: pick(rng, ['leader', 'home', 'home'] as const), durationMs: pick(rng, [5000, 50_000]), at, delayMs }
+  return {
+    kind,
+    victim: pick(rng, ['leader', 'home', 'home'] as const),
+    durationMs: pick(rng, [5000, 50_000]),
+    at,
+    delayMs,
+  }
 }
 
 /** The plan of a twin run's protected half. */

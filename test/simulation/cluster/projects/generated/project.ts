@@ -90,7 +90,8 @@ export function composeFile(project: Project, image: string, setting: string): s
       deploy: { replicas, update_config: { monitor, delay: `${updateDelayMs}ms` } },
     },
     worker: workMs > 0 ? { ...server, image, depends_on: onDatabase, stop_grace_period: '5m' } : undefined,
-    tunnel: project.ingress === 'tunnel' ? { ...server, image: TUNNEL_IMAGE, environment: { PROJECT: name } } : undefined,
+    tunnel:
+      project.ingress === 'tunnel' ? { ...server, image: TUNNEL_IMAGE, environment: { PROJECT: name } } : undefined,
     invoices: project.hasInvoices
       ? {
           image: imageOf(project, 1),

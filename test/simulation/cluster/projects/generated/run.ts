@@ -56,7 +56,7 @@ export async function withProject(
 ): Promise<Result> {
   const { seed, hosts } = plan
   let simulation: Simulation | undefined
-  const options = { seed, hosts, workloads: [COMMIT_CHECKS], trace, hasStacks: !!trace }
+  const options = { seed, hosts, workloads: [COMMIT_CHECKS], readsPointsLate: true, trace, hasStacks: !!trace }
   const { violations, digest } = await execute(options, async (sim) => {
     simulation = sim
     sim.state(Findings).knownFaults = knownFaults
@@ -66,7 +66,8 @@ export async function withProject(
       await monitoring.alerts.add(AlertReceiver.create({ name: 'ops', webhookUrl: WEBHOOK_URL }))
     })
     const operator = await deployFirst(sim, plan.project, plan.protection, plan.startsWithCompose)
-    const second = plan.hasSecondProject && (await deployFirst(sim, { ...SIMPLE_PROJECT, name: 'shop_eu' }, NO_PROTECTION))
+    const second =
+      plan.hasSecondProject && (await deployFirst(sim, { ...SIMPLE_PROJECT, name: 'shop_eu' }, NO_PROTECTION))
     if (second) second.app.isUnchanging = true
     if (operator) await script(operator)
   })
@@ -131,7 +132,8 @@ export async function checkLiveness(operator: Operator, rehearsal = operator.pro
   await sim.until('all hosts are connected', () => sim.leader() && sim.hosts.every(({ isConnected }) => isConnected))
   if (app.wasDisturbed(sim.time.now)) await sim.clock.sleep(20_000)
   if (deployments.running) await operator.run(`stack cancel ${project.name}`).then(() => operator.settle())
-  if (sim.service(`${project.name}_web`)?.halt || sim.service(`${project.name}_db`)?.halt) await operator.run('compose start')
+  if (sim.service(`${project.name}_web`)?.halt || sim.service(`${project.name}_db`)?.halt)
+    await operator.run('compose start')
   sim.next('action')
   sim.log('action: the last release')
   const beganMs = sim.time.now
@@ -148,7 +150,10 @@ export async function checkLiveness(operator: Operator, rehearsal = operator.pro
   const { served } = client
   const defect = (): string | false => {
     const names = (['service', 'volume', 'network'] as const).flatMap((kind) =>
-      sim.view().list(kind).map(({ spec }) => spec?.annotations?.name ?? ''),
+      sim
+        .view()
+        .list(kind)
+        .map(({ spec }) => spec?.annotations?.name ?? ''),
     )
     const servers = app.running('web').filter(({ release, status }) => release.number === number && status === 200)
     if (servers.length !== project.replicas || client.served === served) return 'does not serve'

@@ -50,7 +50,12 @@ export class SchemaChecks {
     if (schema === `${number}`) return
     const cutoverId = activeCutover(closingDeployment(this.app.sim.view(), this.app.project.name))?.id
     const last = this.#lastMigration
-    if (cutoverId && last?.cutoverId === cutoverId && last.program.container.exit?.isInterrupted && schema === number + UNFINISHED)
+    if (
+      cutoverId &&
+      last?.cutoverId === cutoverId &&
+      last.program.container.exit?.isInterrupted &&
+      schema === number + UNFINISHED
+    )
       this.app.report('schema', `a cutover goes on from schema ${schema}, whose migration was lost with its host`, [
         'migration resumed',
       ])
@@ -94,7 +99,8 @@ export class SchemaChecks {
   #presentCause(): Cause {
     const { sim, project, deployments, operation } = this.app
     const rehearsal = deployments.all.at(-1)?.deployment.project?.rehearsal
-    if (operation !== 'rehearsed deploy' || !rehearsal?.cutover || !rehearsal.restoreObstacle) return { operation, tags: [] }
+    if (operation !== 'rehearsed deploy' || !rehearsal?.cutover || !rehearsal.restoreObstacle)
+      return { operation, tags: [] }
     const points = pointsOf(sim.view(), dataVolume(sim, project.name)!)
     const hasPoint = points.some(({ id }) => id === rehearsal.cutover!.id)
     return { operation, tags: ['not restored', hasPoint ? 'point exists' : 'point deleted'] }
