@@ -31,6 +31,14 @@ const actionsMax = wholeNumber('--actions', values.actions) ?? (values.seed ? 1 
 const totals = new Totals()
 const errors: string[] = []
 
+const missingStates = (): string[] => REQUIRED_STATES.filter((state) => !totals.reached.has(state))
+
+/** A long run that lacks a rare state goes on, for at most as many actions again. */
+function isDone(): boolean {
+  const isIncomplete = actionsMax >= LONG_RUN_ACTIONS && missingStates().length > 0
+  return totals.actionCount >= (isIncomplete ? 2 : 1) * actionsMax
+}
+
 async function run(seed: number): Promise<void> {
   if (values.trace) console.log(JSON.stringify(drawPlan(seed)))
   const result = await runSeed(seed, { knownFaults, trace: values.trace ? console.log : undefined })
@@ -39,9 +47,9 @@ async function run(seed: number): Promise<void> {
 }
 
 if (values.known) for (const seed of new Set(listed.map((fault) => fault.seed))) await run(seed)
-else for (let seed = soakSeed(values.seed); totals.actionCount < actionsMax; seed++) await run(seed)
+else for (let seed = soakSeed(values.seed); !isDone(); seed++) await run(seed)
 
-const missing = REQUIRED_STATES.filter((state) => !totals.reached.has(state))
+const missing = missingStates()
 if (totals.runCount > 1 && missing.length > 0) console.log(`not reached: ${missing.join('; ')}`)
 if (totals.actionCount >= LONG_RUN_ACTIONS && missing.length > 0)
   errors.push('a long run has to reach all required states')
