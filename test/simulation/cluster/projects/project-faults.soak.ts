@@ -6,13 +6,10 @@ import type { Simulation } from '../simulation.js'
 import { dataVolume } from './generated/database.js'
 import type { Fault } from './generated/faults.js'
 import { readKnownFaults } from './generated/findings.js'
-import { NO_PROTECTION, type Plan, SIMPLE_PROJECT, type Step } from './generated/plan.js'
+import { NO_PROTECTION, outageMs, type Plan, SIMPLE_PROJECT, type Step } from './generated/plan.js'
 import { GOOD_RELEASE } from './generated/project.js'
 import { checkLiveness, runSteps, withProject } from './generated/run.js'
 import { Totals, wholeNumber } from './generated/seeds.js'
-
-/** How long the victim is off, in ms. The managers find it down in that time, and a standby takes over. */
-const OFF_MS = 45_000
 
 const stepOf = (action: Step['action']): Step => ({ action, release: GOOD_RELEASE })
 /** The steps of each operation. The fault is in the last one. */
@@ -53,7 +50,7 @@ for (const operation of chosen('--operation', values.operation, Object.keys(OPER
   console.log(`${operation}: ${commitCount} commits`)
   for (const victim of chosen('--victim', values.victim, ['leader', 'home'] as const))
     for (let at = first; at <= last; at++) {
-      const fault: Fault = { kind: 'power failure', victim, durationMs: OFF_MS, at, delayMs: 0 }
+      const fault: Fault = { kind: 'power failure', victim, durationMs: outageMs(plan.protection), at, delayMs: 0 }
       const steps = OPERATIONS[operation]!.map((step, i, all) => (i === all.length - 1 ? { ...step, fault } : step))
       const result = await withProject(plan, options, async (operator) => {
         await separateLeader(operator.app.sim)

@@ -5,10 +5,9 @@ import { runSeed } from './generated/seeds.js'
 
 /** Each seed, with a state that it has to reach. */
 const SEEDS: readonly (readonly [number, string])[] = [
-  [2, 'action: release'],
-  [40, 'twin runs compared'],
   [332, 'twin runs compared'],
   [1263, 'data rollback: succeeded'],
+  [1763, 'failover in a cutover'],
   [3471, 'action: bad setting'],
   [11026, 'action: backup'],
   [23218, 'power failure in state updating'],

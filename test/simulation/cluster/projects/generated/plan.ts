@@ -61,6 +61,9 @@ const FOLLOW_UPS: Partial<Record<ActionName, readonly ActionName[]>> = {
   'change a setting': ['bad setting', 'release'],
 }
 
+/** The duration of a long fault, in ms. The managers find the host down in that time, and a standby takes over. */
+export const outageMs = ({ hasStandby }: Protection): number => (hasStandby ? 90_000 : 50_000)
+
 /** Whether a seed is a twin run: one good release, with a protection and without it. */
 export const isTwinSeed = (seed: number): boolean => seed % 4 === 0
 
@@ -82,7 +85,7 @@ export function drawPlan(seed: number): Plan {
   const steps = drawActions(rng).map((action): Step => {
     const release = drawRelease(rng)
     const hasCutover = action === 'release' && protection.rehearsal !== 'none'
-    const fault = chance(rng, rates.fault) ? drawFault(rng, hasCutover ? release : null) : undefined
+    const fault = chance(rng, rates.fault) ? drawFault(rng, protection, hasCutover ? release : null) : undefined
     return {
       action,
       release,
@@ -132,7 +135,7 @@ function drawRelease(rng: Rng): Omit<Release, 'number'> {
 }
 
 /** `release` is that of an action with a cutover. Most of its faults are in a state that this release reaches. */
-function drawFault(rng: Rng, release: Omit<Release, 'number'> | null): Fault {
+function drawFault(rng: Rng, protection: Protection, release: Omit<Release, 'number'> | null): Fault {
   const kind = chance(rng, 0.55)
     ? 'power failure'
     : pick(rng, ['daemon crash', 'partition', 'cancel', 'SIGINT', 'SIGKILL'] as const)
@@ -143,7 +146,7 @@ function drawFault(rng: Rng, release: Omit<Release, 'number'> | null): Fault {
   return {
     kind,
     victim: pick(rng, ['leader', 'home', 'home'] as const),
-    durationMs: pick(rng, [5000, 50_000]),
+    durationMs: pick(rng, [5000, outageMs(protection)]),
     at,
     delayMs,
   }
