@@ -27,6 +27,8 @@ export interface Behaviour {
    * health check.
    */
   readonly listenMs?: number
+  /** By default, a container has a health check unless it has `listenMs`. */
+  readonly hasHealthCheck?: boolean
   readonly exitCode?: number
   /** The status of the response to `shoal.domain.check`, by default 200. */
   readonly checkStatus?: number

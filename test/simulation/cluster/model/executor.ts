@@ -144,8 +144,8 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
     },
     listeningPorts: async () => containers.get(task.id)?.listeningPorts ?? null,
     async observe() {
-      const { listeningPorts: ports } = requireContainer()
-      return { ports, hasHealthCheck: ports === null }
+      const { listeningPorts: ports, behaviour } = requireContainer()
+      return { ports, hasHealthCheck: behaviour.hasHealthCheck ?? ports === null }
     },
     request: ({ Path }, signal) => requireContainer().respond(Path, process, signal),
     async status() {

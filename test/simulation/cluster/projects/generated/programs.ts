@@ -84,19 +84,26 @@ export class Program {
       // The check of the rows finds this line if a copy has got production's directory.
       if (!this.isProduction) appendLine(this.container, 'rows', `${this.stack}/0`)
       const listenMs = project.databaseStartMs
-      return { listenMs, ...(project.hasHealthChecks && { startMs: listenMs }), onStopSignal: this.#stopAfter(500) }
+      const hasHealthCheck = project.hasHealthChecks
+      return {
+        listenMs,
+        hasHealthCheck,
+        ...(hasHealthCheck && { startMs: listenMs }),
+        onStopSignal: this.#stopAfter(500),
+      }
     }
     if (this.service === 'web') {
       run(() => this.#serve())
       const listenMs = project.migration === 'job' ? WEB_START_MS : NEVER_MS
-      const startMs = WEB_START_MS + (hasWebHealthCheck(project) ? project.warmUpMs : 0)
-      return { listenMs, startMs, checkStatus: 503, onStopSignal: this.#stopAfter(500) }
+      const hasHealthCheck = hasWebHealthCheck(project)
+      const startMs = WEB_START_MS + (hasHealthCheck ? project.warmUpMs : 0)
+      return { listenMs, hasHealthCheck, startMs, checkStatus: 503, onStopSignal: this.#stopAfter(500) }
     }
     if (this.service === 'worker') {
       run(() => this.#work())
-      return { onStopSignal: this.#stopAfter(project.workMs + 2 * POLL_MS) }
+      return { listenMs: NEVER_MS, onStopSignal: this.#stopAfter(project.workMs + 2 * POLL_MS) }
     }
-    if (this.service === 'tunnel') return { connectsToOutside: true }
+    if (this.service === 'tunnel') return { listenMs: NEVER_MS, connectsToOutside: true }
     run(() => (this.service === 'migrate' ? this.#runMigrationJob() : this.#writeInvoices()))
     return { startMs: 1 }
   }
