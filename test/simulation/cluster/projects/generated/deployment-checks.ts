@@ -6,6 +6,9 @@ import { BAD_SETTING } from './project.js'
 
 const { DEPLOYMENT_FAILED, DEPLOYMENT_ROLLED_BACK, DEPLOYMENT_ROLLBACK_FAILED } = DeploymentState
 
+/** Why a program has failed. */
+export type ErrorCause = 'defect' | 'exit without database' | 'database lost in a migration'
+
 /** What the commits have shown of one deployment. */
 export interface DeploymentRecord {
   deployment: Deployment
@@ -37,7 +40,7 @@ export class DeploymentChecks {
   /** The oldest first. */
   readonly all: DeploymentRecord[] = []
   /** The last time at which a program has failed, by cause. */
-  readonly #errorMs = { defect: -1, 'no database': -1 }
+  readonly #errorMs = { defect: -1, 'exit without database': -1, 'database lost in a migration': -1 }
   #stateSinceMs = 0
 
   constructor(private readonly app: Application) {}
@@ -46,13 +49,13 @@ export class DeploymentChecks {
     return this.all.findLast(({ deployment }) => isDeploying(deployment))
   }
 
-  noteError(cause: 'defect' | 'no database'): void {
+  noteError(cause: ErrorCause): void {
     this.#errorMs[cause] = this.app.sim.time.now
   }
 
   /** The tags that say why programs have exited since a time, other than by their defects. */
   exitTags(sinceMs: number): string[] {
-    return this.#errorMs['no database'] >= sinceMs ? ['exit without database'] : []
+    return Object.entries(this.#errorMs).flatMap(([cause, ms]) => (cause !== 'defect' && ms >= sinceMs ? cause : []))
   }
 
   onServiceChange(): void {

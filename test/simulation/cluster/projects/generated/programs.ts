@@ -13,6 +13,7 @@ import {
   variableOf,
   writeFile,
 } from './database.js'
+import type { ErrorCause } from './deployment-checks.js'
 import { BAD_SETTING, type Defect, hasWebHealthCheck, RELEASE_FILE, type Release } from './project.js'
 
 const POLL_MS = 1000
@@ -126,7 +127,7 @@ export class Program {
   }
 
   /** Exits with status 1. Never resolves. */
-  #fail(cause: 'defect' | 'no database'): Promise<void> {
+  #fail(cause: ErrorCause): Promise<void> {
     this.app.deployments.noteError(cause)
     this.container.end(1)
     return new Promise(() => {})
@@ -134,7 +135,7 @@ export class Program {
 
   async #connect(timeoutMs: number): Promise<Program> {
     for (let waitedMs = 0; !this.database; waitedMs += POLL_MS)
-      await (waitedMs < timeoutMs ? this.#sleep(POLL_MS) : this.#fail('no database'))
+      await (waitedMs < timeoutMs ? this.#sleep(POLL_MS) : this.#fail('exit without database'))
     return this.database
   }
 
@@ -147,11 +148,11 @@ export class Program {
   async #migrate(database: Program): Promise<void> {
     const { number, migrationMs } = this.release
     const write = async (file: DataFile, text: string): Promise<void> => {
-      if (this.database !== database) return this.#fail('no database')
+      if (this.database !== database) return this.#fail('database lost in a migration')
       if (!writeFile(database.container, file, text)) return this.#fail('defect')
     }
     while (database.#migrating?.isRunning) await this.#sleep(POLL_MS)
-    if (this.database !== database) return this.#fail('no database')
+    if (this.database !== database) return this.#fail('exit without database')
     const schema = `${readFile(database.container, 'schema') ?? 0}`
     if (this.isProduction) this.app.schema.checkMigration(this, schema)
     if (schema === `${number}` || Number.parseInt(schema, 10) > number) return
