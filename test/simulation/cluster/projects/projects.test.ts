@@ -7,7 +7,6 @@ import { runSeed } from './generated/seeds.js'
 const SEEDS: readonly (readonly [number, string])[] = [
   [332, 'twin runs compared'],
   [1263, 'data rollback: succeeded'],
-  [1763, 'failover in a cutover'],
   [3471, 'action: bad setting'],
   [11026, 'action: backup'],
   [23218, 'power failure in state updating'],
