@@ -9,7 +9,7 @@ const ALL_ADDRESSES = ['0.0.0.0/0', '::/0']
 const SEALED_DRIVERS = ['overlay', 'bridge', 'null', 'none']
 
 /**
- * Returns the state with all egress denied and without its grants. Address jobs are stopped, and so are the services that
+ * Returns the state with all egress denied, and without its grants and its receivers of alerts. Address jobs are stopped, and so are the services that
  * would reach the outside nevertheless. The warnings say how to undo that.
  */
 export function sealRehearsal(state: StoreSnapshot): { state: StoreSnapshot; warnings: string[] } {
@@ -32,6 +32,8 @@ export function sealRehearsal(state: StoreSnapshot): { state: StoreSnapshot; war
         ...list,
         grants: list.grants.filter(({ kind }) => kind !== 'egress'),
       })),
+      // A heartbeat of the rehearsal would hide an outage of production.
+      alertStates: state.alertStates.map((alerts) => ({ ...alerts, receivers: [], queue: [] })),
       services: withAddressJobsStopped(state.services).map((service) =>
         stopped.includes(service) ? { ...service, halt: Halt.create({ all: true }) } : service,
       ),

@@ -2,6 +2,8 @@
 
 import test from 'ava'
 import {
+  AlertReceiver,
+  AlertState,
   Annotations,
   BackupResult,
   Cluster,
@@ -90,6 +92,7 @@ test('a rehearsal denies all egress, and stops the services that would bypass th
         Network.create({ id: `${name}-id`, spec: NetworkSpec.create({ driverConfig: Driver.create({ name }) }) }),
       ),
       stackAllowlists: [StackAllowlist.create({ id: 'shop', grants })],
+      alertStates: [AlertState.create({ receivers: [AlertReceiver.create({ heartbeatUrl: 'https://example.com/up' })] })],
       services: [
         ...['overlay-id', 'macvlan-id', 'host', 'none'].map((target) =>
           service(target, { networks: [NetworkAttachmentConfig.create({ target })] }),
@@ -100,6 +103,7 @@ test('a rehearsal denies all egress, and stops the services that would bypass th
       ],
     }),
   )
+  t.deepEqual(state.alertStates[0]!.receivers, [])
   t.deepEqual(state.clusters[0]!.spec!.deniedEgress!.ranges, ['0.0.0.0/0', '::/0'])
   t.deepEqual(
     state.stackAllowlists[0]!.grants.map(({ kind }) => kind),
