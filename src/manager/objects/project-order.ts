@@ -1,6 +1,6 @@
 // The order in which the services of a project start and stop (docs/reference/projects.md, "Start order"). Pure.
 import type { ServiceSpec } from '#proto'
-import { storeOfDirectory, storeOfImage } from '../../common/rules/data-stores.js'
+import { isDataStore } from '../../common/rules/data-stores.js'
 import { usesGateway } from './gateway.js'
 import { stackOf } from './stack.js'
 import { isJob } from './task.js'
@@ -33,7 +33,9 @@ export type ProjectOrder = ReadonlyMap<string, ServiceOrder>
 const HOST =
   /(?:\/\/|@)([\w.-]+)(?![^\s/]*@)|(?<![\w./-])([\w.-]+):\d+(?![^\s/]*@)|(?:host|hostname|addr|address|server)=([\w.-]+)/gi
 /** Matches the name of a service that says that it works in the background. */
-const WORKER_NAME = /(^|[-_.])(worker|consumer|scheduler|cron|queue|job)s?\d*($|[-_.])/i
+const WORKER_NAME = /(^|[-_.])(worker|consumer|scheduler|cron)s?\d*($|[-_.])/i
+/** Matches a name that a worker may have, and also the server that it gets its work from. */
+const QUEUE_NAME = /(^|[-_.])(queue|job)s?\d*($|[-_.])/i
 
 /**
  * Returns the order of a project's services, for both directions. `depends_on` decides. Where it says nothing about two
@@ -57,7 +59,7 @@ export function projectOrder(services: readonly OrderedService[]): ProjectOrder 
   for (const service of services) add(service, service.dependsOn)
   const declared = new Map([...uses].map(([name, used]) => [name, new Set(used)]))
 
-  const stores = services.filter(isDataStore)
+  const stores = services.filter(runsDataStore)
   const entries = services.filter((service) => isReachable(service) && !stores.includes(service))
   const others = services.filter((service) => !stores.includes(service) && !entries.includes(service))
   const named = new Set<string>()
@@ -89,10 +91,10 @@ const nameOf = ({ spec }: OrderedService): string => spec.annotations?.name ?? '
 const keyOf = (service: OrderedService): string => nameOf(service).replace(`${stackOf(service.spec)}_`, '')
 
 /** Whether the service runs a known data store. A job with such an image is its client, such as a dump. */
-export function isDataStore({ spec }: Pick<OrderedService, 'spec'>): boolean {
+export function runsDataStore({ spec }: Pick<OrderedService, 'spec'>): boolean {
   const { image, mounts = [] } = spec.task?.container ?? {}
-  const hasDirectory = mounts.some(({ target, readonly }) => !readonly && storeOfDirectory(target))
-  return !isJob({ spec }) && (storeOfImage(image) !== undefined || hasDirectory)
+  const writablePaths = mounts.flatMap(({ target, readonly }) => (readonly ? [] : target))
+  return !isJob({ spec }) && isDataStore(image, writablePaths)
 }
 
 /** Whether clients outside the project can connect to the service. */
@@ -114,5 +116,6 @@ function namedHosts(service: OrderedService, candidates: readonly OrderedService
 /** Whether a service that no other one names serves no requests. A proxy may have it in a file, so in doubt it does. */
 function worksInBackground(service: OrderedService): boolean {
   const { spec, listens, isTunnel } = service
-  return isJob({ spec }) || WORKER_NAME.test(keyOf(service)) || (listens === false && isTunnel === false)
+  if (isJob({ spec }) || WORKER_NAME.test(keyOf(service))) return true
+  return listens === false && (isTunnel === false || QUEUE_NAME.test(keyOf(service)))
 }

@@ -1,7 +1,7 @@
 // The order in which a project's running tasks stop (docs/reference/projects.md, "Stop order"). Pure.
 import { MountType, type ProjectManifest, type ProjectRecord, type Service, type ServiceSpec, type Task } from '#proto'
 import { isProjectService } from './one-off.js'
-import { isDataStore, isReachable, type OrderedService, type ProjectOrder, projectOrder } from './project-order.js'
+import { runsDataStore, isReachable, type OrderedService, type ProjectOrder, projectOrder } from './project-order.js'
 import { isDeploying, stackOf } from './stack.js'
 import type { ReadView } from './store-contract.js'
 import { isLostNode } from './task.js'
@@ -46,7 +46,7 @@ export const isWorker = (view: View, { spec }: Service): boolean =>
 
 /** Whether the service keeps data for other services: it is a known data store, or writes a volume and has no clients outside. */
 export const keepsData = (spec: ServiceSpec): boolean =>
-  isDataStore({ spec }) ||
+  runsDataStore({ spec }) ||
   (!isReachable({ spec }) &&
     (spec.task?.container?.mounts ?? []).some(({ type, readonly }) => type === MountType.VOLUME && !readonly))
 

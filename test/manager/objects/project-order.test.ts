@@ -60,6 +60,7 @@ const CASES: [string, Record<string, Given>, string][] = [
   ['a service with routes uses those that listen', { web, php: { listens: true } }, 'web>php?'],
   ['a worker is known by its name', { web, 'mail-worker': { listens: true } }, 'mail-worker!'],
   ['a worker is known by its connections', { web, mail: { listens: false, isTunnel: false } }, 'mail!'],
+  ['a queue is a worker only if it does not listen', { queue: { listens: false }, 'job-queue': {} }, 'queue!'],
   ['a tunnel is no worker', { web, edge: { listens: false, isTunnel: true } }, ''],
   ['in doubt a service is no worker', { web, mail: {}, edge: { listens: false } }, ''],
   ['a service in a depends_on is no worker', { web: { ...web, needs: ['worker'] }, worker: {} }, 'web>worker'],
