@@ -1,5 +1,5 @@
 // npm run advisories: checks the shipped libraries against the npm registry's advisories. It is separate from `npm run
-// check`, which is offline and deterministic. An unreachable registry is reported, but is not a failure.
+// check`, which is offline and deterministic. It exits with 1 for advisories, and with 2 if it could not ask.
 import { spawnSync } from 'node:child_process'
 
 const r = spawnSync('npm', ['audit', '--omit=dev', '--json', '--fetch-retries=0', '--fetch-timeout=30000'], {
@@ -16,7 +16,7 @@ try {
 if (!report?.vulnerabilities) {
   const why = report?.message ?? r.error?.message ?? r.stderr.trim().split('\n')[0]
   console.log(`advisories: not checked, the registry does not answer: ${why || 'no reason given'}`)
-  process.exit(0)
+  process.exit(2)
 }
 const found = Object.values(report.vulnerabilities)
 for (const v of found) {

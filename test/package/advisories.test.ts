@@ -49,6 +49,6 @@ test('a library with an advisory fails the check, a registry that does not answe
   t.regex(bad.said, /^yaml <99: high: a fault \(https:\/\/advisories\.example\/1\)$/m)
   t.deepEqual(await advisories(answer({})), { status: 0, said: 'ok: no advisory for what is shipped\n' })
   const silent = await advisories((_request, response) => response.writeHead(405).end())
-  t.is(silent.status, 0)
+  t.is(silent.status, 2)
   t.regex(silent.said, /^advisories: not checked, the registry does not answer: 405 .*\n$/)
 })
