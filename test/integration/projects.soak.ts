@@ -1,11 +1,13 @@
-// npm run soak -- projects [NAME...]: deploys the Compose projects of the reference data four times each, with stand-in
+// npm run soak -- projects [--first-deploy] [NAME...]: deploys the Compose projects of the reference data four times each, with stand-in
 // programs, and compares every mount with what it would contain on one host. Then each gets a standby, and the forecast has
 // to promise that it survives any host. One project may be refused; none may be wrong. Last, each gets `protect --rehearse` and a
 // release that fails only in production, which has to end as that command has said. Twelve have to be undone with their data.
+// With --first-deploy, each is only deployed once.
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
+import { parseArgs } from 'node:util'
 import { pack } from 'tar-stream'
 import type { ChecklistJson } from '../../src/common/api/checklist.js'
 import type { Project } from '../../src/compose/index.js'
@@ -30,7 +32,8 @@ const reference = sharedDir('real', 'compose-files')
 assert.ok(reference, 'the reference data real/compose-files is missing: set SHOAL_SHARED')
 const rows = readFileSync(join(reference, 'sources.tsv'), 'utf8').trim().split('\n').slice(1)
 const filesByProject = new Map(rows.map((row) => row.split('\t')).map(([name, files]) => [name!, files!.split(' ')]))
-const names = process.argv.length > 2 ? process.argv.slice(2) : [...filesByProject.keys()]
+const { values, positionals } = parseArgs({ options: { 'first-deploy': { type: 'boolean' } }, allowPositionals: true })
+const names = positionals.length > 0 ? positionals : [...filesByProject.keys()]
 for (const name of names)
   assert.ok(filesByProject.has(name), `no project ${name}: use ${[...filesByProject.keys()].join(', ')}`)
 
@@ -109,6 +112,7 @@ async function soak(name: string, images: { image: string; databaseImage: string
   if (first.status !== 0 && refusal) return `refused: ${refusal}`
   output(first)
   await check('the first deploy', { withJobs: true })
+  if (values['first-deploy']) return `works: ${services.length + jobs.size} services`
 
   model.editProject('# second deploy\n')
   output(await deploy(1))
@@ -209,8 +213,8 @@ try {
   console.log(
     `${count('works')} work, ${count('refused')} refused, ${count('FAILED')} failed; ${undone} undone with their data`,
   )
-  if (count('FAILED') > 0 || count('refused') > REFUSED_MAX || results.length - undone > NOT_UNDONE_MAX)
-    process.exitCode = 1
+  const lacksUndo = !values['first-deploy'] && results.length - undone > NOT_UNDONE_MAX
+  if (count('FAILED') > 0 || count('refused') > REFUSED_MAX || lacksUndo) process.exitCode = 1
 } finally {
   await l.down()
   rmSync(scratch, { recursive: true, force: true })
