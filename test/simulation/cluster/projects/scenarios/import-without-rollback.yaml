@@ -3,15 +3,15 @@ output: 'it would mount /srv/shop/db of the host[^]*stack rollback[^]*Service sh
 seed: 1
 hosts: m1
 steps:
-  - { compose: ann/shop, name: shop, services: { web: { mounts: [/srv/shop/db:/data/host] }, db: { dependsOn: web, replicas: 2, mounts: [/srv/shop/db:/data/host] } } }
+  - { compose: ann/shop, name: shop, services: { web: { mounts: [/srv/shop/db:/data/host] }, api: { dependsOn: db, mounts: [/srv/shop/db:/data/host] }, db: { dependsOn: web, replicas: 2, mounts: [/srv/shop/db:/data/host] } } }
   - { shoal: deploy, in: ann/shop }
   - { shoal: protect --import /srv/shop/db, in: ann/shop }
-  - { compose: ann/shop, name: shop, services: { web: { mounts: [/srv/shop/db:/data/host] }, db: { dependsOn: web, replicas: 2, mounts: [/srv/shop/db:/data/host], tag: no-shell } } }
+  - { compose: ann/shop, name: shop, services: { web: { mounts: [/srv/shop/db:/data/host] }, api: { dependsOn: db, mounts: [/srv/shop/db:/data/host] }, db: { dependsOn: web, replicas: 2, mounts: [/srv/shop/db:/data/host], tag: no-shell } } }
   - { shoal: deploy --no-rollback, in: ann/shop }
   - { write: /data/host, stack: shop, service: web }
-  - { shoal: service ps --no-trunc shop_db, in: ann/shop }
+  - { shoal: service ps --no-trunc shop_api, in: ann/shop }
   - { shoal: stack rollback shop, in: ann/shop }
   - { shoal: deploy --no-rollback, in: ann/shop }
   - { write: /data/host, stack: shop, service: web }
-  - { compose: ann/shop, name: shop, services: { web: { mounts: [/srv/shop/db:/data/host] }, db: { dependsOn: web, replicas: 2, mounts: [/srv/shop/db:/data/host] } } }
+  - { compose: ann/shop, name: shop, services: { web: { mounts: [/srv/shop/db:/data/host] }, api: { dependsOn: db, mounts: [/srv/shop/db:/data/host] }, db: { dependsOn: web, replicas: 2, mounts: [/srv/shop/db:/data/host] } } }
   - { shoal: deploy, in: ann/shop }
