@@ -24,6 +24,9 @@ import {
   isJob,
   isLostNode,
   isTerminal,
+  projectOrder,
+  runsDataStore,
+  runsOnce,
   stackOf,
   stateOf,
   usesGateway,
@@ -112,7 +115,7 @@ export function planDeployment(input: PlanInput): Plan {
       hasDelayedRollback(input, byName.get(d.name)!)
     if (failed.some((d) => !d.isOptional)) skip(step)
     else if (isDelayed && isLate(input)) skip(step, 'timeout: earlier tasks have not stopped')
-    else if (!isDelayed && step.dependencies.every(isMet)) {
+    else if (!isDelayed && step.dependencies.every(isMet) && !awaitsDataStore(input, step)) {
       const warnings = failed.map(({ name }) => {
         const why = byName.get(name)!.message || 'it was not deployed'
         return `optional dependency "${name.replace(`${deployment.stack}_`, '')}" failed to start: service ${name}: ${why}`
@@ -142,6 +145,34 @@ function isRestarted({ view, deployment }: PlanInput, { name, action }: Deployme
   const service = serviceNamed(view, deployment.stack, name)
   if (!service || !isOfProject(service.spec?.task) || isJob(service)) return false
   return action !== StepAction.STEP_KEEP || Boolean(activeCutover(deployment) || deployment.dataRestore)
+}
+
+/**
+ * Whether the step is a job that waits for the restart of a data store, although its `depends_on` does not say so. Otherwise the
+ * store would stop under the job. The wait ends when the store is ready, has exited, or takes too long.
+ */
+function awaitsDataStore(input: PlanInput, job: DeploymentStep): boolean {
+  const { view, deployment, steps, conditions, nowMs } = input
+  if (!job.spec || !runsOnce(job.spec) || job.isComplete || job.action === StepAction.STEP_KEEP) return false
+  const specOf = ({ name, spec }: DeploymentStep): ServiceSpec | null =>
+    spec ?? serviceNamed(view, deployment.stack, name)?.spec ?? null
+  const isRestarting = (step: DeploymentStep): boolean => {
+    if (step.action === StepAction.STEP_CREATE || step.action === StepAction.STEP_REMOVE) return false
+    if (!isRestarted(input, step) || !runsDataStore({ spec: specOf(step)! })) return false
+    if (step.state !== StepState.STEP_APPLIED) return isWaiting(step)
+    const present = conditions.get(step.name)
+    const isReady = meets(step, present, { name: step.name, condition: 'service_healthy', isOptional: true })
+    return !isReady && !present?.lastError && nowMs - clusterMs(step.meta?.updatedAt) <= DEPENDENCY_WAIT_MS
+  }
+  const stores = steps.filter(isRestarting)
+  if (stores.length === 0) return false
+  const order = projectOrder(
+    steps.flatMap((step) => {
+      const spec = specOf(step)
+      return spec ? { spec, dependsOn: step.dependencies.map(({ name }) => name) } : []
+    }),
+  )
+  return stores.some(({ name }) => order.get(job.name)!.inferred.has(name))
 }
 
 /** Whether a project's rollback has waited for this dependency as long as it does. */
