@@ -189,7 +189,7 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     ...NORMALIZED_PATH_RULES,
     'http-request return status 404 content-type text/plain string "no route for this path\\n" unless { var(txn.route) -m found }',
     // A server would resolve /api/../admin to a path that was not routed to it.
-    `http-request deny deny_status 400 if { var(txn.route) -m end :prefix } { ${DOT_DOT} }`,
+    `http-request deny deny_status 400 if { ${routeField('scope')} -m str prefix } { ${DOT_DOT} }`,
     ...ACCESS_RULES,
     ...[
       ['x-forwarded-proto', '%[ssl_fc,iif(https,http)]'],
