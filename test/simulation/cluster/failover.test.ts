@@ -259,8 +259,9 @@ scenario('a service that cannot be fenced is refused', async (t, sim) => {
   await refused({ container: { host: HostOptions.create({ privileged: true }) } }, /is privileged/)
   await refused({ volumes: [CARTS], volumeLabels: {}, networks: ['host'] }, /volume carts: .* host's network/)
   await refused({ volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.max-loss': '59s' } }, /from 1m/)
-  for (const wait of ['19s', '61s', '20'])
+  for (const wait of ['19s', '61s'])
     await refused({ volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.after': wait } }, /from 20s to 1m/)
+  await refused({ volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.after': '20' } }, /a duration such as 30s/)
   await refused(
     { volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.max-loss': 'none' } },
     /after=20s: allow an automatic/,

@@ -40,10 +40,7 @@ test.serial('with shoal.survive=host, a lack of memory is a problem until there 
   runScript({ hosts }, async (sim) => {
     distribute(sim, 'app:1')
     await createService(sim, 'web', { labels, task: { resources: reserving(9) } })
-    await createService(sim, 'own', {
-      labels: { 'shoal.survive': 'winter', 'shoal.health': 'liveness' },
-      volumes: ['own'],
-    })
+    await createService(sim, 'own', { labels: { 'shoal.survive': 'none' }, volumes: ['own'] })
     t.is(await risksAfter(sim, MINUTE_MS), '')
     await createService(sim, 'other', { replicas: 2, task: { resources: reserving(9) } })
     const risk = await risksAfter(sim, 40_000)

@@ -173,7 +173,7 @@ test.serial('a deploy is refused with the cause, and only nodes with space get c
         ...options,
       })
     await t.throwsAsync(create({ 'shoal.standby': '10' }), {
-      message: /shoal.standby=10: give an interval such as 10s/,
+      message: /shoal.standby=10 of volume orders: give a duration such as 10s/,
     })
     await t.throwsAsync(create({ 'shoal.size': 'none' }), { message: /add a size/ })
     await t.throwsAsync(create({ 'shoal.standby': 'None', 'shoal.failover.max-loss': '2m' }), {
