@@ -1,3 +1,4 @@
+import { releaseChoiceFrom } from '../convert/release-choice.js'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type BackupSnapshot, BackupTarget, type RepositoryFinding, StartRestoreRequest } from '#proto'
 import type { VolumeFileJson } from '../../common/api/cluster-volume.js'
@@ -279,13 +280,14 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
         dryRun: bool(q, 'dryRun'),
         mayReplace: bool(q, 'replace'),
         mayCreateGroup: bool(q, 'create'),
+        choice: releaseChoiceFrom(q),
       },
     })
-    const { runs, downHostname, warnings } = await backups.startRestore(wanted)
+    const { runs, downHostname, warnings, deployedStack } = await backups.startRestore(wanted)
     if (wanted.dryRun) {
       const run = runs[0]!.run!
       const Combined = isCombined(run, wanted.volume) || undefined
-      return { ...runJson(run), DownNode: downHostname, Warnings: warnings, Combined }
+      return { ...runJson(run), DownNode: downHostname, Warnings: warnings, Combined, DeployedStack: deployedStack || undefined }
     }
     reportFlags(
       request,

@@ -1,4 +1,6 @@
-import type { FastifyInstance } from 'fastify'
+import { ReleaseOutcome } from '#proto'
+import { releaseChoiceFrom } from '../convert/release-choice.js'
+import type { FastifyReply, FastifyInstance } from 'fastify'
 import {
   CopyState,
   FailoverVolumeRequest,
@@ -184,7 +186,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       return reply.code(204).send()
     })
 
-  const adoptCopy = async (adopt: VolumeRequest): Promise<void> => {
+  const adoptCopy = async (adopt: VolumeRequest): Promise<ReleaseOutcome> => {
     const node = proxy()
       .nodes()
       .find((n) => n.isReady && (n.nodeId.startsWith(adopt.nodeId) || n.hostname === adopt.nodeId))
@@ -194,11 +196,14 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
         ? await ask<NodeCopiesJson>(node.nodeId, 'GET', '', MEASURE_TIMEOUT_MS).catch(() => null)
         : null
     const request = { ...adopt, freeBytes: space?.FreeBytes ?? null, releasedBytes: space?.ReleasedBytes ?? {} }
-    if (!space) return void (await volumes().adopt(request))
+    if (!space) return volumes().adopt(request)
+    let outcome = ReleaseOutcome.create()
     await adoptReserved(adopt.name, node!.nodeId, {
       clock: m.clock,
       list: () => volumes().list(),
-      adopt: () => volumes().adopt(request),
+      async adopt() {
+        outcome = await volumes().adopt(request)
+      },
       async reserve(id) {
         const path = `/reserve?${new URLSearchParams({ name: adopt.name, ...(id !== undefined && { id }) })}`
         // Nodes before 0.6.0 lack the route.
@@ -206,20 +211,27 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
         return answer?.IDs ?? null
       },
     })
+    return outcome
   }
+
+  /** An adoption has a response body only if there is something to say about the release of its data. */
+  const sendOutcome = (reply: FastifyReply, { warnings, deployedStack }: ReleaseOutcome): FastifyReply =>
+    warnings.length > 0 || deployedStack
+      ? reply.send({ Warnings: warnings, DeployedStack: deployedStack || undefined })
+      : reply.code(204).send()
 
   app.post<P>('/shoal/volumes/:name/adopt', async ({ params: { name }, query }, reply) => {
     const q = query as Query
-    await adoptCopy(VolumeRequest.create({ name, nodeId: text(q, 'node'), retired: bool(q, 'retired') }))
-    return reply.code(204).send()
+    const request = { name, nodeId: text(q, 'node'), retired: bool(q, 'retired'), choice: releaseChoiceFrom(q) }
+    return sendOutcome(reply, await adoptCopy(VolumeRequest.create(request)))
   })
 
   app.post<P>('/shoal/volumes/:name/adopt-copy', async ({ params: { name }, query }, reply) => {
     const q = query as Query
     const copyId = text(q, 'copy')
     if (copyId === '') throw invalid('badCopyId', 'the parameter copy is missing: give the ID of a retired copy')
-    await adoptCopy(VolumeRequest.create({ name, nodeId: text(q, 'node'), retired: true, copyId }))
-    return reply.code(204).send()
+    const request = { name, nodeId: text(q, 'node'), retired: true, copyId, choice: releaseChoiceFrom(q) }
+    return sendOutcome(reply, await adoptCopy(VolumeRequest.create(request)))
   })
 
   // This route acts on this node's own copy, and works without the managers.

@@ -65,6 +65,8 @@ type Body = Optional<{
   Rehearse: boolean
   InterruptJobs: boolean
   RestorePoint: string
+  KeepData: boolean
+  RunJobs: boolean
   TimeoutSeconds: number
   Manifest: Partial<ManifestJson>
   Checkout: Partial<CheckoutJson>
@@ -94,6 +96,8 @@ const BODY = {
   Rehearse: 'boolean',
   InterruptJobs: 'boolean',
   RestorePoint: 'string',
+  KeepData: 'boolean',
+  RunJobs: 'boolean',
   TimeoutSeconds: 'number',
   Manifest: MANIFEST,
   Checkout: CHECKOUT,
@@ -287,6 +291,8 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
     secrets: (Secrets ?? []).map((secret) => secretSpecFrom(secret)),
     configs: (Configs ?? []).map((config) => configSpecFrom(config)),
     restorePoint: body.RestorePoint ?? '',
+    keepsData: body.KeepData ?? false,
+    runsJobs: body.RunJobs ?? false,
     prune: body.Prune ?? false,
     retained: body.Retain ?? [],
     project: body.Manifest

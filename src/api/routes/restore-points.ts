@@ -1,3 +1,4 @@
+import { releaseChoiceFrom } from '../convert/release-choice.js'
 import type { FastifyInstance } from 'fastify'
 import { RestoreFromPointRequest } from '#proto'
 import { invalid } from '../../common/index.js'
@@ -26,6 +27,7 @@ export function registerRestorePoints(app: FastifyInstance, m: ApiModules): void
         nodeId: text(q, 'node'),
         dryRun: bool(q, 'dryRun'),
         isRetiredCopy: bool(q, 'retired'),
+        choice: releaseChoiceFrom(q),
       }),
     )
   })

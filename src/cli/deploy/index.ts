@@ -31,6 +31,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
     )
     .option('--domain <service=name>', 'give a service of a copy a domain, or "none"', collect)
     .option('--json', 'with --dry-run: print the plan as JSON')
+    .option('--keep-data', "accept the data as it is: run no earlier version of a job again, and no unchanged job")
     .option('--no-build', 'do not build any image')
     .option('--no-rollback', 'keep the services of a failed deploy, for their logs')
     .option('--no-start', 'create new services stopped, until the next deploy, and run no job')
@@ -48,6 +49,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       "replace the cluster's file or directory with this local one, and keep a retired copy",
       collect,
     )
+    .option('--run-jobs', "run a job again if another release's version of it has run on the data since")
     .option(
       '--take-over <path>',
       'replace the cluster\'s data of this path or volume with that of "compose up"',
@@ -66,6 +68,8 @@ export function registerDeploy(parent: Command, cli: Cli): void {
         )
       if (flags.pull && flags.resolveImage !== 'always')
         throw new Exit(1, `--pull resolves all tags: leave out --resolve-image ${flags.resolveImage}`)
+      if (flags.runJobs && (flags.keepData || flags.start === false))
+        throw new Exit(1, `give only one of --run-jobs, ${flags.keepData ? '--keep-data' : '--no-start'}`)
       checkCopyFlags({ ...flags, services })
       checkRehearsalFlags({ ...flags, services })
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))

@@ -1,5 +1,6 @@
 // The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
 
+import { KEEP_DATA_KEY } from '../../common/rules/release-choice.js'
 import { BACKUP_EXCLUDE } from '../../common/rules/backup-exclusions.js'
 import { MIN_AGE_KEY, UPDATES_KEY, updatesText } from '../../common/rules/image-updates.js'
 import { checkLabels, ignoredLabels } from '../../common/rules/known-labels.js'
@@ -39,11 +40,14 @@ export function protectionLabels(project: Project): Labels {
     UPDATES_KEY,
     MIN_AGE_KEY,
     REHEARSE_KEY,
+    KEEP_DATA_KEY,
     OPEN_PORTS_KEY,
     CLOSE_PORTS_KEY,
   ]
   const unknown = Object.keys(settings).find((other) => !keys.includes(other))
   if (unknown !== undefined) throw mistake([extension, unknown], `unknown key: use ${keys.join(', ')}`)
+  if (typeof (settings[KEEP_DATA_KEY] ?? false) !== 'boolean')
+    throw mistake([extension, KEEP_DATA_KEY], `invalid value ${JSON.stringify(settings[KEEP_DATA_KEY])}: use true or false`)
   const given = settings[key] ?? {}
   if (!isMapping(given)) throw mistake(VOLUME_LABELS_PATH, 'must be a mapping, such as { shoal.size: 10G }')
   const entries = Object.entries(given).map(([name, value]) => {

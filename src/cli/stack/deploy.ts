@@ -50,6 +50,9 @@ export interface DeployFlags {
   readonly rehearse?: boolean
   /** Whether a cutover stops running jobs instead of waiting for them. Only `shoal deploy` has this flag. */
   readonly interruptJobs?: boolean
+  /** The choice for data on which another release's job has run. Only `shoal deploy` has these flags. */
+  readonly keepData?: boolean
+  readonly runJobs?: boolean
   readonly pull?: boolean
   readonly rollbackOnFailure?: boolean
   readonly waitTimeout?: number
@@ -187,6 +190,8 @@ async function deploymentRequest(
     RollbackOnFailure: flags.rollbackOnFailure,
     TimeoutSeconds: flags.waitTimeout,
     ...(flags.rehearse !== undefined && { Rehearse: flags.rehearse }),
+    ...(flags.keepData && { KeepData: true }),
+    ...(flags.runJobs && { RunJobs: true }),
     ...(flags.interruptJobs && { InterruptJobs: true }),
   }
   checkStackSize(p.name, sizeOf(request))

@@ -183,6 +183,7 @@ function registerOperations(parent: Command, cli: Cli): void {
     .description('Roll back all services of a stack to the last revision that worked, or to the given one')
     .argument('<stack>')
     .argument('[revision]')
+    .option('--keep-data', "roll a project back although a later release's job has run on its data")
     .option('--with-data', "also return the volumes to that revision's restore point, which discards later writes")
     .option(
       '-f, --force',

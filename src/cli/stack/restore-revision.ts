@@ -38,6 +38,7 @@ export interface RollbackFlags {
   readonly dryRun?: boolean
   readonly force?: boolean
   readonly withData?: boolean
+  readonly keepData?: boolean
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
 }
@@ -49,6 +50,7 @@ export async function restoreRevision(
   f: RollbackFlags,
   progress: Progress,
 ): Promise<void> {
+  if (f.withData && f.keepData) throw new Exit(1, 'give only one of --with-data, --keep-data')
   const api = await context.api()
   const revisions = await fetchRevisions(api, stack)
   const named = number === undefined ? undefined : chooseRevision(stack, revisions, number)
@@ -158,6 +160,7 @@ function rollbackRequest(
     Prune: true,
     Retain: revision.Services.map((spec) => spec.Name).filter((name) => !removed.has(name)),
     RollbackTo: revision.Revision,
+    ...(f.keepData && { KeepData: true }),
     TimeoutSeconds: f.waitTimeout,
   }
 }

@@ -1,3 +1,5 @@
+import type { ReleaseFlags, ReleaseOutcomeJson } from '../../common/rules/release-choice.js'
+import { followRestoreDeployment, releaseQuery } from './release-choice.js'
 import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { NodeNameJson } from '../../common/api/node.js'
 import { listOf } from '../../common/list-of.js'
@@ -8,6 +10,14 @@ import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } f
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
 import { usageColumn, usageText } from './usage.js'
+
+/** The flags of `volume adopt`. Only `volume restore --from` has `detach`. */
+export interface AdoptFlags extends ReleaseFlags {
+  readonly force?: boolean
+  readonly retired?: boolean
+  readonly copy?: string
+  readonly detach?: boolean
+}
 
 export const volumePath = (name: string): string => `/shoal/volumes/${encodeURIComponent(name)}`
 
@@ -138,8 +148,9 @@ export async function adoptVolume(
   cli: Cli,
   name: string,
   reference: string,
-  flags: { force?: boolean; retired?: boolean; copy?: string },
+  flags: AdoptFlags,
 ): Promise<void> {
+  const choice = releaseQuery(flags)
   if (flags.copy !== undefined && !flags.retired) throw new Exit(1, '--copy needs --retired')
   if (flags.copy === '')
     throw new Exit(1, `--copy needs an ID: see \`shoal volume inspect --cluster ${printable(name)}\``)
@@ -166,9 +177,12 @@ export async function adoptVolume(
       printable(`WARNING! ${use}, and the current data of ${copies[0].Members.join(', ')} is retired.`),
     )
   // A daemon before 0.5.0 would ignore a parameter, and adopt another copy.
-  if (flags.copy) await api.post(`${volumePath(name)}/adopt-copy`, { query: { node: ID, copy: flags.copy } })
-  else await api.post(`${volumePath(name)}/adopt`, { query: { node: ID, retired: flags.retired } })
+  const path = `${volumePath(name)}/${flags.copy ? 'adopt-copy' : 'adopt'}`
+  const query = { node: ID, ...(flags.copy ? { copy: flags.copy } : { retired: flags.retired }), ...choice }
+  const outcome = await api.post<(ReleaseOutcomeJson & { Warnings?: string[] }) | undefined>(path, { query })
+  for (const warning of outcome?.Warnings ?? []) cli.err(`WARNING: ${printable(warning)}\n`)
   cli.out(`${name}\n`)
+  if (outcome?.DeployedStack && !flags.detach) await followRestoreDeployment(cli, outcome.DeployedStack, choice.deployment!)
   if (Home !== null && Home.NodeID !== ID) await warnOfVolumesApart(cli, name, Home)
   if (members.length === 0 || Home === null) return
   // The adoption has succeeded also if this request fails.

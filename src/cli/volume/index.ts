@@ -1,3 +1,5 @@
+import type { AdoptFlags } from './cluster.js'
+import { releaseFlags } from './release-choice.js'
 import { Option } from 'commander'
 import type { FileSystemJson, VolumeJson, VolumeListJson } from '../../common/api/volume.js'
 import { ignoredLabels, labelWarning } from '../../common/rules/known-labels.js'
@@ -144,15 +146,14 @@ export function registerVolume(parent: Command, cli: Cli, volumeOfPath: VolumeNa
     .option('-d, --detach', 'exit immediately instead of waiting for the tasks to run')
     .option('-f, --force', 'do not prompt for confirmation')
     .action((name: string, f: FailoverFlags) => failOverVolume(cli, name, f))
-  parent
-    .command('adopt')
+  releaseFlags(parent.command('adopt'))
     .description("Make a node's copy of a volume the one that tasks use")
     .argument('<volume>')
     .argument('<node>')
     .option('-f, --force', 'do not prompt for confirmation')
     .option('--retired', "use the node's newest retired copy")
     .option('--copy <id>', 'with --retired: use the copy with this ID')
-    .action((name: string, node: string, f: { force?: boolean; retired?: boolean; copy?: string }) =>
+    .action((name: string, node: string, f: AdoptFlags) =>
       adoptVolume(cli, name, node, f),
     )
   parent

@@ -1,5 +1,7 @@
 // `shoal volume points`, and `shoal volume restore --point`.
 
+import type { ReleaseFlags } from '../../common/rules/release-choice.js'
+import { followRestoreDeployment, releaseQuery } from './release-choice.js'
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
 import {
@@ -17,7 +19,7 @@ import { pollerFor } from '../polling.js'
 import { volumePath } from './cluster.js'
 import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
-export interface PointRestoreFlags {
+export interface PointRestoreFlags extends ReleaseFlags {
   readonly point: string
   /** Whether `point` is the ID of a retired copy. */
   readonly retired?: boolean
@@ -81,6 +83,7 @@ export async function restoreFromPoint(cli: Cli, source: string, flags: PointRes
   const destination = flags.into ?? flags.as
   const name = destination ?? source
   const query = {
+    ...releaseQuery(flags),
     volume: source,
     as: destination,
     replace: flags.into !== undefined,
@@ -99,7 +102,7 @@ export async function restoreFromPoint(cli: Cli, source: string, flags: PointRes
   if (!flags.force && !flags.as) await confirmPointRestore(cli, `This stops the tasks that use ${name}.`)
   const poller = pollerFor(api, cli)
   const replicas = flags.detach || flags.as ? [] : await runningReplicas(poller, name)
-  const { ID } = await request(plan.Point.ID, false)
+  const { ID, DeployedStack } = await request(plan.Point.ID, false)
   if (flags.detach) return
   await followOperation(
     poller,
@@ -115,7 +118,8 @@ export async function restoreFromPoint(cli: Cli, source: string, flags: PointRes
     ? `shoal volume adopt --retired ${Group ?? name} ${Home?.Hostname}`
     : `shoal volume restore --point ${shortPointId(ID)} ${name}`
   print(`Restored ${name} on ${Home?.Hostname}.${flags.as ? '' : ` To undo that: ${undo}`}`)
-  if (Home) await waitForReplicas(poller, replicas, { node: Home, undo: `go back with \`${undo}\`` }, print)
+  if (DeployedStack) await followRestoreDeployment(cli, DeployedStack, query.deployment!)
+  else if (Home) await waitForReplicas(poller, replicas, { node: Home, undo: `go back with \`${undo}\`` }, print)
 }
 
 /** Says which writes a restore in place discards. */

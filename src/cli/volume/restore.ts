@@ -1,3 +1,5 @@
+import type { ReleaseFlags, ReleaseOutcomeJson } from '../../common/rules/release-choice.js'
+import { followRestoreDeployment, releaseFlags, releaseQuery } from './release-choice.js'
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
 import { AT_HELP, parseAt } from '../backup/input.js'
@@ -12,7 +14,7 @@ import { type EarlierData, FROM_HELP, findEarlierData, VOLUME_HELP, type VolumeN
 import { restoreFromPoint } from './points.js'
 import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
-interface RestoreFlags {
+interface RestoreFlags extends ReleaseFlags {
   readonly from?: string
   readonly at?: string
   readonly point?: string
@@ -26,7 +28,7 @@ interface RestoreFlags {
   readonly detach?: boolean
 }
 
-interface PlanJson {
+interface PlanJson extends ReleaseOutcomeJson {
   readonly Node: string
   readonly Target: string
   readonly Snapshot: { readonly ID: string; readonly CreatedAt: string }
@@ -41,8 +43,7 @@ const PATH = '/shoal/backups/restore'
 
 /** Registers `shoal volume restore`. */
 export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer): void {
-  parent
-    .command('restore')
+  releaseFlags(parent.command('restore'))
     .description(
       'Restore a volume or a group from its history, by default from the last backup; its present data is kept',
     )
@@ -59,6 +60,7 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
     .option('--snapshot <id>', 'use the backup with this ID')
     .option('--target <name>', "backup target (default: that of the volume's last backup)")
     .action(async (argument: string, { from, ...given }: RestoreFlags) => {
+      const choice = releaseQuery(given)
       const source = await volumeOf(argument)
       const { at, snapshot, target } = given
       const others = { at, point: given.point, snapshot, target }
@@ -84,18 +86,22 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       const volume = into ?? source
       const api = await cli.api()
       // An older daemon would ignore a parameter `into`, and replace the source's data.
-      let query = { ...f, ...(into && { as: into, replace: true }), volume: source, at: await parseAt(f.at) }
-      if (!f.force && !f.as) {
+      let query = { ...f, ...choice, ...(into && { as: into, replace: true }), volume: source, at: await parseAt(f.at) }
+      let deployedStack: string | undefined
+      const asks = !f.force && !f.as
+      if (asks || choice.deployment) {
         const plan = await waitForTarget(cli, api.post<PlanJson>(PATH, { query: { ...query, dryRun: true } }))
         // A plain restore asks only on a terminal, since scripts from before --from run it without --force.
-        if (process.stdin.isTTY || plan.DownNode || (earlier && !into)) await confirmRestore(cli, volume, plan)
+        if (asks && (process.stdin.isTTY || plan.DownNode || (earlier && !into))) await confirmRestore(cli, volume, plan)
+        deployedStack = plan.DeployedStack
         const backup = plan.Combined ? {} : { at: undefined, snapshot: plan.Snapshot.ID }
-        query = { ...query, ...backup, target: plan.Target, force: plan.DownNode !== '' }
+        query = { ...query, ...backup, target: plan.Target, force: f.force || plan.DownNode !== '' }
       }
       const poller = pollerFor(api, cli)
       const replicas = f.detach || f.as ? [] : await runningReplicas(poller, volume)
       await showProgress(cli, await waitForTarget(cli, api.stream('POST', PATH, { query })), { quiet: false })
       if (earlier && !f.as && !f.detach) cli.out(undoText(volume))
+      if (deployedStack && !f.detach) return followRestoreDeployment(cli, deployedStack, choice.deployment!)
       if (replicas.length === 0) return
       const { Home, Group } = await poller.get<ClusterVolumeJson>(volumePath(volume))
       if (Home === null) return
@@ -117,8 +123,10 @@ async function restoreRetiredCopy(cli: Cli, name: string, copy: EarlierData, fla
     throw new Exit(1, `a retired copy becomes the data of ${name} on its own node: --node needs --as or --into`)
   const poller = pollerFor(await cli.api(), cli)
   const replicas = flags.detach ? [] : await runningReplicas(poller, name)
-  await adoptVolume(cli, name, copy.nodeId!, { force: flags.force ?? false, retired: true, copy: copy.id })
+  await adoptVolume(cli, name, copy.nodeId!, { ...flags, retired: true, copy: copy.id })
   cli.out(undoText(name))
+  // A rollback has waited for the services of its own revision.
+  if (flags.withRelease) return
   const { Home } = await poller.get<ClusterVolumeJson>(volumePath(name))
   const undo = `go back to the data that it has replaced, which \`shoal volume history ${name}\` lists`
   if (Home) await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))

@@ -662,6 +662,14 @@ const DEFINITIONS = {
       'A step of a rehearsed deploy, a scheduled update or a scheduled backup has passed its [deadline](rehearsals.md#deadlines)',
     remedy: 'The message names the step, and the command that ends it, such as `shoal stack cancel --force STACK`',
   },
+  data_release_mismatch: {
+    subjects: ['stack'],
+    severity: 'warning',
+    meaning:
+      "A project runs on the [data of another release](project-rollbacks.md#data-of-another-release), as after a failover or the rollback of a failed deploy. Its scheduled updates wait",
+    remedy:
+      'Deploy a release whose jobs fit the data, or accept the present one with `shoal deploy --keep-data`. With a restore point, `shoal status` also names the rollback with data',
+  },
   copy_incomplete: {
     subjects: ['stack'],
     severity: 'warning',

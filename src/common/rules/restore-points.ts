@@ -1,4 +1,5 @@
 // The label shoal.restore-points, and restore points as the API serves them (docs/reference/restore-points.md).
+import type { ReleaseOutcomeJson } from './release-choice.js'
 import { parseNonNegativeDuration } from '../duration.js'
 import { invalid } from '../errors.js'
 import { printable } from '../printable.js'
@@ -77,7 +78,7 @@ export interface PointRestoreJson {
 }
 
 /** The response of `POST /shoal/restore-points/restore`. */
-export interface StartedPointRestoreJson extends PointRestoreJson {
+export interface StartedPointRestoreJson extends PointRestoreJson, ReleaseOutcomeJson {
   /** The ID of the restore, and of the point that gets the replaced data. */
   readonly ID: string
 }

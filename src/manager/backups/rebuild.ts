@@ -144,7 +144,7 @@ export function planRebuild(
       )
       return idle
     }
-    const restore = RestoreSource.create({ volume: name, atMs: options.atMs })
+    const restore = RestoreSource.create({ volume: name, atMs: options.atMs, isOfRebuild: true })
     const run = BackupRun.create({
       id: options.newId(),
       started: timestamp(options.nowMs),

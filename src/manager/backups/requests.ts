@@ -1,3 +1,4 @@
+import { requestRestore } from '../releases/index.js'
 import {
   type BackupSnapshot,
   type BackupTarget,
@@ -286,6 +287,16 @@ export function startRestore(
   const needsHome = !request.force && current.length > 0
   const restore = RestoreSource.create({ volume, mayReplace, needsHome, members })
   const run = newRun(ctx, node, { target, snapshot, restore })
+  const outcome = requestRestore(tx, {
+    id: run.id,
+    volume: name,
+    release: snapshot.release,
+    choice: request.choice,
+    isLoaded: replaced.some(isDump),
+    isPartial: isMember && others.kept.length > 0,
+    isDryRun: request.dryRun,
+  })
+  warnings.push(...outcome.warnings)
   if (!request.dryRun) {
     const waiting = activeRun(jobOf(tx, jobId))
     if (waiting)
@@ -298,7 +309,7 @@ export function startRestore(
       )
     saveJob(tx, withRun(jobOf(tx, jobId), run))
   }
-  return StartedRuns.create({ runs: [{ jobId, run }], downHostname: down ? hostnameOf(down) : '', warnings })
+  return StartedRuns.create({ runs: [{ jobId, run }], downHostname: down ? hostnameOf(down) : '', warnings, deployedStack: outcome.deployedStack })
 }
 
 /**

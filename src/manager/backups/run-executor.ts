@@ -1,3 +1,4 @@
+import { presentRelease, releasesOfVolume, requestRestore } from '../releases/index.js'
 import {
   BackupImagesOperation,
   BackupOperation,
@@ -13,6 +14,7 @@ import {
   CopyState,
   LoadDumpOperation,
   MovePhase,
+  ReleaseAction,
   type RestoredMember,
   StageVolumeOperation,
   type Task,
@@ -24,8 +26,8 @@ import { printable } from '../../common/printable.js'
 import { imageKey } from '../../common/rules/backup-images.js'
 import { memberIn, repositoryName } from '../../common/rules/backup-members.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { endReason, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
-import type { ReadView } from '../store/index.js'
+import { endReason, hostnameOf, isLostNode, isWanted, managersSupport, restoreBlocker } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/index.js'
 import { copyIdFor, findVolume, homeName, switchToStagedCopy, volumeObject } from '../volume-model/index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
 import { attemptId, isReplacedAttempt } from './deploy-overlap.js'
@@ -188,7 +190,9 @@ export class RunExecutor {
     const followsRepair = isForRepair || job?.runs.slice(-2, -1).some(needsNewBackup)
     const unrestored = outstandingRestore(view, volume)?.snapshot
     const dumpedServices = [...dumpCommands(view, volume).keys()]
+    const releases = releasesOfVolume(view, volume)
     const retention = BackupRetention.create({
+      release: releases && presentRelease(releases),
       keep: followsRepair ? {} : { ...keep },
       dumpedServices,
       isManual: !due,
@@ -336,6 +340,7 @@ export class RunExecutor {
         const { needsHome } = this.run.restore!
         const others = otherMembers(tx, name, members, !needsHome)
         if (members[0] && name !== source) requireOthersKept(name, members[0].name, others)
+        if (this.run.restore!.isOfRebuild) requestJobsOfRebuild(tx, { ...this.run, volume: name, isLoaded: dumps.length > 0 })
         const kept = members.length > 0 && { keptMembers: others.kept }
         switchToStagedCopy(tx, { name, labels, nodeId, copyId, needsHome, ...kept }, newObjectId)
       }
@@ -550,6 +555,17 @@ export class RunExecutor {
       for (const stop of stops) stop()
     }
   }
+}
+
+/** Has the jobs that a rebuilt project's data lacks run before its services start. */
+function requestJobsOfRebuild(
+  tx: Transaction,
+  { id, snapshot, volume, isLoaded }: BackupRun & { readonly volume: string; readonly isLoaded: boolean },
+): void {
+  const release = snapshot!.release
+  if (!release || !managersSupport(tx, 'data-releases') || releasesOfVolume(tx, volume)?.stack !== release.stack) return
+  const choice = { action: ReleaseAction.RELEASE_ACTION_RUN_JOBS, deploymentId: '' }
+  requestRestore(tx, { id, volume, release, choice, isLoaded })
 }
 
 /**

@@ -16,7 +16,13 @@ interface StoredFeature {
 }
 
 /** The features of this release that stored state other than the labels of services needs. */
-const STORED_FEATURES: readonly StoredFeature[] = []
+const STORED_FEATURES: readonly StoredFeature[] = [
+  {
+    feature: 'data-releases',
+    what: "the releases of projects' data",
+    isInUse: (view) => view.list('projectRecord').some(({ data }) => data !== null),
+  },
+]
 
 /**
  * Checks a node that is about to become a manager, by a join token or by promotion.

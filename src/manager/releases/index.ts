@@ -9,3 +9,8 @@ export {
   type Verification,
   verificationsOf,
 } from './verification.js'
+export { presentRelease, projectData, releaseOfFormerCopy, releaseOfPoint, releasesOfVolume } from './data-releases.js'
+export { findJob, jobDigest, jobState } from './job-versions.js'
+export { mismatchProblems } from './mismatch-problems.js'
+export { hasLaterJob, lacksJob, releaseJobs } from './release-jobs.js'
+export { allDependencies, requestRestore } from './restore-choice.js'

@@ -1,9 +1,11 @@
 // `shoal volume adopt`.
 
+import { releaseOfFormerCopy, requestRestore } from '../releases/index.js'
 import {
   CopyState,
   FormerCopyReason,
   type Node,
+  ReleaseOutcome,
   type Volume,
   type VolumeCopy,
   VolumeOrigin,
@@ -51,7 +53,7 @@ import {
  * Makes a node's copy the volume's data. The reconciler replaces the tasks on other copies. A member that adopts a copy from
  * before it has joined leaves its group.
  */
-export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () => string): void {
+export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () => string): ReleaseOutcome {
   const { name, nodeId, retired } = request
   const node = lookUp(tx, 'node', nodeId)
   const index = new VolumeIndex(tx)
@@ -72,10 +74,19 @@ export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () =
     nodesWithLaterCopy(index, known).length === 0 &&
     reclaimed.length === 0
   )
-    return
+    return ReleaseOutcome.create()
   const next = retired
     ? { origin: VolumeOrigin.ORIGIN_COPY, copyId: copy.id }
     : { origin: VolumeOrigin.ORIGIN_EXISTING, copyId: newId() }
+  // Data that the managers have not known before replaces none.
+  const outcome = known
+    ? requestRestore(tx, {
+        id: next.copyId,
+        volume: name,
+        release: releaseOfFormerCopy(tx, known, copy),
+        choice: request.choice,
+      })
+    : ReleaseOutcome.create()
   const bare =
     known ??
     (copy.members.length > 0
@@ -92,6 +103,7 @@ export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () =
       `the members of that copy of ${name} (${listOf(copy.members)}) have left the group, and their later data is not lost: ${retired ? `to replace it anyway, add --copy ${copy.id}` : 'see `shoal volume ls --cluster`'}`,
     )
   if (group) dissolveIfEmpty(tx, group, newId)
+  return outcome
 }
 
 /** Returns the node's copy that the request means. @throws notFound `volumeNotFound`; conflict `volumeInGroup` */

@@ -1,4 +1,5 @@
 // `shoal volume restore --point`: checks a request, and writes its move. Pure.
+import { releaseOfFormerCopy, releaseOfPoint, releasesOfVolume, requestRestore } from '../releases/index.js'
 import {
   PointSource,
   type RestoreFromPointRequest,
@@ -59,24 +60,37 @@ export function beginPointRestore(
   newId: () => string,
 ): RestoreFromPointResponse {
   const { name, destination } = request
-  const source = request.isRetiredCopy
+  const source: VolumePoint = request.isRetiredCopy
     ? retiredSource(tx, request)
     : { point: findPoint(new VolumeIndex(tx), name, request.point), volume: findVolume(tx, name)! }
   const { point } = source
   const id = newId()
-  if (destination !== '')
-    return RestoreFromPointResponse.create({ id, point, warnings: beginCopy(tx, source, { ...request, id }, newId) })
-  requireHome(tx, source.volume, request.nodeId)
+  const releases = releasesOfVolume(tx, volumeName(source.volume))
+  const release = source.retired
+    ? releaseOfFormerCopy(tx, source.volume, source.retired.copy)
+    : releases && releaseOfPoint(releases, point)
+  const warnings =
+    destination === '' ? beginOwn(tx, source, { ...request, id }) : beginCopy(tx, source, { ...request, id }, newId)
+  const restored = destination || name
+  const volume = findVolume(tx, restored)!
+  const isPartial = restored !== volumeName(volume) && memberNames(tx, volume).length > 1
+  const outcome = requestRestore(tx, { id, volume: volumeName(volume), release, choice: request.choice, isPartial })
+  return RestoreFromPointResponse.create({ ...outcome, id, point, warnings: [...warnings, ...outcome.warnings] })
+}
+
+/** Writes the move in which the volume or member of a request returns to its own point. Returns warnings. */
+function beginOwn(
+  tx: Transaction,
+  source: VolumePoint,
+  { id, name, nodeId }: RestoreFromPointRequest & { readonly id: string },
+): string[] {
+  requireHome(tx, source.volume, nodeId)
   const isWhole = name === volumeName(source.volume)
   const { pairs, warnings } = isWhole
     ? restoredMembers(tx, source)
     : oneMember(tx, source.volume, { from: name, to: name })
   beginInPlace(tx, source, id, { members: pairs.map(({ to }) => to) })
-  return RestoreFromPointResponse.create({
-    id,
-    point,
-    warnings: [...warnings, ...undoWarnings(new VolumeIndex(tx), source.volume)],
-  })
+  return [...warnings, ...undoWarnings(new VolumeIndex(tx), source.volume)]
 }
 
 /** Returns the members that both a group and its point have; none for a single volume. */

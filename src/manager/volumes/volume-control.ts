@@ -5,6 +5,7 @@ import {
   type MoveVolumeRequest,
   type MoveVolumeResponse,
   type PrepareGroupsRequest,
+  type ReleaseOutcome,
   type RestoreFromPointRequest,
   type Timestamp,
   VolumeHomes,
@@ -55,7 +56,7 @@ export class VolumeControl {
     this.#calls = new LeaderCalls(modules, VolumeHomes, {
       Move: (request) => store.update((tx) => beginMove(tx, request, newObjectId)),
       CancelMove: ({ name }) => change((tx) => cancelMove(tx, name, Math.floor(clock.now()))),
-      Adopt: (request) => change((tx) => adoptVolume(tx, request, newObjectId)),
+      Adopt: (request) => store.update((tx) => adoptVolume(tx, request, newObjectId)),
       Abandon: ({ name }) => change((tx) => abandonVolume(tx, name, newObjectId)),
       Failover: (request) => change((tx) => failOver(tx, request)),
       PrepareGroups: (request) => change((tx) => prepareGroups(tx, request, newObjectId)),
@@ -80,7 +81,7 @@ export class VolumeControl {
 
   move = async (request: MoveVolumeRequest): Promise<MoveVolumeResponse> => this.#calls.call('Move', request)
   cancelMove = async (request: VolumeRequest): Promise<Empty> => this.#calls.call('CancelMove', request)
-  adopt = async (request: VolumeRequest): Promise<Empty> => this.#calls.call('Adopt', request)
+  adopt = async (request: VolumeRequest): Promise<ReleaseOutcome> => this.#calls.call('Adopt', request)
   abandon = async (request: VolumeRequest): Promise<Empty> => this.#calls.call('Abandon', request)
   failover = async (request: FailoverVolumeRequest): Promise<Empty> => this.#calls.call('Failover', request)
   prepareGroups = async (request: PrepareGroupsRequest): Promise<Empty> => this.#calls.call('PrepareGroups', request)
@@ -99,12 +100,13 @@ export class VolumeControl {
 
   async restoreFromPoint(request: RestoreFromPointRequest): Promise<StartedPointRestoreJson> {
     const { store, clock } = this.modules
-    const { id, point, warnings } = await this.#calls.call('RestoreFromPoint', request)
+    const { id, point, warnings, deployedStack } = await this.#calls.call('RestoreFromPoint', request)
     return {
       ID: id,
       Volume: request.destination || request.name,
       Point: pointJson(store.view(), point!, clock.now()),
       Warnings: warnings,
+      DeployedStack: deployedStack || undefined,
     }
   }
 

@@ -69,8 +69,8 @@ export async function applyRetention(ctx: CommitContext, operation: ApplyRetenti
 
 /** The fields of a new backup that the leader decides. */
 function classification(retention: BackupRetention): Partial<BackupSnapshot> {
-  const { isManual, isForRepair, nodeId, hasHome, volumeSizeBytes } = retention
-  return { isManual, isForRepair, nodeId, hasHome, volumeSizeBytes }
+  const { isManual, isForRepair, nodeId, hasHome, volumeSizeBytes, release } = retention
+  return { isManual, isForRepair, nodeId, hasHome, volumeSizeBytes, release }
 }
 
 /** Returns the backup that it has pinned. */

@@ -1,5 +1,5 @@
 // The tags of a snapshot that describe its backup. Pure.
-import { BackupDump, BackupSnapshot } from '#proto'
+import { BackupDump, BackupSnapshot, type DataRelease } from '#proto'
 import { parseTime } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'
 
@@ -108,7 +108,27 @@ export function tagsOf(backup: BackupSnapshot): string[] {
     backup.isForRepair ? REPAIR : '',
     backup.volumeSizeBytes > 0 ? `volume-size=${backup.volumeSizeBytes}` : '',
     backup.isPinned ? PINNED : '',
+    ...releaseTags(backup.release),
   ].filter((tag) => tag !== '')
+}
+
+/** Returns the tags with the release of a project's data. A job is "SERVICE/DIGEST", with "/superseded" for an earlier version. */
+const releaseTags = (release: DataRelease | null): string[] =>
+  release
+    ? [
+        `release-stack=${release.stack}`,
+        ...release.jobs.map((job) => `release-job=${job.service}/${job.digest}${job.isSuperseded ? '/superseded' : ''}`),
+        ...release.images.map((image) => `release-image=${image}`),
+      ]
+    : []
+
+function releaseIn(tags: readonly string[]): DataRelease | null {
+  const [stack] = tagValues(tags, 'release-stack')
+  const jobs = tagValues(tags, 'release-job').map((text) => {
+    const [service = '', digest = '', state] = text.split('/')
+    return { service, digest, isSuperseded: state === 'superseded' }
+  })
+  return stack ? { stack, jobs, images: tagValues(tags, 'release-image') } : null
 }
 
 /** Returns the tags that a user or a later version has added. */
@@ -138,5 +158,6 @@ export function snapshotOf({ id, time, hostname, tags = [] }: SnapshotJson): Bac
     isForRepair: tags.includes(REPAIR),
     volumeSizeBytes: Number(values('volume-size')[0]) || 0,
     isPinned: tags.includes(PINNED),
+    release: releaseIn(tags),
   })
 }

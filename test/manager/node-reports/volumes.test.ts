@@ -21,7 +21,7 @@ const MINUTE = 60_000
 const home = (c: ReportingCluster): string | undefined => findVolume(c.store.view(), 'data')?.home
 const obstacle = (c: ReportingCluster): string | undefined =>
   unavailability(new VolumeIndex(c.store.view()), findVolume(c.store.view(), 'data')!)?.cause
-const adopt = (c: ReportingCluster, nodeId: string): Promise<void> =>
+const adopt = (c: ReportingCluster, nodeId: string): Promise<unknown> =>
   c.store.update((tx) => adoptVolume(tx, VolumeRequest.create({ name: 'data', nodeId }), () => c.base.id('v')))
 
 /** A service whose volume `data` has its home on w1. */

@@ -409,6 +409,17 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
       ),
     ],
   },
+  data_release_mismatch: all(
+    service('migrate', [], s.JOB),
+    serviceFields('migrate', { jobStatus: proto.JobStatus.create({ imported: true }) }),
+    (tx: Transaction) => {
+      const services = [tx.byName('service', 'migrate')!.spec!]
+      tx.create('stackRevision', proto.StackRevision.create({ id: 'revision', stack: 'shop', number: 1, services }))
+      const periods = [proto.ReleasePeriod.create({ release: proto.DataRelease.create({ stack: 'shop' }) })]
+      const data = proto.ProjectData.create({ volumes: [proto.VolumeReleases.create({ volume: 'db', periods })] })
+      tx.create('projectRecord', proto.ProjectRecord.create({ id: 'shop', data }))
+    },
+  ),
   copy_incomplete: s.put(
     'projectRecord',
     proto.ProjectRecord.create({ id: 'staging', copy: proto.ProjectCopy.create({ source: 'shop' }) }),

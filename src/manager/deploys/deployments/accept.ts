@@ -1,5 +1,7 @@
 // Validates a request for a deployment, and stores it.
 
+import { acceptData, checkRollbackData, withJobsForData } from '../stacks/data-checks.js'
+import { storePresentData } from './restore-follow-up.js'
 import {
   type DeployedService,
   Deployment,
@@ -21,7 +23,7 @@ import {
 } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
 import { isOfProject } from '../../../common/rules/listening.js'
-import { checkNewLabels, equal, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
+import { checkNewLabels, equal, requireManagers, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
 import { checkQuotas } from '../../quotas/index.js'
 import { isRestricted, requireStack } from '../../stack-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
@@ -117,6 +119,8 @@ export async function acceptDeployment(
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
     const baseRevision =
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)
+    storePresentData(tx, stack)
+    acceptData(tx, request)
     recordCopy(tx, request)
     noteStoppedDeploy(tx, request)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
@@ -146,7 +150,9 @@ export function checkId(id: string): void {
 }
 
 function checkOptions(request: DeployRequest): void {
-  const { prune, project, options } = request
+  const { prune, project, options, keepsData, runsJobs, restorePoint } = request
+  if (keepsData && (runsJobs || restorePoint)) refuse('KeepData cannot be combined with RunJobs or RestorePoint')
+  if (runsJobs && (!project?.checkout || project.noStart)) refuse('RunJobs needs a Checkout without NoStart')
   if (prune && project?.isPartial) refuse('a deploy of some services removes no others: leave out Prune')
   if (options?.rehearse && (!project || !options.rollbackOnFailure || options.rollbackTo || copiesData(request)))
     refuse('Rehearse needs a Manifest and RollbackOnFailure, and cannot be combined with RollbackTo or Copy.Source')
@@ -182,7 +188,8 @@ function checkRequest(request: DeployRequest): void {
 
 /** Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one. */
 export function requireFeatures(view: ReadView, writer: StackWriter, request: DeployRequest): void {
-  const { services } = request
+  const { services, runsJobs } = request
+  if (runsJobs) requireManagers(view, 'data-releases', '--run-jobs')
   for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }
 
@@ -213,6 +220,7 @@ export async function validateDeployment(
   for (const resource of resourcesOf(tx, request))
     await check(`${resource.kind} ${nameOf(resource.spec)}`, () => writer.put(tx, resource, caller))
   const steps = stepsFor(tx, request)
+  warnings.push(...checkRollbackData(tx, request, steps))
   const plan = copyPlan ?? planner(tx, steps)
   recordCopy(tx, request, { isDryRun: true })
   const conversions = plan?.deployment?.conversions ?? []
@@ -319,7 +327,7 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
         ? withoutStoppedWaits(view, stack, steps)
         : steps),
   ]
-  if (!revision || !tracksJobs(revision.services)) return withCompletedJobs(view, stack, all)
+  if (!revision || !tracksJobs(revision.services)) return withJobsForData(view, request, withCompletedJobs(view, stack, all))
   // The leader decides about a project's jobs, whatever the client has planned for them.
   const jobs = new Set(revision.services.filter(runsOnce).map(nameOf))
   const rollback = [

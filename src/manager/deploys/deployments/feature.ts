@@ -1,3 +1,4 @@
+import { mismatchProblems } from '../../releases/index.js'
 import { Stacks } from '#proto'
 import type { ApiModules, Feature } from '../../feature/index.js'
 import { pendingProtectionProblems } from '../projects/pending-protection.js'
@@ -6,7 +7,7 @@ import { StackHistory } from './history.js'
 
 /** Defines the feature that keeps the revisions and deployments of stacks. */
 export const stacks = (createWriter: (modules: ApiModules) => StackWriter): Feature<StackHistory> => ({
-  problems: [pendingProtectionProblems],
+  problems: [mismatchProblems, pendingProtectionProblems],
   api: { service: Stacks, create: (modules) => new StackHistory({ ...modules, writer: createWriter(modules) }) },
   startLoops: ({ store }, history) => [history.startLoops(store)],
 })

@@ -1,3 +1,4 @@
+import { dueRestore, followRestore, storePresentData, withPresentData } from './restore-follow-up.js'
 import type { ProjectRecord } from '#proto'
 import { newObjectId, ShoalError, type Timer } from '../../../common/index.js'
 import { hasSucceeded, runsOnce, WorkLoop } from '../../objects/index.js'
@@ -42,7 +43,7 @@ export class ProjectReconciler {
       },
       ({ events }) => {
         if (events.some(({ kind }) => kind === 'deployment' || kind === 'projectRecord')) this.#loop.kick()
-        else if (store.view().list('projectRecord').length > 0 && events.some(({ kind }) => kind !== 'task'))
+        else if (store.view().list('projectRecord').length > 0 && events.some((e) => e.kind !== 'task' || e.object.jobIteration))
           this.#checkLater()
       },
     )
@@ -75,6 +76,7 @@ export class ProjectReconciler {
       if (record.copy && isBeingCleared(record.copy))
         this.#jobs.start(`copy/${record.id}`, (signal) => advanceRemoval(this.modules, record.id, signal))
       else if (!isObsolete(store.view(), record)) {
+        if (await this.#followData(record.id)) continue
         if (!this.#beginJobRepair(record)) this.#beginStandby(record)
       } else
         await store.update((tx) => {
@@ -82,6 +84,15 @@ export class ProjectReconciler {
           if (present && isObsolete(tx, present)) tx.remove('projectRecord', record.id)
         })
     }
+  }
+
+  /** Stores the releases of a project's data. Returns whether a restore's deployment is due, which it then begins. */
+  async #followData(stack: string): Promise<boolean> {
+    const { store, clock } = this.modules
+    if (withPresentData(store.view(), stack, clock.now())) await store.update((tx) => storePresentData(tx, stack))
+    const restore = dueRestore(store.view(), stack)
+    if (restore) this.#jobs.start(`restore/${stack}`, () => followRestore(this.modules, stack, restore))
+    return restore !== undefined
   }
 
   /** Begins to restore the jobs that a project's last rollback has left wrong. Returns whether it has any. */

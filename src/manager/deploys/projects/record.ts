@@ -1,4 +1,5 @@
 // Reads and writes the record of a project (docs/internals/projects.md, "The record").
+import { KEEP_DATA_KEY } from '../../../common/rules/release-choice.js'
 import { resolve } from 'node:path'
 import {
   type Mount,
@@ -85,7 +86,7 @@ function manifestOfSpecs(stack: string, specs: readonly ServiceSpec[]): ProjectM
 }
 
 /**
- * Returns the manifest after a rollback to a revision with this one. The settings of image updates and rehearsals
+ * Returns the manifest after a rollback to a revision with this one. The settings of image updates, rehearsals and rollbacks
  * belong to the project, and stay.
  */
 export function restoredManifest(
@@ -96,7 +97,7 @@ export function restoredManifest(
   if (!earlier) return null
   const present = view.get('projectRecord', stack)?.manifest ?? ProjectManifest.create()
   const [then, now] = [settingsIn(earlier), settingsIn(present)]
-  const keys = [UPDATES_KEY, MIN_AGE_KEY, REHEARSE_KEY]
+  const keys = [UPDATES_KEY, MIN_AGE_KEY, REHEARSE_KEY, KEEP_DATA_KEY]
   if (keys.every((key) => then[key] === now[key])) return earlier
   const settings = JSON.stringify({ ...then, ...Object.fromEntries(keys.map((key) => [key, now[key]])) })
   // A deploy from a checkout without compose.shoal.yaml reads the record's text, which has these settings too.

@@ -1,22 +1,13 @@
 // Decides which jobs have completed on a project's data (docs/internals/deployments.md, "The jobs of a project"). Pure.
-import { createHash } from 'node:crypto'
-import type { CompletedJob, Service, ServiceSpec, StackRevision } from '#proto'
-import { runAtOnce } from '../../../common/index.js'
+import type { CompletedJob, ServiceSpec, StackRevision } from '#proto'
 import { isOfProject } from '../../../common/rules/listening.js'
-import { SOURCE_LABEL } from '../../../common/rules/source-label.js'
-import {
-  hasFailedByItself,
-  hasSucceeded,
-  isOfEarlierRun,
-  isRunning,
-  isWanted,
-  ranUntilReplaced,
-  runsOnce,
-  serviceCondition,
-} from '../../objects/index.js'
+import { hasSucceeded, ranUntilReplaced, runsOnce } from '../../objects/index.js'
+import { findJob, jobDigest, jobState } from '../../releases/index.js'
 import type { ReadView } from '../../store/index.js'
 import { stackVolumes, VolumeIndex } from '../../volume-model/index.js'
 import { nameOf, serviceNamed } from './steps.js'
+
+export { findJob, jobDigest, jobState }
 
 /** How many versions of one job a revision lists. That is more than the revisions to which a rollback can return. */
 const VERSIONS_MAX = 20
@@ -27,36 +18,6 @@ export type Jobs = readonly CompletedJob[]
 /** Whether these services are a project's, whose revisions list the completed jobs. */
 export const tracksJobs = (specs: readonly (ServiceSpec | null)[]): boolean =>
   specs.some((spec) => isOfProject(spec?.task))
-
-/** Identifies a version of a job by what it runs, and on which files. Labels, resources and placement do not count. */
-export function jobDigest(spec: ServiceSpec): string {
-  const { image, command, args, env, user, mounts, secrets, configs } = spec.task!.container!
-  const files = [
-    mounts.map(({ source, target, volumeLabels }) => [source, target, volumeLabels[SOURCE_LABEL] ?? '']).sort(),
-    secrets.map(({ secretId }) => secretId).sort(),
-    configs.map(({ configId }) => configId).sort(),
-  ]
-  const text = JSON.stringify([image, command, args, env.toSorted(), user, files])
-  return createHash('sha256').update(text).digest('base64url').slice(0, 27)
-}
-
-/** Returns the entry of this version of a job, if it has completed. */
-export function findJob(jobs: Jobs, spec: ServiceSpec): CompletedJob | undefined {
-  const digest = jobDigest(spec)
-  return jobs.find((job) => job.service === nameOf(spec) && job.digest === digest)
-}
-
-/**
- * Returns the state of a job's latest run, also if the service was stopped since. A run that is being retried counts as
- * failed.
- */
-export function jobState(view: ReadView, service: Service): 'pending' | 'running' | 'completed' | 'failed' {
-  const { state, reason } = runAtOnce(serviceCondition(view, { ...service, halt: null }))
-  if (reason === 'completed') return 'completed'
-  const tasks = view.tasksOfService(service.id).filter((task) => !isOfEarlierRun(task, service))
-  if (state === 'failed' || tasks.some(hasFailedByItself)) return 'failed'
-  return tasks.some((task) => isWanted(task) && isRunning(task)) ? 'running' : 'pending'
-}
 
 /** Whether the stack has this version of a job, and that has completed. Null if it has another version, or none. */
 function isCompletedNow(view: ReadView, stack: string, spec: ServiceSpec): boolean | null {

@@ -32,6 +32,8 @@ export function criticalObstacle(problems: readonly ActiveProblem[]): string {
 export function waitReason({ view, now, stack, problems, wasRefused }: WaitInput): string {
   const deployments = view.list('deployment').filter(isDeploying)
   if (deployments.some((deployment) => deployment.stack === stack)) return 'the stack is being deployed'
+  const mismatch = problems.find(({ kind, subject }) => kind === 'data_release_mismatch' && subject.name === stack)
+  if (mismatch) return problemText(mismatch)
   const blocker = updateBlocker(view, stack, now)
   if (blocker) return blocker.message
   const isRecent = ({ meta }: Deployment): boolean => clusterMs(now) - clusterMs(meta?.createdAt) < START_INTERVAL_MS

@@ -109,16 +109,16 @@ testShop('past a failed job, and with data, the earlier job returns as complete'
 testShop('if the data stays, neither release runs its job again', async (t, shop) => {
   await shop.deploy('1')
   await shop.deploy('2')
-  t.regex(await shop.succeed('stack rollback shop'), /shop_migrate {2}Skipped/)
+  t.regex(await shop.succeed('stack rollback --keep-data shop'), /shop_migrate {2}Skipped/)
   t.deepEqual(shop.releases(), ['2', '1'])
   await shop.succeed('compose stop')
   await shop.succeed('compose start')
-  t.regex(await shop.deploy('1', ' --rehearse'), /shop_migrate does not run again.*shoal service restart shop_migrate/)
+  t.regex(await shop.deploy('1', ' --rehearse --keep-data'), /shop_migrate does not run again.*shoal service restart shop_migrate/)
   await shop.deploy('2')
   t.deepEqual([shop.releases(), shop.runs, shop.copyRuns], [['2', '2'], ['1', '2'], []])
 
   await shop.deploy('3web')
-  await shop.deploy('2')
+  await shop.deploy('2', ' --keep-data')
   await shop.deploy('3web')
   // Without a rollback, a job runs whenever it changes.
   await shop.deploy('4')
@@ -126,8 +126,8 @@ testShop('if the data stays, neither release runs its job again', async (t, shop
   t.deepEqual(shop.runs.slice(2), ['3web', '4', '2'])
 
   // Data from a restore may lack what a job has done.
-  await shop.succeed('stack rollback shop')
-  await shop.deploy('4')
+  await shop.succeed('stack rollback --keep-data shop')
+  await shop.deploy('4', ' --keep-data')
   const [point] = (await shop.succeed('volume points -q shop_data.group')).split('\n')
   await shop.succeed(`volume restore --force --point ${point} shop_data.group`)
   await shop.deploy('2')
@@ -173,7 +173,7 @@ testShop('a new leader adds the completed jobs that revisions from before 0.7.0 
   await sim.leader()!.restartDaemon()
   await sim.clock.sleep(60_000)
   t.deepEqual(jobs(), before)
-  await shop.succeed('stack rollback shop')
+  await shop.succeed('stack rollback --keep-data shop')
   t.deepEqual(shop.runs, ['1', '2'])
 })
 
@@ -201,7 +201,7 @@ testShop('a rollback leaves the settings of image updates and rehearsals', async
   await shop.deploy('1')
   await shop.succeed('protect --updates notify --rehearse')
   await shop.deploy('2', ' --no-rehearse')
-  await shop.succeed('stack rollback shop')
+  await shop.succeed('stack rollback --keep-data shop')
   const { settings, shoalFileText } = sim.view().get('projectRecord', 'shop')!.manifest!
   t.like(JSON.parse(settings), { updates: 'notify', min_age: undefined, rehearse: true })
   t.regex(shoalFileText!, /updates: notify/)

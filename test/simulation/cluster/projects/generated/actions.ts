@@ -47,13 +47,17 @@ function changeSetting(operator: Operator, value: string): Promise<boolean> {
   return operator.deploy()
 }
 
-function restore(operator: Operator, flags: string): Promise<boolean> {
+/** Restores the data. If that is refused, it is repeated with one of the choices for data that lacks a job. */
+async function restore(operator: Operator, flags: string): Promise<boolean> {
   const { app } = operator
   const identity = (): string => `${volumeOf(operator)?.copyId} ${volumeOf(operator)?.pointRestore?.id}`
   const before = identity()
   // Only a job tells Shoal that a release changes the data.
   if (app.project.migration !== 'job') app.schema.allowMismatch()
-  return operator.change(`volume restore --force${flags} ${volumeNameOf(operator)}`, () => identity() !== before)
+  const run = (choice: string): Promise<boolean> =>
+    operator.change(`volume restore --force${flags}${choice} ${volumeNameOf(operator)}`, () => identity() !== before)
+  if (await run('')) return true
+  return identity() === before && run(app.sim.next('restore') % 2 === 0 ? ' --with-release' : ' --run-jobs')
 }
 
 async function backUp(operator: Operator): Promise<boolean> {
@@ -91,9 +95,8 @@ export const ACTIONS = {
   'rollback that keeps the data': {
     weight: 1,
     async run(operator) {
-      const flag = (await operator.hasFlag('stack rollback', '--keep-data')) ? ' --keep-data' : ''
       operator.app.schema.allowMismatch()
-      return operator.runDeployment(`stack rollback --force${flag} ${nameOf(operator)}`)
+      return operator.runDeployment(`stack rollback --force --keep-data ${nameOf(operator)}`)
     },
   },
   'rollback with data': {

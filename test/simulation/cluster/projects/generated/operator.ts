@@ -3,7 +3,7 @@ import { stackOf } from '../../../../../src/manager/objects/index.js'
 import { Checkout } from '../../operator/checkout.js'
 import type { RunningCommand } from '../../operator/contract.js'
 import type { Application } from './application.js'
-import { dataVolume } from './database.js'
+import { dataVolume, liveFile } from './database.js'
 import { Findings } from './findings.js'
 import { composeFile, domainOf, imageOf, type Protection } from './project.js'
 
@@ -56,11 +56,6 @@ export class Operator {
     return status
   }
 
-  /** Whether this version of a command has a flag. */
-  async hasFlag(command: string, flag: string): Promise<boolean> {
-    return (await this.#checkout.run(`${command} --help`)).stdout.includes(`${flag} `)
-  }
-
   /**
    * Runs a command that changes services or data, and returns whether it has succeeded. Status 0 needs `isStored` to be
    * true at its end. A refusal has to leave services and data unchanged.
@@ -100,7 +95,10 @@ export class Operator {
     this.save()
     if (rehearsal === 'none') this.app.schema.allowMismatch()
     const release = this.protection.rehearsal === 'schedule' ? undefined : this.release
-    return this.runDeployment(`deploy --yes${REHEARSAL_FLAGS[rehearsal]}${flags}`, release)
+    // An earlier release returns to data that a later one has migrated, which the operator has accepted before.
+    const schema = Number.parseInt(`${liveFile(this.app.sim, this.app.project.name, 'schema')}`, 10)
+    const choice = schema > (this.app.storedRelease()?.number ?? schema) && schema > this.release ? ' --keep-data' : ''
+    return this.runDeployment(`deploy --yes${REHEARSAL_FLAGS[rehearsal]}${flags}${choice}`, release)
   }
 
   /** Runs `shoal protect` with the project's domain and `protection`. */

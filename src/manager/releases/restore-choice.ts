@@ -1,0 +1,172 @@
+// Checks a restore against the release that runs on its volume, and stores what has to follow it
+// (docs/reference/project-rollbacks.md, "Data of another release"). Pure.
+import {
+  type DataRelease,
+  ProjectData,
+  ReleaseAction,
+  type ReleaseChoice,
+  ReleaseOutcome,
+  RequestedRestore,
+  type Service,
+  type ServiceSpec,
+  type StackRevision,
+} from '#proto'
+import { conflict, invalid } from '../../common/index.js'
+import { listOf } from '../../common/list-of.js'
+import { printable } from '../../common/printable.js'
+import {
+  dependenciesOf,
+  hasSucceeded,
+  managersSupport,
+  ranUntilReplaced,
+  requireManagers,
+  runsOnce,
+  specName,
+  stackRevisions,
+} from '../objects/index.js'
+import type { Transaction } from '../objects/store-contract.js'
+import { isRevised } from '../objects/stored-spec.js'
+import type { ReadView } from '../store/index.js'
+import { heldServiceKey, VolumeIndex } from '../volume-model/index.js'
+import { presentRelease, projectData, releasesOfVolume, stackServices } from './data-releases.js'
+import { completedReleaseJobs, hasLaterJob, lacksJob, releaseJobs } from './release-jobs.js'
+
+const { RELEASE_ACTION_REFUSE, RELEASE_ACTION_KEEP_DATA, RELEASE_ACTION_RUN_JOBS, RELEASE_ACTION_ROLL_BACK } =
+  ReleaseAction
+
+/** A restore or an adoption that is about to replace a volume's data. */
+export interface DataReplacement {
+  /** Of its move, or of the new copy. */
+  readonly id: string
+  /** The volume or group that gets the data. */
+  readonly volume: string
+  /** The release of that data; null if it is not known. */
+  readonly release: DataRelease | null
+  readonly choice: ReleaseChoice | null
+  /** Whether a command loads the data in one of the volume's tasks, which therefore have to start. */
+  readonly isLoaded?: boolean
+  /** Whether other members of the group keep their data. */
+  readonly isPartial?: boolean
+  readonly isDryRun?: boolean
+}
+
+/**
+ * Stores the release of the data that a restore brings, and the user's choice for it.
+ *
+ * @throws conflict `dataOfOtherRelease` if the data lacks a job and nothing is chosen; conflict `noRevisionOfData`
+ */
+export function requestRestore(tx: Transaction, replacement: DataReplacement): ReleaseOutcome {
+  const { id, volume, choice } = replacement
+  const action = choice?.action ?? RELEASE_ACTION_REFUSE
+  const isActive = action === RELEASE_ACTION_RUN_JOBS || action === RELEASE_ACTION_ROLL_BACK
+  if (isActive) requireManagers(tx, 'data-releases', '--run-jobs and --with-release')
+  if (!/^[\w-]{0,64}$/.test(choice?.deploymentId ?? '') || tx.get('deployment', choice?.deploymentId ?? ''))
+    throw invalid('badDeployment', `invalid deployment ID "${printable(choice!.deploymentId, 80)}": use a new, random one`)
+  const releases = managersSupport(tx, 'data-releases') ? releasesOfVolume(tx, volume) : null
+  if (!releases && isActive)
+    throw invalid('notOfProject', `volume ${volume} is not the data of a project: omit --run-jobs and --with-release`)
+  if (!releases) return ReleaseOutcome.create()
+  const { stack } = releases
+  // The digest of a job includes the names of its stack's volumes.
+  const release = replacement.release?.stack === stack ? replacement.release : null
+  const jobs = completedReleaseJobs(tx, stack)
+  const lacking = jobs.filter((spec) => (release ? lacksJob(release, spec) : action === RELEASE_ACTION_RUN_JOBS))
+  const later = jobs.filter((spec) => release && hasLaterJob(release, spec))
+  const revision = release && !replacement.isPartial ? revisionOfData(tx, release) : null
+  if (action === RELEASE_ACTION_ROLL_BACK && replacement.isPartial)
+    throw invalid('conflictingOptions', `--with-release needs all data of that release: restore the group ${volume}`)
+  if (lacking.length > 0 && action === RELEASE_ACTION_REFUSE) throw refusal(stack, lacking, revision)
+  if (action === RELEASE_ACTION_ROLL_BACK && !revision)
+    throw conflict(
+      'noRevisionOfData',
+      `${release ? `the history of ${stack} has no revision of this data` : 'the release of this data is not recorded'}. Nothing was changed; use --run-jobs or --keep-data`,
+    )
+
+  const services = stackServices(tx, stack)
+  const target = action === RELEASE_ACTION_ROLL_BACK ? revision! : null
+  const toRun = action === RELEASE_ACTION_RUN_JOBS ? lacking.map(specName) : []
+  const affected = target ? changedBy(services, target) : dependentsOf(tx, services, toRun)
+  const loaders = replacement.isLoaded ? new VolumeIndex(tx).services(volume).map(({ service }) => service.id) : []
+  const isDeployed = toRun.length > 0 || (target !== null && affected.length > 0)
+  const restore = RequestedRestore.create({
+    ...{ id, volume, release, action, jobs: toRun },
+    deploymentId: isDeployed ? choice!.deploymentId || `restore-${id}` : '',
+    revision: target?.number ?? 0,
+    heldServices: affected.filter((service) => !loaders.includes(service.id)).map(heldServiceKey),
+  })
+  if (!replacement.isDryRun) {
+    const record = tx.get('projectRecord', stack)!
+    const data = record.data ?? ProjectData.create()
+    const restores = [...data.restores.filter((other) => other.volume !== volume), restore]
+    tx.update('projectRecord', { ...record, data: { ...data, restores } })
+  }
+
+  const isUnresolved = action !== RELEASE_ACTION_KEEP_DATA && !target
+  const images = release?.images.filter((image) => !presentRelease(releases).images.includes(image)) ?? []
+  const kept = target ? volumesOfOtherRelease(tx, target).filter((name) => name !== volume) : []
+  const warnings = [
+    !release &&
+      jobs.length > 0 &&
+      action === RELEASE_ACTION_REFUSE &&
+      `cannot tell whether ${listOf(jobs.map(specName))} has run on this data, whose release is not recorded. To run a job: shoal service restart JOB`,
+    later.length > 0 && isUnresolved && `a later release's ${listOf(later.map(specName))} has run on this data`,
+    images.length > 0 && !target && `this data was written by other images: ${printable(listOf(images), 1000)}`,
+    kept.length > 0 && `the data of ${listOf(kept)} is not restored, and is of another release than revision ${target!.number}`,
+  ]
+  return { warnings: warnings.flatMap((warning) => warning || []), deployedStack: isDeployed ? stack : '' }
+}
+
+/** Returns the last revision that has worked and whose jobs are the data's, if possible one with the data's images. */
+export function revisionOfData(view: ReadView, release: DataRelease): StackRevision | null {
+  const matching = stackRevisions(view).filter(
+    (revision) =>
+      revision.stack === release.stack &&
+      (hasSucceeded(revision) || ranUntilReplaced(revision)) &&
+      isOfRevision(view, release, revision),
+  )
+  const hasImages = ({ services }: StackRevision): boolean =>
+    release.images.every((image) => services.some(({ task }) => task?.container?.image === image))
+  return matching.findLast(hasImages) ?? matching.at(-1) ?? null
+}
+
+const isOfRevision = (view: ReadView, release: DataRelease, { stack, number }: StackRevision): boolean =>
+  releaseJobs(view, stack, number).every((spec) => !lacksJob(release, spec) && !hasLaterJob(release, spec))
+
+const volumesOfOtherRelease = (view: ReadView, revision: StackRevision): string[] =>
+  projectData(view, revision.stack).volumes.flatMap((releases) =>
+    isOfRevision(view, presentRelease(releases), revision) ? [] : releases.volume,
+  )
+
+function refusal(stack: string, lacking: readonly ServiceSpec[], revision: StackRevision | null): Error {
+  const choices = [
+    revision && `--with-release to roll ${stack} back to revision ${revision.number}, which belongs to the data`,
+    '--run-jobs to run what it lacks before the services start',
+    '--keep-data to start the services on it as it is',
+  ]
+  return conflict(
+    'dataOfOtherRelease',
+    `this data is from before the present version of ${listOf(lacking.map(specName))} has run. Nothing was changed; add ${choices.filter(Boolean).join(', or ')}`,
+  )
+}
+
+/** Returns the servers that a rollback changes or removes. */
+const changedBy = (services: readonly Service[], target: StackRevision): Service[] =>
+  services.filter(({ spec }) => {
+    const then = target.services.find((other) => specName(other) === specName(spec))
+    return !runsOnce(spec!) && (!then || isRevised(spec!, then))
+  })
+
+/** Returns the services that a service depends on, also through others. */
+export function allDependencies(view: ReadView, service: Service): Service[] {
+  const found = new Map([[service.id, service]])
+  for (const next of found.values())
+    for (const { service: other } of dependenciesOf(view, next)) found.set(other.id, other)
+  return [...found.values()].slice(1)
+}
+
+/** Returns the servers that depend on one of the jobs, unless one of the jobs needs them too. */
+function dependentsOf(view: ReadView, services: readonly Service[], names: readonly string[]): Service[] {
+  const isJob = ({ spec }: Service): boolean => names.includes(specName(spec))
+  const needed = new Set(services.filter(isJob).flatMap((job) => allDependencies(view, job).map(({ id }) => id)))
+  return services.filter((s) => !runsOnce(s.spec!) && !needed.has(s.id) && allDependencies(view, s).some(isJob))
+}
