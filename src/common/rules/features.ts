@@ -7,9 +7,9 @@ const THIS_RELEASE = '0.8.0'
 
 /** The features of this release. Each has one line, which says what it stands for. A name is never reused. */
 const SINCE_0_8_0 = [
-  'safe-defaults', // a project's stored choices about ports, paths and images
-  'ordered-restarts', // the order in which a project's services stop and start, and their readiness
-  'data-releases', // the release that belongs to a volume's data, and cutovers without a copy
+  'safe-defaults', // the handover of a project's ports to the gateway
+  'data-releases', // the release that belongs to a volume's data
+  'raft-format-4', // format 4 of the Raft log
 ] as const
 
 /** The features that a leader of the previous release checks. This release only reports them. */
