@@ -161,15 +161,20 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   )
 
   app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller, query }, reply) => {
-    await stacks().cancelDeployment(params.name, caller, undefined, bool(query as Query, 'force'))
+    await stacks().cancelDeployment(params.name, caller, undefined, cancelOptions(query as Query))
     return reply.code(204).send()
   })
 
   app.post<P>('/shoal/stacks/:name/deployments/:id/cancel', async ({ params, caller, query }, reply) => {
-    await stacks().cancelDeployment(params.name, caller, params.id, bool(query as Query, 'force'))
+    await stacks().cancelDeployment(params.name, caller, params.id, cancelOptions(query as Query))
     return reply.code(204).send()
   })
 }
+
+const cancelOptions = (query: Query): Record<'isForced' | 'keepsData', boolean> => ({
+  isForced: bool(query, 'force'),
+  keepsData: bool(query, 'keepData'),
+})
 
 /** Builds the answer to a deploy request. The plan of a project has all warnings, each with a code. */
 function answerJson(

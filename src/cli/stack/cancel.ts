@@ -12,7 +12,7 @@ import { needsShoal } from '../versioned-options.js'
 import { listDeployments } from './capabilities.js'
 import { isInProgress } from './deployment.js'
 import { hasServices, stackNotFound, stackPath } from './history.js'
-import { isWritten, pathLines } from './wait.js'
+import { closedText, isWritten, pathLines } from './wait.js'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
@@ -33,15 +33,46 @@ export async function cancelDeployment(api: Api, stack: string): Promise<void> {
 }
 
 /** Returns the deployment once it has ended. A cancel ends a rehearsed one only after its rollback, which may wait for a node. */
-function awaitRollback(api: Api, { stack, id }: Target): Promise<DeploymentJson> {
+function awaitRollback(api: Api, { stack, id }: Target, keepsData = false): Promise<DeploymentJson> {
   const poller = new Poller(api, () => {})
   const deadlineMs = poller.clock.monotonic() + ROLLBACK_WAIT_MS
   return followOperation(poller, {
     read: () => poller.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`),
-    statusOf: (deployment, nowMs) => ({
-      state: isInProgress(deployment) && nowMs < deadlineMs ? 'running' : 'completed',
-    }),
+    statusOf: (deployment, nowMs) => {
+      const mayEnd = keepsData || !deployment.Rehearsal?.RestoreError
+      return { state: isInProgress(deployment) && mayEnd && nowMs < deadlineMs ? 'running' : 'completed' }
+    },
   })
+}
+
+/**
+ * Lets the undo of a rehearsed deploy roll back the services without the data. Returns false if the stack has no such undo.
+ * @throws Exit unless the earlier revision runs; ApiError if the data is being restored
+ */
+export async function endUndoWithoutData(
+  cli: Cli,
+  stack: string,
+  { dryRun, detach }: { readonly dryRun?: boolean; readonly detach?: boolean },
+): Promise<boolean> {
+  const api = await cli.api()
+  const running = (await listDeployments(api, stack))?.find(isInProgress)
+  if (!running) return false
+  const target = { stack, id: running.ID }
+  const path = `${stackPath(stack)}/deployments/${running.ID}`
+  const { Phases = [], Rehearsal } = await api.get<DeploymentJson>(path)
+  const isUndoing = Phases.some(({ Name, State }) => Name === 'restore' && State === 'running')
+  if (!isUndoing || Rehearsal?.RestoreError === undefined) return false
+  cli.out(
+    `${dryRun ? 'DRY-RUN MODE -  ' : ''}The earlier revision starts on the data that the failed deploy has left.\n`,
+  )
+  if (dryRun) return true
+  await api.post(`${path}/cancel`, { query: { keepData: true } })
+  if (detach) return true
+  const { State } = await awaitRollback(api, target, true)
+  const text = await resultText(api, target)
+  if (State !== 'rolled_back') throw new Exit(1, text.trimEnd())
+  cli.out(text)
+  return true
 }
 
 /** Runs `stack cancel`. */
@@ -123,6 +154,7 @@ async function withSignals(
 async function resultText(api: Api, { stack, id }: Target): Promise<string> {
   const deployment = await api.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
   const { State, Services = [] } = deployment
+  if (deployment.Rehearsal?.RestoreError) return `${closedText(stack, deployment)}\n`
   if (deployment.Rehearsal && isInProgress(deployment))
     return `The leader brings stack ${stack} and its data to one revision. To follow that: shoal stack wait ${stack}\nTo wait only for the data: shoal stack cancel --force ${stack}\n`
   if (State === 'rolled_back' && deployment.Rehearsal) {

@@ -185,6 +185,11 @@ function registerOperations(parent: Command, cli: Cli): void {
     .argument('[revision]')
     .option('--keep-data', "roll a project back although a later release's job has run on its data")
     .option('--with-data', "also return the volumes to that revision's restore point, which discards later writes")
+    .option('--keep-data', 'keep the present data, also that of a failed deploy whose undo is blocked')
+    .option(
+      '--max-age <duration>',
+      'with --with-data, the oldest restore point to accept, such as 3d (default with --force: the retention)',
+    )
     .option(
       '-f, --force',
       "do not prompt for confirmation of --with-data, or of a project's removals, which fail without a terminal",

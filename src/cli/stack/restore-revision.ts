@@ -15,7 +15,7 @@ import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { isInteractive } from '../stdin.js'
 import { confirmPointRestore } from '../volume/points.js'
-import { cancelDeployment } from './cancel.js'
+import { cancelDeployment, endUndoWithoutData } from './cancel.js'
 import { canSubmitDeployment, type DeploymentBody, sizeOf } from './capabilities.js'
 import { checkUnattendedRemovals, confirm, removalLines } from './confirm.js'
 import { dryRunDeployment, fetchPlan, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
@@ -25,7 +25,7 @@ import { authHeader } from './images.js'
 import { changedSpecs, checkPermissions } from './permissions.js'
 import { checkReplacements } from './preflight.js'
 import { stackFilter } from './queries.js'
-import { fetchDataRollback, printDataRollback, undoText } from './rollback-data.js'
+import { checkDataFlags, checkPointAge, fetchDataRollback, printDataRollback, undoText } from './rollback-data.js'
 import { imagesOfSpec } from './spec-mounts.js'
 import { followDeployment } from './wait.js'
 
@@ -39,6 +39,7 @@ export interface RollbackFlags {
   readonly force?: boolean
   readonly withData?: boolean
   readonly keepData?: boolean
+  readonly maxAge?: string
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
 }
@@ -50,8 +51,9 @@ export async function restoreRevision(
   f: RollbackFlags,
   progress: Progress,
 ): Promise<void> {
-  if (f.withData && f.keepData) throw new Exit(1, 'give only one of --with-data, --keep-data')
+  checkDataFlags(f)
   const api = await context.api()
+  if (f.keepData && number === undefined && (await endUndoWithoutData(context.cli, stack, f))) return
   const revisions = await fetchRevisions(api, stack)
   const named = number === undefined ? undefined : chooseRevision(stack, revisions, number)
   const data = f.withData ? await fetchDataRollback(api, stack, named?.Revision) : null
@@ -83,6 +85,7 @@ export async function restoreRevision(
   const isEmpty = !data && changedVolumes.length + plan.services.length + plan.orphans.length + jobs.length === 0
   if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
   if (data) printDataRollback(context, data)
+  if (data) checkPointAge(data, f)
   if (f.force && !f.withData && !isProject)
     throw new Exit(1, '--force needs --with-data: a rollback of the services alone does not ask')
   const hasPlan = isProject && hasDeployments && !isEmpty

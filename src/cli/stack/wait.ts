@@ -87,6 +87,8 @@ export async function followDeployment(
     )
     const Services = (isDue && deployment.Services) || []
     if (State === 'superseded' || State === 'cancelled') return failed(failureText(stack, deployment))
+    if (deployment.Rehearsal?.RestoreError)
+      return failed(`${printableLines(deployment.Error)}\n${closedText(stack, deployment)}`)
     const { DataRestore } = deployment
     const restoreText = DataRestore?.Complete ? 'Restored' : 'Restoring'
     if (restoreText !== shownRestore)
@@ -158,6 +160,10 @@ const failureText = (stack: string, deployment: DeploymentJson): string =>
     ...phaseLines(deployment),
     ...rehearsalLines(deployment),
   ].join('\n')
+
+/** Says that the undo of a rehearsed deploy cannot restore the data. */
+export const closedText = (stack: string, { Rehearsal }: DeploymentJson): string =>
+  printable(`Stack ${stack} stays closed, since ${Rehearsal?.RestoreError}. For the remedies, see \`shoal status\`.`)
 
 const rehearsalLines = ({ Rehearsal }: DeploymentJson): string[] =>
   Rehearsal?.Message && Rehearsal.Result !== 'interrupted'

@@ -26,6 +26,8 @@ export interface RehearsalJson {
   readonly NotVerified?: readonly string[]
   /** Whether the stack is closed to clients. A cancel then ends the deployment only after its rollback. */
   readonly Closed: boolean
+  /** Why the data cannot be restored, while the stack stays closed for that; otherwise "". A manager before 0.8.0 omits it. */
+  readonly RestoreError?: string
 }
 
 /** The request of `shoal.domain.check` that a node sends to one of its containers. */

@@ -9,6 +9,12 @@ export interface PlatformImage {
   readonly createdMs: number
 }
 
+/** An image as a node describes it. */
+export interface DescribedImage extends PlatformImage {
+  /** The paths that it declares with VOLUME. Absent if there is no image. */
+  readonly volumes?: readonly string[]
+}
+
 /** Whether two digests give each of these architectures the same image. False if one is not known, or no image exists. */
 export function haveSameImages(
   a: readonly PlatformImage[],

@@ -158,6 +158,12 @@ const DEFINITIONS = {
     meaning: 'Several hosts use its identity, as after cloning a virtual machine',
     remedy: 'On the clone, run `shoal swarm leave --force` and join again. Then restart shoald on the original',
   },
+  clock_skew: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning: "Its clock differs from the leader's by five minutes or more",
+    remedy: 'Turn on time synchronization on both hosts, as with `timedatectl set-ntp true`',
+  },
   manager_unreachable: {
     subjects: ['node'],
     severity: 'warning',
@@ -669,6 +675,13 @@ const DEFINITIONS = {
       "A project runs on the [data of another release](project-rollbacks.md#data-of-another-release), as after a failover or the rollback of a failed deploy. Its scheduled updates wait",
     remedy:
       'Deploy a release whose jobs fit the data, or accept the present one with `shoal deploy --keep-data`. With a restore point, `shoal status` also names the rollback with data',
+  },
+  undo_failed: {
+    subjects: ['stack'],
+    severity: 'critical',
+    meaning:
+      'A rehearsed deploy has failed, and its data [cannot be restored](rehearsals.md#if-the-data-cannot-be-restored). The stack stays closed',
+    remedy: 'Restore a backup, or accept the data as it is with `shoal stack rollback --keep-data STACK`',
   },
   copy_incomplete: {
     subjects: ['stack'],

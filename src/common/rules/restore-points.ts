@@ -12,6 +12,12 @@ export const RESTORE_POINTS_LABEL = 'shoal.restore-points'
  * The usage from which points are deleted, in percent. It is below the usage that raises an alert or stops a standby.
  */
 export const POINT_USAGE_PERCENT_MAX = 78
+/** The usage up to which a rehearsal's copy keeps its point, in percent. The rest is a reserve for the cutover. */
+export const REHEARSAL_USAGE_PERCENT_MAX = 90
+/** The retention of a volume that has lost its label, where a point needs one, in ms. */
+export const DEFAULT_POINT_RETENTION_MS = 86_400_000
+/** For how long the point from before the last new release is kept, in ms. That outlasts a weekly update by a day. */
+export const RELEASE_POINT_RETENTION_MS = 8 * 86_400_000
 
 const RETENTION_MS_MIN = 60_000
 const RETENTION_MS_MAX = 30 * 86_400_000
@@ -94,6 +100,8 @@ export interface DataRollbackJson {
   readonly Revision: number
   readonly RestorePoint: string
   readonly Volumes: readonly PointRestoreJson[]
+  /** Whether the point is older than the retention of one of its volumes. A manager before 0.8.0 omits it. */
+  readonly ExceedsRetention?: boolean
   /** The volumes that keep their present data. */
   readonly Warnings: readonly string[]
 }

@@ -214,7 +214,7 @@ export class Dispatcher {
     call.on('data', (message: AgentMessage) => {
       if (session) {
         session.heard(message, this.modules.clock.monotonic())
-        this.modules.reporter.heard(session.nodeId, session.id, session.periodMs)
+        this.modules.reporter.heard(session.nodeId, session.id, session.periodMs, message.beat?.clockMs)
       }
       queue = queue
         .then(async () => {

@@ -38,6 +38,7 @@ import {
   storedEndReason,
 } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
+import { clockSkewMinutes } from './clock-skew.js'
 import { DuplicateDetector } from './duplicate-detector.js'
 import { grantedPeriodMs, missedHeartbeatMs, nodeDownMs, unknownDelayMs, unresponsiveMs } from './heartbeat-times.js'
 import {
@@ -61,6 +62,8 @@ interface Liveness {
   /** The id of the manager that holds the node's session. */
   manager: string
   lastHeartbeatMs: number
+  /** As in the node's status. Absent until the node has reported to this leader. */
+  clockSkewMinutes?: number
   /** The time within which the next one was to follow, in ms. */
   periodMs: number
   /** The time since then that does not count, in ms: this process was stalled, or the node waited for a manager. */
@@ -220,6 +223,9 @@ export class NodeLivenessTracker implements ReportReceiver {
     p.sessionId = sessionId
     p.manager = manager
     p.isRestarting = description ? isDaemonRestarting({ description }) : old?.isRestarting
+    const storedSkew = this.store.view().get('node', nodeId)?.status?.clockSkewMinutes ?? 0
+    const knownSkew = old?.clockSkewMinutes ?? storedSkew
+    p.clockSkewMinutes = report.clockMs > 0 ? clockSkewMinutes(report.clockMs - this.clock.now(), knownSkew) : knownSkew
     // A delayed report does not shorten the node's time.
     if (old) p.ignoredMs = Math.max(0, old.lastHeartbeatMs + old.ignoredMs - lastHeartbeatMs)
     if (old && silentMs >= missedHeartbeatMs(periodMs)) p.graceMs = old.graceMs
@@ -229,7 +235,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     if (silentMs < Math.min(unresponsiveMs(cluster, periodMs), nodeDownMs(cluster, periodMs))) p.health = 'responsive'
     if (description)
       writes.push({ nodeId, objectId: nodeId, apply: (tx) => this.#register(tx, nodeId, description, report.address) })
-    else if (p.health !== old?.health)
+    else if (p.health !== old?.health || p.clockSkewMinutes !== knownSkew)
       writes.push({ nodeId, objectId: `${nodeId} health`, apply: (tx) => this.#writeHealth(tx, nodeId) })
   }
 
@@ -270,7 +276,13 @@ export class NodeLivenessTracker implements ReportReceiver {
     const duplicateAddresses = [...this.#duplicates.addressesOf(node.id)]
     const unresponsive = p.health !== 'responsive'
     const unresponsiveSince = unresponsive ? (stored.unresponsiveSince ?? this.store.now()) : null
-    const status = { ...stored, duplicateAddresses, unresponsive, unresponsiveSince }
+    const status = {
+      ...stored,
+      clockSkewMinutes: p.clockSkewMinutes ?? stored.clockSkewMinutes,
+      duplicateAddresses,
+      unresponsive,
+      unresponsiveSince,
+    }
     if (p.health === 'down') return { ...status, state: NodeState.NODE_DOWN, message: HEARTBEAT_FAILURE }
     if (p.sessionId !== '') return { ...status, state: NodeState.NODE_READY, message: '' }
     return stored.state === NodeState.NODE_READY

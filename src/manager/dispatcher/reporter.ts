@@ -44,6 +44,8 @@ interface LiveNode {
   heartbeatMs: number
   /** The time within which the next one follows, in ms; 0 for the shortest period. */
   periodMs: number
+  /** The node's wall clock minus this one's monotonic clock, in ms. Absent until a heartbeat has the time. */
+  clockOffsetMs?: number
   statuses: PendingStatus[]
 }
 
@@ -123,11 +125,12 @@ export class Reporter {
     this.#mark(nodeId)
   }
 
-  heard(nodeId: string, sessionId: string, periodMs = 0): void {
+  heard(nodeId: string, sessionId: string, periodMs = 0, clockMs = 0): void {
     const node = this.#nodes.get(nodeId)
     if (node?.sessionId !== sessionId) return
     node.heard = true
     node.periodMs = periodMs
+    if (clockMs > 0) node.clockOffsetMs = clockMs - this.clock.monotonic()
     node.heartbeatMs = this.clock.monotonic()
   }
 
@@ -254,8 +257,11 @@ export class Reporter {
     if (destination === this.#registeredAt) this.#registeredAt = null
   }
 
-  #heartbeatOf({ sessionId, heartbeatMs, periodMs }: LiveNode): Partial<NodeReport> {
-    return { sessionId, periodMs, silentMs: Math.max(0, Math.round(this.clock.monotonic() - heartbeatMs)) }
+  #heartbeatOf({ sessionId, heartbeatMs, periodMs, clockOffsetMs }: LiveNode): Partial<NodeReport> {
+    const nowMs = this.clock.monotonic()
+    const clockMs =
+      clockOffsetMs === undefined ? 0 : Math.min(Number.MAX_SAFE_INTEGER, Math.round(nowMs + clockOffsetMs))
+    return { sessionId, periodMs, clockMs, silentMs: Math.max(0, Math.round(nowMs - heartbeatMs)) }
   }
 
   #schedule(ms: number): void {

@@ -120,7 +120,9 @@ export function cutoverStep(view: View, deployment: Deployment, cutover: Cutover
       return { name: 'waiting for its standby', since, limitMs: STEP_LIMIT_MS, remedy: force('go on without that') }
     case CutoverState.CUTOVER_RESTORING: {
       const names = volumes.map(({ name }) => name)
-      return { ...outageStep(view, { name: 'restoring the data', since }, names), remedy: repairHome }
+      const restoring = outageStep(view, { name: 'restoring the data', since }, names)
+      // A restore that has failed is the problem `undo_failed`.
+      return cutover.restoreError ? restoring : { ...restoring, remedy: repairHome }
     }
     default: {
       const cancel = remedy(follow, step`or end the update with \`shoal stack cancel ${stack}\``)

@@ -1,4 +1,5 @@
 import { type Node, NodeRole, NodeState, Reachability } from '#proto'
+import { humanDuration } from '../../common/duration.js'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/index.js'
 import { onHost, remedy, step } from '../../common/rules/remedy.js'
 import { HEARTBEAT_FAILURE, isLostNode, LEADERSHIP_CHANGE, millis } from '../objects/index.js'
@@ -84,6 +85,14 @@ export function nodeProblems(node: Node, unresponsiveMs = 0): Problem[] {
         onHost('the copy', step`on the copy, run \`shoal swarm leave --force\` and join again`),
         'then restart shoald on the original',
       ),
+    })
+  const skewMinutes = node.status?.clockSkewMinutes ?? 0
+  if (!state && skewMinutes !== 0)
+    problems.push({
+      kind: 'clock_skew',
+      subject,
+      cause: `its clock is ${humanDuration(Math.abs(skewMinutes) * 60_000).toLowerCase()} ${skewMinutes > 0 ? 'ahead of' : 'behind'} the leader's`,
+      remedy: 'turn on time synchronization on both hosts, as with timedatectl set-ntp true',
     })
   // The last report of a node that is down is out of date.
   if (node.status?.state !== NodeState.NODE_DOWN)

@@ -37,6 +37,21 @@ export const pointsOf = (view: View, volume: Volume): RestorePoint[] =>
     ({ createdMs, reason }) => createdMs < TIME_MS_MAX && reason !== RestorePointReason.POINT_FOR_COPY,
   ) ?? []
 
+/** Whether the volume's points are unknown. The first report of a daemon lacks them, since it has yet to read them. */
+export function awaitsPointReport(index: VolumeIndex, volume: Volume): boolean {
+  const size = currentCopy(index, volume)?.size
+  return Boolean(size && !size.mountError) && !pointReport(index.view, volume)
+}
+
+/** @throws conflict `pointsNotReported` if the volume should have points, and they are unknown */
+export function requirePointReport(index: VolumeIndex, volume: Volume): void {
+  if (wantsPoints(volume) && awaitsPointReport(index, volume))
+    throw conflict(
+      'pointsNotReported',
+      `${volume.homeHostname} has not reported the restore points of volume ${volumeName(volume)} yet: try again in a moment, or see \`shoal status\``,
+    )
+}
+
 export const wantsPoints = (volume: Volume): boolean => Boolean(pointRetentionMs(volume.spec?.annotations?.labels))
 
 /** Returns the volumes and groups that a stack's rollback may restore: its own, and external ones that only it mounts. */
@@ -74,6 +89,8 @@ export function pointObstacle(index: VolumeIndex, volume: Volume | null): string
 /** Returns the point whose ID begins with `reference`, or the newest for "latest". @throws notFound; invalid */
 export function findPoint(index: VolumeIndex, name: string, reference: string): RestorePoint {
   const points = listPoints(index, name)
+  const volume = findVolume(index.view, name)
+  if (volume) requirePointReport(index, volume)
   const prefix = reference.trim().toLowerCase()
   const [found, other] =
     prefix === 'latest' ? points.slice(-1) : points.filter(({ id }) => prefix !== '' && id.startsWith(prefix))

@@ -10,6 +10,7 @@ import { problemKey } from '../problems/problem-key.js'
 import { inProject, isProjectData, volumeText } from '../problems/projects.js'
 import type { ReadView } from '../store/index.js'
 import {
+  awaitsPointReport,
   currentCopy,
   findVolume,
   homeUses,
@@ -45,7 +46,8 @@ function problemOf(view: ReadView, index: VolumeIndex, volume: Volume): Problem 
   const error = pointReport(view, volume)?.error ?? ''
   // An older home reports no error. The reported usage can be one point behind the one that the home has acted on.
   const limit = POINT_USAGE_PERCENT_MAX - (error ? 1 : 0)
-  const isFull = pointsOf(view, volume).length === 0 && volumeUsedPercent(size) >= limit
+  const hasNone = pointsOf(view, volume).length === 0 && !awaitsPointReport(index, volume)
+  const isFull = hasNone && volumeUsedPercent(size) >= limit
   if (!isFull && !error) return null
   const subject = { type: 'volume', name: volumeName(volume) } as const
   const grow = isProjectData(view, subject.name)

@@ -35,6 +35,7 @@ const REQUESTS_MAX = 8
 /** A stack that is about to leave a revision. */
 export interface StackChange
   extends Pick<RestorePointRequest, 'id' | 'stack' | 'revisionId' | 'deploymentId' | 'followsFailure'> {
+  readonly isBeforeRelease?: boolean
   /** The specifications that its services are going to get. */
   readonly specs: readonly ServiceSpec[]
 }
@@ -95,7 +96,7 @@ export function requirePointsBefore(tx: Transaction, stack: string, specs: reado
       !spec.mode?.globalJob &&
       usesOf(tx, spec).some((use) => use.name === volumeName(volume) && !use.isPerSlot)
     if (volumes.length === 1 && specs.every(startsOnVolume)) continue
-    const pointRequests = volume.pointRequests.map((request) => ({ ...request, dueAt: request.dueAt ?? tx.now }))
+    const pointRequests = volume.pointRequests.map((request) => withDueTime(request, tx.now))
     tx.update('volume', { ...volume, pointRequests })
   }
 }
@@ -112,15 +113,19 @@ export function* planPointRequests(index: VolumeIndex, now: Timestamp): Iterable
     if (volume.pointRequests.length === 0) continue
     const handled = pointReport(view, volume)?.handledRequestIds ?? []
     const pointRequests = volume.pointRequests
-      .filter(({ id, dueAt, isForCopy, deploymentId }) =>
+      .filter(({ id, dueAt, isForCopy, isForRehearsal, deploymentId }) =>
         isForCopy
-          ? isCopying(view.get('deployment', deploymentId))
+          ? isForRehearsal || isCopying(view.get('deployment', deploymentId))
           : !handled.includes(id) && elapsedMs(dueAt) < REQUEST_TIMEOUT_MS,
       )
-      .map((request) => (!request.dueAt && hasEnded(request) ? { ...request, dueAt: now } : request))
+      .map((request) => (hasEnded(request) ? withDueTime(request, now) : request))
     if (!equal(pointRequests, volume.pointRequests)) yield (tx) => tx.update('volume', { ...volume, pointRequests })
   }
 }
+
+/** Makes a request due. That of a rehearsal lasts as long as its copy, so it must not hold the copy's tasks. */
+const withDueTime = (request: RestorePointRequest, now: Timestamp): RestorePointRequest =>
+  request.dueAt || request.isForRehearsal ? request : { ...request, dueAt: now }
 
 const isCopying = (deployment: Deployment | null): boolean => deployment !== null && isPhaseRunning(deployment, 'copy')
 

@@ -38,7 +38,7 @@ export class ImagePoints {
       else points.push(JSON.parse(record) as PointRecord)
     }
     return {
-      points: points.sort((a, b) => a.createdMs - b.createdMs),
+      points: points.sort((a, b) => (a.steadyMs ?? a.createdMs) - (b.steadyMs ?? b.createdMs)),
       handledRequestIds: await this.#handledRequestIds(),
       preparedRestoreId: await restoreIdOf(this.#prepared),
       appliedRestoreId: await restoreIdOf(this.#live),

@@ -4,6 +4,8 @@ import type { POINT_REASONS } from '../../common/rules/restore-points.js'
 export interface PointRecord {
   readonly id: string
   readonly createdMs: number
+  /** The same time by `VolumePoints.now`. Points from before 0.8.0 lack it. */
+  readonly steadyMs?: number
   /** For how long it is kept if its volume loses the label. */
   readonly retentionMs: number
   readonly reason: (typeof POINT_REASONS)[number]
@@ -11,12 +13,15 @@ export interface PointRecord {
   readonly revisionId: string
   /** It was taken after a failed deploy, so its data may be damaged. */
   readonly followsFailure?: boolean
+  /** It is from before a new image or a changed job. */
+  readonly isBeforeRelease?: boolean
+  readonly isForCutover?: boolean
   /** Of a group: the volumes that it contains. */
   readonly members: readonly string[]
 }
 
 /** A point that is to be taken. With `members`, it does not count a group's other directories. */
-export type NewPoint = Omit<PointRecord, 'createdMs' | 'members'> & Partial<Pick<PointRecord, 'members'>>
+export type NewPoint = Omit<PointRecord, 'createdMs' | 'steadyMs' | 'members'> & Partial<Pick<PointRecord, 'members'>>
 
 /** What a copy has on disk about restore points. */
 export interface PointState {
@@ -41,6 +46,11 @@ export interface VolumePoints {
   /** Returns the state as it was last read; null before `load`. */
   state(name: string): PointState | null
   load(name: string): Promise<void>
+  /**
+   * Returns the time by which the points of a loaded volume age, in ms. It continues from the newest point, and advances with the
+   * monotonic clock. So neither a wrong wall clock nor the time without a daemon counts.
+   */
+  now(name: string): number
   /** Takes a point, unless there is one with its id. @throws conflict `volumeFull`, `nestedSubvolume`, `snapshotTimeout` */
   take(name: string, point: NewPoint): Promise<void>
   markHandled(name: string, requestId: string): Promise<void>

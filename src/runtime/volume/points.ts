@@ -9,7 +9,7 @@ import { allocationDirectory, readUnwrittenBytes } from './allocation.js'
 import { isWorthEmptying } from './empty-snapshot.js'
 import type { FileOperations } from './file-operations.js'
 import { ImagePoints } from './image-points.js'
-import type { NewPoint, PointSpace, PointState, VolumePoints } from './points-contract.js'
+import type { NewPoint, PointRecord, PointSpace, PointState, VolumePoints } from './points-contract.js'
 import { memberDirectory } from './retired-copies.js'
 import { VolumeImage, type WithWriters } from './volume-image.js'
 
@@ -28,6 +28,8 @@ interface LoadedCopy {
   readonly state: PointState
   /** The directory in /sys/fs/btrfs. */
   readonly allocation: string | null
+  /** The result of `now` minus the monotonic clock, in ms. */
+  readonly timeOffsetMs: number
 }
 
 /** The snapshots of deleted points that are being emptied. */
@@ -64,8 +66,15 @@ export class LocalVolumePoints implements VolumePoints {
     return this.#changeVolume(name, async () => {})
   }
 
+  now(name: string): number {
+    const { clock } = this.modules
+    const loaded = this.#loaded.get(name)
+    return loaded ? Math.floor(clock.monotonic() + loaded.timeOffsetMs) : Math.floor(clock.now())
+  }
+
   async take(name: string, point: NewPoint): Promise<void> {
     const { clock, locks, records, writersOf } = this.modules
+    if (!this.state(name)) await this.load(name)
     await this.#changeVolume(name, async (points) => {
       if (this.#has(name, point.id)) return
       const members = Object.keys(records.get(name)?.members ?? {})
@@ -77,7 +86,8 @@ export class LocalVolumePoints implements VolumePoints {
         return writersOf(name)(device, snapshot)
       }
       const { isUnused } = writersOf(name)
-      await points.take(point.id, Object.assign(withWriters, { isUnused }), () => ({ ...point, members, createdMs }))
+      const describe = (): PointRecord => ({ ...point, members, createdMs, steadyMs: this.now(name) })
+      await points.take(point.id, Object.assign(withWriters, { isUnused }), describe)
     })
     // Expired points are deleted next. A standby's snapshot that has waited for this one goes first, or its freeze would include that work.
     if (point.reason === 'periodic') await locks.run(name, async () => {})
@@ -214,9 +224,20 @@ export class LocalVolumePoints implements VolumePoints {
         await change(points)
       } finally {
         const emptiedIds = this.#deletionsOf(name).flatMap(({ ids }) => [...ids])
-        this.#loaded.set(name, { copyId, allocation, state: await points.load(emptiedIds) })
+        const state = await points.load(emptiedIds)
+        const known = this.#loaded.get(name)
+        const isKnown = known !== undefined && known.copyId === copyId && known.state.points.length > 0
+        const timeOffsetMs = isKnown ? known.timeOffsetMs : this.#firstTimeOffsetMs(state)
+        this.#loaded.set(name, { copyId, allocation, state, timeOffsetMs })
       }
     })
+  }
+
+  /** Returns the offset with which `now` continues just after the newest point, or from the wall clock if there is none. */
+  #firstTimeOffsetMs({ points }: PointState): number {
+    const { clock } = this.modules
+    const timesMs = points.map(({ steadyMs, createdMs }) => steadyMs ?? Math.min(createdMs, clock.now()))
+    return (timesMs.length > 0 ? Math.max(...timesMs) + 1 : clock.now()) - clock.monotonic()
   }
 
   #of(name: string): ImagePoints {

@@ -206,7 +206,9 @@ export class AgentSession {
   }
 
   #sendHeartbeat(periodMs: number): void {
-    this.stream.send(AgentMessage.create({ beat: { periodMs } }))
+    this.stream.send(
+      AgentMessage.create({ beat: { periodMs, clockMs: Math.max(0, Math.floor(this.modules.clock.now())) } }),
+    )
     // Older managers acknowledge no heartbeat, but an empty batch of statuses.
     if (periodMs === 0 && this.#acceptsStatuses)
       this.stream.send(AgentMessage.create({ statuses: TaskStatusBatch.create() }))

@@ -1,6 +1,6 @@
 // Which restore points a volume keeps (docs/reference/restore-points.md, "Retention"). Pure.
 import { volumeUsedPercent } from '../../common/index.js'
-import { pointPeriodMs } from '../../common/rules/restore-points.js'
+import { pointPeriodMs, RELEASE_POINT_RETENTION_MS } from '../../common/rules/restore-points.js'
 import type { PointRecord, PointSpace } from '../../runtime/index.js'
 
 /** How many points from before deploys and restores are kept. */
@@ -23,26 +23,42 @@ function latestEventPoints(points: readonly PointRecord[], count: number): Point
 }
 
 /**
+ * Returns the points from before the latest releases: the first and the last of each of two revisions. The attempts to leave the
+ * present revision may all have been undone, so the one before it counts too.
+ */
+function latestReleasePoints(points: readonly PointRecord[]): PointRecord[] {
+  const all = points.filter(({ isBeforeRelease }) => isBeforeRelease)
+  return [...new Set(all.map(({ revisionId }) => revisionId))].slice(-2).flatMap((id) => {
+    const ofRevision = all.filter(({ revisionId }) => revisionId === id)
+    return [ofRevision[0]!, ofRevision.at(-1)!]
+  })
+}
+
+/**
  * Returns the points to delete because of their age. The distance between periodic points doubles whenever their age does.
  *
  * @param points the oldest first
  * @param labelledMs the volume's retention; null if it has lost the label
+ * @param nowMs the result of `VolumePoints.now`
  */
 export function expiredPoints(points: readonly PointRecord[], labelledMs: number | null, nowMs: number): PointRecord[] {
   const eventPoints = [
     ...latestEventPoints(points, EVENT_POINTS_MAX),
     ...points.filter(isForRun).slice(-RUN_POINTS_MAX),
   ]
+  const releasePoints = latestReleasePoints(points)
   let keptMs = Number.NEGATIVE_INFINITY
   return points.filter((point) => {
     const retentionMs = labelledMs ?? point.retentionMs
-    // The clock may have been set back.
-    const ageMs = Math.abs(nowMs - point.createdMs)
+    const takenMs = point.steadyMs ?? point.createdMs
+    // An older version may have taken it while the clock was ahead.
+    const ageMs = Math.abs(nowMs - takenMs)
+    if (retentionMs > 0 && ageMs < RELEASE_POINT_RETENTION_MS && releasePoints.includes(point)) return false
     if (ageMs >= retentionMs) return true
     if (!isPeriodic(point)) return !eventPoints.includes(point)
     const periodMs = pointPeriodMs(retentionMs, ageMs)
-    if (Math.floor(keptMs / periodMs) === Math.floor(point.createdMs / periodMs)) return true
-    keptMs = point.createdMs
+    if (Math.floor(keptMs / periodMs) === Math.floor(takenMs / periodMs)) return true
+    keptMs = takenMs
     return false
   })
 }

@@ -11,10 +11,18 @@ const CHECK_MS_MAX = 2000
 /** Within those bounds, a volume is checked before a writer of this rate can use a tenth of its free space. */
 const FAST_BYTES_PER_MS = 1024 ** 2
 
+/** A point that is deleted only at its own limit, or if the metadata is full. */
+export interface ExemptPoint {
+  readonly id: string
+  readonly usagePercentMax: number
+}
+
 export interface PointSpaceModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: Pick<VolumeCopies, 'points' | 'sizes'>
+  /** Returns the point that is exempt from the ordinary limits, if the volume has one. */
+  readonly exemptPoint?: (name: string) => ExemptPoint | null
   /** Called with a sentence that follows "volume NAME". */
   readonly warn: (name: string, message: string) => void
 }
@@ -67,10 +75,14 @@ export class PointSpaceMonitor {
     const space = await copies.points.space(name)
     const sample = { usedBytes: space.usedBytes, timeMs: clock.monotonic() }
     const bytesPerMs = previous ? (sample.usedBytes - previous.usedBytes) / (sample.timeMs - previous.timeMs) : 0
-    const points = copies.points.state(name)?.points ?? []
+    const isMetadataFull = copies.sizes.statuses().get(name)?.isMetadataFull
+    const exempt = this.modules.exemptPoint?.(name)
+    const all = copies.points.state(name)?.points ?? []
+    const isExemptDue =
+      all.length === 1 && (isMetadataFull || volumeUsedPercent(space) >= (exempt?.usagePercentMax ?? 0))
+    const points = isExemptDue && !isReclaiming ? all : all.filter(({ id }) => id !== exempt?.id)
     const next = nextPointToDelete(points)
-    const isLow =
-      volumeUsedPercent(space) >= POINT_USAGE_PERCENT_MAX || copies.sizes.statuses().get(name)?.isMetadataFull
+    const isLow = volumeUsedPercent(space) >= POINT_USAGE_PERCENT_MAX || isMetadataFull
     if (next && isFillingUp(space, bytesPerMs)) await this.#delete(name, points)
     else if (next && isLow && !isReclaiming) await this.#delete(name, [next])
     const delayMs = space.availableBytes / 10 / FAST_BYTES_PER_MS

@@ -21,10 +21,11 @@ import {
   POINT_USAGE_PERCENT_MAX,
   pointIntervalMs,
   pointRetentionMs,
+  REHEARSAL_USAGE_PERCENT_MAX,
 } from '../../common/rules/restore-points.js'
 import type { NewPoint, VolumeCopies } from '../../runtime/index.js'
 import { expiredPoints } from './point-retention.js'
-import { PointSpaceMonitor } from './point-space-monitor.js'
+import { type ExemptPoint, PointSpaceMonitor } from './point-space-monitor.js'
 import type { VolumeState } from './volume-state.js'
 
 /** How soon a periodic point is attempted again after a failure, in ms, so that the problem ends with its cause. */
@@ -70,6 +71,7 @@ export class RestorePoints {
   constructor(private readonly modules: RestorePointModules) {
     this.#space = new PointSpaceMonitor({
       ...modules,
+      exemptPoint: (name) => this.#exemptPoint(name),
       warn: (name, message) => {
         this.#warn(name, message)
         void this.#recordShortage(name)
@@ -91,13 +93,12 @@ export class RestorePoints {
     for (const name of [...this.modules.copies.sizes.statuses().keys()]) await this.#locks.run(name, async () => {})
   }
 
+  /** Returns a report for each volume whose points have been read, also if it has none. So a missing report means "not known yet". */
   reports(): RestorePointReport[] {
     const { copies } = this.modules
     return [...copies.sizes.statuses().keys()].sort().flatMap((name) => {
       const state = copies.points.state(name)
-      const volume = this.#volume(name)
-      const isUsed = state?.points.length || this.#warnings.has(name) || volume?.pointRestore || volume?.move?.point
-      if (!state || !(isUsed || volume?.pointRequests.length)) return []
+      if (!state) return []
       return RestorePointReport.create({
         ...this.#warnings.get(name),
         error: this.#errors.get(name) ?? '',
@@ -151,7 +152,7 @@ export class RestorePoints {
   }
 
   async #update(name: string): Promise<void> {
-    const { clock, copies, state, onStatus } = this.modules
+    const { copies, state, onStatus } = this.modules
     const { points } = copies
     this.#queued.delete(name)
     if (this.#isStopped || !copies.sizes.statuses().has(name)) return
@@ -163,19 +164,38 @@ export class RestorePoints {
     const retentionMs = pointRetentionMs(volume?.spec?.annotations?.labels)
     // A restore needs its point, and a longer retention is not known before the managers answer.
     if (!volume?.move?.point && (state.isSynced || state.nodeId() === '')) {
-      if (retentionMs) await this.#takePeriodic(name, retentionMs)
+      // A point of half-migrated data would only take the space that the cutover needs.
+      if (retentionMs && !volume?.cutover) await this.#takePeriodic(name, retentionMs)
       const all = points.state(name)?.points ?? []
       const forCopies = all.filter(({ reason }) => reason === 'copy')
       const others = all.filter((point) => !forCopies.includes(point))
       const expired = [
-        ...expiredPoints(others, retentionMs, clock.now()),
+        ...expiredPoints(others, retentionMs, points.now(name)),
         ...forCopies.filter(({ id }) => !this.#volume(name)?.pointRequests.some((request) => request.id === id)),
       ]
-      const ids = expired.map(({ id }) => id).filter((id) => !points.isBeingRead(name, id))
+      const ids = expired
+        .map(({ id }) => id)
+        .filter((id) => id !== volume?.cutover?.id && !points.isBeingRead(name, id))
       if (ids.length > 0) await points.remove(name, ids)
     }
     this.#space.watch(name)
     if (points.state(name) !== before) onStatus()
+  }
+
+  /**
+   * Returns the point of a cutover that can still be undone, or that of a rehearsal's copy. A migration that fills the volume
+   * fails and is undone, so the first has no limit.
+   */
+  #exemptPoint(name: string): ExemptPoint | null {
+    const { copies, state } = this.modules
+    const volume = this.#volume(name)
+    const request = volume?.pointRequests.find(({ isForRehearsal }) => isForRehearsal)
+    if (request) return { id: request.id, usagePercentMax: REHEARSAL_USAGE_PERCENT_MAX }
+    const usagePercentMax = Number.POSITIVE_INFINITY
+    if (volume?.cutover && !volume.cutover.isCommitted) return { id: volume.cutover.id, usagePercentMax }
+    // Until the managers answer, a cutover counts as running if no later point shows its end.
+    const last = copies.points.state(name)?.points.findLast(({ reason }) => reason !== 'restore')
+    return last?.isForCutover && !state.isSynced && state.nodeId() !== '' ? { id: last.id, usagePercentMax } : null
   }
 
   async #takePeriodic(name: string, retentionMs: number): Promise<void> {
@@ -196,16 +216,14 @@ export class RestorePoints {
   }
 
   /** Handles a request once, since a later snapshot could have the deploy's changes. Never rejects: the deploy goes on. */
-  async #handleRequest(
-    name: string,
-    { id, revisionId, retentionMs, members, followsFailure, isForCopy, isForRun }: RestorePointRequest,
-  ): Promise<void> {
+  async #handleRequest(name: string, request: RestorePointRequest): Promise<void> {
+    const { id, revisionId, retentionMs, members, followsFailure, isForCopy, isForRun } = request
     const {
       copies: { points },
       onStatus,
     } = this.modules
     const isOpen = (requestId: string): boolean =>
-      this.#volume(name)?.pointRequests.some((request) => request.id === requestId) ?? false
+      this.#volume(name)?.pointRequests.some((open) => open.id === requestId) ?? false
     const handled = (this.#handled.get(name) ?? []).filter(isOpen)
     if (!isOpen(id) || handled.includes(id)) return
     try {
@@ -218,6 +236,8 @@ export class RestorePoints {
         reason: isForCopy ? 'copy' : isForRun ? 'run' : 'deploy',
         revisionId,
         followsFailure,
+        isBeforeRelease: request.isBeforeRelease,
+        isForCutover: request.isForCutover,
         members,
         retentionMs,
       })

@@ -107,7 +107,7 @@ test.serial('one change costs the same bytes and work in clusters of 10 and of 2
     const costs = []
     for (const { d, calls } of clusters) {
       for (const call of calls) {
-        call.send({ beat: { periodMs: 0 } })
+        call.send({ beat: { periodMs: 0, clockMs: 0 } })
         call.written.length = 0
       }
       d.proposedBytes = 0

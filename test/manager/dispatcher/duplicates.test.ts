@@ -10,7 +10,7 @@ async function afterSessions(f: DispatcherFixture, instanceIds: readonly number[
     const call = f.connect(0, { instanceId })
     for (let i = 0; i < 3; i++) {
       await f.clock.advance(1000)
-      call.send({ beat: { periodMs: 0 } })
+      call.send({ beat: { periodMs: 0, clockMs: 0 } })
     }
   }
   return nodeProblems(f.store.view().get('node', nodeId(0))!).map((p) => p.kind)

@@ -73,7 +73,7 @@ test('an older agent in a large cluster gets no acknowledgements, and is down as
   const d = await DispatcherFixture.create(1000, SCALING)
   const call = d.connect(0)
   await d.settle()
-  call.send({ beat: { periodMs: 0 } })
+  call.send({ beat: { periodMs: 0, clockMs: 0 } })
   t.deepEqual(await detectionSeconds(d), [3, 10])
   const messages = await call.take()
   t.false(messages.some((m) => m.beatAck))
@@ -84,7 +84,7 @@ test('a node cannot announce more than the longest period', async (t) => {
   const d = await DispatcherFixture.create(3)
   const call = d.connect(0, CURRENT)
   await d.settle()
-  call.send({ beat: { periodMs: 4e9 } })
+  call.send({ beat: { periodMs: 4e9, clockMs: 0 } })
   t.deepEqual(await detectionSeconds(d), [31, 52])
 })
 

@@ -154,7 +154,7 @@ test('an older agent whose state is above 8 MiB is told to upgrade, and its node
   for (let i = 0; i < 6; i++) {
     const call = d.connect(0, OLDER_AGENT)
     await d.clock.advance(1000)
-    call.send({ beat: { periodMs: 0 } })
+    call.send({ beat: { periodMs: 0, clockMs: 0 } })
     await d.clock.advance(1000)
     t.regex(call.error!, /upgrade it/)
   }
@@ -172,7 +172,7 @@ test('a node whose sessions end before its assignments arrive is not ready until
     call.emit('cancelled')
     call = d.connect(0, { awaitsAssignments: true })
     await d.clock.advance(1000)
-    call.send({ beat: { periodMs: 0 } })
+    call.send({ beat: { periodMs: 0, clockMs: 0 } })
     await d.clock.advance(1000)
   }
   t.is(d.stateOf(0), NodeState.NODE_DOWN)

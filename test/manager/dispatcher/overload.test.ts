@@ -23,7 +23,7 @@ test('in a small cluster, a manager that cannot catch up refuses the agent in ti
   const d = await DispatcherFixture.create(5)
   delayCatchUp(d)
   const call = d.connect(0)
-  call.send({ beat: { periodMs: 0 } })
+  call.send({ beat: { periodMs: 0, clockMs: 0 } })
   await d.clock.advance(catchUpMs(1000))
   t.is(call.error, 'this manager has no leader, and its state may be stale')
 })

@@ -192,6 +192,9 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   node_rename_unconfirmed: node('w1', { rejected: proto.RejectedReport.create({ hostname: 'w2' }) }),
   node_report_rejected: node('w1', { rejected: proto.RejectedReport.create({ conflictingFields: ['address'] }) }),
   node_duplicated: node('w1', { status: proto.NodeStatus.create({ duplicateAddresses: ['192.0.2.1'] }) }),
+  clock_skew: node('w1', {
+    status: proto.NodeStatus.create({ state: proto.NodeState.NODE_READY, clockSkewMinutes: -7 }),
+  }),
   manager_unreachable: manager('m1', { reachability: proto.Reachability.UNREACHABLE }),
   manager_not_joined: s.drained('w1', { desiredRole: proto.NodeRole.MANAGER }),
   manager_address_changed: all(manager('m1'), network('m1', { addressChangedAt: minutesAgo(1) }), down('w1')),
@@ -379,6 +382,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     }),
   ),
   restore_points_missing: all(
+    reports('w1', { restorePoints: [proto.RestorePointReport.create({ copyId: 'db-copy' })] }),
     size({ usedBytes: s.GIB, availableBytes: 0 }),
     s.labelled('db', { 'shoal.size': '1G', 'shoal.restore-points': '1d' }),
     labelled({ [STACK_LABEL]: 'shop' }, {}, [mount('db', { 'shoal.path': './db/', 'shoal.group': 'data' })]),
@@ -506,6 +510,22 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   operation_overdue: all(
     DB,
     job('db', { lastBackup: s.endedRun(), runs: [s.activeRun({ due: minutesAgo(600), started: minutesAgo(600) })] }),
+  ),
+  undo_failed: s.put(
+    'deployment',
+    proto.Deployment.create({
+      id: 'd',
+      stack: 'shop',
+      project: proto.ProjectDeployment.create({
+        rehearsal: proto.Rehearsal.create({
+          cutover: proto.Cutover.create({
+            state: proto.CutoverState.CUTOVER_RESTORING,
+            volumes: [{ name: 'db', copyId: 'db-copy' }],
+            restoreError: 'volume db has lost its restore point',
+          }),
+        }),
+      }),
+    }),
   ),
   restore_failed: all(DB, job('db', { runs: [s.endedRun({ error: 'EIO', ...s.restoreOf('db') })] })),
   restore_waiting: all(DB, s.inProgress('db', { nodeId: '', ...s.restoreOf('db') })),

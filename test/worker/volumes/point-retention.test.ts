@@ -63,3 +63,24 @@ test('the points of frequent one-off containers push out only each other', (t) =
   t.is(nextPointToDelete([...others, ...runs]), runs[0])
   t.is(nextPointToDelete([...others, runs[0]!]), others[0])
 })
+
+test('the point from before the last release stays for eight days, also after later attempts and deploys', (t) => {
+  const release = (i: number, revisionId: string): PointRecord => ({
+    ...point(i, 'deploy'),
+    revisionId,
+    isBeforeRelease: true,
+  })
+  const [older, last] = [release(0, '1'), release(1, '2')]
+  const attempts = [2, 3, 4].map((i) => release(i, '3'))
+  const others = Array.from({ length: 12 }, (_, i) => point(10 + i, 'deploy'))
+  const points = [older, last, ...attempts, ...others]
+  t.deepEqual(expiredPoints(points, DAY_MS, 8 * DAY_MS), [older, attempts[1], ...others])
+  t.deepEqual(expiredPoints(points, DAY_MS, 8 * DAY_MS + 10), points)
+  t.deepEqual(expiredPoints(points, 0, 1000), points)
+})
+
+test('a point that was taken while the wall clock was wrong has its true age', (t) => {
+  const points = [{ ...point(5 * DAY_MS, 'deploy'), steadyMs: 0 }]
+  t.deepEqual(expiredPoints(points, DAY_MS, 1000), [])
+  t.deepEqual(expiredPoints(points, DAY_MS, DAY_MS), points)
+})

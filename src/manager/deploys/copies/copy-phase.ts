@@ -17,7 +17,15 @@ import { isGroup } from '../../../common/rules/volume-kind.js'
 import { clusterMs, hostnameOf, isLostNode } from '../../objects/index.js'
 import { checkVolumeQuota } from '../../quotas/copy-check.js'
 import type { ReadView, Transaction } from '../../store/index.js'
-import { asGroup, asMember, newVolume, pointReport, volumeObject } from '../../volume-model/index.js'
+import {
+  asGroup,
+  asMember,
+  awaitsPointReport,
+  newVolume,
+  pointReport,
+  VolumeIndex,
+  volumeObject,
+} from '../../volume-model/index.js'
 import { pointRestoreStatus } from '../../volumes/point-restore-plan.js'
 import {
   copyOf,
@@ -29,6 +37,7 @@ import {
   updateCopy,
 } from '../projects/copy-record.js'
 import type { PhaseContext, PhaseStep } from '../projects/phase-contract.js'
+import { requestRehearsalPoint } from '../rehearsals/point-space.js'
 import { servicesOf } from '../stacks/steps.js'
 import { authorizeCopy, takenName } from './data-plan.js'
 
@@ -50,7 +59,7 @@ export function advanceCopy({ tx, deployment, caller, newId }: PhaseContext): Ph
   const planned = deployment.project!.copy!
   const copy = copyOf(tx, stack)
   if (!copy || copy.state === ProjectCopyState.PROJECT_COPY_REMOVING) throw failure(deployment, 'the copy was removed')
-  if (planned.moveId !== '') return awaitTransfer(tx, deployment)
+  if (planned.moveId !== '') return awaitTransfer(tx, deployment, newId)
   authorizeCopy(tx, caller(), planned)
 
   const source = volumeObject(tx, planned.volume)
@@ -105,6 +114,7 @@ function pointOf(tx: Transaction, source: Volume, deployment: Deployment): Resto
   const point = report?.points.find(({ id }) => id === pointId)
   const request = source.pointRequests.find(({ id }) => id === pointId)
   if (point && (request || !isNewPoint)) return point
+  if (!request && awaitsPointReport(new VolumeIndex(tx), source)) return null
   if (!request)
     throw failure(deployment, `the restore point has expired, or ${volume} was moved or restored: try again`)
   if (report?.handledRequestIds.includes(pointId))
@@ -150,7 +160,7 @@ function beginTransfer(
   return move.id
 }
 
-function awaitTransfer(tx: Transaction, deployment: Deployment): PhaseStep {
+function awaitTransfer(tx: Transaction, deployment: Deployment, newId: () => string): PhaseStep {
   const { stack, project } = deployment
   const planned = project!.copy!
   const volume = volumeObject(tx, planned.destination)
@@ -160,6 +170,7 @@ function awaitTransfer(tx: Transaction, deployment: Deployment): PhaseStep {
   if (State === 'running') return running(copyingText(tx, planned))
   if (State === 'failed') throw failure(deployment, volume?.home ? `node ${volume.homeHostname} went down` : Message)
   updateCopy(tx, stack, { state: ProjectCopyState.PROJECT_COPY_READY })
+  requestRehearsalPoint(tx, deployment, newId())
   const message = `Copied the data that ${planned.source} had at ${timeText(copyOf(tx, stack)!.dataMs)}`
   return { state: PhaseState.PHASE_SUCCEEDED, message }
 }

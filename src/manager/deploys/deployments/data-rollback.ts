@@ -2,7 +2,13 @@
 import { DataRestore, type DeployRequest, RestorePointReason, type StackRevision } from '#proto'
 import { conflict, invalid, notFound, timeText } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
-import { type DataRollbackJson, RESTORE_POINTS_LABEL, shortPointId } from '../../../common/rules/restore-points.js'
+import {
+  type DataRollbackJson,
+  DEFAULT_POINT_RETENTION_MS,
+  pointRetentionMs,
+  RESTORE_POINTS_LABEL,
+  shortPointId,
+} from '../../../common/rules/restore-points.js'
 import { millis } from '../../objects/index.js'
 import { latestPointOf } from '../../releases/index.js'
 import { authorizePointRestore, isRestricted } from '../../stack-policy/index.js'
@@ -13,6 +19,7 @@ import {
   pointJson,
   pointObstacle,
   pointsOf,
+  requirePointReport,
   sampleTask,
   stackVolumes,
   undoWarnings,
@@ -58,6 +65,10 @@ export function describeDataRollback(
         ...undoWarnings(new VolumeIndex(view), source.volume),
       ],
     })),
+    ExceedsRetention: restored.some(
+      ({ volume, point }) =>
+        nowMs - point.createdMs > (pointRetentionMs(volume.spec?.annotations?.labels) || DEFAULT_POINT_RETENTION_MS),
+    ),
     Warnings: [...new Set(written)].map(
       (what) => `${what} keeps its present data, since it has no restore point of revision ${revision.number}`,
     ),
@@ -95,6 +106,7 @@ export function beginDataRestore(
 function choosePoints(view: ReadView, revision: StackRevision): VolumePoint[] {
   const { stack, number } = revision
   const index = new VolumeIndex(view)
+  for (const volume of stackVolumes(index, stack)) requirePointReport(index, volume)
   const latest = latestPointOf(view, revision)
   const restored = stackVolumes(index, stack).flatMap((volume) => {
     const name = volumeName(volume)

@@ -27,7 +27,13 @@ import { dataRollbackAdvice } from '../../releases/index.js'
 import type { Transaction } from '../../store/index.js'
 import { recordImages } from '../projects/images.js'
 import { recordHostPaths } from '../projects/record.js'
-import { beginRestore, hasLostHome, isRestorable, requireNoCutover } from '../rehearsals/cutover-restore.js'
+import {
+  beginRestore,
+  hasLostHome,
+  isRestorable,
+  isUndoBlocked,
+  requireNoCutover,
+} from '../rehearsals/cutover-restore.js'
 import { withCutover } from '../rehearsals/cutover-state.js'
 import { isRolledBack, rolledBackStep } from '../stacks/convergence.js'
 import { requestPointsForUpdate } from '../stacks/deploy-points.js'
@@ -177,12 +183,15 @@ const causeText = (by: string, caller: Caller | null): string => (caller ? `${by
  * its request may still be on its way. @throws notFound if it belongs to another stack
  */
 export function cancelDeployment(tx: Transaction, request: CancelDeploymentRequest): void {
-  const { stack, id, caller, isForced } = request
+  const { stack, id, caller, isForced, keepsData } = request
   const state = DeploymentState.DEPLOYMENT_CANCELLED
   const known = id === '' ? null : tx.get('deployment', id)
   if (known && known.stack !== stack) throw notFound('deploymentNotFound', `stack ${stack} has no deployment ${id}`)
   const target = id === '' ? runningDeployment(tx, stack) : known
-  if (target && needsCompletion(target))
+  if (keepsData) {
+    if (target && isUndoBlocked(tx, target)) tx.update('deployment', withCutover(target, { keepsData }))
+    else requireNoCutover(tx, stack)
+  } else if (target && needsCompletion(target))
     cancelCutover(tx, target, causeText(id === '' ? 'another command' : 'a request', caller), isForced)
   else if (id === '') interrupt(tx, stack, state, 'another command', caller)
   else if (!known)
@@ -219,7 +228,7 @@ export function supersedeDeployment(
       tx.update('deployment', { ...running, updatedByOthers: [...new Set([...running.updatedByOthers, nameOf(from)])] })
     else {
       // A stack whose data is out of reach can still be removed.
-      if (to || !running || !hasLostHome(tx, running)) requireNoCutover(tx, stack)
+      if (to || !running || !(hasLostHome(tx, running) || isUndoBlocked(tx, running))) requireNoCutover(tx, stack)
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
     }
   }

@@ -204,9 +204,14 @@ export class StackHistory {
   }
 
   /** Cancels the deployment with this id, or else the one in progress. */
-  async cancelDeployment(stack: string, caller: Caller | null, id?: string, isForced = false): Promise<void> {
+  async cancelDeployment(
+    stack: string,
+    caller: Caller | null,
+    id?: string,
+    { isForced = false, keepsData = false } = {},
+  ): Promise<void> {
     if (id !== undefined) checkId(id)
-    await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '', isForced })
+    await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '', isForced, keepsData })
   }
 
   /** Asks the leader to remove a sealed copy. The copy's record is removed last. */

@@ -94,7 +94,7 @@ function afterEnd(view: ReadView, deployment: Deployment, takeover: Takeover | n
 function undoCutover(view: ReadView, deployment: Deployment, cutover: Cutover): Action | null {
   switch (cutover.state) {
     case CutoverState.CUTOVER_UPDATING: {
-      const error = interruptionOf(view, cutover)
+      const error = interruptionOf(view, deployment)
       return error ? { type: 'restore', error, isInterrupted: true } : null
     }
     case CutoverState.CUTOVER_RESTORING:

@@ -45,12 +45,12 @@ function targetAfter(view: ReadView, deployment: Deployment): number | null {
   const hasLeftRevision = baseRevision !== revisionsOf(view, stack).at(-1)?.number
   // A second rollback undoes the first, with data as well as without.
   if (options?.rollbackTo) return dataRestore?.isComplete && hasLeftRevision ? 0 : options.rollbackTo
-  if (!isDeploying(deployment) && !mayHaveChangedData(view, deployment)) return null
+  if (!mayHaveChangedData(view, deployment)) return null
   if (hasLeftRevision || state === DeploymentState.DEPLOYMENT_SUCCEEDED) return 0
   return revisionBefore(view, deployment)?.number ?? 0
 }
 
-/** Whether a deployment that has ended has changed a service or a path, and has not restored the data afterwards. */
+/** Whether a deployment has changed a service or a path, and has not restored the data afterwards. */
 export function mayHaveChangedData(view: ReadView, deployment: Deployment): boolean {
   const { paths, project } = deployment
   if (project?.isAmendment || leavesData(deployment)) return false

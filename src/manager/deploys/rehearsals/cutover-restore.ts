@@ -8,6 +8,7 @@ import { activeCutover, closingDeployment, clusterMs, needsCompletion, phaseName
 import type { ReadView, Transaction } from '../../store/index.js'
 import {
   isHomeWorking,
+  pointReport,
   pointsOf,
   VolumeIndex,
   volumeName,
@@ -35,10 +36,23 @@ export function hasLostHome(view: ReadView, deployment: Deployment): boolean {
   return volumesOf(view, deployment).some((volume) => !isHomeWorking(index, volume))
 }
 
+/** Whether the undo of a cutover cannot restore the data, or waits for a home. */
+export function isUndoBlocked(view: ReadView, deployment: Deployment): boolean {
+  const cutover = activeCutover(deployment)
+  if (cutover?.state !== CutoverState.CUTOVER_RESTORING) return false
+  const index = new VolumeIndex(view)
+  return cutover.restoreError !== '' || unrestoredVolumes(view, deployment).some((volume) => isUnknown(index, volume))
+}
+
 /** @throws conflict `cutoverInProgress` if the stack has a deployment that must not be superseded */
 export function requireNoCutover(view: ReadView, stack: string): void {
   const closing = closingDeployment(view, stack)
   if (!closing || !needsCompletion(closing)) return
+  if (isUndoBlocked(view, closing))
+    throw conflict(
+      'cutoverInProgress',
+      `stack ${stack} is closed until the data of a failed deploy is restored: see \`shoal status\`, or start the earlier revision on what that deploy has left with \`shoal stack rollback --keep-data ${stack}\``,
+    )
   const cancel =
     isRestorable(closing) && !activeCutover(closing)!.isRepeated
       ? `undo it with \`shoal stack cancel ${stack}\``
@@ -79,43 +93,76 @@ export function beginRestore(
   return withState(tx, withPhase(failed, 'restore', phase), CutoverState.CUTOVER_RESTORING)
 }
 
-/** Restores the volumes, whose tasks have stopped. Returns the deployment to store. */
+/**
+ * Restores the volumes, whose tasks have stopped. Returns the deployment to store. If a volume cannot be restored, the stack stays
+ * closed until an operator replaces its data or accepts it.
+ */
 export function advanceRestore(tx: Transaction, deployment: Deployment, newId: () => string): Deployment {
-  const { id, volumes, restoreId, restoreAttempts } = activeCutover(deployment)!
+  const { id, restoreId, restoreAttempts, restoreError, keepsData } = activeCutover(deployment)!
   const index = new VolumeIndex(tx)
-  const hasOwnCopy = (volume: Volume): boolean => volumes.some(({ copyId }) => copyId === volume.copyId)
-  const isRestored = (volume: Volume): boolean =>
-    hasOwnCopy(volume)
-      ? volume.pointRestore?.point?.id === id && volume.pointRestore.isApplied
-      : // The standby has only ever received the data from before the update.
-        volume.lastFailover?.copyId === volume.copyId
-  const open = volumesOf(tx, deployment).filter((volume) => !isRestored(volume))
-  const lost = open.find((volume) => hasOwnCopy(volume) && !isHomeWorking(index, volume))
-  if (lost) {
-    const message = `Waiting until ${lost.homeHostname} returns, or volume ${volumeName(lost)} fails over: see \`shoal status\``
+  const open = unrestoredVolumes(tx, deployment)
+  const [absent] = open.filter((volume) => isUnknown(index, volume))
+  if (absent && keepsData) return endRestore(tx, deployment, restoreError || `${absent.homeHostname} was not available`)
+  if (absent) {
+    const message = isHomeWorking(index, absent)
+      ? `Waiting until ${absent.homeHostname} reports the restore points of volume ${volumeName(absent)}`
+      : `Waiting until ${absent.homeHostname} returns, or volume ${volumeName(absent)} fails over: see \`shoal status\``
     return withPhase(deployment, 'restore', { message })
   }
-  if (open.some((volume) => volume.move || isRestorePending(volume))) return deployment
+  const replaced = volumesOf(tx, deployment).filter((volume) => isReplaced(deployment, volume))
+  if ([...open, ...replaced].some((volume) => volume.move || isRestorePending(volume))) return deployment
+  if (open.length === 0)
+    return endRestore(
+      tx,
+      deployment,
+      replaced[0] ? `volume ${volumeName(replaced[0])} was replaced during the deploy` : '',
+    )
 
   const pointOf = (volume: Volume) => pointsOf(tx, volume).find((point) => point.id === id)
   const obstacleOf = (volume: Volume): string | null => {
     const name = volumeName(volume)
-    if (!hasOwnCopy(volume)) return `volume ${name} was replaced during the deploy`
-    if (!pointOf(volume)) return `volume ${name} has lost its restore point: see \`shoal timeline\``
+    if (!pointOf(volume)) return `volume ${name} has lost its restore point`
     if (restoreAttempts < ATTEMPTS_MAX) return null
     return `the restore of volume ${name} has failed: ${pointRestoreStatus(tx, volume, restoreId).Message}`
   }
-  const [obstacle] = open.flatMap((volume) => obstacleOf(volume) ?? [])
-  if (open.length > 0 && !obstacle) {
-    const elapsedMs = clusterMs(tx.now) - clusterMs(phaseNamed(deployment, 'restore')?.startedAt)
-    if (restoreAttempts > 0 && elapsedMs < restoreAttempts * ATTEMPT_INTERVAL_MS) return deployment
-    const moveId = newId()
-    for (const volume of open) {
-      const source = { volume, point: pointOf(volume)! }
-      writeInPlace(tx, source, moveId, { members: restoredMembers(tx, source).pairs.map(({ to }) => to) })
-    }
-    return withCutover(deployment, { restoreId: moveId, restoreAttempts: restoreAttempts + 1 })
+  const [obstacle = ''] = open.flatMap((volume) => obstacleOf(volume) ?? [])
+  if (obstacle && keepsData) return endRestore(tx, deployment, obstacle)
+  if (obstacle)
+    return withPhase(withCutover(deployment, { restoreError: obstacle }), 'restore', {
+      message: `The stack stays closed, since ${obstacle}: see \`shoal status\``,
+    })
+  const elapsedMs = clusterMs(tx.now) - clusterMs(phaseNamed(deployment, 'restore')?.startedAt)
+  if (restoreAttempts > 0 && elapsedMs < restoreAttempts * ATTEMPT_INTERVAL_MS) return deployment
+  const moveId = newId()
+  for (const volume of open) {
+    const source = { volume, point: pointOf(volume)! }
+    writeInPlace(tx, source, moveId, { members: restoredMembers(tx, source).pairs.map(({ to }) => to) })
   }
+  return withCutover(deployment, { restoreId: moveId, restoreAttempts: restoreAttempts + 1, restoreError: '' })
+}
+
+/** Returns the volumes that still have what the new revision has written. */
+function unrestoredVolumes(view: ReadView, deployment: Deployment): Volume[] {
+  const { id } = activeCutover(deployment)!
+  return volumesOf(view, deployment).filter(
+    (volume) =>
+      hasOwnCopy(deployment, volume) && !(volume.pointRestore?.point?.id === id && volume.pointRestore.isApplied),
+  )
+}
+
+const hasOwnCopy = (deployment: Deployment, volume: Volume): boolean =>
+  activeCutover(deployment)!.volumes.some(({ copyId }) => copyId === volume.copyId)
+
+/** Whether an operator has given the volume other data. A standby has only ever received the data from before the update. */
+const isReplaced = (deployment: Deployment, volume: Volume): boolean =>
+  !hasOwnCopy(deployment, volume) && volume.lastFailover?.copyId !== volume.copyId
+
+/** Whether the volume's home is absent, or has not reported its points. */
+const isUnknown = (index: VolumeIndex, volume: Volume): boolean =>
+  !isHomeWorking(index, volume) || !pointReport(index.view, volume)
+
+/** Lets the services roll back. `obstacle` says why the data is not that of the point; "" if it is. */
+function endRestore(tx: Transaction, deployment: Deployment, obstacle: string): Deployment {
   markVolumes(tx, deployment, null)
   const next = obstacle
     ? withPhase(withRehearsal(deployment, { restoreObstacle: obstacle }), 'restore', {
@@ -126,5 +173,5 @@ export function advanceRestore(tx: Transaction, deployment: Deployment, newId: (
         state: PhaseState.PHASE_SUCCEEDED,
         message: 'Restored the data from before the deploy',
       })
-  return withState(tx, next, CutoverState.CUTOVER_ROLLING_BACK)
+  return withState(tx, withCutover(next, { restoreError: '' }), CutoverState.CUTOVER_ROLLING_BACK)
 }

@@ -20,7 +20,7 @@ import {
 } from '#proto'
 import type { PhaseName } from '../../../common/api/project-plan.js'
 import { conflict } from '../../../common/index.js'
-import { pointRetentionMs } from '../../../common/rules/restore-points.js'
+import { DEFAULT_POINT_RETENTION_MS, pointRetentionMs } from '../../../common/rules/restore-points.js'
 import { isGroup } from '../../../common/rules/volume-kind.js'
 import { closeRoutes, closureStatus } from '../../gateway/closures.js'
 import { HOLD_DRAIN_MAX_MS } from '../../gateway/options.js'
@@ -35,6 +35,7 @@ import {
 } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import {
+  awaitsPointReport,
   isHomeWorking,
   memberNames,
   pointReport,
@@ -48,10 +49,12 @@ import {
 import { requireRestorable } from '../../volumes/begin-point-restore.js'
 import { withPhase } from '../projects/phases.js'
 import { specsWith } from '../projects/removals.js'
+import { deploysRelease } from '../stacks/deploy-points.js'
 import { revisionsOf } from '../stacks/revisions.js'
 import { stepsOf } from '../stacks/steps.js'
 import { advanceRestore } from './cutover-restore.js'
 import { markVolumes, volumesOf, withCutover, withState } from './cutover-state.js'
+import { lostWriter } from './lost-writers.js'
 import { withRehearsal } from './rehearsal-result.js'
 import { networkIdsOf, restoredVolumes, restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
 
@@ -59,10 +62,10 @@ const { PHASE_PENDING, PHASE_RUNNING, PHASE_SUCCEEDED, PHASE_FAILED } = PhaseSta
 /** How long the gateways may take to confirm, and the tasks to stop, in ms. */
 const CLOSE_TIMEOUT_MS = 30_000
 const STOP_TIMEOUT_MS = 10 * 60_000
+/** How long a home that has restarted may take to report the point, in ms. No service has changed until then. */
+const REPORT_TIMEOUT_MS = 60_000
 /** How long requests wait for a standby that is down or fails to receive, in ms. */
 const STANDBY_TIMEOUT_MS = 30_000
-/** The retention of the point of a volume that has lost its label meanwhile, in ms. */
-const DEFAULT_RETENTION_MS = 24 * 3_600_000
 
 /** The specifications that a deployment writes. */
 export const newSpecsOf = (view: ReadView, deployment: Deployment): ServiceSpec[] =>
@@ -122,8 +125,11 @@ export function stepsToRepeat(view: ReadView, deployment: Deployment): Deploymen
 }
 
 /** Returns why the data of a cutover that is updating has to be restored, whatever its services do; "" if it need not. */
-export function interruptionOf(view: ReadView, cutover: Cutover): string {
+export function interruptionOf(view: ReadView, deployment: Deployment): string {
+  const cutover = activeCutover(deployment)!
   if (!hasSameCopies(view, cutover)) return "the stack's data has failed over or was replaced"
+  const lost = lostWriter(view, deployment)
+  if (lost) return `a task of ${lost.serviceAnnotations?.name} was lost with its host or daemon during the update`
   // A cancel has arrived while the update was about to be repeated.
   return cutover.isForced ? 'it was cancelled' : ''
 }
@@ -138,9 +144,9 @@ export function advanceCutover(tx: Transaction, deployment: Deployment, newId: (
     case CutoverState.CUTOVER_STOPPING:
       return awaitWriters(tx, deployment, elapsedMs)
     case CutoverState.CUTOVER_TAKING_POINT:
-      return awaitPoint(tx, deployment)
+      return awaitPoint(tx, deployment, elapsedMs)
     case CutoverState.CUTOVER_UPDATING:
-      if (interruptionOf(tx, cutover)) return deployment
+      if (interruptionOf(tx, deployment)) return deployment
       markVolumes(tx, deployment, { id: cutover.id, isCommitted: true })
       return withState(tx, deployment, CutoverState.CUTOVER_SYNCING)
     case CutoverState.CUTOVER_SYNCING:
@@ -183,7 +189,9 @@ function awaitWriters(tx: Transaction, deployment: Deployment, elapsedMs: number
       stack: deployment.stack,
       revisionId: base?.id ?? '',
       deploymentId: deployment.id,
-      retentionMs: pointRetentionMs(volume.spec?.annotations?.labels) || DEFAULT_RETENTION_MS,
+      retentionMs: pointRetentionMs(volume.spec?.annotations?.labels) || DEFAULT_POINT_RETENTION_MS,
+      isBeforeRelease: deploysRelease(tx, deployment),
+      isForCutover: true,
       members: isGroup(volume) ? memberNames(tx, volume) : [],
       createdAt: tx.now,
       dueAt: tx.now,
@@ -194,10 +202,13 @@ function awaitWriters(tx: Transaction, deployment: Deployment, elapsedMs: number
   return withState(tx, withCutover(deployment, { volumes: volumes.map(copyOf) }), CutoverState.CUTOVER_TAKING_POINT)
 }
 
-function awaitPoint(tx: Transaction, deployment: Deployment): Deployment {
+function awaitPoint(tx: Transaction, deployment: Deployment, elapsedMs: number): Deployment {
   const { id, isRepeated } = activeCutover(deployment)!
   const lacking = volumesOf(tx, deployment).filter((volume) => !pointsOf(tx, volume).some((point) => point.id === id))
   if (lacking.some(({ pointRequests }) => pointRequests.some((request) => request.id === id))) return deployment
+  const index = new VolumeIndex(tx)
+  const isUnknown = (volume: Volume): boolean => isHomeWorking(index, volume) && awaitsPointReport(index, volume)
+  if (lacking.some(isUnknown) && elapsedMs < REPORT_TIMEOUT_MS) return deployment
   const [volume] = lacking
   if (volume && !isRepeated) {
     const report = pointReport(tx, volume)

@@ -24,6 +24,7 @@ import { beginCopyRemoval, copyOf, isBeingCleared, lostNodeOf, updateCopy } from
 import type { PhaseStep, ProjectModules } from '../projects/phase-contract.js'
 import { stepsOf, writeEach } from '../stacks/steps.js'
 import { waitReporter } from './domain-checks.js'
+import { pointSpaceObstacle } from './point-space.js'
 import { comparedFailures, failureTexts, mayBePrivate } from './probe-rules.js'
 import { type ProbedCopy, probeCopy } from './probes.js'
 import { omittedLines, rehearsalNotices } from './rehearsal-notices.js'
@@ -183,6 +184,9 @@ export class RehearsalAttempt {
     if (!copy || isBeingCleared(copy)) return { type: 'unknown', error: `the copy ${stack} was removed` }
     if ((error || results?.failures.length) && lost)
       return { type: 'unknown', error: `node ${hostnameOf(lost)} went down with the copy` }
+    // A failure may be an effect of the full volume, so it says nothing about the revision.
+    const lack = revision === 'new' ? pointSpaceObstacle(view, ended) : ''
+    if (lack) return { type: 'unknown', error: [lack, error].filter(Boolean).join('\n') }
     if (error) return { type: failure?.code === 'nodeFailed' || hasNotRun(view, ended) ? 'unknown' : 'failed', error }
     const servicesMs = clusterMs(ended.meta?.updatedAt) - clusterMs(phaseNamed(ended, 'services')?.startedAt)
     return { type: 'started', probes: { ...results!, startMs: Math.max(1, Math.round(servicesMs) + results!.startMs) } }

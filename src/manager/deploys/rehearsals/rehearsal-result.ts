@@ -33,10 +33,14 @@ export function endedRehearsal(deployment: Deployment): Rehearsal | null {
 export const isUndoneWithData = ({ project }: Deployment): boolean =>
   project?.rehearsal?.result === RehearsalResult.REHEARSAL_UNDONE_WITH_DATA
 
-/** Whether a rehearsed deployment has ended with the data that it began with. */
-export const leavesData = (deployment: Deployment): boolean =>
-  isUndoneWithData(deployment) ||
-  (phaseNamed(deployment, 'services')?.state === PhaseState.PHASE_SKIPPED && deployment.project!.rehearsal !== null)
+/** Whether a rehearsed deployment has the data that it began with: it was undone, or has not reached production. */
+export function leavesData(deployment: Deployment): boolean {
+  const rehearsal = deployment.project?.rehearsal
+  if (!rehearsal) return false
+  const state = phaseNamed(deployment, 'services')?.state
+  const hasNotBegun = state === PhaseState.PHASE_PENDING && !rehearsal.cutover?.isRepeated
+  return isUndoneWithData(deployment) || hasNotBegun || state === PhaseState.PHASE_SKIPPED
+}
 
 /** Returns one sentence about the result; "" while there is none. */
 export function rehearsalText({ project }: Deployment): string {
@@ -93,5 +97,6 @@ export function rehearsalJson(deployment: Deployment): RehearsalJson | undefined
     FailedPages: (rehearsal.probes?.failures ?? []).flatMap((f) => (f.route ? `${pageOf(f)}: ${f.message}` : [])),
     NotVerified: rehearsal.probes?.unverified ?? [],
     Closed: activeCutover(deployment) !== null,
+    RestoreError: activeCutover(deployment)?.restoreError ?? '',
   }
 }

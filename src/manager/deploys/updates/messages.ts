@@ -1,6 +1,6 @@
 // The alerts about a project's images. Each is one message. Pure.
 import { listOf } from '../../../common/list-of.js'
-import { truncated } from '../../../common/printable.js'
+import { printable, truncated } from '../../../common/printable.js'
 import { shortDigest } from '../../../common/rules/image-updates.js'
 import { type RemedyStep, remedy, step } from '../../../common/rules/remedy.js'
 import type { Problem } from '../../problems/contract.js'
@@ -31,6 +31,19 @@ export const availableProblem = (subject: Subject, flags: readonly string[]): Pa
   kind: 'image_available',
   ...about(subject, `has a newer image in its registry: ${imagesText(subject)}`),
   ...remedy(step`in the project, run \`shoal deploy --pull ${flags}\``),
+})
+
+/** Returns the problem that leaves images to a deploy, since they declare volumes at these paths. */
+export const newVolumesProblem = (
+  subject: Subject,
+  paths: readonly string[],
+  flags: readonly string[],
+): PastProblem => ({
+  ...availableProblem(subject, flags),
+  ...about(
+    subject,
+    `was not updated to ${imagesText(subject)}, which has a new VOLUME at ${printable(listOf([...new Set(paths)]))}: only a deploy keeps that with the project's data`,
+  ),
 })
 
 export const updatedProblem = (subject: Subject, unverified: readonly string[] = []): PastProblem => ({

@@ -22,14 +22,16 @@ import {
   tagUses,
   withCheck,
   withoutSetting,
+  withRejected,
   withUpdate,
 } from '../projects/tags.js'
 import { UPDATE_WAIT_MS } from '../projects/update-waits.js'
 import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
-import { availableProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
+import { availableProblem, newVolumesProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
+import { findNewVolumes, type NewVolumes } from './new-volumes.js'
 import { withoutTurn } from './result.js'
 import { rehearsalFlags, scheduledUses } from './scheduled-uses.js'
-import { checkTag } from './tag-check.js'
+import { checkTag, fetchImageVolumes } from './tag-check.js'
 import { criticalObstacle, runningUpdates, waitReason } from './waits.js'
 
 const MINUTE_MS = 60_000
@@ -163,6 +165,16 @@ export class ImageUpdater {
         return withoutTurn(state, millis(tx.now))
       })
     if (obstacle || images.length === 0) return skip(obstacle)
+    const check = { stack, architectures, signal: this.#abort.signal }
+    let newVolumes: NewVolumes[]
+    try {
+      newVolumes = await findNewVolumes(view, images, (reference) => fetchImageVolumes(this.modules, check, reference))
+    } catch (caught) {
+      check.signal.throwIfAborted()
+      return skip(`failed to read which volumes it declares: ${ShoalError.from(caught).message}`)
+    }
+    // The next pass deploys the other images.
+    if (newVolumes.length > 0) return this.#leaveToDeploy(stack, newVolumes)
     const id = newObjectId()
     const change = (spec: ServiceSpec): ServiceSpec => {
       const update = images.find(({ service }) => service === nameOf(spec))
@@ -182,6 +194,24 @@ export class ImageUpdater {
       if (code === 'notRehearsed' && runningUpdates(store.view()).length > 0) this.#refused.add(stack)
       else await skip(message)
     }
+  }
+
+  /** Announces images with new volumes, and keeps the schedule from deploying them. */
+  #leaveToDeploy(stack: string, images: readonly NewVolumes[]): Promise<void> {
+    return this.#change(stack, (state, tx) => {
+      const nowMs = millis(tx.now)
+      const paths = images.flatMap((image) => image.paths)
+      announcePastProblem(tx, newVolumesProblem({ stack, images, sinceMs: nowMs }, paths, rehearsalFlags(tx, stack)))
+      const tags = state.tags.map((tag) =>
+        images
+          .filter(({ image }) => image === tag.image)
+          .reduce(
+            (next, { digest, runningDigest }) => withRejected(next, digest, { running: [runningDigest], nowMs }),
+            tag,
+          ),
+      )
+      return { ...state, tags }
+    })
   }
 
   /** Says why a stack skips its turn; "" if it does not. */

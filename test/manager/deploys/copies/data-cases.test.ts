@@ -223,7 +223,10 @@ testData('a copy gets the present data by default', 'test_db', '', {
 })
 testData('--point gives it the data and the members of that time', 'test_db', 'aa', {
   'the point exists': [`the members shop_db,shop_former of ${GROUP} from the point aa11`, POINTS],
-  'it has expired': [/^refused: .*has no restore point "aa"/],
+  'it has expired': [
+    /^refused: .*has no restore point "aa"/,
+    s.reports('w1', { restorePoints: [proto.RestorePointReport.create({ copyId: `${GROUP}-copy` })] }),
+  ],
 })
 testData('a copy gets a volume outside a group', 'test_files', '', {
   'the source has it': ['shop_files from a new point', plainVolume('shop_files')],

@@ -9,9 +9,12 @@ import {
   isRestorable,
   requireNoCutover,
 } from '../../../../src/manager/deploys/rehearsals/cutover-restore.js'
+import { lostWriter } from '../../../../src/manager/deploys/rehearsals/lost-writers.js'
 import { withRehearsal } from '../../../../src/manager/deploys/rehearsals/rehearsal-result.js'
 import { closeRoutes } from '../../../../src/manager/gateway/closures.js'
 import type { Transaction } from '../../../../src/manager/store/index.js'
+import { findPoint, VolumeIndex } from '../../../../src/manager/volume-model/index.js'
+import { pointProblems } from '../../../../src/manager/volumes/point-problems.js'
 import { bind, domain, gateways, member, network } from '../../support/project.js'
 import { type ServiceOptions, serviceSpec } from '../../support/service-spec.js'
 import * as s from '../../support/state.js'
@@ -60,7 +63,12 @@ function advance(tx: Transaction): string {
   const { phases, rehearsal } = advanceCutover(tx, deploymentOf(tx), newId).project!
   const state = Object.entries(CutoverState).find(([, value]) => value === rehearsal!.cutover!.state)![0]
   const failures = phases.filter((phase) => phase.state === PhaseState.PHASE_FAILED).map(({ message }) => message)
-  return [state.replace('CUTOVER_', '').toLowerCase(), ...failures, rehearsal!.restoreObstacle]
+  return [
+    state.replace('CUTOVER_', '').toLowerCase(),
+    ...failures,
+    rehearsal!.restoreObstacle,
+    rehearsal!.cutover!.restoreError,
+  ]
     .filter(Boolean)
     .join(': ')
 }
@@ -267,6 +275,7 @@ const points = (name: Name, ...ids: string[]): Change =>
       }),
     ],
   })
+const UNREPORTED = s.reports('w2', { restorePoints: [] })
 const POINTS = VOLUMES.map((name) => points(name, 'point'))
 testTable(
   'no service is updated before each volume has its point',
@@ -288,6 +297,12 @@ testTable(
       'updating',
       points('files'),
       cutover(CutoverState.CUTOVER_TAKING_POINT, { isRepeated: true }),
+    ],
+    'the second home has restarted, and has not read its points': ['taking_point', UNREPORTED],
+    'it never reports them': [
+      /^taking_point: volume files got no restore point/,
+      UNREPORTED,
+      cutover(CutoverState.CUTOVER_TAKING_POINT, { since: minutesAgo(2) }),
     ],
     'the second has only another one': [/^taking_point: volume files got no restore point/, points('files', 'earlier')],
   },
@@ -419,7 +434,7 @@ const restored = (name: Name, { id = 'point', isApplied = true, error = '' } = {
   })
 const BOTH = [restored('db'), restored('files')]
 testTable(
-  'the earlier revision starts only when each volume is restored, or with the reason why it is not',
+  'the earlier revision starts only when each volume is restored, or an operator has replaced or accepted its data',
   [...SHOP, ...ENDED, ...POINTS, restoring()],
   (tx) =>
     [advance(tx), ...tx.list('volume').flatMap(({ id, move }) => (move?.point?.id === 'point' ? id : []))].join(' '),
@@ -440,7 +455,7 @@ testTable(
       restored('files', { isApplied: false, error: 'EIO' }),
     ],
     'it keeps failing': [
-      /^rolling_back: the restore of volume files has failed: EIO/,
+      /^restoring: the restore of volume files has failed: EIO/,
       restored('db'),
       restored('files', { isApplied: false, error: 'EIO' }),
       restoring({ restoreId: 'move', restoreAttempts: 5 }),
@@ -454,8 +469,26 @@ testTable(
       all(restored('db'), replaced('files'), s.down('w2')),
     ],
     'it has lost its point, so neither is restored': [
-      /^rolling_back: volume files has lost its restore point: see `shoal timeline`$/,
+      'restoring: volume files has lost its restore point',
       points('files', 'earlier'),
+    ],
+    'its home has not reported its points yet': ['restoring', restored('db'), UNREPORTED],
+    'it was replaced, and the first still has to be restored': ['restoring db', replaced('files')],
+    'a backup replaces the data that has lost its point': [
+      'rolling_back: volume files was replaced during the deploy',
+      all(restored('db'), replaced('files'), restoring({ restoreError: 'lost' })),
+    ],
+    'a rollback keeps the data that has lost its point': [
+      'rolling_back: volume files has lost its restore point',
+      all(restored('db'), points('files'), restoring({ keepsData: true })),
+    ],
+    'a rollback keeps the data whose home is down': [
+      'rolling_back: w2 was not available',
+      all(restored('db'), s.down('w2'), restoring({ keepsData: true })),
+    ],
+    'a forced cancel does not': [
+      'restoring: volume files has lost its restore point',
+      all(restored('db'), points('files'), restoring({ isForced: true })),
     ],
   },
 )
@@ -466,7 +499,13 @@ const supersedes: Cases = {
   'before the point': [undefined, stopping()],
   'while the point is taken': [undefined, cutover(CutoverState.CUTOVER_TAKING_POINT)],
   'during the update': [UNDO, updating('services')],
-  'during the restore': [FORCE, restoring()],
+  'during the restore': [FORCE, restoring(), ...POINTS],
+  'the restore waits for a home': [
+    /^refused: stack shop is closed until.*--keep-data shop/,
+    restoring(),
+    ...POINTS,
+    s.down('w2'),
+  ],
   'before a repeated update': [FORCE, stopping({ isRepeated: true })],
   'after the release': [undefined, cutover(CutoverState.CUTOVER_RELEASED)],
 }
@@ -475,4 +514,37 @@ testTable(
   SHOP,
   (tx) => requireNoCutover(tx, 'shop'),
   supersedes,
+)
+
+const endedBy = (endReason: proto.TaskEndReason): Partial<proto.Task> => ({
+  status: proto.TaskStatus.create({ state: proto.TaskState.TASK_FAILED, endReason }),
+})
+const HOST_DOWN = endedBy(proto.TaskEndReason.END_HOST_DOWN)
+testTable(
+  'an update is undone if a task that can write the data is lost with its host',
+  [...SHOP, member('shop_cache', []), member('shop_migrate', [], s.JOB), updating('services')],
+  (tx) => lostWriter(tx, deploymentOf(tx))?.serviceId,
+  {
+    'the database runs': [undefined, s.task('shop_db.1', 'w1')],
+    'it has exited': [undefined, s.task('shop_db.1', 'w1', endedBy(proto.TaskEndReason.END_EXITED))],
+    'its host went down': ['shop_db', s.task('shop_db.1', 'w1', HOST_DOWN)],
+    'that was before the update': [undefined, s.earlier(5, s.task('shop_db.1', 'w1', HOST_DOWN))],
+    'a service without data is lost': [undefined, s.task('shop_cache.1', 'w3', HOST_DOWN)],
+    'a job without a mount is lost': ['shop_migrate', s.task('shop_migrate.1', 'w3', HOST_DOWN)],
+    'it is replaced on a node that is down': ['shop_migrate', s.task('shop_migrate.1', 'w3', s.STOPPING), s.down('w3')],
+  },
+)
+
+const FULL = s.currentCopy('w2', 'files', {
+  size: proto.VolumeSize.create({ sizeBytes: 100, usedBytes: 80, availableBytes: 20 }),
+})
+testTable(
+  'points that a home has not reported do not count as gone',
+  [...SHOP, ...POINTS, FULL],
+  (tx) => pointProblems(tx, 0)[0]?.kind ?? findPoint(new VolumeIndex(tx), 'files', 'latest').id,
+  {
+    'it has reported one': ['point'],
+    'it has reported none': ['restore_points_missing', points('files')],
+    'it has not reported': [/^refused: w2 has not reported the restore points of volume files yet/, UNREPORTED],
+  },
 )

@@ -160,3 +160,24 @@ test.serial('stacks are updated one at a time, and not while the cluster has a c
     t.is(most, 1)
   }),
 )
+
+test.serial('the schedule leaves an image with a new VOLUME to a deploy, and says so once', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const project = await firstProject(sim, ` --updates ${EVERY_MINUTE} --min-age 0`)
+    const publishWith = (release: string, volumes: string[]) =>
+      sim.registry.publish(IMAGE, { files: { '/etc/app/release': release }, volumes })
+    publishWith('b', ['/db/'])
+    await sim.until('an image whose volume is mounted is deployed', () => messages(sim).length > 0, 5 * MINUTE_MS)
+    t.is(releaseOf(sim), 'b')
+
+    publishWith('c', ['/db', '/uploads'])
+    await sim.clock.sleep(4 * MINUTE_MS)
+    t.is(releaseOf(sim), 'b')
+    t.regex(
+      messages(sim).slice(1).join('\n'),
+      /^image_available: was not updated .* a new VOLUME at \/uploads: [^\n]*$/,
+    )
+    await project.succeed('deploy --pull')
+    t.is(releaseOf(sim), 'c')
+  }),
+)
