@@ -32,16 +32,11 @@ export function checkRehearsalFlags({
   rollback,
   copyOf,
   start,
-  services = [],
 }: DataFlags & { readonly rollback: boolean }): void {
   if (!rehearse) return
   if (!rollback) throw new Exit(1, '--rehearse rolls back an update that fails: leave out --no-rollback')
   if (copyOf) throw new Exit(1, '--rehearse makes its own copy: leave out --copy-of')
-  if (services.length > 0 || start === false)
-    throw new Exit(
-      1,
-      `--rehearse restarts all services: leave out ${start === false ? '--no-start' : services.join(', ')}`,
-    )
+  if (start === false) throw new Exit(1, '--rehearse restarts all services: leave out --no-start')
 }
 
 /** The settings that a copy has after this deploy. Null for a stack that is no copy. @throws Exit */

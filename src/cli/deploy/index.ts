@@ -71,7 +71,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       if (flags.runJobs && (flags.keepData || flags.start === false))
         throw new Exit(1, `give only one of --run-jobs, ${flags.keepData ? '--keep-data' : '--no-start'}`)
       checkCopyFlags({ ...flags, services })
-      checkRehearsalFlags({ ...flags, services })
+      checkRehearsalFlags(flags)
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       const progress = new Progress(cli, style(context, flags.quiet))
       try {

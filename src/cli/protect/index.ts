@@ -46,7 +46,7 @@ export function registerProtect(parent: Command, cli: Cli): void {
       "let other machines reach a data store's port, one beside a domain, or a closed one; values as for --close-port",
       collect,
     )
-    .option('--rehearse', 'rehearse each deploy that changes an image, and undo a failed one with its data')
+    .option('--rehearse', 'rehearse each deploy that changes an image or a job, and undo a failed one with its data')
     .option('--no-rehearse', 'rehearse only the deploys that have the flag --rehearse')
     .option(
       '--replace-unhealthy <service>',

@@ -30,6 +30,6 @@ export function rehearseChanges(
     throw new Exit(1, 'rehearsals need restore points: keep those, or use --no-rehearse')
   return {
     edits: isOn === wasOn ? [] : [{ path: [EXTENSION], label: REHEARSE_KEY, value: isOn ? 'true' : null }],
-    lines: isOn ? ['Deploys:  each one that changes an image is first rehearsed on a copy of the data'] : [],
+    lines: isOn ? ['Deploys:  each one that changes an image or a job is first rehearsed on a copy of the data'] : [],
   }
 }

@@ -36,6 +36,7 @@ import type { ProjectPlan } from '../projects/plan.js'
 import { updateRecord } from '../projects/record.js'
 import { withoutStoppedWaits } from '../projects/stopped-dependencies.js'
 import { noteStoppedDeploy } from '../projects/stopped-deploy.js'
+import { withUnnamedServices } from '../rehearsals/rehearsal-request.js'
 import { requireNoCutover } from '../rehearsals/cutover-restore.js'
 import { ServiceBatch } from '../stacks/apply.js'
 import { auditedUpdate } from '../stacks/audit.js'
@@ -96,7 +97,8 @@ export async function acceptDeployment(
       return resourceId === old?.id ? [] : [{ action: `${resource.kind} ${old ? 'update' : 'create'}`, object }]
     })
   const view = store.view()
-  const steps = request.project?.copy?.isDataOnly ? [] : stepsFor(view, request)
+  const requested = request.project?.copy?.isDataOnly ? [] : stepsFor(view, request)
+  const steps = plan?.deployment?.rehearsal ? withUnnamedServices(view, request, requested) : requested
   const deployment = Deployment.create({
     id,
     stack,
@@ -124,7 +126,7 @@ export async function acceptDeployment(
     recordCopy(tx, request)
     noteStoppedDeploy(tx, request)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
-    const updatedByOthers = request.project?.isPartial ? changedOutside(tx, { ...deployment, baseRevision }) : []
+    const updatedByOthers = request.project?.isPartial ? changedOutside(tx, { ...deployment, baseRevision, stepCount: requested.length }) : []
     const paths = changedPaths(tx, deployment)
     tx.create('deployment', { ...deployment, baseRevision, dataRestore, updatedByOthers, paths })
   })
@@ -156,8 +158,9 @@ function checkOptions(request: DeployRequest): void {
   if (prune && project?.isPartial) refuse('a deploy of some services removes no others: leave out Prune')
   if (options?.rehearse && (!project || !options.rollbackOnFailure || options.rollbackTo || copiesData(request)))
     refuse('Rehearse needs a Manifest and RollbackOnFailure, and cannot be combined with RollbackTo or Copy.Source')
-  if ((options?.rehearse || copiesData(request)) && (project!.isPartial || project!.noStart))
-    refuse('Rehearse and Copy.Source start all services: leave out Checkout.IsPartial and Checkout.NoStart')
+  if (options?.rehearse && project!.noStart) refuse('Rehearse starts all services: leave out Checkout.NoStart')
+  if (copiesData(request) && (project!.isPartial || project!.noStart))
+    refuse('Copy.Source starts all services: leave out Checkout.IsPartial and Checkout.NoStart')
 }
 
 function checkRequest(request: DeployRequest): void {

@@ -18,6 +18,7 @@ import { readConnections } from '../rehearsals/outbound-connections.js'
 import { observeUndecided } from '../rehearsals/port-probes.js'
 import { chooseRehearsal, mayBeRehearsed } from '../rehearsals/rehearsal-choice.js'
 import { withRehearsalPlan } from '../rehearsals/rehearsal-plan.js'
+import { withUnnamedServices } from '../rehearsals/rehearsal-request.js'
 import { asksForRehearsals } from '../rehearsals/update-safety.js'
 
 export interface PlannerModules extends NodeModules {
@@ -55,7 +56,7 @@ export async function preparePlan(
   return (view, steps) => {
     const plan = { ...planner(view, steps)!, observed }
     const { isRehearsed, exemption } = chooseRehearsal(view, request, steps)
-    if (isRehearsed) return withRehearsalPlan({ view, request, steps, memory, connections }, plan)
+    if (isRehearsed) return withRehearsalPlan({ view, request, steps: withUnnamedServices(view, request, steps), memory, connections }, plan)
     return exemption ? { ...plan, json: { ...plan.json, NotRehearsed: exemption } } : plan
   }
 }

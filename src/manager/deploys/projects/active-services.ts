@@ -1,7 +1,7 @@
-// The services of a project that a scheduled update may change. Pure.
-import type { ProjectManifest, Service } from '#proto'
+// Which services of a project have exited, and which a scheduled update may change. Pure.
+import type { ProjectManifest, Service, ServiceSpec } from '#proto'
 import { activeServices } from '../../../common/rules/active-services.js'
-import { isTerminal, runsOnce } from '../../objects/index.js'
+import { completedSlots, isTerminal, runsOnce } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 
@@ -24,3 +24,13 @@ export function managedServices(view: ReadView, stack: string, manifest: Project
 export const hasExited = (view: ReadView, { id, spec }: Service): boolean =>
   (runsOnce(spec!) || Boolean(spec!.task?.container?.host?.compose?.mayComplete)) &&
   view.tasksOfService(id).every(isTerminal)
+
+/** Whether a service that is no job has exited with 0, as a migration with `restart: on-failure` does. */
+export const hasCompleted = (view: ReadView, service: Service): boolean =>
+  completedSlots(view, service) > 0 && hasExited(view, service)
+
+/** Whether a service has completed in the running release, and may do so again with this specification. */
+export function isExpectedToComplete(view: ReadView, spec: ServiceSpec): boolean {
+  const service = view.byName('service', nameOf(spec))
+  return Boolean(spec.task?.container?.host?.compose?.mayComplete && service && hasCompleted(view, service))
+}

@@ -4,7 +4,7 @@ import { invalid } from '../../../common/index.js'
 import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import type { ReadView } from '../../store/index.js'
 import { copiesData, copyOf } from '../projects/copy-record.js'
-import { changesImage } from '../projects/images.js'
+import { isNewRelease } from '../projects/new-release.js'
 import { servicesOf } from '../stacks/steps.js'
 
 /** Whether the request asks for a rehearsal, or the setting may. The setting applies to `shoal deploy`, and not to the leader's own deployments. */
@@ -16,7 +16,7 @@ export const mayBeRehearsed = ({ options, project }: DeployRequest): boolean =>
     !options?.rollbackTo)
 
 /**
- * Returns whether a deploy is rehearsed. `exemption` says why it is not although it changes an image, as text that follows "since".
+ * Returns whether a deploy is rehearsed. `exemption` says why it is not although it has a new release, as text that follows "since".
  * @throws invalid if the setting asks for a rehearsal, and the request forbids the rollback
  */
 export function chooseRehearsal(
@@ -25,20 +25,19 @@ export function chooseRehearsal(
   steps: readonly DeploymentStep[],
 ): { readonly isRehearsed: boolean; readonly exemption?: string } {
   if (request.options?.rehearse) return { isRehearsed: true }
-  if (!mayBeRehearsed(request) || !steps.some(changesImage)) return { isRehearsed: false }
+  if (!mayBeRehearsed(request) || !steps.some((step) => isNewRelease(view, step))) return { isRehearsed: false }
   const exemption = exemptionOf(view, request)
   if (exemption) return { isRehearsed: false, exemption }
   if (request.options?.rollbackOnFailure) return { isRehearsed: true }
   throw invalid(
     'badDeployment',
-    'the project rehearses each new image, and rolls back an update that fails: leave out --no-rollback, or add --no-rehearse',
+    'the project rehearses each new release, and rolls back an update that fails: leave out --no-rollback, or add --no-rehearse',
   )
 }
 
 function exemptionOf(view: ReadView, request: DeployRequest): string {
   const { stack, project } = request
   if (copiesData(request) || copyOf(view, stack)) return 'the stack is a copy itself'
-  if (servicesOf(view, stack).length === 0) return 'this is the first deploy'
-  if (project!.isPartial) return 'the command names services'
+  if (servicesOf(view, stack).every(({ halt }) => halt?.untilDeploy)) return 'this is the first deploy'
   return project!.noStart ? 'the command has --no-start' : ''
 }

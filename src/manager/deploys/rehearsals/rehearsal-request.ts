@@ -10,13 +10,15 @@ import {
 } from '#proto'
 import { rehearsalCopyName } from '../../../common/api/rehearsal.js'
 import { matchesStack } from '../../../common/index.js'
-import { runsOnce } from '../../objects/index.js'
+import { isStopped, runsOnce } from '../../objects/index.js'
 import { mayDeploy } from '../../stack-policy/caller.js'
 import type { ReadView } from '../../store/index.js'
 import { omittedOf } from '../copies/copied-service.js'
 import { sealedRequest } from '../copies/sealed-request.js'
-import { hasExited } from '../projects/active-services.js'
+import { hasExited, managedServices } from '../projects/active-services.js'
 import { specsWith } from '../projects/removals.js'
+import { jobState } from '../stacks/completed-jobs.js'
+import { keepStep } from '../stacks/convergence.js'
 import { nameOf, serviceNamed } from '../stacks/steps.js'
 
 /** The revision that a copy runs: the deployment's own, or for comparison the one that production has. */
@@ -38,6 +40,30 @@ export function copyIdentity(
   return { id: hash.slice(0, 32), stack: rehearsalCopyName(stack, hash.slice(0, 4)) }
 }
 
+/**
+ * Appends a step for each service that a rehearsed deploy does not name. The copy and the cutover start those too, in the order of
+ * their last deploy.
+ */
+export function withUnnamedServices(
+  view: ReadView,
+  { stack, project }: DeployRequest,
+  steps: readonly DeploymentStep[],
+): readonly DeploymentStep[] {
+  if (!project?.isPartial || steps.length === 0) return steps
+  const manifest = view.get('projectRecord', stack)?.manifest ?? null
+  const unnamed = managedServices(view, stack, manifest)
+    .filter(({ spec }) => !steps.some(({ name }) => name === nameOf(spec)))
+    .filter((service) => !isStopped(service) && !(runsOnce(service.spec!) && jobState(view, service) === 'failed'))
+    .map((service) => keepStep(view, service))
+  const isStarted = (name: string): boolean =>
+    [...steps, ...unnamed].some((step) => step.name === name && (step.starts || !serviceNamed(view, stack, name)?.halt?.all))
+  const dependenciesOf = (name: string): DeploymentStep['dependencies'] =>
+    (manifest?.services.find(({ service }) => service === name)?.dependsOn ?? [])
+      .filter(({ service }) => isStarted(service))
+      .map(({ service, condition, isOptional }) => ({ name: service, condition, isOptional }))
+  return [...steps, ...unnamed.map((step) => ({ ...step, dependencies: dependenciesOf(step.name) }))]
+}
+
 /** The specifications that the copy of a revision gets: not those of omitted or stopped services, or of jobs that have run. */
 export function rehearsedSpecs(view: ReadView, { id, stack, steps }: Rehearsed, revision: Revision): ServiceSpec[] {
   const deferred = view.get('deployment', id)?.project?.rehearsal?.deferredServices ?? []
@@ -52,8 +78,8 @@ export function rehearsedSpecs(view: ReadView, { id, stack, steps }: Rehearsed, 
     const service = serviceNamed(view, stack, nameOf(spec))
     // A service that the deploy leaves out, as of an inactive profile, does not run again in production either.
     if (service && !steps.some(({ name }) => name === nameOf(spec)) && hasExited(view, service)) return false
-    const isStopped = service?.halt?.all && !change?.starts
-    return !isStopped && (change?.isComplete === false || !runsOnce(spec))
+    const staysStopped = service?.halt?.all && !change?.starts
+    return !staysStopped && (change?.isComplete === false || !runsOnce(spec))
   })
 }
 

@@ -38,7 +38,7 @@ test.serial('the setting rehearses each deploy of a new image, unless the comman
     write({ web: { port: 8080, tag: '2' } })
     t.regex(await plan(), /Rehearse the new revision.*restores the services and the data.*Published ports accept no/s)
     t.notRegex(await plan(' --no-rehearse'), /Rehearse the|without a rehearsal/)
-    t.regex(await plan(' web'), /without a rehearsal, since the command names services/)
+    t.regex(await plan(' web'), REHEARSED)
     t.regex(await plan(' -p staging --copy-of shop'), /without a rehearsal, since the stack is a copy/)
     t.regex(await refusal('deploy --no-rollback'), /leave out --no-rollback, or add --no-rehearse/)
     write({ web: { port: 8080 }, admin: { tag: '2' } })
