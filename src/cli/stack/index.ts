@@ -183,9 +183,8 @@ function registerOperations(parent: Command, cli: Cli): void {
     .description('Roll back all services of a stack to the last revision that worked, or to the given one')
     .argument('<stack>')
     .argument('[revision]')
-    .option('--keep-data', "roll a project back although a later release's job has run on its data")
     .option('--with-data', "also return the volumes to that revision's restore point, which discards later writes")
-    .option('--keep-data', 'keep the present data, also that of a failed deploy whose undo is blocked')
+    .option('--keep-data', "keep the present data, although a later release's job has run on it or its undo is blocked")
     .option(
       '--max-age <duration>',
       'with --with-data, the oldest restore point to accept, such as 3d (default with --force: the retention)',

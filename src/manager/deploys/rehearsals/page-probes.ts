@@ -9,6 +9,7 @@ import { type CheckModules, NODE_TIMEOUT_MS, type OnWait, sendCheck } from './do
 import {
   countedFailures,
   ERROR_WAIT_MS,
+  isRoot,
   isRootStarting,
   isSuspect,
   limitText,
@@ -91,7 +92,8 @@ export async function requestPages(
       for (const [index, result] of results.entries()) {
         const [page, status] = [batch[index]!, result?.Status ?? NO_RESPONSE]
         if (!result) unasked.add(page.path)
-        if (isSuspect(status))
+        // With a check, the project has said how it is verified, and may have nothing at its root.
+        if (isSuspect(status) && !(status === 404 && isRoot(page) && check.Path !== ''))
           suspects.push(ProbeFailure.create({ ...page, service, route, status, message: result?.Failure ?? '' }))
       }
     }

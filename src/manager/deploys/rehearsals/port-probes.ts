@@ -18,15 +18,19 @@ export type PortOutcome =
   | { readonly type: 'open' | 'other'; readonly open: readonly number[]; readonly startMs: number }
   | { readonly type: 'failed' | 'nodeFailed'; readonly message: string }
 
-interface PortWait {
+/** A wait for one service of a stack whose services start together. */
+export interface ServiceWait {
   readonly name: string
-  /** It is asked again with each poll, since a port that closes in production is no longer expected. */
-  readonly expected: () => Promise<readonly number[]>
   /** The services of the stack that have neither opened their ports nor exited so far. Each wait updates its own entry. */
   readonly starting: Set<string>
   readonly timeoutMs: number
   readonly onWait: OnWait
   readonly signal: AbortSignal
+}
+
+interface PortWait extends ServiceWait {
+  /** It is asked again with each poll, since a port that closes in production is no longer expected. */
+  readonly expected: () => Promise<readonly number[]>
 }
 
 /** For messages: "port 80", or "ports 80 and 443". */

@@ -2,6 +2,8 @@
 import type { ProbeFailure, ServiceSpec } from '#proto'
 import { PATHS_PER_ROUTE_MAX, type PathCount, type RoutePaths } from '../../../common/api/rehearsal.js'
 import { secondsText } from '../../../common/index.js'
+import { listOf } from '../../../common/list-of.js'
+import { CHECK_LABEL } from '../../../common/rules/domain-labels.js'
 import { isPageStatus, isStartingStatus, NO_RESPONSE, RESPONSE_WAIT_MS } from '../../../common/rules/startup.js'
 import { updateRules } from '../../objects/index.js'
 
@@ -159,6 +161,20 @@ export function failureTexts(failures: readonly ProbeFailure[]): { service: stri
     ]
     return { service, text: parts.join(', and ') }
   })
+}
+
+/** Returns a line for each kind of failure that a release may intend, which says how to accept it. */
+export function remedyLines(failures: readonly ProbeFailure[]): string[] {
+  const remedy = (matches: (failure: ProbeFailure) => boolean, text: (services: string) => string): string[] => {
+    const services = [...new Set(failures.filter(matches).map(({ service }) => service))]
+    return services.length > 0 ? [text(listOf(services))] : []
+  }
+  return [
+    ...remedy(
+      (failure) => isRoot(failure) && failure.status === 404,
+      (services) => `If the release has no page at /, give ${services} the label ${CHECK_LABEL}=/PATH`,
+    ),
+  ]
 }
 
 /** Returns the domain and the path of a page that has failed, such as "shop.example.com/cart". */

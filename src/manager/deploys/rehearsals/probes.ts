@@ -7,7 +7,9 @@ import { nameInCopy } from '../../../common/rules/sealed-copy.js'
 import { EPHEMERAL_PORT_MIN } from '../../../common/rules/startup.js'
 import { hasEndedByItself, isReady, runsOnce } from '../../objects/index.js'
 import { expectedPorts, verificationsOf } from '../../releases/index.js'
+import { isExpectedToComplete } from '../projects/active-services.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
+import { awaitCompletion } from './completion-probes.js'
 import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
 import { type PageRequests, requestPages, visitedPaths } from './page-probes.js'
 import { awaitPorts, observeService, observeServices, portsText } from './port-probes.js'
@@ -64,7 +66,7 @@ export async function probeCopy(
   return { check: lateFailure, results }
 }
 
-/** Waits for the ports that the services have in production, and adds the outcomes to `results`. Returns the failure of a node. */
+/** Waits until the services listen or have completed, as in production, and adds the outcomes to `results`. Returns the failure of a node. */
 async function probePorts(
   modules: CheckModules,
   copy: ProbedCopy,
@@ -85,6 +87,20 @@ async function probePorts(
     }
     if (!modules.store.view().byName('service', name)) return unverified('it does not run on the copy')
     if (tasksNamed(modules.store.view(), name).length === 0) return null
+    const wait = { name, starting, timeoutMs: timeoutMs || PORT_TIMEOUT_MS, onWait: copy.onWait, signal }
+    const failed = ({ type, message }: { readonly type: string; readonly message: string }): CheckFailure | null => {
+      if (type === 'nodeFailed') return { code: type, message: `service ${name}: ${message}` }
+      results.failures.push(ProbeFailure.create({ service, message }))
+      return null
+    }
+    if (isExpectedToComplete(modules.store.view(), spec)) {
+      const outcome = await awaitCompletion(modules, wait)
+      if ('message' in outcome) return failed(outcome)
+      results.startMs = Math.max(results.startMs, Math.round(outcome.startMs))
+      if (outcome.type === 'listening') return unverified('it keeps listening, and has completed in production')
+      results.completedServices.push(service)
+      return null
+    }
     if (verification === 'none') return unverified('it has no health check, and listens on no port')
     if (verification === 'unknown')
       return unverified('it has no health check, and no task in production has reported its ports')
@@ -98,20 +114,8 @@ async function probePorts(
       if (now && isSame) ports = ports!.filter((port) => now.includes(port))
       return expectedPorts(ports!)
     }
-    const outcome = await awaitPorts(modules, {
-      name,
-      expected,
-      starting,
-      timeoutMs: timeoutMs || PORT_TIMEOUT_MS,
-      onWait: copy.onWait,
-      signal,
-    })
-    if ('message' in outcome) {
-      const { type, message } = outcome
-      if (type === 'nodeFailed') return { code: type, message: `service ${name}: ${message}` }
-      results.failures.push(ProbeFailure.create({ service, message }))
-      return null
-    }
+    const outcome = await awaitPorts(modules, { ...wait, expected })
+    if ('message' in outcome) return failed(outcome)
     results.startMs = Math.max(results.startMs, Math.round(outcome.startMs))
     const wanted = expectedPorts(ports!)
     if (wanted.length === 0) return unverified('it has no health check, and keeps no port open')

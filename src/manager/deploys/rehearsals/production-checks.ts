@@ -3,9 +3,10 @@ import type { Deployment } from '#proto'
 import { isStopped, readyLimitMs } from '../../objects/index.js'
 import { hasExited } from '../projects/active-services.js'
 import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
+import { awaitCompletion, type CompletionOutcome } from './completion-probes.js'
 import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
 import { type PageRequests, requestPages } from './page-probes.js'
-import { awaitPorts } from './port-probes.js'
+import { awaitPorts, type PortOutcome, type ServiceWait } from './port-probes.js'
 import { failureTexts, pagesToRequest } from './probe-rules.js'
 
 interface CheckOptions {
@@ -13,7 +14,7 @@ interface CheckOptions {
   readonly signal: AbortSignal
 }
 
-/** Waits for the ports that the copy has opened and those of the domains, for `shoal.domain.check`, and for "/". */
+/** Waits for the ports and the completions that the copy had, for the ports of the domains, for `shoal.domain.check`, and for "/". */
 export async function checkProduction(
   modules: CheckModules,
   deployment: Deployment,
@@ -21,25 +22,24 @@ export async function checkProduction(
 ): Promise<CheckFailure | null> {
   const { stack, project } = deployment
   const [timeoutMs, starting] = [readyLimitMs(deployment), new Set<string>()]
-  const failures = await Promise.all(
-    (project!.rehearsal!.probes?.ports ?? []).map(async ({ service: name, ports }): Promise<CheckFailure | null> => {
-      const service = modules.store.view().byName('service', name)
-      if (!service || isStopped(service)) return null
-      const outcome = await awaitPorts(modules, {
-        name,
-        expected: async () => ports,
-        starting,
-        timeoutMs,
-        onWait,
-        signal,
-      })
-      if (!('message' in outcome)) return null
-      return {
-        code: outcome.type === 'failed' ? 'checkFailed' : 'nodeFailed',
-        message: `service ${name}: ${outcome.message}`,
-      }
-    }),
-  )
+  const { ports = [], completedServices = [] } = project!.rehearsal!.probes ?? {}
+  const failureOf = async (
+    name: string,
+    probe: (wait: ServiceWait) => Promise<PortOutcome | CompletionOutcome>,
+  ): Promise<CheckFailure | null> => {
+    const service = modules.store.view().byName('service', name)
+    if (!service || isStopped(service)) return null
+    const outcome = await probe({ name, starting, timeoutMs, onWait, signal })
+    if (!('message' in outcome)) return null
+    return {
+      code: outcome.type === 'failed' ? 'checkFailed' : 'nodeFailed',
+      message: `service ${name}: ${outcome.message}`,
+    }
+  }
+  const failures = await Promise.all([
+    ...ports.map((own) => failureOf(own.service, (wait) => awaitPorts(modules, { ...wait, expected: async () => own.ports }))),
+    ...completedServices.map((name) => failureOf(name, (wait) => awaitCompletion(modules, wait))),
+  ])
   const view = modules.store.view()
   const deployed = new Set(stepsOf(view, deployment).map(({ name }) => name))
   // A service that the deploy leaves out, as of an inactive profile, does not run again if it has exited.

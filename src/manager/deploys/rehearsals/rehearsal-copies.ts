@@ -10,22 +10,20 @@ import {
   ProjectCopyState,
   type Rehearsal,
   RehearsalResult,
-  StepState,
-  type Task,
-  TaskState,
 } from '#proto'
 import { isKind, ShoalError, secondsText } from '../../../common/index.js'
 import { truncated } from '../../../common/printable.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import { clusterMs, hostnameOf, isDeploying, phaseNamed, stateOf } from '../../objects/index.js'
+import { clusterMs, isDeploying, phaseNamed } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { checkCopyTarget } from '../copies/plan.js'
-import { beginCopyRemoval, copyOf, isBeingCleared, lostNodeOf, updateCopy } from '../projects/copy-record.js'
+import { beginCopyRemoval, copyOf, isBeingCleared, updateCopy } from '../projects/copy-record.js'
 import type { PhaseStep, ProjectModules } from '../projects/phase-contract.js'
-import { stepsOf, writeEach } from '../stacks/steps.js'
+import { nameOf, stepsOf, writeEach } from '../stacks/steps.js'
+import { hasNotRun, hostFault, sidecarFailures } from './copy-failures.js'
 import { waitReporter } from './domain-checks.js'
 import { pointSpaceObstacle } from './point-space.js'
-import { comparedFailures, failureTexts, mayBePrivate } from './probe-rules.js'
+import { comparedFailures, failureTexts, mayBePrivate, remedyLines } from './probe-rules.js'
 import { type ProbedCopy, probeCopy } from './probes.js'
 import { omittedLines, rehearsalNotices } from './rehearsal-notices.js'
 import { copyIdentity, copyRequestOf, type Revision, rehearsedSpecs } from './rehearsal-request.js'
@@ -58,18 +56,6 @@ export function removeEndedCopies({ store }: ProjectModules, isInUse: (id: strin
   const ended = view.list('projectRecord').filter(({ id }) => hasEnded(view, id))
   return writeEach(store, ended, (tx, { id }) => hasEnded(tx, id) && beginCopyRemoval(tx, id, null))
 }
-
-/** Whether a service of a copy has failed before any container of it was started, as when its image cannot be pulled. */
-const hasNotRun = (view: ReadView, deployment: Deployment): boolean =>
-  stepsOf(view, deployment)
-    .filter(({ state }) => state === StepState.STEP_FAILED)
-    .some(({ name }) => {
-      const tasks = view.tasksOfService(view.byName('service', name)?.id ?? '')
-      const isRejected = (task: Task): boolean => stateOf(task) === TaskState.TASK_REJECTED
-      // A short task history may have only the replacement of a task that has run.
-      const isKnown = tasks.some(isRejected) || tasks.every(({ earlierFailures }) => earlierFailures === 0)
-      return isKnown && tasks.every((task) => stateOf(task) < TaskState.TASK_STARTING || isRejected(task))
-    })
 
 /** One leader's attempt at the phase. After an error it can be repeated. */
 export class RehearsalAttempt {
@@ -128,7 +114,7 @@ export class RehearsalAttempt {
     )
     const compared = { ...probes, failures, unverified: [...probes.unverified, ...unverified] }
     if (failures.length === 0) return this.#pass(compared)
-    const copyError = truncated(this.#errorOf(failures), ERROR_LENGTH_MAX)
+    const copyError = [truncated(this.#errorOf(failures), ERROR_LENGTH_MAX), ...remedyLines(failures)].join('\n')
     const change = { result: RehearsalResult.REHEARSAL_FAILED, copyError, probes: compared }
     return this.report({ state: PhaseState.PHASE_FAILED, message: copyError }, change)
   }
@@ -175,15 +161,16 @@ export class RehearsalAttempt {
     if (!isSuccess && ended.state !== DeploymentState.DEPLOYMENT_FAILED)
       return { type: 'unknown', error: `the deploy of the copy ${stack} was ended by ${ended.error}` }
 
-    const { check: failure, results } = isSuccess ? await this.#probe(revision, compared) : {}
-    const error = isSuccess
+    const sidecars = isSuccess || hasNotRun(store.view(), ended) ? [] : sidecarFailures(store.view(), this.deployment, ended)
+    const isStarted = isSuccess || sidecars.length > 0
+    const { check: failure, results } = isStarted ? await this.#probe(revision, compared, sidecars) : {}
+    const error = isStarted
       ? failure && [this.#errorOf(results!.failures), failure.message].join('\n').trim()
       : ended.error
     const view = store.view()
-    const [copy, lost] = [copyOf(view, stack), lostNodeOf(view, stack)]
+    const [copy, fault] = [copyOf(view, stack), hostFault(view, stack)]
     if (!copy || isBeingCleared(copy)) return { type: 'unknown', error: `the copy ${stack} was removed` }
-    if ((error || results?.failures.length) && lost)
-      return { type: 'unknown', error: `node ${hostnameOf(lost)} went down with the copy` }
+    if ((error || results?.failures.length) && fault) return { type: 'unknown', error: fault }
     // A failure may be an effect of the full volume, so it says nothing about the revision.
     const lack = revision === 'new' ? pointSpaceObstacle(view, ended) : ''
     if (lack) return { type: 'unknown', error: [lack, error].filter(Boolean).join('\n') }
@@ -229,14 +216,21 @@ export class RehearsalAttempt {
     }
   }
 
-  async #probe(revision: Revision, compared: ProbedCopy['compared']): ReturnType<typeof probeCopy> {
+  /** Probes the services other than the `sidecars`, which have failed already, and adds those failures to the results. */
+  async #probe(revision: Revision, compared: ProbedCopy['compared'], sidecars: readonly ProbeFailure[]): ReturnType<typeof probeCopy> {
     const { id, stack: source, options } = this.deployment
     const { stack } = copyIdentity(this.deployment, revision)
     const specs = rehearsedSpecs(this.modules.store.view(), { id, stack: source, steps: this.#steps() }, revision)
     const timeoutMs = options?.timeoutMs ?? 0
     const onWait = waitReporter((message) => this.report({ state: PhaseState.PHASE_RUNNING, message }))
     await onWait(`Probing the ports and pages of ${stack}`)
-    return probeCopy(this.modules, { source, stack, specs, timeoutMs, compared, onWait, signal: this.signal })
+    const isProbed = (name: string): boolean => !sidecars.some(({ service }) => service === name)
+    const { check, results } = await probeCopy(this.modules, {
+      ...{ source, stack, timeoutMs, onWait, signal: this.signal },
+      specs: specs.filter((spec) => isProbed(nameOf(spec))),
+      compared: compared?.filter(({ service }) => isProbed(service)),
+    })
+    return { check, results: { ...results, failures: [...sidecars, ...results.failures] } }
   }
 
   #steps(): ReturnType<typeof stepsOf> {

@@ -4,15 +4,18 @@ import type { ProjectManifest, ServiceSpec } from '#proto'
 import type { UpdateGap, UpdateSafetyJson } from '../../../common/api/update-safety.js'
 import { listOf } from '../../../common/list-of.js'
 import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
+import { runsOnce } from '../../objects/index.js'
 import { errorLimitOf, type ObservedService, type Verification, verificationsOf } from '../../releases/index.js'
 import { findVolume } from '../../volume-model/index.js'
 import { isTriggered, omittedOf } from '../copies/copied-service.js'
+import { isExpectedToComplete } from '../projects/active-services.js'
 import { specsWith } from '../projects/removals.js'
 import { settingsOf } from '../projects/tags.js'
 import { nameOf } from '../stacks/steps.js'
 import { routesOf } from './domain-checks.js'
 import { holdGap } from './hold-gap.js'
 import { type AssessedRevision, rehearsalObstacles } from './rehearsal-obstacles.js'
+import { rehearsedSpecs } from './rehearsal-request.js'
 import { restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
 
 export interface SafetyInput extends AssessedRevision {
@@ -46,10 +49,13 @@ export function updateSafety(input: SafetyInput): UpdateSafetyJson {
 
   const specs = specsWith(view, stack, steps, 'spec')
   const omitted = omittedOf(specs)
-  const copied = specs.filter((spec) => !omitted.has(nameOf(spec)) && !isTriggered(spec))
-  const verifications = [...verificationsOf(copied, observed)]
+  // Whether a later update runs a job is not known, since only a changed one does.
+  const running = steps.length > 0 ? rehearsedSpecs(view, { id: '', stack, steps }, 'new') : specs.filter((spec) => !runsOnce(spec))
+  const copied = running.filter((spec) => !omitted.has(nameOf(spec)) && !isTriggered(spec))
+  const verifications = verificationsOf(copied, observed)
+  for (const spec of copied) if (isExpectedToComplete(view, spec)) verifications.set(nameOf(spec), 'exit_status')
   const verifiedBy = (...kinds: Verification[]): string[] =>
-    verifications.flatMap(([name, kind]) => (kinds.includes(kind) ? name : [])).sort()
+    [...verifications].flatMap(([name, kind]) => (kinds.includes(kind) ? name : [])).sort()
   const obstacle = restoreObstacle(view, stack, specs, settings.RehearsesDeploys)
   const startsMs = view.list('deployment').flatMap((d) => (d.stack === stack && d.project?.rehearsal?.startMs) || [])
   const gaps = [
