@@ -5,7 +5,7 @@ import type { BuildKit } from '../buildkit/index.js'
 import type { VolumeFileJson } from '../common/api/cluster-volume.js'
 import type { DockerdProject } from '../common/api/compose-host.js'
 import type { PackageJson } from '../common/api/package.js'
-import type { DomainCheckJson, RoutePaths } from '../common/api/rehearsal.js'
+import type { DomainCheckJson, PageJson, RoutePaths } from '../common/api/rehearsal.js'
 import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { ImageRestore } from '../common/rules/backup-images.js'
@@ -284,12 +284,12 @@ export interface ApiModules {
    * own overhead).
    */
   readonly unreadBytes: (fd: number) => number
-  /** Returns the status of a domain's check in place of a request, for containers without a network namespace. Null for a closed port. */
+  /** Returns the response to a domain's check in place of a request, for containers without a network namespace. Null for a closed port. */
   readonly checkContainer?: (
     container: { readonly id: string },
     check: DomainCheckJson,
     signal: AbortSignal,
-  ) => Promise<number | null>
+  ) => Promise<{ readonly status: number; readonly page?: PageJson } | null>
   /** Returns the TCP ports on which a running container listens, other than on loopback. */
   readonly containerPorts?: (container: {
     readonly id: string

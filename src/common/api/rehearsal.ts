@@ -38,6 +38,8 @@ export interface DomainCheckJson {
   readonly Host: string
   readonly HTTPS: boolean
   readonly H2C: boolean
+  /** Whether the result also describes the response, in `Page`. A node before 0.8.0 refuses the field. */
+  readonly ReadsPage?: boolean
 }
 
 export interface DomainCheckResult {
@@ -47,7 +49,25 @@ export interface DomainCheckResult {
   readonly IsClosed: boolean
   /** The status of the response, if there was one. A node before 0.7.0 omits it. */
   readonly Status?: number
+  readonly Page?: PageJson
 }
+
+/** What a node reports about a response. The body does not leave the node. */
+export interface PageJson {
+  /** The header of a redirect, or "". */
+  readonly Location: string
+  readonly IsHTML: boolean
+  readonly Assets: readonly PageAsset[]
+}
+
+/** A script or a style sheet that a page loads. */
+export interface PageAsset {
+  readonly URL: string
+  readonly IsScript: boolean
+}
+
+/** Returns the URL that a check requests. */
+export const urlOfCheck = ({ HTTPS, Host, Path }: DomainCheckJson): string => `http${HTTPS ? 's' : ''}://${Host}${Path}`
 
 /** What a node reports about one of its running containers. */
 export interface ContainerPorts {

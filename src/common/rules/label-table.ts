@@ -386,6 +386,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'With `false`, a rebalance moves none of its tasks',
     usage: { default: '`true`', example: 'false' },
   },
+  'shoal.rehearsal.assets': {
+    places: ['service'],
+    role: 'deployer',
+    meaning: 'With `false`, a [rehearsal](rehearsals.md#what-is-verified) does not request the scripts and style sheets of its pages',
+    usage: { default: '`true`', example: 'false' },
+    values: ['true', 'false'],
+  },
   'shoal.schedule': {
     places: ['service', 'container'],
     role: 'deployer',

@@ -6,6 +6,7 @@ import { isServing, nodeName } from '../../gateway/gateway-nodes.js'
 import { isRunning } from '../../objects/index.js'
 import { askNode } from '../projects/nodes.js'
 import { type CheckModules, NODE_TIMEOUT_MS, type OnWait, sendCheck } from './domain-checks.js'
+import { isRedirect, readPage } from './page-links.js'
 import {
   countedFailures,
   ERROR_WAIT_MS,
@@ -36,6 +37,8 @@ export interface PageRequests {
   readonly check: DomainCheckJson
   /** The status of the root in production, for a copy; that of a page, for production. Null if it is not known. */
   readonly knownRootStatus: number | null
+  /** For a copy, on which redirects are followed: all routes of the cluster, and those that the deploy adds. */
+  readonly allRoutes?: readonly string[]
 }
 
 interface RequestOptions {
@@ -68,15 +71,17 @@ export async function visitedPaths(
 /** Returns the pages that keep failing; null if the task's node could not be asked. */
 export async function requestPages(
   modules: CheckModules,
-  { service, name, route, pages, check, knownRootStatus }: PageRequests,
+  requests: PageRequests,
   { startingWaitMs, onWait, onWarm, signal }: RequestOptions,
 ): Promise<ProbeFailure[] | null> {
   const { store, clock } = modules
+  const { service, name, route, pages, check, knownRootStatus, allRoutes } = requests
   const request = async ({ path: Path }: Page): Promise<Pick<DomainCheckResult, 'Status' | 'Failure'> | null> => {
     const task = tasksNamed(store.view(), name).find(isRunning)
     if (!task) return { Failure: 'no running task' }
     // A node that fails is asked again with the next attempt.
-    return sendCheck(modules, task, { ...check, Path }, signal).catch(() => null)
+    const result = await sendCheck(modules, task, { ...check, Path }, signal).catch(() => null)
+    return (allRoutes && isRedirect(result?.Status) && (await readPage(modules, requests, Path, signal))) || result
   }
   /** When each path has first failed, by its limit and the path. The first 500 after a long start gets its own retries. */
   const firstFailures = new Map<string, number>()

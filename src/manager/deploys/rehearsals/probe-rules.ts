@@ -4,6 +4,7 @@ import { PATHS_PER_ROUTE_MAX, type PathCount, type RoutePaths } from '../../../c
 import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { CHECK_LABEL } from '../../../common/rules/domain-labels.js'
+import { ASSETS_LABEL } from '../../../common/rules/page-assets.js'
 import { isPageStatus, isStartingStatus, NO_RESPONSE, RESPONSE_WAIT_MS } from '../../../common/rules/startup.js'
 import { updateRules } from '../../objects/index.js'
 
@@ -15,6 +16,8 @@ export const ERROR_WAIT_MS = 20_000
 export const COPY_MONITOR_MS = 30_000
 const ROOT_GROUP = 'root'
 const PAGES_GROUP = 'pages'
+/** The group of a failure of a page that answers, and lacks a script or a style sheet. */
+export const ASSETS_GROUP = 'assets'
 /** Matches the path of a file other than a page. It may have a hash that changes with each release. */
 const FILE_NAME = /\.(?!(html?|php)$)[a-z]\w*$/i
 
@@ -70,6 +73,22 @@ export function pagesToRequest(
 /** Whether the page is the root of its route. */
 export const isRoot = ({ group }: Page): boolean => group === ROOT_GROUP
 
+/** Whether browsers show the page, so that it may load scripts and style sheets. */
+export const isShownPage = (page: Page): boolean => isRoot(page) || page.group === PAGES_GROUP
+
+/** Whether the failure is that of a page's script or style sheet. */
+export const lacksAsset = ({ group }: Page): boolean => group === ASSETS_GROUP
+
+/** Returns the path and the query of a URL that a gateway would send to this route, and "" for any other URL. */
+export function ownPath(
+  { host, pathname, search }: URL,
+  { route, check, allRoutes = [] }: { readonly route: string; readonly check: { readonly Host: string }; readonly allRoutes?: readonly string[] },
+): string {
+  const matches = (other: string): boolean => `${route.split('/')[0]}${pathname}/`.startsWith(`${other}/`)
+  const isOwn = host === check.Host && matches(route) && !allRoutes.some((other) => other.length > route.length && matches(other))
+  return isOwn ? pathname + search : ''
+}
+
 function commonest(entries: readonly PathCount[]): string[] {
   const counts = new Map<string, number>()
   for (const { Path, Requests } of entries) counts.set(Path, (counts.get(Path) ?? 0) + Requests)
@@ -97,6 +116,9 @@ export function countedFailures(
 /** Whether the failure is a 404 that only the present revision can explain. Many applications hide private paths that way. */
 export const mayBePrivate = ({ status, group }: ProbeFailure): boolean => status === 404 && group !== ROOT_GROUP
 
+/** Whether a failure counts only if the present revision has started on a copy, and has not had it. */
+export const needsComparison = (failure: ProbeFailure): boolean => mayBePrivate(failure) || lacksAsset(failure)
+
 /** Whether the root page among these failures may be that of an application that is still starting. */
 export const isRootStarting = (failures: readonly ProbeFailure[]): boolean =>
   failures.some(({ group, status }) => group === ROOT_GROUP && (isStartingStatus(status) || status === 404))
@@ -117,15 +139,13 @@ export function retryMs(failure: ProbeFailure, startingWaitMs: number, knownRoot
 export const limitText = (limitMs: number): string =>
   `after ${secondsText(limitMs)}; if it needs longer, give a --wait-timeout above that`
 
-/** Whether the present revision has the same failure, which then says nothing about the new one. A 404 excuses no error. */
+/** Whether the present revision has the same failure, which then says nothing about the new one. A 404 excuses no error, and a missing asset all others of its route. */
 export const isShared = (failure: ProbeFailure, present: readonly ProbeFailure[]): boolean =>
-  present.some(
-    ({ service, route, path, status }) =>
-      service === failure.service &&
-      route === failure.route &&
-      path === failure.path &&
-      (status !== 404 || failure.status === 404),
-  )
+  present.some((other) => {
+    if (other.service !== failure.service || other.route !== failure.route) return false
+    if (lacksAsset(other)) return lacksAsset(failure)
+    return other.path === failure.path && (other.status !== 404 || failure.status === 404)
+  })
 
 /** Splits the new revision's failures into those that count, and those that the present revision has too and that are worth naming. */
 export function comparedFailures(
@@ -147,7 +167,8 @@ export function failureTexts(failures: readonly ProbeFailure[]): { service: stri
   )
   return firsts.map(({ service, route, message }) => {
     if (route === '') return { service, text: message }
-    const pages = failures.filter((failure) => failure.route === route)
+    const ofRoute = failures.filter((failure) => failure.route === route)
+    const pages = ofRoute.filter((failure) => !lacksAsset(failure))
     const root = pages.find((page) => pageOf(page) === `${route}/`)
     const others = pages.filter((page) => page !== root)
     const count = others.length === 1 ? 'a page' : `${others.length} pages`
@@ -158,6 +179,7 @@ export function failureTexts(failures: readonly ProbeFailure[]): { service: stri
             `${count} of ${route} that visitors use ${others.length === 1 ? 'has' : 'have'} failed: ${others[0].message}`,
           ]
         : []),
+      ...(ofRoute.some(lacksAsset) ? [`a script or a style sheet of ${route} is missing`] : []),
     ]
     return { service, text: parts.join(', and ') }
   })
@@ -174,6 +196,7 @@ export function remedyLines(failures: readonly ProbeFailure[]): string[] {
       (failure) => isRoot(failure) && failure.status === 404,
       (services) => `If the release has no page at /, give ${services} the label ${CHECK_LABEL}=/PATH`,
     ),
+    ...remedy(lacksAsset, (services) => `If the pages work without those files, give ${services} the label ${ASSETS_LABEL}=false in deploy.labels`),
   ]
 }
 

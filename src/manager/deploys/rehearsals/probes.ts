@@ -3,6 +3,7 @@ import { ProbeFailure, ProbeResults, type ServiceSpec } from '#proto'
 import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { PORT_TIMEOUT_MS } from '../../../common/rules/listening.js'
+import { ASSETS_LABEL } from '../../../common/rules/page-assets.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
 import { EPHEMERAL_PORT_MIN } from '../../../common/rules/startup.js'
 import { hasEndedByItself, isReady, runsOnce } from '../../objects/index.js'
@@ -11,9 +12,10 @@ import { isExpectedToComplete } from '../projects/active-services.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
 import { awaitCompletion } from './completion-probes.js'
 import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
+import { missingAssets } from './page-links.js'
 import { type PageRequests, requestPages, visitedPaths } from './page-probes.js'
 import { awaitPorts, observeService, observeServices, portsText } from './port-probes.js'
-import { comparedPage, isRoot, isShared, monitorPeriodMs, pagesToRequest } from './probe-rules.js'
+import { comparedPage, isRoot, isShared, isShownPage, lacksAsset, monitorPeriodMs, pagesToRequest } from './probe-rules.js'
 import { tasksNamed } from './task-exits.js'
 import { type MonitoredService, TaskMonitor } from './task-monitor.js'
 
@@ -163,6 +165,7 @@ async function monitorCopy(
   exits.catch(() => {})
   try {
     const nodeFailure = await probePages(modules, copy, { requests, results })
+    if (!nodeFailure) await probeAssets(modules, copy, { requests, results })
     isRequesting = false
     if (nodeFailure || compared?.every((failure) => isShared(failure, results.failures))) return nodeFailure
     results.failures.unshift(...(await exits))
@@ -172,7 +175,7 @@ async function monitorCopy(
 
   const isRunning = (service: string): boolean => !hasFailed(results.failures, service)
   const hasPassed = (route: string, path: string): boolean =>
-    !results.failures.some((failure) => failure.route === route && failure.path === path)
+    !results.failures.some((failure) => failure.route === route && failure.path === path && !lacksAsset(failure))
   const repeated = requests
     .filter(({ service }) => isRunning(service))
     .map((request) => ({ ...request, pages: request.pages.filter(({ path }) => hasPassed(request.route, path)) }))
@@ -207,6 +210,8 @@ async function plannedRequests(
   const { reports = [], silent = [] } = compared || served.size === 0 ? {} : await visitedPaths(modules, signal)
   if (silent.length > 0)
     results.unverified.push(`the pages that visitors use on ${listOf(silent)}: its gateway has not reported them`)
+  const allSpecs = [...specs, ...modules.store.view().list('service').map(({ spec }) => spec!)]
+  const allRoutes = allSpecs.flatMap(routesOf).map(({ name, path }) => name + path)
   const requests = specs.flatMap((spec) => {
     const service = nameOf(spec)
     const name = nameInCopy(service, copy)
@@ -220,7 +225,7 @@ async function plannedRequests(
       }
       const pages =
         compared?.filter((failure) => failure.route === route).map(comparedPage) ?? pagesToRequest(one, reports)
-      return [{ service, name, route, pages, check: one.check, knownRootStatus }]
+      return [{ service, name, route, pages, check: one.check, knownRootStatus, allRoutes }]
     })
   })
   results.pageCount = requests.reduce((sum, { pages }) => sum + pages.length, 0)
@@ -247,4 +252,21 @@ async function probePages(
   return unasked
     ? { code: 'nodeFailed', message: `service ${unasked.name}: its node could not be asked for its pages` }
     : null
+}
+
+/** Requests the scripts and style sheets of the pages that answer, and adds the outcomes to `results`. */
+async function probeAssets(
+  modules: CheckModules,
+  { specs, compared, signal }: ProbedCopy,
+  { requests, results }: { readonly requests: readonly PageRequests[]; readonly results: ProbeResults },
+): Promise<void> {
+  for (const request of requests) {
+    const { service, route } = request
+    if (specs.find((spec) => nameOf(spec) === service)!.annotations?.labels[ASSETS_LABEL] === 'false') continue
+    const wanted = compared?.filter((failure) => failure.route === route && lacksAsset(failure)) ?? request.pages.filter(isShownPage)
+    const pages = wanted.filter(({ path }) => !results.failures.some((failure) => failure.route === route && failure.path === path))
+    const failures = await missingAssets(modules, { ...request, pages }, signal)
+    if (failures) results.failures.push(...failures)
+    else results.unverified.push(`${service}: its node has not read the scripts and style sheets of ${route}`)
+  }
 }

@@ -23,7 +23,7 @@ import { nameOf, stepsOf, writeEach } from '../stacks/steps.js'
 import { hasNotRun, hostFault, sidecarFailures } from './copy-failures.js'
 import { waitReporter } from './domain-checks.js'
 import { pointSpaceObstacle } from './point-space.js'
-import { comparedFailures, failureTexts, mayBePrivate, remedyLines } from './probe-rules.js'
+import { comparedFailures, failureTexts, mayBePrivate, needsComparison, remedyLines } from './probe-rules.js'
 import { type ProbedCopy, probeCopy } from './probes.js'
 import { omittedLines, rehearsalNotices } from './rehearsal-notices.js'
 import { copyIdentity, copyRequestOf, type Revision, rehearsedSpecs } from './rehearsal-request.js'
@@ -89,8 +89,8 @@ export class RehearsalAttempt {
     await this.#removeFailedCopy()
     const present = await this.#tryRevision('present', probes?.failures ?? [])
     if (probes && present.type === 'started') return this.#compare(probes, present.probes.failures)
-    if (probes?.failures.every(mayBePrivate)) {
-      const entry = 'the paths that answer 404 without credentials: the present revision has not started on a copy'
+    if (probes?.failures.every(needsComparison)) {
+      const entry = 'the paths that answer 404 without credentials, and missing scripts and style sheets: the present revision has not started on a copy'
       return this.#pass({ ...probes, failures: [], unverified: [...probes.unverified, entry] })
     }
     if (!probes && present.type !== 'failed') return this.#fail(RehearsalResult.REHEARSAL_FAILED, copyError)

@@ -61,8 +61,11 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
     },
     checkHost: async () => [],
     unreadBytes: () => 0,
-    checkContainer: async ({ id }, { Path }, signal) =>
-      (await host.containers.get(id)?.respond(Path, process, signal)) ?? null,
+    checkContainer: async ({ id }, check, signal) => {
+      const container = host.containers.get(id)
+      const status = await container?.respond(check.Path, process, signal)
+      return status ? { status, ...(check.ReadsPage && { page: container!.pageOf(check) }) } : null
+    },
     containerPorts: async ({ id }) => host.containers.get(id)?.listeningPorts ?? [],
     visitedPaths: async () => sim.state(Gateways).visitedPaths,
   }

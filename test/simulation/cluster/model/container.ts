@@ -1,3 +1,5 @@
+import { type DomainCheckJson, type PageJson, urlOfCheck } from '../../../../src/common/api/rehearsal.js'
+import { pageAssets } from '../../../../src/common/rules/page-assets.js'
 import { MountType, type Task } from '#proto'
 import { Emitter, intBetween } from '../../../../src/common/index.js'
 import { DEFAULT_STOP_GRACE_MS } from '../../../../src/common/rules/spec-normal-form.js'
@@ -36,6 +38,9 @@ export interface Behaviour {
    * The statuses of the responses to other paths, in place of `checkStatus`. With null, the container does not answer.
    */
   readonly pages?: Readonly<Record<string, number | null>>
+  /** The HTML of pages, and the targets of redirects, by path. */
+  readonly html?: Readonly<Record<string, string>>
+  readonly redirects?: Readonly<Record<string, string>>
   /** Whether the container keeps a connection to the outside, as a tunnel does. */
   readonly connectsToOutside?: boolean
   readonly stopMs?: number
@@ -159,9 +164,17 @@ export class Container {
   /** Returns the status of a request, or null if the port is closed. The path "" only connects. */
   async respond(path: string, process: Daemon['process'], signal: AbortSignal): Promise<number | null> {
     if (!this.isRunning || this.listeningPorts?.length === 0) return null
-    const { pages, checkStatus = 200 } = this.behaviour
+    const { pages, redirects, checkStatus = 200 } = this.behaviour
     if (pages?.[path] === null) await process.sleep(3_600_000, signal)
+    if (redirects?.[path]) return 302
     return path === '' ? 200 : (pages?.[path] ?? checkStatus)
+  }
+
+  /** Describes the response to a request, as a node does that has read it. */
+  pageOf(check: DomainCheckJson): PageJson {
+    const html = this.behaviour.html?.[check.Path]
+    const Location = this.behaviour.redirects?.[check.Path] ?? ''
+    return { Location, IsHTML: html !== undefined, Assets: pageAssets(html ?? '', urlOfCheck(check)) }
   }
 
   setReady(isReady: boolean): void {
