@@ -17,6 +17,7 @@ import { shoalFilePath } from './load.js'
 import { findLostVariables } from './lost-variables.js'
 import { omittedOfProject } from './omitted-services.js'
 import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
+import { withTestService } from './test-service.js'
 
 /** A project, and what the leader compares with its last deploy. */
 export interface Definition {
@@ -132,7 +133,7 @@ function read(
       },
     },
   )
-  const full = context.withEnabled(loaded, services)
+  const full = withTestService(context.withEnabled(loaded, services))
   const shown = (path: string): string => (path === '-' ? path : relative(directory, path))
   const others = [...contents.keys()].filter((path) => !files.includes(path))
   const names = [...variables.keys()].sort()

@@ -5,6 +5,7 @@ import { disk } from '../../compose/host-files.js'
 import { type Project, withoutUnused } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
+import { withTestService } from './test-service.js'
 
 export { SHOAL_FILE }
 
@@ -44,7 +45,7 @@ export function loadWithShoalText(context: Context, text: string): Project {
   const last = shoalFilePath(context)
   const files = [...context.projectFiles().files.filter((file) => file !== last), last]
   const read = (path: string): Uint8Array | null => (path === last ? Buffer.from(text) : disk.read(path))
-  return withoutUnusedResources(context.fullProject({ files, warn: () => {} }, { ...disk, read }))
+  return withoutUnusedResources(withTestService(context.fullProject({ files, warn: () => {} }, { ...disk, read })))
 }
 
 /** Reads a project as it is without its compose.shoal.yaml, and repeats no warnings. */

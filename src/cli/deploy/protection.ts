@@ -7,7 +7,7 @@ import { checkLabels, ignoredLabels } from '../../common/rules/known-labels.js'
 import { LABELS } from '../../common/rules/label-table.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { CLOSE_PORTS_KEY, OPEN_PORTS_KEY } from '../../common/rules/port-settings.js'
-import { REHEARSE_KEY, rehearseSetting } from '../../common/rules/rehearse-setting.js'
+import { REHEARSE_KEY, rehearseSetting, TEST_KEY } from '../../common/rules/rehearse-setting.js'
 import { checkRestorePointsLabel, pointRetentionMs } from '../../common/rules/restore-points.js'
 import { scheduleOf } from '../../common/rules/schedule-words.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
@@ -41,6 +41,7 @@ export function protectionLabels(project: Project): Labels {
     MIN_AGE_KEY,
     REHEARSE_KEY,
     KEEP_DATA_KEY,
+    TEST_KEY,
     OPEN_PORTS_KEY,
     CLOSE_PORTS_KEY,
   ]

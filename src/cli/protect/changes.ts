@@ -32,6 +32,7 @@ export interface ProtectFlags {
   readonly updates?: string
   readonly minAge?: string
   readonly rehearse?: boolean
+  readonly test?: string
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
   readonly failoverAfter?: string

@@ -36,14 +36,15 @@ import { pathChanges } from './paths.js'
 import { portChanges, portOutcome } from './ports.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
-import { rehearseChanges, withRehearsalPoints } from './rehearse.js'
+import { rehearseChanges, testChanges, withRehearsalPoints, withTestRehearsal } from './rehearse.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
 import { type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
 import { updateSafetyLines } from './update-safety.js'
 import { updateChanges } from './updates.js'
 
 /** Updates the project's compose.shoal.yaml, and says what the swarm still lacks. */
-export async function protectProject(context: Context, flags: ProtectFlags): Promise<void> {
+export async function protectProject(context: Context, given: ProtectFlags): Promise<void> {
+  const flags = withTestRehearsal(given)
   await context.keepResolvedDirectory()
   const declared = loadDeployedProject(context)
   checkSettingsPlace(declared)
@@ -77,6 +78,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   const updates = updateChanges(classified.project, protection.labels, flags)
   const rehearse = rehearseChanges(classified.project, protection.labels, flags)
   const published = portOutcome(ports.project, protection.routes)
+  const test = testChanges(declared, flags.test)
   const summary = [
     ...summaryLines(classified, { ...protection, holds }),
     ...ports.lines,
@@ -84,6 +86,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     ...paths.lines,
     ...dumps.lines,
     ...rehearse.lines,
+    ...test.lines,
     ...updates.lines,
     ...health.lines,
     ...memory.lines,
@@ -104,6 +107,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
       ...paths.edits,
       ...updates.edits,
       ...rehearse.edits,
+      ...test.edits,
     ]),
   ])
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
@@ -153,6 +157,7 @@ const hasSettings = ({
     flags.updates,
     flags.minAge,
     flags.rehearse,
+    flags.test,
   ].some((value) => value !== undefined) ||
   Boolean(flags.closePort ?? flags.openPort ?? flags.localPort ?? flags.limitMemory) ||
   Boolean(flags.follow ?? flags.keep ?? flags.import ?? flags.exclude) ||

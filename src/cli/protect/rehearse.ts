@@ -1,13 +1,14 @@
-// Translates `shoal protect --rehearse` and `--no-rehearse` into a key of x-shoal. Pure.
+// Translates `shoal protect --rehearse`, `--no-rehearse` and `--test` into keys of x-shoal. Pure.
 
 import type { Labels } from '../../common/rules/labels.js'
-import { REHEARSE_KEY } from '../../common/rules/rehearse-setting.js'
+import { REHEARSE_KEY, TEST_KEY } from '../../common/rules/rehearse-setting.js'
 import { pointRetentionMs } from '../../common/rules/restore-points.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { EXTENSION } from '../deploy/path-settings.js'
 import { projectRehearses } from '../deploy/protection.js'
+import { testObstacle, testOf } from '../deploy/test-service.js'
 import { POINT_RETENTION, type ProtectFlags } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
 
@@ -31,5 +32,23 @@ export function rehearseChanges(
   return {
     edits: isOn === wasOn ? [] : [{ path: [EXTENSION], label: REHEARSE_KEY, value: isOn ? 'true' : null }],
     lines: isOn ? ['Deploys:  each one that changes an image or a job is first rehearsed on a copy of the data'] : [],
+  }
+}
+
+/** Returns the flags with the `--rehearse` that `--test` implies, unless they say otherwise. */
+export const withTestRehearsal = (flags: ProtectFlags): ProtectFlags =>
+  flags.test === undefined || flags.test === 'none' ? flags : { ...flags, rehearse: flags.rehearse ?? true }
+
+/** Returns the edits of the file for `--test`, and the lines of the summary. @throws Exit */
+export function testChanges(
+  project: Project,
+  flag: string | undefined,
+): { readonly edits: readonly LabelEdit[]; readonly lines: readonly string[] } {
+  const name = flag === 'none' ? '' : (flag ?? testOf(project))
+  const obstacle = name || flag === '' ? testObstacle(project, name) : ''
+  if (obstacle) throw new Exit(1, `invalid --test: ${obstacle}`)
+  return {
+    edits: name === testOf(project) ? [] : [{ path: [EXTENSION], label: TEST_KEY, value: name || null }],
+    lines: name ? [`Test:     ${name} runs on the copy in each rehearsal, and never in production`] : [],
   }
 }

@@ -2,6 +2,8 @@
 import { invalid } from '../errors.js'
 /** The key in x-shoal. */
 export const REHEARSE_KEY = 'rehearse'
+/** The key in x-shoal with the Compose service that tests the application on a rehearsal's copy. */
+export const TEST_KEY = 'test'
 
 /** Reads the setting from the value of x-shoal. It accepts the booleans that Compose accepts. @throws invalid */
 export function rehearseSetting(extension: unknown): boolean {

@@ -33,6 +33,7 @@ import { type PhaseNeeds, phaseOrder } from './phase-order.js'
 import { mountsOf } from './record.js'
 import { removalsOf, specsWith } from './removals.js'
 import { planTakeover } from './takeover-plan.js'
+import { checkTestService } from './test-service.js'
 
 /** The plan of a project's deploy, both as the user sees it and as the leader stores it. */
 export interface ProjectPlan {
@@ -59,6 +60,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
   }
   const takeover = planTakeover(context, newVersion)
   checkPartialTakeover(context, takeover)
+  checkTestService(view, request)
   const hostPaths = checkout.HostPaths.map((paths) => planHostPaths(context, paths, takeover.host))
   const paths = [
     ...checkout.Files.map((local) => planFiles(context, local)),

@@ -104,7 +104,8 @@ export function restoredManifest(
   return { ...earlier, settings, shoalFile: present.shoalFile, shoalFileText: present.shoalFileText }
 }
 
-function settingsIn({ settings }: ProjectManifest): Record<string, unknown> {
+/** Returns a manifest's x-shoal. */
+export function settingsIn({ settings }: ProjectManifest): Record<string, unknown> {
   try {
     return { ...JSON.parse(settings) }
   } catch {

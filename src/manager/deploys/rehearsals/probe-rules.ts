@@ -18,6 +18,8 @@ const ROOT_GROUP = 'root'
 const PAGES_GROUP = 'pages'
 /** The group of a failure of a page that answers, and lacks a script or a style sheet. */
 export const ASSETS_GROUP = 'assets'
+/** The group of the failure of the project's own test. */
+export const TEST_GROUP = 'test'
 /** Matches the path of a file other than a page. It may have a hash that changes with each release. */
 const FILE_NAME = /\.(?!(html?|php)$)[a-z]\w*$/i
 
@@ -78,6 +80,9 @@ export const isShownPage = (page: Page): boolean => isRoot(page) || page.group =
 
 /** Whether the failure is that of a page's script or style sheet. */
 export const lacksAsset = ({ group }: Page): boolean => group === ASSETS_GROUP
+
+/** Whether the failure is that of the project's own test. */
+export const isOfTest = ({ group }: Page): boolean => group === TEST_GROUP
 
 /** Returns the path and the query of a URL that a gateway would send to this route, and "" for any other URL. */
 export function ownPath(

@@ -22,7 +22,7 @@ import { type MonitoredService, TaskMonitor } from './task-monitor.js'
 /** How many failures are stored. */
 const FAILURES_MAX = 200
 /** What no request to a copy can show, for the verdict. */
-const BEYOND_PROBES =
+export const BEYOND_PROBES =
   'writes, pages behind a login, the content of pages and data, and calls to the outside: the copy is sealed, and only the status of GET requests without credentials counts'
 
 /** A copy whose deployment has succeeded. */

@@ -19,14 +19,16 @@ import type { ReadView } from '../../store/index.js'
 import { checkCopyTarget } from '../copies/plan.js'
 import { beginCopyRemoval, copyOf, isBeingCleared, updateCopy } from '../projects/copy-record.js'
 import type { PhaseStep, ProjectModules } from '../projects/phase-contract.js'
+import { testServiceOf } from '../projects/test-service.js'
 import { nameOf, stepsOf, writeEach } from '../stacks/steps.js'
 import { hasNotRun, hostFault, sidecarFailures } from './copy-failures.js'
 import { waitReporter } from './domain-checks.js'
 import { pointSpaceObstacle } from './point-space.js'
-import { comparedFailures, failureTexts, mayBePrivate, needsComparison, remedyLines } from './probe-rules.js'
+import { comparedFailures, failureTexts, isOfTest, mayBePrivate, needsComparison, remedyLines } from './probe-rules.js'
 import { type ProbedCopy, probeCopy } from './probes.js'
 import { omittedLines, rehearsalNotices } from './rehearsal-notices.js'
 import { copyIdentity, copyRequestOf, type Revision, rehearsedSpecs } from './rehearsal-request.js'
+import { runTest } from './test-run.js'
 
 const POLL_MS = 250
 /** How long a copy that has failed is kept, in ms. The command reads its logs meanwhile. */
@@ -82,7 +84,7 @@ export class RehearsalAttempt {
         ? `The new revision has failed on the copy, so the present one is started for comparison: ${copyError.split('\n')[0]}`
         : probes.failures.every(mayBePrivate)
           ? 'Some paths answer 404 without credentials, so the present revision is asked for them too'
-          : 'A probe has failed on the copy, so the present revision gets the same probe'
+          : `${probes.failures.some(isOfTest) ? 'The test' : 'A probe'} has failed on the copy, so the present revision gets the same ${probes.failures.some(isOfTest) ? 'test' : 'probe'}`
       await this.report({ state: PhaseState.PHASE_RUNNING, message }, { copyError, probes })
       await this.modules.clock.sleep(LOG_READ_MS, this.signal)
     }
@@ -113,6 +115,10 @@ export class RehearsalAttempt {
       ({ service, text }) => `${service}: as with the present revision on a copy, ${text}`,
     )
     const compared = { ...probes, failures, unverified: [...probes.unverified, ...unverified] }
+    if (failures.length === 0 && shared.some(isOfTest)) {
+      const cause = 'the test is broken, since the present revision fails it too: repair it, or run `shoal protect --test none`'
+      return this.#fail(RehearsalResult.REHEARSAL_NOT_REHEARSED, `${this.#errorOf(shared.filter(isOfTest))}\nnot rehearsed: ${cause}`)
+    }
     if (failures.length === 0) return this.#pass(compared)
     const copyError = [truncated(this.#errorOf(failures), ERROR_LENGTH_MAX), ...remedyLines(failures)].join('\n')
     const change = { result: RehearsalResult.REHEARSAL_FAILED, copyError, probes: compared }
@@ -224,13 +230,18 @@ export class RehearsalAttempt {
     const timeoutMs = options?.timeoutMs ?? 0
     const onWait = waitReporter((message) => this.report({ state: PhaseState.PHASE_RUNNING, message }))
     await onWait(`Probing the ports and pages of ${stack}`)
-    const isProbed = (name: string): boolean => !sidecars.some(({ service }) => service === name)
-    const { check, results } = await probeCopy(this.modules, {
+    const test = testServiceOf(source, this.deployment.project!.manifest)
+    const isProbed = (name: string): boolean => name !== test && !sidecars.some(({ service }) => service === name)
+    const copy: ProbedCopy = {
       ...{ source, stack, timeoutMs, onWait, signal: this.signal },
       specs: specs.filter((spec) => isProbed(nameOf(spec))),
       compared: compared?.filter(({ service }) => isProbed(service)),
-    })
-    return { check, results: { ...results, failures: [...sidecars, ...results.failures] } }
+    }
+    const { check, results } = await probeCopy(this.modules, copy)
+    results.failures.unshift(...sidecars)
+    // The test comes last, since it writes.
+    const isTested = !check && test !== '' && (compared?.some(isOfTest) ?? true)
+    return { check: isTested ? await runTest(this.modules, copy, { service: test, results }) : check, results }
   }
 
   #steps(): ReturnType<typeof stepsOf> {

@@ -1,5 +1,5 @@
 // Finds what prevents the rehearsal of a stack's revision, each with a remedy that would be accepted. Pure.
-import type { DeploymentStep, ServiceSpec } from '#proto'
+import type { DeploymentStep, ProjectManifest, ServiceSpec } from '#proto'
 import type { UpdateGap } from '../../../common/api/update-safety.js'
 import { labelledSizeBytes, ShoalError, SIZE_LABEL, STACK_LABEL, volumeUsedPercent } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
@@ -31,10 +31,11 @@ import {
   wantsPoints,
 } from '../../volume-model/index.js'
 import { requireRestorable } from '../../volumes/begin-point-restore.js'
-import { copiedService, isTriggered } from '../copies/copied-service.js'
+import { copiedService, isTriggered, omittedOf } from '../copies/copied-service.js'
 import { copyObstacles } from '../copies/plan.js'
 import { mountsOf } from '../projects/record.js'
 import { specsWith } from '../projects/removals.js'
+import { testServiceOf } from '../projects/test-service.js'
 import { nameOf } from '../stacks/steps.js'
 import { externalDatabases } from './external-databases.js'
 import { copyRequestOf, nameObstacles, rehearsedSpecs } from './rehearsal-request.js'
@@ -48,6 +49,8 @@ export interface AssessedRevision {
   /** The id of the deployment with these steps. */
   readonly id?: string
   readonly memory?: MeasuredMemory
+  /** It has the project's settings. By default it is that of the last deploy. */
+  readonly manifest?: ProjectManifest | null
   /**
    * Whether a deploy has yet to apply the services' volume labels. The labels then count instead of the volumes' state, and the
    * nodes' free space and memory do not count.
@@ -72,6 +75,7 @@ export function rehearsalObstacles(revision: AssessedRevision): UpdateGap[] {
     ),
     ...specs.flatMap(hostDataObstacles),
     ...sealObstacles(revision),
+    ...testObstacles(revision, specs),
     ...(isPending ? labelObstacles(view, stack, specs) : volumeObstacles(view, stack, specs)),
   ]
   // The plan of the copy would repeat these in other words.
@@ -116,6 +120,13 @@ function sealObstacles({ view, stack, steps = [], id = '' }: AssessedRevision): 
         : 'remove that from the service, or move it to a service without data',
     )
   })
+}
+
+/** A copy may leave out a sidecar that cannot be sealed, but not the test. */
+function testObstacles({ view, stack, manifest }: AssessedRevision, specs: readonly ServiceSpec[]): UpdateGap[] {
+  const test = testServiceOf(stack, manifest ?? view.get('projectRecord', stack)?.manifest)
+  const cause = omittedOf(specs).get(test)
+  return cause ? [obstacle(`the test ${test} cannot run on a sealed copy, since it ${cause}`, 'remove that from the service')] : []
 }
 
 /** The obstacles that the stack's volumes will have once they have the labels of these services. */

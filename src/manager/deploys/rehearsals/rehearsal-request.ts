@@ -17,6 +17,7 @@ import { omittedOf } from '../copies/copied-service.js'
 import { sealedRequest } from '../copies/sealed-request.js'
 import { hasExited, managedServices } from '../projects/active-services.js'
 import { specsWith } from '../projects/removals.js'
+import { testServiceOf } from '../projects/test-service.js'
 import { jobState } from '../stacks/completed-jobs.js'
 import { keepStep } from '../stacks/convergence.js'
 import { nameOf, serviceNamed } from '../stacks/steps.js'
@@ -66,8 +67,11 @@ export function withUnnamedServices(
 
 /** The specifications that the copy of a revision gets: not those of omitted or stopped services, or of jobs that have run. */
 export function rehearsedSpecs(view: ReadView, { id, stack, steps }: Rehearsed, revision: Revision): ServiceSpec[] {
-  const deferred = view.get('deployment', id)?.project?.rehearsal?.deferredServices ?? []
-  const changes = revision === 'new' ? steps.filter(({ action }) => action !== StepAction.STEP_KEEP) : []
+  const project = view.get('deployment', id)?.project
+  const deferred = project?.rehearsal?.deferredServices ?? []
+  // Both revisions get the new test, so that they can be compared.
+  const test = testServiceOf(stack, project?.manifest)
+  const changes = steps.filter(({ action, name }) => action !== StepAction.STEP_KEEP && (revision === 'new' || name === test))
   const specs = specsWith(view, stack, changes, 'spec')
   const omitted = omittedOf(specs)
   return specs.filter((spec) => {

@@ -11,6 +11,7 @@ import { isTriggered, omittedOf } from '../copies/copied-service.js'
 import { isExpectedToComplete } from '../projects/active-services.js'
 import { specsWith } from '../projects/removals.js'
 import { settingsOf } from '../projects/tags.js'
+import { testServiceOf } from '../projects/test-service.js'
 import { nameOf } from '../stacks/steps.js'
 import { routesOf } from './domain-checks.js'
 import { holdGap } from './hold-gap.js'
@@ -51,9 +52,11 @@ export function updateSafety(input: SafetyInput): UpdateSafetyJson {
   const omitted = omittedOf(specs)
   // Whether a later update runs a job is not known, since only a changed one does.
   const running = steps.length > 0 ? rehearsedSpecs(view, { id: '', stack, steps }, 'new') : specs.filter((spec) => !runsOnce(spec))
-  const copied = running.filter((spec) => !omitted.has(nameOf(spec)) && !isTriggered(spec))
+  const test = testServiceOf(stack, manifest)
+  const copied = running.filter((spec) => nameOf(spec) !== test && !omitted.has(nameOf(spec)) && !isTriggered(spec))
   const verifications = verificationsOf(copied, observed)
   for (const spec of copied) if (isExpectedToComplete(view, spec)) verifications.set(nameOf(spec), 'exit_status')
+  if (test) verifications.set(test, 'exit_status')
   const verifiedBy = (...kinds: Verification[]): string[] =>
     [...verifications].flatMap(([name, kind]) => (kinds.includes(kind) ? name : [])).sort()
   const obstacle = restoreObstacle(view, stack, specs, settings.RehearsesDeploys)
