@@ -22,11 +22,20 @@ export const hasNotRun = (view: ReadView, deployment: Deployment): boolean =>
       return isKnown && tasks.every((task) => stateOf(task) < TaskState.TASK_STARTING || isRejected(task))
     })
 
-/** Says how the host of a copy has failed, also if it is back by now; "" if it has not. */
-export function hostFault(view: ReadView, stack: string): string {
+/** Returns the boot id of each node that reports one, by the node's id. */
+export const bootIdsOf = (view: ReadView): Map<string, string> =>
+  new Map(view.list('node').map(({ id, description }) => [id, description?.maintenance?.bootId ?? '']))
+
+/**
+ * Says how the host of a copy has failed, also if it is back by now; "" if it has not. `earlier` has the boot ids from before the
+ * copy's start, since the task history may no longer have the tasks that a reboot has ended.
+ */
+export function hostFault(view: ReadView, stack: string, earlier: ReadonlyMap<string, string>): string {
+  const present = bootIdsOf(view)
+  const hasRebooted = (id: string): boolean => Boolean(earlier.get(id) && present.get(id)) && earlier.get(id) !== present.get(id)
   const interrupted = servicesOf(view, stack)
     .flatMap(({ id }) => view.tasksOfService(id))
-    .find((task) => endReason(task) === TaskEndReason.END_HOST_DOWN)
+    .find((task) => endReason(task) === TaskEndReason.END_HOST_DOWN || hasRebooted(task.nodeId))
   const node = lostNodeOf(view, stack) ?? (interrupted && view.get('node', interrupted.nodeId))
   return node ? `node ${hostnameOf(node)} went down with the copy` : ''
 }

@@ -21,7 +21,7 @@ import { beginCopyRemoval, copyOf, isBeingCleared, updateCopy } from '../project
 import type { PhaseStep, ProjectModules } from '../projects/phase-contract.js'
 import { testServiceOf } from '../projects/test-service.js'
 import { nameOf, stepsOf, writeEach } from '../stacks/steps.js'
-import { hasNotRun, hostFault, sidecarFailures } from './copy-failures.js'
+import { bootIdsOf, hasNotRun, hostFault, sidecarFailures } from './copy-failures.js'
 import { waitReporter } from './domain-checks.js'
 import { pointSpaceObstacle } from './point-space.js'
 import { comparedFailures, failureTexts, isOfTest, mayBePrivate, needsComparison, remedyLines } from './probe-rules.js'
@@ -159,6 +159,7 @@ export class RehearsalAttempt {
   async #tryRevision(revision: Revision, compared?: ProbedCopy['compared']): Promise<Outcome> {
     const { store } = this.modules
     const { id, stack } = copyIdentity(this.deployment, revision)
+    const bootIds = bootIdsOf(store.view())
     const refusal = store.view().get('deployment', id) ? '' : await this.#deployCopy(revision)
     if (refusal) return { type: 'unknown', error: refusal }
     const ended = await this.#followCopy(id, `Starting the ${revision} revision on the copy ${stack}`)
@@ -174,7 +175,7 @@ export class RehearsalAttempt {
       ? failure && [this.#errorOf(results!.failures), failure.message].join('\n').trim()
       : ended.error
     const view = store.view()
-    const [copy, fault] = [copyOf(view, stack), hostFault(view, stack)]
+    const [copy, fault] = [copyOf(view, stack), hostFault(view, stack, bootIds)]
     if (!copy || isBeingCleared(copy)) return { type: 'unknown', error: `the copy ${stack} was removed` }
     if ((error || results?.failures.length) && fault) return { type: 'unknown', error: fault }
     // A failure may be an effect of the full volume, so it says nothing about the revision.

@@ -81,7 +81,8 @@ export function rehearsedSpecs(view: ReadView, { id, stack, steps }: Rehearsed, 
     const change = changes.find(({ name }) => name === nameOf(spec))
     const service = serviceNamed(view, stack, nameOf(spec))
     // A service that the deploy leaves out, as of an inactive profile, does not run again in production either.
-    if (service && !steps.some(({ name }) => name === nameOf(spec)) && hasExited(view, service)) return false
+    const isDeployed = nameOf(spec) === test || steps.some(({ name }) => name === nameOf(spec))
+    if (service && !isDeployed && hasExited(view, service)) return false
     const staysStopped = service?.halt?.all && !change?.starts
     return !staysStopped && (change?.isComplete === false || !runsOnce(spec))
   })

@@ -25,6 +25,7 @@ import {
   withRejected,
   withUpdate,
 } from '../projects/tags.js'
+import { testServiceOf } from '../projects/test-service.js'
 import { UPDATE_WAIT_MS } from '../projects/update-waits.js'
 import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
 import { availableProblem, newVolumesProblem, notUpdatedProblem, uncheckedProblem } from './messages.js'
@@ -218,7 +219,9 @@ export class ImageUpdater {
   #obstacle(stack: string): string {
     const critical = criticalObstacle(this.modules.status().problems)
     if (critical) return critical
-    const stopped = servicesOf(this.modules.store.view(), stack).find(isStopped)
+    const view = this.modules.store.view()
+    const test = testServiceOf(stack, view.get('projectRecord', stack)?.manifest)
+    const stopped = servicesOf(view, stack).find((service) => isStopped(service) && nameOf(service.spec) !== test)
     return stopped ? `service ${nameOf(stopped.spec)} is stopped` : ''
   }
 }

@@ -6,18 +6,19 @@ import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
 import { publishImages, versionOf } from './containers.js'
 import { composeFile, type Project, REPOSITORY } from './project.js'
-import { EVERY_MINUTE } from './scheduled-updates.js'
 
 type Programs = Readonly<Record<string, (version: string, container: Container) => Behaviour | undefined>>
 
+/** A schedule with tabs, since command lines are split at spaces. */
+const EVERY_MINUTE = '*\t*\t*\t*\t*'
 const REHEARSED = /Rehearse the new revision/
 const isCopy = ({ service }: Container): boolean => service.includes('-rehearsal-')
 const exits = (exitCode: number, runMs = 100): Behaviour => ({ runMs, exitCode })
 
 /** Deploys version 1 of a server with a domain, a database and `services`. `programs` has their behaviours, by their keys. */
 async function deployShop(sim: Simulation, services: Project['services'], programs: Programs, protect = '--rehearse') {
-  sim.programs.push((container) => programs[container.service.split('_')[1]!]?.(versionOf(container), container))
   publishImages(sim)
+  sim.programs.push((container) => programs[container.service.split('_')[1]!]?.(versionOf(container), container))
   const shop = new Checkout(sim, 'shop', { '.env': 'VERSION=1', 'migrations/1.sql': '1', 'seeds/1.sql': '1' })
   const write = (changes: Project['services'] = {}): void => {
     const all = { web: { env: true }, db: { mounts: ['db:/db'] }, ...services, ...changes }
@@ -66,9 +67,10 @@ test.serial('a changed job is a new release, unless only its password has change
 test.serial('a deploy of one service is rehearsed with the others, and so is the first start after --no-start', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
     const started: string[] = []
+    const worker = { more: { depends_on: { db: { condition: 'service_healthy' } } } }
     const { write, deploy } = await deployShop(
       sim,
-      { worker: { dependsOn: 'db' } },
+      { db: { mounts: ['db:/db'], more: { healthcheck: { test: 'true' } } }, worker },
       {
         web: (_, { files }) => (files.read('/VERSION') === '2' ? exits(1) : undefined),
         db: () => ({ startMs: 20_000 }),
@@ -80,7 +82,7 @@ test.serial('a deploy of one service is rehearsed with the others, and so is the
     )
     write({ web: { tag: '2' } })
     t.regex(await deploy('1', ' web'), /has failed on a copy.*status 1$/s)
-    write({ web: { tag: '3' }, worker: { tag: '3', dependsOn: 'db' } })
+    write({ web: { tag: '3' }, worker: { ...worker, tag: '3' } })
     t.regex(await deploy('1', ' web'), /passed on the copy.*status 0$/s)
     t.deepEqual(
       ['web', 'worker'].map((name) => sim.containers(`shop_${name}`).map(({ files }) => files.read('/VERSION'))),
@@ -209,7 +211,7 @@ test.serial('the test of a project runs only on copies, and tells a bad release 
       `--test smoke --updates ${EVERY_MINUTE} --min-age 0`,
     )
     t.regex(await deploy('2'), /the test shop_smoke does not try. That test has passed.*status 0$/s)
-    t.regex(await deploy('bad'), /_smoke: the test has failed: .*has failed on a copy/s)
+    t.regex(await deploy('bad', ' --rehearse web'), /_smoke: the test has failed: .*has failed on a copy/s)
     write(smoke({ environment: { VERSION: 'hangs' } }))
     t.regex(await deploy('3'), /the test has not ended after 5m.*the test is broken.*Production was not changed/s)
     t.deepEqual(tested.splice(0), ['2', 'bad', '2', '3', '2'])
