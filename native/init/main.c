@@ -27,7 +27,9 @@ static _Noreturn void exec_program(char **argv, const sigset_t *mask) {
   sigprocmask(SIG_SETMASK, mask, NULL);
   execvp(argv[0], argv);
   int why = errno;
-  fprintf(stderr, "shoal-init: cannot run %s: %s\n", argv[0], strerror(why));
+  // A whole command line in the place of the program may have a password.
+  int length = (int)strcspn(argv[0], " \t\n=");
+  fprintf(stderr, "shoal-init: cannot run %.*s%s: %s\n", length, argv[0], argv[0][length] ? " ..." : "", strerror(why));
   _exit(why == ENOENT ? 127 : 126);
 }
 

@@ -1,26 +1,26 @@
 import type { Readable } from 'node:stream'
+import { logExcerpt, SEARCHED_LINES } from '../common/log-excerpt.js'
 import { printable } from '../common/printable.js'
 import type { Api } from './api.js'
 
-/** How many lines of a task's log a diagnosis shows, and how many characters of each. */
-const LINES_MAX = 5
-const LINE_LENGTH_MAX = 200
+/** How many characters of a log line a diagnosis shows. A line of JSON can have its message far from its start. */
+const LINE_LENGTH_MAX = 500
 /** How much of the answer is read, in bytes. The log splits lines at 16 KiB. */
-const BYTES_MAX = 256 * 1024
+const BYTES_MAX = 5 * 1024 * 1024
 /** How long the task's node has to answer, in ms. */
 const TIMEOUT_MS = 3_000
 
 /**
- * The last lines of a task's log, fit for a terminal. They are fetched from the task's node when they are needed: logs
+ * Returns the lines that show why a task has failed, fit for a terminal. They are fetched from its node when needed: logs
  * may hold secrets, and do not belong in the cluster's state and its backups. Without an answer in time there are none.
  */
-export async function lastLogLines(api: Pick<Api, 'stream'>, taskId: string): Promise<string[]> {
+export async function taskLogExcerpt(api: Pick<Api, 'stream'>, taskId: string): Promise<string[]> {
   const chunks: Buffer[] = []
   let stream: Readable | undefined
   let timer: NodeJS.Timeout | undefined
   const read = async (): Promise<void> => {
     stream = await api.stream('GET', `/tasks/${taskId}/logs`, {
-      query: { stdout: true, stderr: true, tail: LINES_MAX },
+      query: { stdout: true, stderr: true, tail: SEARCHED_LINES },
     })
     let bytes = 0
     for await (const chunk of stream as AsyncIterable<Buffer>) {
@@ -36,12 +36,12 @@ export async function lastLogLines(api: Pick<Api, 'stream'>, taskId: string): Pr
   await Promise.race([read().catch(() => {}), timeout])
   clearTimeout(timer)
   stream?.destroy()
-  return unframed(Buffer.concat(chunks))
-    .split(/\r?\n/)
-    .filter((line) => line.trim() !== '')
-    .slice(-LINES_MAX)
-    .map((line) => printable(line, LINE_LENGTH_MAX))
+  return printableExcerpt(unframed(Buffer.concat(chunks)).split(/\r?\n/))
 }
+
+/** Returns the excerpt of a log, fit for a terminal. */
+export const printableExcerpt = (log: readonly string[]): string[] =>
+  logExcerpt(log).map((line) => printable(line, LINE_LENGTH_MAX))
 
 /** The text of a log stream. That of a task with a terminal has no frames. */
 function unframed(bytes: Buffer): string {

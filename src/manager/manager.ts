@@ -565,6 +565,7 @@ class SwarmManager implements Manager {
       tailOf: (task, lines, signal) => broker.tailOf(task, lines, signal),
       connectToNode: nodeProxy.connect,
       lookUpImage: nodeProxy.queryImage,
+      permitImage: nodeProxy.permitImage,
       queryNodesForImage: (nodeIds, query, waitMs) => images.queryNodes(nodeIds, query, waitMs),
       // restic encrypts it, and the target's key has to be enough for a rebuild.
       swarmState: () => this.#writeBackup({ isLocked: false }),

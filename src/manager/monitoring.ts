@@ -4,6 +4,7 @@ import { type Alert, Commits } from '#proto'
 import { callUnary, peerOf, unary } from '../common/grpc/index.js'
 import type { Clock } from '../common/index.js'
 import type { Logger } from '../common/log.js'
+import { clusterNameIn } from '../common/rules/cluster-name.js'
 import type { RaftNode } from '../raft/index.js'
 import { AlertNotifier, AlertReceivers, QuorumAlert, receiverProblems, Sender } from './alerts/index.js'
 import type { Transport } from './alerts/webhook.js'
@@ -84,10 +85,11 @@ export class MonitoringComponents implements Monitoring {
       const client = link.connection()
       return client ? (await callUnary(client, Commits.Check, {}, { deadlineMs: LEADER_CHECK_MS })).failure : ''
     }
-    const origin = (): { clusterId: string; manager: string } => {
+    const origin = (): { clusterId: string; clusterName: string; manager: string } => {
       const { clusterId, nodeId } = identity()
       const node = store.view().get('node', nodeId)
-      return { clusterId, manager: node ? nodeName(node) : nodeId }
+      const clusterName = clusterNameIn(store.view().list('cluster')[0]?.spec?.annotations?.labels)
+      return { clusterId, clusterName, manager: node ? nodeName(node) : nodeId }
     }
     const logger = modules.logger.child({ component: 'alerts' })
     this.#sender = new Sender({ ...modules, logger })

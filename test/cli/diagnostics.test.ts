@@ -6,7 +6,7 @@ import { orServiceTask } from '../../src/cli/container/service-task.js'
 import { fitTable } from '../../src/cli/format/fit.js'
 import { NOTE } from '../../src/cli/format/table.js'
 import { findNodes } from '../../src/cli/node-reference.js'
-import { lastLogLines } from '../../src/cli/task-log.js'
+import { taskLogExcerpt } from '../../src/cli/task-log.js'
 import { currentTasks } from '../../src/cli/task-rows.js'
 import type { TaskJson } from '../../src/common/api/task.js'
 
@@ -26,15 +26,15 @@ const task = (seconds: number, State: string, more: object = {}): object => ({
 const crashes = [0, 10, 20].map((seconds) => task(seconds, 'failed'))
 
 test("a task's last log lines are bounded text, with or without a terminal, and may be missing", async (t) => {
-  const from = (bytes: Buffer) => lastLogLines({ stream: async () => Readable.from([bytes]) }, 't')
+  const from = (bytes: Buffer) => taskLogExcerpt({ stream: async () => Readable.from([bytes]) }, 't')
   const frame = (text: string): Buffer =>
     Buffer.concat([Buffer.from([2, 0, 0, 0, 0, 0, 0, text.length]), Buffer.from(text)])
   t.deepEqual(await from(Buffer.concat([frame('a\n'), frame('\x1b]0;title\x07\n')])), ['a', '\\x1b]0;title\\x07'])
   t.deepEqual(await from(Buffer.from(`1\r\n2\r\n3\r\n4\r\n5\r\n${'x'.repeat(999)}`)), [
     ...'2345',
-    `${'x'.repeat(199)}…`,
+    `${'x'.repeat(499)}…`,
   ])
-  t.deepEqual(await lastLogLines({ stream: () => Promise.reject(new Error('gone')) }, 't'), [])
+  t.deepEqual(await taskLogExcerpt({ stream: () => Promise.reject(new Error('gone')) }, 't'), [])
 })
 
 test('a table that is too wide loses optional columns, and shows notes in full below their rows', (t) => {

@@ -132,7 +132,7 @@ const shopState = (): ChangeMessage => ({
       kind: 'crash_loop',
       subject: { type: 'service', name: 'shop_mailer' },
       cause: `keeps failing: ${EXIT}`,
-      remedy: 'see shoal service logs shop_mailer; to undo an update: shoal service rollback shop_mailer',
+      remedy: 'see shoal service logs shop_mailer, or roll back: shoal service rollback shop_mailer',
       sinceMs: minutesAgo(3),
       taskId: 'task-shop_mailer.1',
     },

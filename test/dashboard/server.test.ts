@@ -206,7 +206,10 @@ test('environment variables, commands and passwords do not reach the page', asyn
     { Revision: 1, Services: [{ Name: 'web' }, { Name: 'old' }] },
     { Revision: 2, Services: [Spec] },
   ]
-  mock.routes['GET /shoal/backups'] = () => ({ Backups: [], Errors: [`failed to open ${url}`] })
+  mock.routes['GET /shoal/backups'] = () => ({
+    Backups: [{ Labels: { key: 'hunter2' } }],
+    Errors: [`failed to open ${url}`],
+  })
   const { client } = await serve(t, { mock })
   const page = await client.follow()
   await until('the service has arrived', () => page.services.length === 1)

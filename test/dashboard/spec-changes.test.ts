@@ -37,7 +37,7 @@ test('differences have the values of harmless fields, and only the names of othe
   t.deepEqual(view?.changes, [
     { field: 'Image', removed: ['web:1'], added: ['web:2'] },
     { field: 'Env', removed: ['KEY'], added: ['KEY', 'NEW'] },
-    { field: 'Labels', removed: [], added: ['url=https://xxxxx:xxxxx@a.test'] },
+    { field: 'Labels', removed: [], added: ['url=(hidden)'] },
     { field: 'Args', removed: [], added: [] },
     { field: 'Healthcheck', removed: [], added: [] },
     { field: 'Mounts', removed: [], added: ['data:/d'] },
@@ -48,4 +48,23 @@ test('a rollback to a spec that never became stable names the stable image', (t)
   const specs = { PreviousSpec: spec(1, {}), StableSpec: spec(1, { Image: 'web:good' }) }
   t.is(serviceView(service('web', 1, specs)).rollback?.stableImage, undefined)
   t.is(serviceView(service('web', 1, { ...specs, PreviousSpecUnstable: true })).rollback?.stableImage, 'web:good')
+})
+
+test("only the values of Shoal's and Docker's labels are shown, without credentials and commands", (t) => {
+  const Labels = {
+    'homepage.widget.key': 'hunter2',
+    'shoal.domain': 'a.test',
+    'shoal.backup.command': 'mysqldump -phunter2',
+    'shoal.dump': 'dump hunter2',
+    'com.docker.url': 'https://u:hunter2@a.test',
+  }
+  const PreviousSpec = spec(1, { Labels: { auth: 'hunter1' } }, { Labels })
+  const view = serviceView(
+    service('web', 1, { Spec: spec(1, { Labels: { auth: 'hunter2' } }, { Labels }), PreviousSpec }),
+  )
+  t.like(view.labels, { 'homepage.widget.key': '(hidden)', 'shoal.domain': 'a.test' })
+  t.deepEqual(view.rollback?.changes, [
+    { field: 'Container labels', removed: ['auth=(hidden)'], added: ['auth=(hidden)'] },
+  ])
+  t.notRegex(JSON.stringify(view), /hunter/)
 })

@@ -26,6 +26,9 @@ run('the init ends as its program does, by status and by signal', async (t) => {
   const missing = container(['/bin/nothing'])
   t.is((await missing.run()).exitCode, 127)
   t.regex(missing.log('stderr'), /cannot run \/bin\/nothing: No such file/)
+  const withArguments = container(['nothing --password hunter2'])
+  await withArguments.run()
+  t.regex(withArguments.log('stderr'), /cannot run nothing \.\.\.: No such file/)
   t.is((await container(['/etc/passwd']).run()).exitCode, 126)
 })
 

@@ -1,5 +1,6 @@
 // What a viewer or deployer gets of the timeline.
 import type { TimelineEntry } from '#proto'
+import { rehearsedStackOf } from '../../common/api/rehearsal.js'
 import { withoutDiskConsumers } from '../../manager/index.js'
 import { problems } from './filters.js'
 import type { Scope } from './scope.js'
@@ -16,6 +17,8 @@ export function timelineEntryFilter(scope: Scope): (entry: TimelineEntry) => boo
     if (kind === 'node' || kind === 'election') return true
     // It names the services and volumes of any stack.
     if (kind === 'incident') return scope.sees(undefined)
+    // A rehearsal's copy runs the stack's own services.
+    if (kind === 'task' && stack !== rehearsedStackOf(stack) && scope.sees(rehearsedStackOf(stack))) return true
     // By id, since another stack can have taken the name.
     if (subjectType === 'service') return scope.sees(scope.stackOfService(serviceId) ?? stack)
     return stack ? scope.sees(stack) : seesProblem(problem?.kind ?? '', subjectType, subjectName)

@@ -22,6 +22,7 @@ import type { SpecObjectFields, WithOtherFields } from '../../common/api/filtere
 import type { DiskJson, NodeJson, NodeSpecJson } from '../../common/api/node.js'
 import type { DriverJson } from '../../common/api/object.js'
 import { type Int64, invalid } from '../../common/index.js'
+import { withValidClusterName } from '../../common/rules/cluster-name.js'
 import type { ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { dataPathJson, nodeDataPathJson } from './data-path.js'
@@ -122,7 +123,7 @@ export function clusterSpecFrom(s: ClusterSpecJson): ClusterSpec {
   if (electionTick <= heartbeatTick)
     throw invalid('badTicks', `ElectionTick (${electionTick}) must be greater than HeartbeatTick (${heartbeatTick})`)
   return {
-    annotations: { name: 'default', labels: s.Labels ?? {} },
+    annotations: { name: 'default', labels: withValidClusterName(s.Labels ?? {}) },
     taskHistoryRetentionLimit: history ?? DEFAULTS.taskHistoryRetentionLimit,
     raft: {
       snapshotInterval: s.Raft?.SnapshotInterval || DEFAULTS.snapshotInterval,

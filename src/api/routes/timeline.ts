@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { KeptLog, TimelineEntry } from '#proto'
 import {
+  type KeptLineJson,
   TIMELINE_KINDS,
   TIMELINE_LIMIT,
   TIMELINE_LIMIT_MAX,
@@ -67,7 +68,7 @@ function parseFilter(q: Query, nowMs: number): TimelineFilter {
   }
 }
 
-const entryJson = (e: TimelineEntry, log: KeptLog | undefined): TimelineEntryJson => ({
+const entryJson = (e: TimelineEntry, logs: readonly KeptLog[] = []): TimelineEntryJson => ({
   ID: e.id,
   Time: rfc3339(e.timeMs),
   LastTime: rfc3339(e.lastTimeMs),
@@ -79,7 +80,7 @@ const entryJson = (e: TimelineEntry, log: KeptLog | undefined): TimelineEntryJso
   Message: e.message,
   Author: e.author,
   Nodes: e.nodes.map(({ id, name }) => ({ ID: id, Name: name })),
-  TaskID: log?.taskId ?? '',
+  TaskID: logs.at(-1)?.taskId ?? '',
   ...(e.problem && {
     Problem: {
       Kind: e.problem.kind,
@@ -92,14 +93,17 @@ const entryJson = (e: TimelineEntry, log: KeptLog | undefined): TimelineEntryJso
   ...(e.incident && {
     Incident: { Key: e.incident.key, Resolved: e.incident.isResolved, Services: e.incident.services },
   }),
-  ...(log &&
-    log.lines.length > 0 && {
-      Log: log.lines.map(({ timestamp: time, stream, data }) => ({
-        Time: timeJson(time),
-        Stream: stream === 2 ? 'stderr' : 'stdout',
-        Text: Buffer.from(data)
-          .toString()
-          .replace(/\r?\n$/, ''),
-      })),
-    }),
+  ...(logs.at(-1)?.lines.length && { Log: linesJson(logs.at(-1)!) }),
+  ...(logs.length > 1 && {
+    EarlierLogs: logs.slice(0, -1).map((log) => ({ TaskID: log.taskId, Log: linesJson(log) })),
+  }),
 })
+
+const linesJson = ({ lines }: KeptLog): KeptLineJson[] =>
+  lines.map(({ timestamp: time, stream, data }) => ({
+    Time: timeJson(time),
+    Stream: stream === 2 ? 'stderr' : 'stdout',
+    Text: Buffer.from(data)
+      .toString()
+      .replace(/\r?\n$/, ''),
+  }))

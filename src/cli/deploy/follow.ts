@@ -13,7 +13,7 @@ import { type PlannedStack, reportResources, type StackDeploy } from '../stack/d
 import { isInProgress, startDeployment } from '../stack/deployment.js'
 import { stackPath } from '../stack/history.js'
 import { waitForPredecessors } from '../stack/removed-tasks.js'
-import { StepLogs } from '../stack/step-logs.js'
+import { StepLogs, withNote } from '../stack/step-logs.js'
 import { followDeployment, RolledBack } from '../stack/wait.js'
 import { fetchDeployedStack } from './deployed-stack.js'
 import { withHeartbeat } from './heartbeat.js'
@@ -146,17 +146,20 @@ export async function submitAndFollow(run: StackDeploy, { planned, request, plan
   } catch (error) {
     if (!(error instanceof RolledBack) || !before) throw error
     const after = await fetchDeployedStack(api, target.stack).catch(() => before)
-    throw new Exit(1, error.message + unfinishedVolumesText(planned.plan.services, { before, after }))
+    throw new Exit(1, withNote(error.message, unfinishedVolumesText(planned.plan.services, { before, after })))
   }
   progress.close()
   if (flags.detach) return
   await awaitDeferred(run, plan.Rehearsal?.DeferredServices ?? [])
-  if (!plan.Phases.includes('standby')) return
+  if (!plan.Phases.includes('images')) return
+  const pending = plan.Phases.includes('standby')
+    ? 'its standby is still being set up'
+    : 'its images are still being copied'
   await withHeartbeat(systemClock, print, async (printStep) => {
     printLine = printStep
     // The deploy has succeeded, whatever becomes of this wait.
     await followPhases(run, target, show).catch((error: Error) =>
-      warn(`the deploy has succeeded, and its standby is still being set up: ${error.message.split('\n')[0]}`),
+      warn(`the deploy has succeeded, and ${pending}: ${error.message.split('\n')[0]}`),
     )
   })
 }

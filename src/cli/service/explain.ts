@@ -2,7 +2,7 @@ import type { ExplanationJson, TaskExplanationJson } from '../../common/api/expl
 import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
-import { lastLogLines, quotedLog } from '../task-log.js'
+import { quotedLog, taskLogExcerpt } from '../task-log.js'
 
 /** For how many tasks the log is fetched. Replicas mostly fail alike, and `explain SERVICE.TASK` shows any other. */
 const LOGS_MAX = 3
@@ -41,7 +41,7 @@ export function registerExplain(parent: Command, cli: Cli): void {
         v.Tasks.filter((t) => t.ExitedTaskID)
           .slice(0, LOGS_MAX)
           .map(async (t) => {
-            t.Log = await lastLogLines(api, t.ExitedTaskID!)
+            t.Log = await taskLogExcerpt(api, t.ExitedTaskID!)
           }),
       )
       cli.out(f.format ? `${stringifyJson(v)}\n` : explanation(v))

@@ -114,7 +114,8 @@ export async function followDeployment(
     if (State === 'succeeded' || (detach && isDue && !isRollback && Services.every(isWritten)))
       return { state: 'completed' }
     if (!isInProgress(deployment)) {
-      const text = failureText(stack, deployment) + (logs?.failureText() ?? '') + dataRemedy(stack, deployment)
+      const text =
+        failureText(stack, deployment) + dataRemedy(stack, deployment) + (logs?.failureText(stack, deployment) ?? '')
       throw isRollback ? new RolledBack(1, text) : new Exit(1, text)
     }
     const open = Services.filter((step) => step.State === 'applied')

@@ -1,5 +1,6 @@
 import { joinHostPort } from '../../common/host-port.js'
 import type { Int64 } from '../../common/int64.js'
+import { CLUSTER_NAME_LABEL } from '../../common/rules/cluster-name.js'
 import { parseDataPathMtu, parseDataPathName } from '../../common/rules/data-path.js'
 import { parseLogRetention } from '../../common/rules/log-retention.js'
 import { parseSize } from '../../common/size.js'
@@ -42,6 +43,7 @@ function specFlags(c: Command): Command {
     .option('--auto-rebalance', 'rebalance tasks when the nodes have been stable for five minutes after a change')
     .option('--autolock', 'require an unlock key to start a stopped manager')
     .option('--cert-expiry <duration>', 'validity period for node certificates', duration64)
+    .option('--cluster-name <name>', 'name of the cluster in alerts, or "" for its ID')
     .option(
       '--deny-egress <ranges>',
       'addresses, subnets or "metadata" that tasks cannot connect to, or "off"; replaces the list',
@@ -63,6 +65,7 @@ interface SpecFlags {
   autoRebalance?: boolean
   autolock?: boolean
   certExpiry?: Int64
+  clusterName?: string
   denyEgress?: string[]
   dispatcherHeartbeat?: Int64
   externalCa?: string[]
@@ -103,6 +106,7 @@ function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
       ...(f.certExpiry !== undefined ? { NodeCertExpiry: f.certExpiry } : {}),
       ...(ca.length > 0 ? { ExternalCAs: ca } : {}),
     },
+    ...(f.clusterName !== undefined ? { Labels: { ...spec.Labels, [CLUSTER_NAME_LABEL]: f.clusterName } } : {}),
     ...(f.autolock !== undefined ? { EncryptionConfig: { AutoLockManagers: f.autolock } } : {}),
     ...(f.denyEgress !== undefined ? { DenyEgress: deniedRanges(f) } : {}),
     ...(f.autoRebalance !== undefined ? { AutoRebalance: f.autoRebalance } : {}),

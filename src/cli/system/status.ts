@@ -3,7 +3,7 @@ import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
 import { type Api, ApiError, withOwnCommands } from '../api.js'
 import { type Cli, type Command, Exit, jsonObjects } from '../command.js'
-import { lastLogLines } from '../task-log.js'
+import { taskLogExcerpt } from '../task-log.js'
 import type { ReportedProblem, StatusReport } from './status-report.js'
 import { statusText } from './status-text.js'
 
@@ -105,7 +105,7 @@ class TaskLogs {
 
   async addTo(problems: readonly ReportedProblem[]): Promise<ReportedProblem[]> {
     const ids = problems.flatMap((p) => p.TaskID ?? []).slice(0, LOGS_MAX)
-    const fetch = async (id: string) => [id, this.#lines.get(id) ?? (await lastLogLines(this.api, id))] as const
+    const fetch = async (id: string) => [id, this.#lines.get(id) ?? (await taskLogExcerpt(this.api, id))] as const
     this.#lines = new Map(await Promise.all(ids.map(fetch)))
     return problems.map((p) => (this.#lines.has(p.TaskID ?? '') ? { ...p, Log: this.#lines.get(p.TaskID!) } : p))
   }

@@ -1,6 +1,7 @@
 import {
   entryDetails,
   entryLabel,
+  entryLogLines,
   TIMELINE_KINDS,
   TIMELINE_LIMIT,
   type TimelineEntryJson,
@@ -87,7 +88,7 @@ export function timelineText(entries: readonly TimelineEntryJson[]): string {
       .map((cell, i) => cell.padEnd(widths[i]!))
       .join('   ')
       .trimEnd(),
-    ...(entries[n - 1]?.Log ?? []).map(({ Text }) => `    | ${printable(Text)}`),
+    ...(n > 0 ? entryLogLines(entries[n - 1]!) : []).map((line) => `    | ${printable(line)}`),
   ])
   return `${lines.join('\n')}\n`
 }

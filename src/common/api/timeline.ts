@@ -1,4 +1,5 @@
 // The timeline as the API, the command and the dashboard know it (docs/reference/timeline.md).
+import { withoutColors } from '../log-excerpt.js'
 
 export const TIMELINE_KINDS = [
   'problem',
@@ -51,7 +52,25 @@ export interface TimelineEntryJson {
   /** Of the kind "incident". `Key` is the `Incident` of its problems, and `Services` were down. */
   readonly Incident?: { readonly Key: string; readonly Resolved: boolean; readonly Services: readonly string[] }
   /** Only on request. */
-  readonly Log?: readonly { readonly Time: string; readonly Stream: 'stdout' | 'stderr'; readonly Text: string }[]
+  readonly Log?: readonly KeptLineJson[]
+  /** With `Log`: the logs of the entry's earlier tasks that have failed with other errors, oldest first. */
+  readonly EarlierLogs?: readonly { readonly TaskID: string; readonly Log: readonly KeptLineJson[] }[]
+}
+
+/** A kept log line of a failed task. */
+export interface KeptLineJson {
+  readonly Time: string
+  readonly Stream: 'stdout' | 'stderr'
+  readonly Text: string
+}
+
+/** Returns the kept lines of an entry's tasks without colors, with a heading for each task if there are several. */
+export function entryLogLines({ EarlierLogs = [], Log }: TimelineEntryJson): string[] {
+  const logs = [...EarlierLogs.map((earlier) => earlier.Log), ...(Log ? [Log] : [])]
+  return logs.flatMap((lines, i) => [
+    ...(logs.length > 1 ? [i === 0 ? '--- the first exit ---' : '--- a later exit ---'] : []),
+    ...lines.map(({ Text }) => withoutColors(Text)),
+  ])
 }
 
 /** The response of `GET /shoal/timeline`. */

@@ -224,13 +224,13 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning:
       'It has run out of memory, or its tasks have [stalled](pressure.md#problems) for lack of it. The problem names the service that grew',
-    remedy: 'Limit that service with `shoal service update --limit-memory`, or add memory or a node',
+    remedy: 'Limit the memory of that service, or add memory or a node',
   },
   cpu_pressure: {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'For five minutes, its tasks have waited for a CPU at least half of the time',
-    remedy: 'Limit the named service with `shoal service update --limit-cpu`, or add CPUs or a node',
+    remedy: 'Limit the CPUs of the named service, or add CPUs or a node',
   },
   io_pressure: {
     subjects: ['node'],
@@ -242,7 +242,7 @@ const DEFINITIONS = {
     subjects: ['node'],
     severity: 'warning',
     meaning: 'Its containers have nine tenths of the processes and threads that they can have',
-    remedy: 'Limit the named service with `shoal service update --limit-pids`',
+    remedy: 'Limit the processes of the named service',
   },
   disk_nearly_full: {
     subjects: ['node'],
@@ -293,7 +293,7 @@ const DEFINITIONS = {
     isOutage: true,
     meaning: 'Three tasks of one replica have exited in a row, each within ten minutes',
     remedy:
-      'See `shoal service logs SERVICE`. `shoal service rollback --stable SERVICE` returns to the version that worked',
+      'See `shoal service logs SERVICE`. If a recent change is the likely cause, `shoal status` names the rollback',
   },
   task_not_ready: {
     subjects: ['service'],
@@ -325,26 +325,26 @@ const DEFINITIONS = {
     subjects: ['service', 'container'],
     severity: 'warning',
     meaning: 'Within the last hour, the kernel has killed a process of a running container for lack of memory',
-    remedy: 'Look for a memory leak, or raise the limit with `shoal service update --limit-memory`',
+    remedy: 'Look for a memory leak, or raise the limit',
   },
   memory_growing: {
     subjects: ['service', 'container'],
     severity: 'warning',
     meaning:
       "A container's memory [grows steadily](pressure.md#problems), and will reach its limit or use up the node's",
-    remedy: 'Look for a memory leak, or raise the limit with `shoal service update --limit-memory`',
+    remedy: 'Look for a memory leak, or raise the limit',
   },
   memory_limit_reached: {
     subjects: ['service', 'container'],
     severity: 'warning',
     meaning: 'A container has stalled at its memory limit for 30 s',
-    remedy: 'Look for a memory leak, or raise the limit with `shoal service update --limit-memory`',
+    remedy: 'Look for a memory leak, or raise the limit',
   },
   pids_limit_reached: {
     subjects: ['service', 'container'],
     severity: 'warning',
     meaning: 'Within the last 15 minutes, a container has failed to start a process or thread at its limit',
-    remedy: 'Look for a fork loop or a thread leak, or raise the limit with `shoal service update --limit-pids`',
+    remedy: 'Look for a fork loop or a thread leak, or raise the limit',
   },
   task_paused: {
     subjects: ['service'],
@@ -356,7 +356,7 @@ const DEFINITIONS = {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'An update or a rollback has failed',
-    remedy: 'Correct the service, or run `shoal service rollback --stable SERVICE`',
+    remedy: 'Correct the service, or run the rollback that `shoal status` names',
   },
   image_available: {
     subjects: ['stack'],
@@ -447,7 +447,7 @@ const DEFINITIONS = {
     subjects: ['service'],
     severity: 'warning',
     meaning: 'It has needed more than its maximum of replicas for five minutes',
-    remedy: 'Raise `max` with `shoal service update --autoscale`',
+    remedy: 'Raise `max` in the label `shoal.autoscale`',
   },
   label_ignored: {
     subjects: ['service', 'network', 'volume'],

@@ -4,6 +4,7 @@ import { stringifyJson } from '../../common/exact-json.js'
 import { redactSecrets } from '../../common/redact.js'
 import { ENGINE_PATHS, type RevisionView } from '../protocol.js'
 import { HttpError } from './engine-calls.js'
+import { visibleLabels } from './labels.js'
 import { specChanges } from './spec-changes.js'
 
 export const PARAMETERS: readonly string[] = [
@@ -21,9 +22,10 @@ export async function readEngine(engine: EngineClient, path: string, query: URLS
   if (unknown !== undefined)
     throw new HttpError(400, `unknown parameter ${stringifyJson(unknown)}: use ${PARAMETERS.join(', ')}`)
   const answer = await engine.get<unknown>(path, Object.fromEntries(query))
-  return stringifyJson(visiblePart(path, answer), (_, value: unknown) =>
-    typeof value === 'string' ? redactSecrets(value) : value,
-  )
+  return stringifyJson(visiblePart(path, answer), (key, value: unknown) => {
+    if (key === 'Labels' && value) return visibleLabels(value as Record<string, string>)
+    return typeof value === 'string' ? redactSecrets(value) : value
+  })
 }
 
 function visiblePart(path: string, answer: unknown): unknown {

@@ -6,6 +6,7 @@ import { redactSecrets } from '../../common/redact.js'
 import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import type { SpecChange } from '../protocol.js'
+import { visibleValue } from './labels.js'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -14,8 +15,6 @@ const SHOWN: Readonly<Record<string, (value: never) => readonly string[]>> = {
   Image: (image: string) => [image.replace(/(@sha256:\w{12})\w+/, '$1')],
   Mode: (mode: NonNullable<ServiceSpecJson['Mode']>) =>
     mode.Replicated ? [`replicas=${mode.Replicated.Replicas ?? 0}`] : pairs(mode),
-  Labels: labels,
-  'Container labels': labels,
   Mounts: (mounts: readonly MountJson[]) => mounts.map(mountText),
   Networks: (networks: readonly { Target: string }[]) => networks.map((n) => n.Target),
   Secrets: (secrets: readonly { SecretName: string }[]) => secrets.map((s) => s.SecretName),
@@ -39,6 +38,8 @@ export function specChanges(before: ServiceSpecJson, after: ServiceSpecJson): Sp
     const values = [old[field], next[field]]
     if (isDeepStrictEqual(old[field], next[field]) || values.every(isEmpty)) return []
     if (field === 'Env') return [envChange(old[field] as string[] | undefined, next[field] as string[] | undefined)]
+    if (field === 'Labels' || field === 'Container labels')
+      return [{ field, removed: labelsOnlyIn(old[field], next[field]), added: labelsOnlyIn(next[field], old[field]) }]
     const [a = [], b = []] = values.map((value) => (isEmpty(value) ? [] : SHOWN[field]?.(value as never)))
     return [{ field, removed: without(a, b).map(redactSecrets), added: without(b, a).map(redactSecrets) }]
   })
@@ -81,8 +82,11 @@ const without = (all: readonly string[], others: readonly string[]): string[] =>
 const isEmpty = (value: unknown): boolean =>
   !value || (typeof value === 'object' && Object.values(value).every((v) => v !== '' && v !== 0 && isEmpty(v)))
 
-function labels(all: Readonly<Record<string, string>>): string[] {
-  return Object.entries(all).map(([key, value]) => `${key}=${value}`)
+/** Returns the labels that the others lack or have with another value. They are compared before their values are hidden. */
+function labelsOnlyIn(labels: unknown, others: unknown): string[] {
+  return Object.entries((labels ?? {}) as Record<string, string>)
+    .filter(([key, value]) => (others as Json | undefined)?.[key] !== value)
+    .map(([key, value]) => `${key}=${visibleValue(key, value)}`)
 }
 
 /** "Limits.MemoryBytes=1024" for each value. */

@@ -8,6 +8,7 @@ import { redactSecrets } from '../../common/redact.js'
 import { AUTOSCALE_LABEL } from '../../common/rules/autoscale.js'
 import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import type { NodeView, ProblemView, RollbackView, ServiceView, TaskView } from '../protocol.js'
+import { visibleLabels } from './labels.js'
 import { mountText, portText, replacesTasks, specChanges } from './spec-changes.js'
 
 /** In ms since the epoch; 0 if the time is absent or Go's zero time. */
@@ -20,9 +21,6 @@ function withoutDigest(image: string): string {
   return hasTag || digest === undefined ? name : `${name}@${digest.slice(0, 'sha256:'.length + 12)}`
 }
 
-const redactedLabels = (labels: Readonly<Record<string, string>> = {}): Record<string, string> =>
-  Object.fromEntries(Object.entries(labels).map(([key, value]) => [key, redactSecrets(value)]))
-
 export const nodeView = (n: NodeJson): NodeView => ({
   id: n.ID,
   hostname: n.Spec.Name || n.Description.Hostname || n.ID,
@@ -34,7 +32,7 @@ export const nodeView = (n: NodeJson): NodeView => ({
   cpus: Number(n.Description.Resources?.NanoCPUs ?? 0) / 1e9,
   memoryBytes: Number(n.Description.Resources?.MemoryBytes ?? 0),
   engineVersion: n.Description.Engine?.EngineVersion ?? '',
-  labels: redactedLabels(n.Spec.Labels),
+  labels: visibleLabels(n.Spec.Labels),
   ...(n.Description.Disk && {
     disk: {
       totalBytes: n.Description.Disk.TotalBytes,
@@ -63,7 +61,7 @@ export function serviceView(s: ServiceJson): ServiceView {
     mode,
     replicas: mode === 'replicated' ? (s.Autoscale?.Replicas ?? Mode.Replicated?.Replicas ?? 0) : null,
     ports: (s.Endpoint?.Ports ?? []).map(portText),
-    labels: redactedLabels(Labels),
+    labels: visibleLabels(Labels),
     secrets: (TaskTemplate?.ContainerSpec?.Secrets ?? []).map((secret) => secret.SecretName),
     configs: (TaskTemplate?.ContainerSpec?.Configs ?? []).map((config) => config.ConfigName),
     mounts: (TaskTemplate?.ContainerSpec?.Mounts ?? []).map((mount) => redactSecrets(mountText(mount))),

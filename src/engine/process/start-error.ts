@@ -43,8 +43,15 @@ export function buildCommandError(caught: unknown, program: string): ShoalError 
   return invalid('execFailed', message, { ...error.fields, exitCode }, { cause: caught })
 }
 
-function execFailure(error: ShoalError, program: string): { readonly exitCode: number; readonly text: string } {
+/**
+ * Returns a program's name for a message. A whole command line in its place, as in `["redis-server --requirepass x"]`, may have
+ * a password, so it ends at the first space or "=".
+ */
+const programName = (command: string): string => command.replace(/(?<=\S)([\s=]).*/s, '$1...')
+
+function execFailure(error: ShoalError, command: string): { readonly exitCode: number; readonly text: string } {
   const { stage, errno, path, syscall, detail } = error.fields as Record<string, string>
+  const program = programName(command)
   if (stage === 'exec') {
     if (errno === 'ENOENT')
       return {
@@ -60,6 +67,9 @@ function execFailure(error: ShoalError, program: string): { readonly exitCode: n
       return { exitCode: EXIT_CANNOT_INVOKE, text: `exec: "${program}": stat ${program}: not a directory` }
     if (errno === 'ENOEXEC') return { exitCode: EXIT_CANNOT_INVOKE, text: `exec ${program}: exec format error` }
   }
+  // The runtime's own text quotes the command, or a part of it.
+  if (program !== command && (stage === 'exec' || detail?.includes(command)))
+    return { exitCode: EXIT_START_FAILED, text: `exec: "${program}": ${errno || 'cannot be executed'}` }
   const what = detail || [syscall, path, errno].filter(Boolean).join(' ')
   return { exitCode: EXIT_START_FAILED, text: stage ? `${stage}: ${what}` : what }
 }

@@ -1,8 +1,9 @@
 import { type Alert, type AlertEvent, AlertFormat, type AlertReceiver, type EmailSettings } from '#proto'
 import { humanDuration, timeText } from '../../common/index.js'
-import { printable, truncated } from '../../common/printable.js'
+import { printable } from '../../common/printable.js'
 import { type IncidentItem, problemText } from '../../common/rules/incidents.js'
 import { millis } from '../objects/index.js'
+import { shortText } from './shorten.js'
 
 /** The size of a message's text in bytes. ntfy turns a body of more than 4096 into an attachment. */
 const TEXT_BYTES_MAX = 3600
@@ -20,6 +21,8 @@ const SUPPRESS_EMBEDS = 1 << 2
 /** What one message says. Without events, sent or dropped, it is a test. */
 export interface Notification {
   readonly clusterId: string
+  /** Empty or absent unless the operator has named the cluster. */
+  readonly clusterName?: string
   /** The host name of the manager that sends it. */
   readonly manager: string
   readonly events: readonly NotifiedEvent[]
@@ -65,6 +68,13 @@ const MARKDOWN = /[@*~`$]|\][(:[]|:\/\/|www\.|\b_|\B#\w|\B:[\w+-]+:/i
 
 const statusOf = ({ resolvedAt }: NotifiedEvent): string => (resolvedAt ? 'resolved' : 'firing')
 
+/** The kinds of alerts that report no failure. */
+const GOOD_NEWS: readonly (string | undefined)[] = ['image_updated', 'image_available']
+
+/** The word by which a title counts an event. */
+const titleStatusOf = (event: NotifiedEvent): string =>
+  GOOD_NEWS.includes(event.alert?.kind) ? 'info' : statusOf(event)
+
 /** How a format escapes text, and how much of it fits into a message. */
 interface TextFormat {
   readonly escape: (text: string) => string
@@ -90,7 +100,7 @@ export const eventsInMessage = (receiver: AlertReceiver, { events }: Notificatio
 
 /** The event with as little text as still names the problem. */
 export const shortened = ({ alert, resolvedAt }: NotifiedEvent): NotifiedEvent => ({
-  alert: alert && { ...alert, cause: truncated(alert.cause, SHORT_CAUSE_LENGTH), remedy: 'see shoal status' },
+  alert: alert && { ...alert, cause: shortText(alert.cause, SHORT_CAUSE_LENGTH), remedy: 'see shoal status' },
   resolvedAt,
 })
 
@@ -100,7 +110,10 @@ export function requestFor(receiver: AlertReceiver, notification: Notification):
   if (!email) return webhookRequest(receiver, notification)
   const body = textOf(notification, PLAIN)
   // A command that is cut off can be another valid command.
-  const summary = printable(body.split('\n')[0]!, SUBJECT_SUMMARY_LENGTH).replace(/`?\bshoal .*\u2026$/, '…')
+  const summary = shortText(printable(body.split('\n')[0]!), SUBJECT_SUMMARY_LENGTH).replace(
+    /`?\bshoal(?: .*)?\u2026$/,
+    '…',
+  )
   const events = notification.events.map(({ sequence, alert }) => [sequence, alert?.key, alert?.since])
   return {
     url: email.serverUrl,
@@ -128,11 +141,12 @@ export function webhookRequest(receiver: AlertReceiver, notification: Notificati
   const title = titleOf(notification) + (format === AlertFormat.ALERT_JSON ? '' : urgencyOf(notification))
   const text = textOf(notification, textFormatOf(receiver))
   if (format === AlertFormat.ALERT_NTFY) {
+    const isWarning = isFiring && !(events.length > 0 && events.every((e) => titleStatusOf(e) !== 'firing'))
     const headers = {
       'content-type': 'text/plain; charset=utf-8',
       title,
-      priority: hasCriticalAlert(notification) ? 'urgent' : isFiring ? 'high' : 'default',
-      tags: isFiring ? 'warning' : 'white_check_mark',
+      priority: hasCriticalAlert(notification) ? 'urgent' : isWarning ? 'high' : 'default',
+      tags: isWarning ? 'warning' : 'white_check_mark',
     }
     return { url, headers, body: text }
   }
@@ -185,12 +199,12 @@ function eventJson(event: NotifiedEvent): object {
 }
 
 /** Only ASCII, since it is a header too. */
-function titleOf({ events, clusterId, dropped }: Notification): string {
-  const counts = ['firing', 'resolved'].flatMap((status) => {
-    const count = events.filter((e) => statusOf(e) === status).length
+function titleOf({ events, clusterId, clusterName, dropped }: Notification): string {
+  const counts = ['firing', 'resolved', 'info'].flatMap((status) => {
+    const count = events.filter((e) => titleStatusOf(e) === status).length
     return count > 0 ? `${status.toUpperCase()}:${count}` : []
   })
-  return `[${counts.join(', ') || (dropped > 0 ? `DROPPED:${dropped}` : 'TEST')}] Shoal cluster ${clusterId.slice(0, 12)}`
+  return `[${counts.join(', ') || (dropped > 0 ? `DROPPED:${dropped}` : 'TEST')}] Shoal cluster ${clusterName || clusterId.slice(0, 12)}`
 }
 
 function textOf({ events, dropped, manager }: Notification, format: TextFormat): string {
@@ -208,7 +222,7 @@ function eventLines(events: readonly NotifiedEvent[], format: TextFormat): strin
   for (const event of events) {
     let text = eventText(event)
     while (format.sizeOf(format.escape(text)) >= format.sizeMax)
-      text = truncated(text, Math.floor([...text].length * 0.9))
+      text = shortText(text, Math.floor([...text].length * 0.9))
     const line = format.escape(text)
     size += format.sizeOf(line) + 1
     if (size > format.sizeMax) break

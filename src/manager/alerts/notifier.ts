@@ -1,6 +1,7 @@
 import { AlertAcknowledgement, type AlertReceiver, type AlertState, type Incident } from '#proto'
 import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { isPast } from '../../common/rules/incidents.js'
 import { clusterMs } from '../objects/index.js'
 import { type ClusterStatus, COMMITS_FAILING } from '../problems/index.js'
 import type { Store } from '../store/index.js'
@@ -38,7 +39,7 @@ export interface NotifierModules {
   readonly probeCommit?: () => Promise<boolean>
   /** Records a delivery at whichever manager leads now. */
   readonly acknowledge: (ack: AlertAcknowledgement) => Promise<void>
-  readonly origin: () => Pick<Notification, 'clusterId' | 'manager'>
+  readonly origin: () => Pick<Notification, 'clusterId' | 'clusterName' | 'manager'>
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -90,12 +91,14 @@ export class AlertNotifier {
     const ending = endingAlerts(state.firing, this.#incidents, clusterMs(store.now()))
     for (const receiver of state.receivers) {
       const events = pendingEvents(state, receiver)
-      // A request for action waits until it is known whether its problem has ended.
-      if (events.some(({ alert, resolvedAt }) => !resolvedAt && alert!.needsOperator && ending.has(alert!.key)))
-        continue
+      // A critical alert or a request for action waits until it is known whether its problem has ended.
+      const urgent = events.filter(
+        ({ alert, resolvedAt }) => !resolvedAt && (alert!.needsOperator || isCritical(alert)),
+      )
+      if (urgent.some(({ alert }) => !isPast(alert!) && ending.has(alert!.key))) continue
       const mayBeInFlight = clock.monotonic() < (this.#inherited.get(receiver.id)?.untilMs ?? 0)
       if (!mayBeInFlight && events.length > 0)
-        sender.attempt(receiver, 'webhook', () => this.#deliver(state, receiver), MESSAGE_INTERVAL_MS)
+        sender.attempt(receiver, 'webhook', () => this.#deliver(state, receiver, ending), MESSAGE_INTERVAL_MS)
     }
   }
 
@@ -174,11 +177,15 @@ export class AlertNotifier {
       .catch((e: unknown) => logger.debug('failed to store delivery error', { error: ShoalError.from(e).message }))
   }
 
-  async #deliver(state: AlertState, receiver: AlertReceiver): Promise<void> {
+  async #deliver(state: AlertState, receiver: AlertReceiver, ending: ReadonlySet<string>): Promise<void> {
     const { sender, origin, acknowledge, clock, logger } = this.modules
     const events = pendingEvents(state, receiver)
     const { id: receiverId, dropped } = receiver
-    const notification = { ...origin(), events: events.map((event) => updatedEvent(event, state.firing)), dropped }
+    const notification = {
+      ...origin(),
+      events: events.map((event) => updatedEvent(event, state.firing, ending)),
+      dropped,
+    }
     const count = await this.#delivery.send(receiver, notification).catch((e: unknown) => {
       if (!sender.signal.aborted) this.#recordError(receiverId, ShoalError.from(e).message)
       throw e

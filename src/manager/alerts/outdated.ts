@@ -1,15 +1,17 @@
 // What a delayed message says about alerts that are no longer true. Pure.
 import { type Alert, AlertAudience, type AlertEvent, type Incident } from '#proto'
-import { isPast } from '../../common/rules/incidents.js'
+import { isOutage, isPast } from '../../common/rules/incidents.js'
 import { clusterMs } from '../objects/index.js'
 import { membersOf, RESOLVE_DELAY_MS } from '../problems/index.js'
 import { withoutReminder } from './events.js'
 import type { NotifiedEvent } from './message.js'
 import { GROUP_WAIT_MS } from './options.js'
 
-/** Returns a queued event as it is to be sent while these alerts are firing. */
-export function updatedEvent(queued: AlertEvent, firing: readonly Alert[]): NotifiedEvent {
-  const event = firing.some(({ needsOperator }) => needsOperator) ? queued : withoutReminder(queued)
+/** Returns a queued event as it is to be sent while these alerts are firing. `ending`: the result of `endingAlerts`. */
+export function updatedEvent(queued: AlertEvent, firing: readonly Alert[], ending: ReadonlySet<string>): NotifiedEvent {
+  const present = firing.filter(({ key }) => !ending.has(key))
+  const isStillDown = present.some(isOutage) && present.some(({ needsOperator }) => needsOperator)
+  const event = isStillDown ? queued : withoutReminder(queued)
   const alert = event.alert!
   if (event.resolvedAt || (isPast(alert) && !alert.needsOperator)) return event
   const own = firing.find(({ key }) => key === alert.key)

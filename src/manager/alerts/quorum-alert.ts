@@ -58,7 +58,7 @@ export interface QuorumAlertModules {
   readonly store: Pick<Store, 'view'>
   readonly raft: Pick<RaftNode, 'status'>
   readonly sender: Sender
-  readonly origin: () => Pick<Notification, 'clusterId' | 'manager'>
+  readonly origin: () => Pick<Notification, 'clusterId' | 'clusterName' | 'manager'>
   /** <data-root>/swarm */
   readonly dir: string
   /** Keeps the announced alerts for the next manager of this process, in case the file cannot be written. */

@@ -32,7 +32,7 @@ export interface ReceiverModules extends LeaderCallModules {
   readonly store: Store
   readonly sender: Sender
   readonly status: Pick<StatusSource, 'read'>
-  readonly origin: () => Pick<Notification, 'clusterId' | 'manager'>
+  readonly origin: () => Pick<Notification, 'clusterId' | 'clusterName' | 'manager'>
 }
 
 /** The receivers of alerts, and the silences. URLs and passwords are encrypted on the managers' disks as secrets are, and never returned. */

@@ -114,6 +114,8 @@ export interface ApiModules extends LeaderCallModules {
   readonly connectToNode: (nodeId: string, signal: AbortSignal) => Promise<Duplex>
   /** The image that nodes have under a name; `digest` is empty if none has one. */
   readonly lookUpImage: (reference: string) => Promise<FindImageResponse>
+  /** Lets these nodes fetch an image that none of their tasks needs. */
+  readonly permitImage: (reference: string, nodeIds: readonly string[]) => Promise<void>
   /** On the leader: what these nodes, or with null all, have of an image. */
   readonly queryNodesForImage: (
     nodeIds: readonly string[] | null,

@@ -9,6 +9,7 @@ import {
   survives,
 } from '../../common/api/forecast.js'
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
+import { isOfProject } from '../../common/rules/listening.js'
 import { commitObstacle } from '../failover/quorum.js'
 import {
   hasSameContainer,
@@ -243,7 +244,9 @@ function obstaclesTo(
           reason(
             'restart_policy',
             'its restart policy allows no new task',
-            `run \`shoal service update --restart-condition any ${serviceName(service)}\``,
+            isOfProject(service.spec?.task)
+              ? 'set `restart: always` in the Compose file, and deploy again'
+              : `run \`shoal service update --restart-condition any ${serviceName(service)}\``,
           ),
         ]
   const isProven = isJob(service) || [task, ...ready].some((other) => hasSameContainer(other, next))

@@ -12,6 +12,7 @@ import {
   type Timestamp,
   UpdateOrder,
 } from '#proto'
+import { isOfProject } from '../../common/rules/listening.js'
 import { matchingNodes } from './constraints.js'
 import { desiredReplicas } from './replicas.js'
 import type { ReadView, StoreEvent } from './store-contract.js'
@@ -160,7 +161,10 @@ export class DisruptionBudget {
     if (changesNothing || available >= this.#minimum) return null
     const name = this.service.spec?.annotations?.name
     const cause = `service ${name} would have ${available} available ${available === 1 ? 'task' : 'tasks'}, and ${MIN_AVAILABLE_LABEL} requires ${this.#minimum}`
-    const remedy = `for the others, see shoal service ps ${name}, or override with shoal service update --label-add ${MIN_AVAILABLE_LABEL}=${available} ${name}`
+    const override = isOfProject(this.service.spec?.task)
+      ? `set the label ${MIN_AVAILABLE_LABEL}=${available} in the Compose file, and deploy again`
+      : `override with shoal service update --label-add ${MIN_AVAILABLE_LABEL}=${available} ${name}`
+    const remedy = `for the others, see shoal service ps ${name}, or ${override}`
     const isTransient = ready >= this.#minimum || keepsSlots
     return { serviceId: this.service.id, cause, remedy, message: `${cause}: ${remedy}`, isTransient }
   }

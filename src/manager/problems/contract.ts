@@ -23,6 +23,11 @@ export interface Problem extends Remedy {
   readonly cause: string
   /** Set if it only states the effect of another problem of its subject. It then gets the remedy of that cause. */
   readonly inheritsRemedy?: boolean
+  /**
+   * Set if an update of its service may be the cause, so that its remedy may get a rollback (rollback-advice.ts). `workedUntilMs`:
+   * if known, the cluster time since which all versions have failed.
+   */
+  readonly suspectedUpdate?: { readonly workedUntilMs?: number }
   /** Whether the `criticalIf` of its kind holds. */
   readonly isCritical?: boolean
   /** The keys of problems that would explain this one. It belongs to the incident of the first that exists. */

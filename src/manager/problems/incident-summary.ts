@@ -1,12 +1,22 @@
 // What an incident has cost: what was down, from when until when, and what became of the data. Pure.
 
-import { FormerCopyReason, type Incident, IncidentOutage, type Volume } from '#proto'
+import { FormerCopyReason, type Incident, IncidentOutage, TaskState, type Volume } from '#proto'
 import { secondsText, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { isHostFailure, listText, problemText, subjectText } from '../../common/rules/incidents.js'
 import { PROBLEMS } from '../../common/rules/problem-kinds.js'
-import { clusterMs, isLostNode, isRunning, millis, stackOf, volumeJobId } from '../objects/index.js'
+import {
+  clusterMs,
+  isFromEarlierBoot,
+  isLostNode,
+  isRunning,
+  millis,
+  stackOf,
+  stateOf,
+  volumeJobId,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import type { Problem } from './contract.js'
 import type { Evaluation, IncidentAssignment, Present } from './incident-state.js'
 import { nodeName } from './node-rules.js'
 import { POWER_FAILURE_KEY } from './power-failure.js'
@@ -27,6 +37,9 @@ const ACTIONS_MAX = 50
 const LINES_MAX = 4
 const TEXT_LENGTH_MAX = 250
 
+/** The outcome of an outage during which the service's task never stopped. */
+const KEPT_RUNNING = 'kept running'
+
 const nameOf = (outage: IncidentOutage): string => `${outage.subjectType} ${outage.subjectName}`
 
 export const isDown = ({ outages }: Incident): boolean => outages.some(({ untilMs }) => !untilMs)
@@ -41,6 +54,14 @@ const isOutageNow = ({ problem, member }: Present): boolean =>
   member.severity === 'critical' &&
   PROBLEMS[problem.kind].isOutage === true &&
   (problem.kind !== 'crash_loop' || problem.shortage !== undefined)
+
+/** Whether the problem is that of a new service, which is not down before it has run. */
+function isFirstStart({ kind, subject, needsOperator, taskId }: Problem, view: ReadView): boolean {
+  const service = kind === 'tasks_missing' && !needsOperator && !taskId ? view.byName('service', subject.name) : null
+  if (!service || service.stableSpec) return false
+  for (const task of view.iterateTasksOfService(service.id)) if (stateOf(task) >= TaskState.TASK_RUNNING) return false
+  return true
+}
 
 /** Begins and ends the outages of the incidents. One that lasts follows its problem to another incident. */
 export function recordOutages(
@@ -74,7 +95,7 @@ export function recordOutages(
     begin(incidents.get(POWER_FAILURE_KEY)!, 'service', name, powerFailure!.beganMs)
   const lasting = new Set<IncidentOutage | undefined>()
   for (const { problem, member, cause, incidentKey } of [...present.values()].filter(isOutageNow)) {
-    if (lasting.has(recent.get(subjectText(problem))?.outage)) continue
+    if (lasting.has(recent.get(subjectText(problem))?.outage) || isFirstStart(problem, view)) continue
     const isWithNode = cause?.lastSeenMs && nowMs - (cause.sinceMs ?? 0) <= WITH_NODE_MS
     // A gateway needs some failed requests to notice that the domain's service is down.
     const ofService = cause && problem.subject.type === 'domain' ? recent.get(subjectText(cause)) : undefined
@@ -83,10 +104,27 @@ export function recordOutages(
     const fromMs = Math.min(sinceMs, isWithNode ? cause.lastSeenMs : (ofService?.outage.fromMs ?? nowMs))
     lasting.add(begin(incidents.get(incidentKey)!, problem.subject.type, problem.subject.name, fromMs))
   }
-  for (const { outages } of incidents.values())
+  for (const { key, outages } of incidents.values())
     for (const outage of outages)
-      if (!outage.untilMs && !lasting.has(outage))
-        Object.assign(outage, { untilMs: nowMs, outcome: outcomeOf(outage, view) })
+      if (!outage.untilMs && !lasting.has(outage)) {
+        const outcome = isHostFailure(key) && hasKeptRunning(outage, key, view) ? KEPT_RUNNING : outcomeOf(outage, view)
+        Object.assign(outage, { untilMs: nowMs, outcome })
+      }
+}
+
+/** Whether a task from before the outage still runs on the node that has failed, so that only the node's daemon or connection was lost. */
+function hasKeptRunning(
+  { subjectType, subjectName, fromMs }: IncidentOutage,
+  incidentKey: string,
+  view: ReadView,
+): boolean {
+  const service = subjectType === 'service' && view.byName('service', subjectName)
+  if (!service) return false
+  return view
+    .tasksOfService(service.id)
+    .filter(({ nodeId }) => nodeFailure(nodeId).includes(incidentKey) && !isLostNode(view.get('node', nodeId)))
+    .filter((task) => !isFromEarlierBoot(task, view.get('node', task.nodeId)))
+    .some((task) => isRunning(task) && millis(task.status!.timestamp) < fromMs)
 }
 
 function outcomeOf({ subjectType, subjectName }: IncidentOutage, view: ReadView): string {
@@ -136,7 +174,8 @@ export function recordActions(
       const isRestored = restores.some((run) => !run.error && (!run.ended || millis(run.ended) >= incident.beganMs))
       // With an older manager, the volume records no former copies.
       if (volume.copyId !== copyId || isRestored) note(incident, key, replacedText(view, name))
-      else if (!isLostNode(view.get('node', volume.home)))
+      // A host on which a task has kept running has not lost power.
+      else if (!isLostNode(view.get('node', volume.home)) && !incident.outages.some((o) => o.outcome === KEPT_RUNNING))
         note(
           incident,
           key,
@@ -200,6 +239,8 @@ function outageLines(outages: readonly IncidentOutage[]): string[] {
     const { fromMs, untilMs, downMs, count, outcome } = group[0]!
     const subjects = `${printable(listText(group.map(nameOf)))} ${group.length > 1 ? 'were' : 'was'}`
     const duration = `${secondsText(downMs)}${count > 1 ? ` in ${count} outages` : ''}`
+    if (outcome === KEPT_RUNNING)
+      return `${subjects} not reachable by the managers for ${duration}, ${periodText(fromMs, untilMs)}, but kept running`
     return `${subjects} down for ${duration}, ${periodText(fromMs, untilMs)}${outcome && `, then ${outcome}`}`
   })
   const others = sorted.length - groups.flat().length

@@ -19,6 +19,7 @@ import {
   type PowerFailure,
 } from './power-failure.js'
 import { problemKey } from './problem-key.js'
+import { remedyWithRollback } from './rollback-advice.js'
 import { ServiceCache } from './service-cache.js'
 import { withSilences } from './silences.js'
 import { commitProblems, quorumProblems, swarmProblems } from './swarm-rules.js'
@@ -253,6 +254,7 @@ export class StatusMonitor implements StatusSource {
     const { incidents, present, work } = nextIncidents(this.#incidents, { problems, view, now, powerFailure })
     this.#incidents = incidents
     const offsetMs = this.modules.clock.monotonic() - clusterMs(now)
+    const observed = [...present.values()]
     return problems.concat(present.get(POWER_FAILURE_KEY)?.problem ?? []).map((problem) => {
       const { member, incidentKey, cause } = present.get(problemKey(problem))!
       const handledBy = work.get(member.key)
@@ -261,7 +263,7 @@ export class StatusMonitor implements StatusSource {
         ...problem,
         ...(handledBy && !handledBy.isByOperator
           ? remedy(`no action needed: ${handledBy.message}`)
-          : { remedy: source.remedy, remedySteps: source.remedySteps }),
+          : remedyWithRollback(view, { ...present.get(problemKey(source))!, problem: source }, observed)),
         ...(handledBy && { work: handledBy }),
         key: member.key,
         severity: severityOf(problem),

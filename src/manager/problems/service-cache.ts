@@ -3,16 +3,12 @@ import { forEachInSteps, runAtOnce, type Steps } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
   attemptOf,
-  clusterMs,
-  hasRollback,
-  isDeploying,
   isGlobal,
   isLostNode,
   isOfEarlierRun,
   isWanted,
   serviceCondition,
   serviceStatus,
-  stackOf,
   stateOf,
   unreachableTasks,
 } from '../objects/index.js'
@@ -66,10 +62,6 @@ export class ServiceCache {
         this.#restarts.delete(event.object.id)
         this.#conditions.delete(event.object.id)
         this.#tasks.delete(event.object.id)
-      } else if (event.kind === 'deployment') {
-        const { stack, state } = event.object
-        if (event.old?.state === state) continue
-        for (const service of view.list('service')) if (stackOf(service.spec) === stack) this.#invalidate(service.id)
       } else if (event.kind === 'node') {
         const { old, object, action } = event
         hasNodeChanged = true
@@ -148,10 +140,7 @@ export class ServiceCache {
         tasksByNode: new Map(tasks.runningByNode),
         restarts: this.#restarts.get(service.id) ?? 0,
       },
-      problems: serviceProblems(
-        { service, status, slots, condition, isRollbackUnsafe: isRollbackUnsafe(view, service) },
-        { nowMs, nodeName: nameOfNode, isLost },
-      ),
+      problems: serviceProblems({ service, status, slots, condition }, { nowMs, nodeName: nameOfNode, isLost }),
     }
   }
 
@@ -168,15 +157,4 @@ export class ServiceCache {
     if (!previous || attemptOf(previous, task.jobIteration !== null).state !== 'exited') return
     this.#restarts.set(task.serviceId, (this.#restarts.get(task.serviceId) ?? 0) + 1)
   }
-}
-
-/** A rehearsed deploy undoes a failure by itself. After a deploy's rollback, the service's previous specification is the one that has failed. */
-function isRollbackUnsafe(view: ReadView, { spec, updateStatus }: Service): boolean {
-  const updatedMs = clusterMs(updateStatus?.startedAt)
-  return view.list('deployment').some((deployment) => {
-    const { stack, project, meta } = deployment
-    if (stack !== stackOf(spec)) return false
-    if (isDeploying(deployment)) return Boolean(project?.rehearsal) || hasRollback(deployment)
-    return hasRollback(deployment) && clusterMs(meta?.createdAt) <= updatedMs && updatedMs <= clusterMs(meta?.updatedAt)
-  })
 }

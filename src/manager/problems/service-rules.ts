@@ -1,23 +1,11 @@
-import {
-  JobResult,
-  MountType,
-  RestartCondition,
-  type Service,
-  type ServiceSpec,
-  type ServiceStatus,
-  type Task,
-  TaskState,
-  UpdateState,
-} from '#proto'
-import { listOf } from '../../common/list-of.js'
+import { JobResult, RestartCondition, type Service, type ServiceStatus, type Task, TaskState } from '#proto'
 import { closedPortText } from '../../common/rules/listening.js'
-import { discarding, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
+import { remedy, step } from '../../common/rules/remedy.js'
 import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import { isStartingUp, isStartupOverdue, startupText } from '../../common/rules/startup.js'
 import {
   closedDomainPort,
   createdMs,
-  equal,
   isAddressJob,
   isGlobal,
   isJob,
@@ -28,7 +16,6 @@ import {
   isUpdating,
   isWanted,
   millis,
-  networksOf,
   stateOf,
   statusMs,
   TIMED_OUT_MESSAGE,
@@ -56,8 +43,6 @@ export interface ServiceState {
   readonly slots: readonly (readonly Task[])[]
   /** The condition of all slots, even if `slots` is only a sample. */
   readonly condition: ServiceCondition
-  /** Whether a rollback of the service would interfere with a deploy, or bring back what a deploy has undone. */
-  readonly isRollbackUnsafe: boolean
 }
 
 type Finding = Omit<Problem, 'subject' | 'taskId'> & { readonly task?: Task | undefined }
@@ -72,8 +57,6 @@ const BEFORE_START: ReadonlyMap<TaskState, string> = new Map([
   [TaskState.TASK_READY, 'waiting for the restart delay, for a dependency, or for the previous task to stop'],
   [TaskState.TASK_STARTING, 'waiting for the container to start and pass its health check'],
 ])
-
-const ROLLBACK_STATES = [UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_PAUSED, UpdateState.ROLLBACK_COMPLETED]
 
 /** The problems of one service. */
 export function serviceProblems(state: ServiceState, context: HistoryContext): Problem[] {
@@ -114,44 +97,6 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
   })
 }
 
-/** The arguments of the rollback that brings back the last specification that worked, if a plain rollback would not. */
-function stableRollback(service: Service): string[] | null {
-  const { stableSpec, spec, previousSpec } = service
-  if (!stableSpec || [spec, previousSpec].some((other) => equal(other?.task, stableSpec.task))) return null
-  return ['--stable', serviceName(service)]
-}
-
-/**
- * The step that undoes an update, or null if there is nothing to return to. After a rollback, the previous specification
- * is the one that was undone.
- */
-function rollbackStep(lead: string, { service, isRollbackUnsafe }: ServiceState): RemedyStep | null {
-  if (isRollbackUnsafe) return null
-  const { spec, previousSpec, updateStatus } = service
-  const state = updateStatus?.state
-  const canUndo =
-    previousSpec !== null &&
-    !ROLLBACK_STATES.some((other) => other === state) &&
-    (state === UpdateState.UPDATE_PAUSED ||
-      !equal(previousSpec.task, spec?.task) ||
-      !equal(networksOf(previousSpec), networksOf(spec)))
-  const stable = stableRollback(service)
-  if (!stable && !canUndo) return null
-  const rollback = step`${lead} shoal service rollback ${stable ?? serviceName(service)}`
-  const dropped = droppedVolumes(spec, stable ? service.stableSpec : previousSpec)
-  return dropped.length > 0
-    ? discarding(`the writes to ${listOf(dropped)}, since that version mounts other data`, rollback)
-    : rollback
-}
-
-/** The named volumes that a service writes to, and would not mount with the other specification. */
-function droppedVolumes(spec: ServiceSpec | null, other: ServiceSpec | null): string[] {
-  const [present, wanted] = [spec, other].map((s) => s?.task?.container?.mounts ?? [])
-  return present!
-    .filter(({ type, source, readonly }) => type === MountType.VOLUME && source !== '' && !readonly)
-    .flatMap(({ source }) => (wanted!.some((mount) => mount.source === source) ? [] : `volume ${source}`))
-}
-
 function pausedUpdate(state: ServiceState, history: TaskHistory): Finding[] {
   const { service } = state
   if (!isPaused(service)) return []
@@ -167,8 +112,8 @@ function pausedUpdate(state: ServiceState, history: TaskHistory): Finding[] {
         projectOf(service)
           ? step`correct the project and repeat shoal deploy`
           : step`correct the service with shoal service update ${serviceName(service)}`,
-        rollbackStep('or', state),
       ),
+      suspectedUpdate: {},
       task: failure?.task,
     },
   ]
@@ -244,7 +189,8 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   const crashing = (cause: Cause, prefix = ''): Finding => ({
     kind: CRASH_LOOP,
     cause: prefix + cause.text,
-    ...remedy(step`see shoal service logs ${name}`, rollbackStep('to undo an update:', state)),
+    ...remedy(step`see shoal service logs ${name}`),
+    suspectedUpdate: {},
     isCritical,
     task: cause.task,
   })
@@ -252,7 +198,7 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
     kind: 'tasks_missing',
     cause: count + text,
     ...remedy(
-      isFinal ? step`to start it again: shoal service update --force ${name}` : step`see shoal service explain ${name}`,
+      isFinal ? step`to start it again: shoal service restart ${name}` : step`see shoal service explain ${name}`,
     ),
     task,
     shortage,

@@ -2,7 +2,6 @@ export { admitErrorLimit, type ErrorLimitResult, errorLimitOf, errorLimitResult 
 export { failingRoutesOf } from './failing-routes.js'
 export { ReleaseMonitor } from './monitor.js'
 export { releaseProblems } from './problems.js'
-export { dataRollbackAdvice, latestPointOf } from './rollback-advice.js'
 export {
   expectedPorts,
   type ObservedService,

@@ -1,32 +1,11 @@
-import {
-  type Mount,
-  MountType,
-  ReleaseState,
-  type Service,
-  type ServiceRelease,
-  type ServiceSpec,
-  type StackRevision,
-} from '#proto'
-import { printable } from '../../common/printable.js'
-import { discarding, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
-import { isEquivalent } from '../../common/rules/spec-normal-form.js'
-import {
-  clusterMs,
-  desiredReplicas,
-  hasSucceeded,
-  ranUntilReplaced,
-  specName,
-  stackOf,
-  stackRevisions,
-} from '../objects/index.js'
+import { ReleaseState, type Service, type ServiceRelease } from '#proto'
+import { remedy, step } from '../../common/rules/remedy.js'
+import { clusterMs, desiredReplicas, specName, stackOf, stackRevisions } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { revisionOfVersion } from '../problems/rollback-advice.js'
 import type { ReadView } from '../store/index.js'
 import { errorLimitOf, errorsText, limitText } from './error-limit.js'
-import { dataRollbackAdvice } from './rollback-advice.js'
 import { rateOf, totalOf } from './statistics.js'
-
-/** How many mounts a remedy names. */
-const NAMES_MAX = 5
 
 /** Services whose release fails too many requests. */
 export const releaseProblems: ProblemRule = (view) =>
@@ -42,19 +21,10 @@ function isInUse(release: ServiceRelease, service: Service): boolean {
   return clusterMs(service.updateStatus?.startedAt ?? release.startedAt) === clusterMs(release.startedAt)
 }
 
-/** Whether two specifications have the same tasks, apart from restarts and credentials. */
-function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
-  const compared = ({ task }: ServiceSpec): object => ({
-    ...task,
-    forceUpdate: 0,
-    container: { ...task?.container, pullOptions: null },
-  })
-  return isEquivalent(compared(a), compared(b))
-}
-
 function problemOf(view: ReadView, release: ServiceRelease, service: Service): Problem {
   const name = specName(service.spec)
-  const { current, target } = revisionsOf(view, release, service.spec!)
+  const revisions = stackRevisions(view).filter(({ stack }) => stack === stackOf(service.spec))
+  const current = revisionOfVersion(revisions, service.spec!)
   const domains = view
     .list('domain')
     .filter(({ routes }) => routes.some((route) => (route.access ?? route).serviceId === service.id))
@@ -70,77 +40,11 @@ function problemOf(view: ReadView, release: ServiceRelease, service: Service): P
     isAboveBaseline && totalOf(release.baseline!) > 0
       ? `; earlier versions failed ${errorsText(release.baseline!)}`
       : ''
-  const rollback = rollbackStep(view, release, service, target)
   return {
     kind: 'release_failing',
     subject: { type: 'service', name },
     cause: `has failed ${counts}${where} with ${since}${limit}${before}`,
-    ...remedy(
-      step`see shoal service logs ${name}`,
-      'then correct the service or what it depends on',
-      rollback,
-      dataRollbackAdvice(view, target),
-    ),
+    ...remedy(step`see shoal service logs ${name}`, 'then correct the service or what it depends on'),
+    suspectedUpdate: release.failingPredecessor ? { workedUntilMs: clusterMs(release.baselineEndedAt) } : {},
   }
-}
-
-/** Finds the stack's revision that has introduced the service's tasks, and the last one before the errors. */
-function revisionsOf(
-  view: ReadView,
-  release: ServiceRelease,
-  spec: ServiceSpec,
-): Record<'current' | 'target', StackRevision | undefined> {
-  const revisions = stackRevisions(view).filter(({ stack }) => stack === stackOf(spec))
-  const specIn = ({ services }: StackRevision): ServiceSpec | undefined =>
-    services.find((other) => specName(other) === specName(spec))
-  const differs = (revision: StackRevision): boolean => !specIn(revision) || !hasSameTasks(specIn(revision)!, spec)
-  const target = revisions.findLast(
-    (revision) =>
-      clusterMs(revision.meta?.createdAt) <= clusterMs(release.baselineEndedAt) &&
-      (hasSucceeded(revision) || ranUntilReplaced(revision)),
-  )
-  return {
-    current: revisions[revisions.findLastIndex(differs) + 1],
-    target: target && specIn(target) && differs(target) ? target : undefined,
-  }
-}
-
-/** Returns the step that restores a version without these errors; null if none is known. */
-function rollbackStep(
-  view: ReadView,
-  release: ServiceRelease,
-  { spec, previousSpec }: Service,
-  target: StackRevision | undefined,
-): RemedyStep | null {
-  if (target) {
-    const present = view
-      .list('service')
-      .flatMap((s) => (stackOf(s.spec) === target.stack && !s.pendingDelete ? s.spec! : []))
-    const rollback = step`or roll back: shoal stack rollback ${target.stack} ${target.number}`
-    return withMountChanges(rollback, { from: present, to: target.services })
-  }
-  if (release.failingPredecessor || !previousSpec || hasSameTasks(previousSpec, spec!)) return null
-  const rollback = step`or roll back: shoal service rollback ${specName(spec)}`
-  return withMountChanges(rollback, { from: [spec!], to: [previousSpec] })
-}
-
-/** Marks a rollback after which data that is written now is no longer mounted where it is. */
-function withMountChanges(
-  rollback: RemedyStep,
-  { from, to }: Record<'from' | 'to', readonly ServiceSpec[]>,
-): RemedyStep {
-  const keyOf = ({ source, target, volumeSubpath }: Mount): string => JSON.stringify([source, target, volumeSubpath])
-  const dataOf = (specs: readonly ServiceSpec[]): Mount[] =>
-    specs.flatMap((spec) => spec.task?.container?.mounts ?? []).filter((mount) => mount.source !== '')
-  const kept = new Set(dataOf(to).map(keyOf))
-  const changed = dataOf(from).filter(
-    (mount) =>
-      !mount.readonly &&
-      [MountType.VOLUME, MountType.BIND].some((type) => type === mount.type) &&
-      !kept.has(keyOf(mount)),
-  )
-  const sources = [...new Set(changed.map(({ source }) => printable(source, 100)))]
-  if (sources.length === 0) return rollback
-  const names = sources.slice(0, NAMES_MAX).join(', ') + (sources.length > NAMES_MAX ? ' and others' : '')
-  return discarding(`the use of the data in ${names}: that version has other mounts`, rollback)
 }

@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { type HistoryRecord, KeptLog, LogLine, type Task, type TimelineEntry } from '#proto'
 import { KeyedMutex, Mutex, ShoalError } from '../../common/index.js'
+import { excerptIndexes, SEARCHED_LINES, withDistinctErrors } from '../../common/log-excerpt.js'
 import { isExcludedFromRetention } from '../../common/rules/log-retention.js'
 import { TokenBuckets } from '../../common/token-bucket.js'
 import type { ApiModules } from '../feature/index.js'
@@ -10,6 +11,7 @@ import { namedNode } from './occurrence.js'
 import {
   CLUSTER_LOG_RATE,
   DELETED_TASKS_MAX,
+  EARLIER_LOGS_MAX,
   FLUSH_MS,
   LOG_ATTEMPTS,
   LOG_BYTES_MAX,
@@ -74,17 +76,21 @@ export class KeptLogs {
     this.#stopped.abort()
   }
 
-  /** By entry id: the log of the entry's last task that has one. */
-  async ofEntries(entries: readonly TimelineEntry[], withLines: boolean): Promise<Map<string, KeptLog>> {
+  /**
+   * By entry id: the log of the first task with each error, and of the last task, oldest first. Without `withLines`, only the
+   * id of the last task.
+   */
+  async ofEntries(entries: readonly TimelineEntry[], withLines: boolean): Promise<Map<string, KeptLog[]>> {
     const ofTasks = entries.filter(({ kind }) => kind === 'task')
     const ids = new Set(ofTasks.map(({ id }) => id))
-    const logs = new Map<string, KeptLog>()
+    const logs = new Map<string, KeptLog[]>()
     for (const name of new Set(ofTasks.map(({ timeMs }) => segmentName(LOGS, timeMs))))
       for (const { key, data } of await this.modules.history.read(name)) {
         const [, taskId = '', entryId = ''] = key.split(' ')
-        if (ids.has(entryId)) logs.set(entryId, withLines ? decoded(data) : KeptLog.create({ taskId }))
+        if (!ids.has(entryId)) continue
+        logs.set(entryId, withLines ? [...(logs.get(entryId) ?? []), decoded(data)] : [KeptLog.create({ taskId })])
       }
-    return logs
+    return new Map([...logs].map(([id, all]) => [id, withoutRepeats(all)]))
   }
 
   /** By task id: the logs of these services' tasks that exist, and of the last ones that were deleted. */
@@ -135,8 +141,8 @@ export class KeptLogs {
       stopped.addEventListener('abort', abort)
       try {
         const lines: LogLine[] = []
-        for await (const response of tailOf(task, LOG_LINES_MAX, request.signal))
-          if (lines.push(...response.lines.slice(-LOG_LINES_MAX)) >= LOG_LINES_MAX) break
+        for await (const response of tailOf(task, SEARCHED_LINES, request.signal))
+          if (lines.push(...response.lines.slice(-SEARCHED_LINES).map(sanitized)) >= SEARCHED_LINES) break
         if (!request.signal.aborted) return bounded(lines)
       } catch (e) {
         logger.debug('failed to read the log of a failed task', { taskId: task.id, error: ShoalError.from(e).message })
@@ -158,25 +164,41 @@ const NEWLINE = 10
 /** The last second of the year 9999. Later times cannot be formatted. */
 const SECONDS_MAX = 253_402_300_799
 
-/** The last lines that fit, each with a line end, and with nothing else that the node has sent. */
+const textOf = ({ data }: LogLine): string => Buffer.from(data).toString()
+
+/** Leaves out the logs that repeat an error. The last one stays, and stands for its error if all have the same. */
+function withoutRepeats(logs: readonly KeptLog[]): KeptLog[] {
+  const distinct = withDistinctErrors(logs, ({ lines }) => lines.map(textOf))
+  const last = logs.at(-1)!
+  const repeatsLast = (log: KeptLog): boolean =>
+    withDistinctErrors([log, last], ({ lines }) => lines.map(textOf)).length === 1
+  return [...(repeatsLast(distinct.at(-1)!) ? distinct.slice(0, -1) : distinct).slice(0, EARLIER_LOGS_MAX), last]
+}
+
+/** Returns a line of bounded length with a line end, and with nothing else that the node has sent. */
+function sanitized({ timestamp, stream, data: whole }: LogLine): LogLine {
+  const text = whole.at(-1) === NEWLINE ? whole.subarray(0, -1) : whole
+  const data = Buffer.concat([
+    text.subarray(0, LOG_LINE_BYTES_MAX),
+    Buffer.from(text.length > LOG_LINE_BYTES_MAX ? '…\n' : '\n'),
+  ])
+  const isValid =
+    timestamp &&
+    timestamp.seconds >= 0 &&
+    timestamp.seconds < SECONDS_MAX &&
+    timestamp.nanos >= 0 &&
+    timestamp.nanos < 1e9
+  return LogLine.create({ timestamp: isValid ? timestamp : null, stream, data })
+}
+
+/** Returns the lines that fit: those with the error, which a long stack trace may follow, and then the last ones. */
 function bounded(lines: readonly LogLine[]): LogLine[] {
-  const kept: LogLine[] = []
+  const kept = new Set<number>()
   let bytes = 0
-  for (const { timestamp, stream, data: whole } of lines.slice(-LOG_LINES_MAX).reverse()) {
-    const text = whole.at(-1) === NEWLINE ? whole.subarray(0, -1) : whole
-    const data = Buffer.concat([
-      text.subarray(0, LOG_LINE_BYTES_MAX),
-      Buffer.from(text.length > LOG_LINE_BYTES_MAX ? '…\n' : '\n'),
-    ])
-    bytes += data.length
-    if (bytes > LOG_BYTES_MAX) break
-    const isValid =
-      timestamp &&
-      timestamp.seconds >= 0 &&
-      timestamp.seconds < SECONDS_MAX &&
-      timestamp.nanos >= 0 &&
-      timestamp.nanos < 1e9
-    kept.unshift(LogLine.create({ timestamp: isValid ? timestamp : null, stream, data }))
+  for (const index of new Set([...excerptIndexes(lines.map(textOf)), ...[...lines.keys()].reverse()])) {
+    bytes += lines[index]!.data.length
+    if (bytes > LOG_BYTES_MAX || kept.size === LOG_LINES_MAX) break
+    kept.add(index)
   }
-  return kept
+  return lines.filter((_, index) => kept.has(index))
 }

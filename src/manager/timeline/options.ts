@@ -29,6 +29,8 @@ export const PROGRESS_DELAY_MS = 30_000
 export const LOG_LINES_MAX = 50
 export const LOG_BYTES_MAX = 4096
 export const LOG_LINE_BYTES_MAX = 1024
+/** Of how many tasks before its last one an entry shows the lines. */
+export const EARLIER_LOGS_MAX = 5
 /** Of how many failed tasks of one service the lines are kept. */
 export const LOG_RATE = { burst: 10, perSecond: 1 / 60 }
 /**

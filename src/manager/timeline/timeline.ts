@@ -53,7 +53,7 @@ export class Timeline {
   async list(
     filter: TimelineFilter,
     { withLines = false } = {},
-  ): Promise<TimelinePage & { readonly logs: ReadonlyMap<string, KeptLog> }> {
+  ): Promise<TimelinePage & { readonly logs: ReadonlyMap<string, readonly KeptLog[]> }> {
     await this.#replicator.catchUp()
     const page = await queryEntries(this.modules.history, filter)
     return { ...page, logs: await this.#logs.ofEntries(page.entries, withLines) }

@@ -1,6 +1,7 @@
 // Computes what a task of a service needs, by the stored samples of its largest task.
 import type { Service } from '#proto'
 import { humanDuration } from '../../common/duration.js'
+import { isOfProject } from '../../common/rules/listening.js'
 import { binarySize } from '../../common/size.js'
 import type { SampleStore, Series } from '../history/index.js'
 import { seriesKey } from './series.js'
@@ -63,6 +64,8 @@ export function reservationProposal({ spec }: Service, { samples, intervalMs }: 
   return (
     `reserves ${reservedBytes > 0 ? binarySize(reservedBytes) : 'no memory'}, and a task used up to ${binarySize(peakBytes)} ` +
     `in ${humanDuration(measuredMs).toLowerCase()} of samples; proposed: ` +
-    `shoal service update --reserve-memory ${mib}M${cpuFlag} ${spec?.annotations?.name}`
+    (isOfProject(spec?.task)
+      ? `\`deploy.resources.reservations.memory: ${mib}M\` in the Compose file`
+      : `shoal service update --reserve-memory ${mib}M${cpuFlag} ${spec?.annotations?.name}`)
   )
 }

@@ -7,6 +7,7 @@ import { binarySize } from '../../common/size.js'
 import { hostnameOf } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { problemKey, resourceShortage } from '../problems/problem-key.js'
+import { composeName, projectOf } from '../problems/projects.js'
 import type { ReadView } from '../store/index.js'
 
 const NAME_LENGTH_MAX = 200
@@ -26,6 +27,9 @@ const LIMIT_FLAGS = {
   ],
 } as const
 
+/** The keys that set a limit in a Compose file. */
+const COMPOSE_LIMITS = { cpu: 'cpus', pids: 'pids_limit' } as const
+
 /** The shortages that nodes report. Those that one service causes form one incident, whose root is the earliest. */
 export const pressureProblems: ProblemRule = (view) => {
   const problems = new Map<string, Problem>()
@@ -36,7 +40,8 @@ export const pressureProblems: ProblemRule = (view) => {
     const nodeMemory = problemKey({ kind: 'memory_pressure', subject: nodeSubject(node) })
     for (const pressure of node.description?.pressure.slice(0, PRESSURE_REPORTS_MAX) ?? []) {
       const consumer = consumerOf(view, node, pressure)
-      const problem = consumer && (ofNode(node, consumer, pressure) ?? ofConsumer(node, consumer, pressure))
+      const problem =
+        consumer && (ofNode({ view, node }, consumer, pressure) ?? ofConsumer({ view, node }, consumer, pressure))
       if (!consumer || !problem || problems.has(problemKey(problem))) continue
       const first = firstKeys.get(consumer.id ?? consumer.name)
       if (!first) firstKeys.set(consumer.id ?? consumer.name, problemKey(problem))
@@ -66,8 +71,26 @@ function consumerOf(view: ReadView, node: Node, { service, container }: Resource
   return { type: 'service', name: stored.spec?.annotations?.name ?? service }
 }
 
+/** The node that reports a shortage, in the cluster's state. */
+interface Place {
+  readonly view: ReadView
+  readonly node: Node
+}
+
 /** The step that sets a limit. `lead` begins its text. */
-function limitStep(lead: string, node: Node, { type, name }: Subject, resource: keyof typeof LIMIT_FLAGS): SafeStep {
+function limitStep(
+  lead: string,
+  { view, node }: Place,
+  { type, name }: Subject,
+  resource: keyof typeof LIMIT_FLAGS,
+): SafeStep {
+  const service = type === 'service' ? view.byName('service', name) : null
+  if (service && projectOf(service)) {
+    const key = composeName(view, service)
+    return resource === 'memory'
+      ? step`${lead}: in the project's directory, run \`shoal protect --limit-memory ${key}=SIZE\`, and deploy again`
+      : { text: `${lead}: set \`${COMPOSE_LIMITS[resource]}\` of ${key} in the Compose file, and deploy again` }
+  }
   const [ofService, ofContainer] = LIMIT_FLAGS[resource]
   const host = hostnameOf(node)
   return type === 'service'
@@ -78,7 +101,8 @@ function limitStep(lead: string, node: Node, { type, name }: Subject, resource: 
 const durationText = (seconds: number): string => humanDuration(Math.max(60, seconds) * 1000).toLowerCase()
 const cpusText = (cpus: number): string => String(Number(cpus.toFixed(2)))
 
-function ofNode(node: Node, consumer: Subject, pressure: ResourcePressure): Problem | null {
+function ofNode(place: Place, consumer: Subject, pressure: ResourcePressure): Problem | null {
+  const { node } = place
   const { kind, used, limit, growth, seconds } = pressure
   const subject = nodeSubject(node)
   const who = `${consumer.type} ${consumer.name}`
@@ -94,7 +118,7 @@ function ofNode(node: Node, consumer: Subject, pressure: ResourcePressure): Prob
         kind: 'memory_pressure',
         subject,
         cause: `${state}: ${who} ${usage} ${binarySize(used)} of ${binarySize(limit)}`,
-        ...remedy('add memory or a node', limitStep('or set a limit', node, consumer, 'memory')),
+        ...remedy('add memory or a node', limitStep('or set a limit', place, consumer, 'memory')),
       }
     }
     case Kind.PRESSURE_NODE_PIDS:
@@ -102,14 +126,14 @@ function ofNode(node: Node, consumer: Subject, pressure: ResourcePressure): Prob
         kind: 'pid_pressure',
         subject,
         cause: `is running out of process IDs: ${who} has ${used} of ${limit}`,
-        ...remedy(limitStep('set a limit', node, consumer, 'pids')),
+        ...remedy(limitStep('set a limit', place, consumer, 'pids')),
       }
     case Kind.PRESSURE_NODE_CPU:
       return {
         kind: 'cpu_pressure',
         subject,
         cause: `tasks keep waiting for a CPU: ${who} uses the most, ${cpusText(used)} of ${cpusText(limit)} CPUs`,
-        ...remedy('add CPUs or a node', limitStep('or set a limit', node, consumer, 'cpu')),
+        ...remedy('add CPUs or a node', limitStep('or set a limit', place, consumer, 'cpu')),
       }
     case Kind.PRESSURE_NODE_IO:
       return {
@@ -123,14 +147,15 @@ function ofNode(node: Node, consumer: Subject, pressure: ResourcePressure): Prob
   }
 }
 
-function ofConsumer(node: Node, subject: Subject, pressure: ResourcePressure): Problem | null {
+function ofConsumer(place: Place, subject: Subject, pressure: ResourcePressure): Problem | null {
+  const { node } = place
   const { kind, used, limit, seconds, wasKilled } = pressure
   const host = hostnameOf(node)
   const ownLimit = `its memory limit of ${binarySize(limit)}`
   const killReason = `${limit ? `by ${ownLimit}` : 'because the node was out of memory'} (OOMKilled)`
   const advice = remedy(
     'look for a memory leak',
-    limitStep(`or ${limit ? 'raise the' : 'set a'} limit`, node, subject, 'memory'),
+    limitStep(`or ${limit ? 'raise the' : 'set a'} limit`, place, subject, 'memory'),
   )
   switch (kind) {
     case Kind.PRESSURE_OOM_KILL:
@@ -156,7 +181,7 @@ function ofConsumer(node: Node, subject: Subject, pressure: ResourcePressure): P
         kind: 'pids_limit_reached',
         subject,
         cause: `failed to start processes on ${host} at its limit of ${limit} processes and threads`,
-        ...remedy('look for a fork loop or a thread leak', limitStep('or raise the limit', node, subject, 'pids')),
+        ...remedy('look for a fork loop or a thread leak', limitStep('or raise the limit', place, subject, 'pids')),
       }
     default:
       return null

@@ -7,7 +7,7 @@ import type { DeployedStack } from '../../../src/cli/deploy/deployed-stack.js'
 import { withHeartbeat } from '../../../src/cli/deploy/heartbeat.js'
 import { unfinishedVolumesText } from '../../../src/cli/deploy/new-volumes.js'
 import { Poller } from '../../../src/cli/polling.js'
-import { StepLogs } from '../../../src/cli/stack/step-logs.js'
+import { StepLogs, withNote } from '../../../src/cli/stack/step-logs.js'
 import { followDeployment, waitForStack } from '../../../src/cli/stack/wait.js'
 import type { ServiceSpec } from '../../../src/compose/stack/index.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
@@ -90,7 +90,7 @@ test('a failed deploy prints the lines of its task, although the rollback has re
   Object.assign(deploy.deployment, { State: 'rolled_back', Error: `service s_web: ${EXIT}` })
   await deploy.run(2)
   const message = await deploy.result
-  t.regex(message, /exit \(1\)\nThe last lines of s_web:\n {4}\| start\n {4}\| password authentication failed/)
+  t.regex(message, /exit \(1\)\nThe log of s_web:\n {4}\| start\n {4}\| password authentication failed/)
   t.false(message.includes('\u001b'))
 })
 
@@ -110,8 +110,41 @@ test('stack wait prints the lines of the failed task too', async (t) => {
     stream: async () => Readable.from([Buffer.from('no such table\n')]),
   } as unknown as Api
   await t.throwsAsync(waitForStack(api, { stack: 's' }, { report() {}, warn() {} } as unknown as Progress), {
-    message: `service s_web: ${EXIT}\nThe last lines of s_web:\n    | no such table`,
+    message: `service s_web: ${EXIT}\nThe log of s_web:\n    | no such table\nFor the whole log: shoal service logs s_web`,
   })
+})
+
+test('a failed rehearsal prints the first error, which only the timeline still has, and the later one', async (t) => {
+  const error = `service copy_web: ${EXIT}`
+  const line = (second: number, Text: string) => [{ Time: `2030-01-02T00:00:0${second}Z`, Text }]
+  const EarlierLogs = [
+    { TaskID: 'before', Log: [{ Time: '2030-01-01T23:59:00Z', Text: 'Error: of another deploy' }] },
+    { TaskID: 'first', Log: line(1, '\u001b[31mError\u001b[39m: duplicate entry') },
+  ]
+  const responses: Record<string, unknown> = {
+    '/info': { Swarm: { ControlAvailable: true } },
+    '/shoal/stacks/s/deployments/current': {
+      ...{ ID: 'd', State: 'failed', Error: error, CreatedAt: '2030-01-02T00:00:00.5Z' },
+      Rehearsal: { CopyError: error },
+    },
+    '/tasks': [{ ID: 'last', CreatedAt: '2030-01-02T00:00:05Z', Status: { State: 'failed', ContainerStatus: {} } }],
+    '/shoal/timeline': { Entries: [{ EarlierLogs, TaskID: 'second', Log: line(3, 'Error: unknown column') }] },
+  }
+  const api = {
+    get: async (path: string) => responses[path],
+    stream: async () => Readable.from([Buffer.from('Error: unknown column\n')]),
+  } as unknown as Api
+  const { message } = await t.throwsAsync(
+    waitForStack(api, { stack: 's' }, { report() {}, warn() {} } as unknown as Progress),
+  )
+  t.deepEqual(withNote(message, '\nA note').split('\n').slice(-6), [
+    'The log of copy_web at its first exit:',
+    '    | Error: duplicate entry',
+    'The log of copy_web at a later exit:',
+    '    | Error: unknown column',
+    'A note',
+    'For the whole log: shoal timeline --logs --stack s --since 2030-01-02T00:00:00Z',
+  ])
 })
 
 test('a long step after the deployment prints a line each minute', async (t) => {

@@ -74,3 +74,15 @@ for (const [state, problems, delayMs, expected] of [
     t.regex(a.texts.chat![0]!, expected)
     t.is(REQUEST_FOR_ACTION.test(a.texts.chat![0]!), state === 'lasts')
   })
+
+test('a queued critical alert whose problem has just ended is sent as ended, and is not dropped', async (t) => {
+  const a = await withUnreachableChat(t)
+  const subject = { type: 'service', name: 'web' } as const
+  a.problems = [{ kind: 'tasks_missing', subject, cause: 'is down', remedy: 'wait', isCritical: true }]
+  await advanceUntil(a, () => a.attempts > 0)
+  a.problems = []
+  a.faults.clear()
+  await advanceUntil(a, () => 'chat' in a.texts)
+  t.regex(a.texts.chat![0]!, /No action needed: this ended.*\nResolved/)
+  t.notRegex(a.texts.chat![0]!, /\(critical\)/)
+})

@@ -273,8 +273,28 @@ test('of a log without end, 4 KiB are kept, also if the first attempt to read it
   await c.clock.advance(10_000)
   const { logs } = await m.running.get('n3')!.list({ limit: 10 }, { withLines: true })
   t.deepEqual(
-    [...logs.values()].flatMap((log) => log.lines.map((line) => line.data.length)),
+    [...logs.values()].flat().flatMap((log) => log.lines.map((line) => line.data.length)),
     [1028, 1028, 1028],
+  )
+})
+
+test('an entry keeps the first error of its tasks, also above a stack trace that does not fit', async (t) => {
+  const { c, m } = await start()
+  let exits = 0
+  m.tailOf = async function* () {
+    yield response(exits++ === 0 ? 'Error: duplicate entry' : 'Error: unknown column')
+    for (let i = 0; i < 120; i++) yield response(`    at step (boot.js:${i})`)
+  }
+  await c.createService('web', { image: 'crash' })
+  await c.clock.advance(60_000)
+  const { logs } = await m.running.get('n3')!.list({ limit: 10, kinds: ['task'] }, { withLines: true })
+  t.true(exits > 2)
+  t.deepEqual(
+    [...logs.values()].flat().map(({ lines }) => [Buffer.from(lines[0]!.data).toString(), lines.length]),
+    [
+      ['Error: duplicate entry\n', 50],
+      ['Error: unknown column\n', 50],
+    ],
   )
 })
 

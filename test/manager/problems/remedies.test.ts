@@ -371,6 +371,7 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   ),
   volume_files_outdated: all(
     DB,
+    service('web', [mount('db', { 'shoal.path': './db/' })]),
     s.volume('db', { source: proto.VolumeSource.create({ version: 'wanted' }) }),
     reports('w1', {
       volumeSources: [
@@ -537,8 +538,26 @@ function subnets(ingress: boolean, ...cidrs: string[]): s.Change {
   return s.put('network', proto.Network.create({ id: 'net', spec, ipam }))
 }
 
-function problemsOf(example: Example): readonly Found[] {
+/** Gives each service that is written the marks of a project's service. */
+function writeAsProject(tx: Transaction): void {
+  for (const method of ['create', 'update'] as const) {
+    const write = tx[method].bind(tx) as (kind: Kind, object: unknown) => unknown
+    const asProject = ({ spec, ...rest }: proto.Service): proto.Service => {
+      const labels = { ...spec!.annotations!.labels, [STACK_LABEL]: 'shop' }
+      const host = proto.HostOptions.create({ compose: proto.ComposeOptions.create() })
+      const container = { ...spec!.task!.container!, host }
+      const changed = { annotations: { ...spec!.annotations, labels }, task: { ...spec!.task, container } }
+      return { ...rest, spec: { ...spec, ...changed } as proto.ServiceSpec }
+    }
+    Object.assign(tx, {
+      [method]: (kind: Kind, object: never) => write(kind, kind === 'service' ? asProject(object) : object),
+    })
+  }
+}
+
+function problemsOf(example: Example, { isProject = false } = {}): readonly Found[] {
   const tx = createStore({ clock: new FakeClock(NOW) }).dryRun()
+  if (isProject) writeAsProject(tx)
   s.earlier(60, s.cluster(), ...['m1', 'w1', 'w2', 'w3'].map((id) => s.node(id)))(tx)
   if ('problems' in example) return example.problems(tx)
   example(tx)
@@ -565,6 +584,13 @@ for (const kind of PROBLEM_KINDS)
     for (const { command = [], discards, text } of steps)
       if (DESTRUCTIVE.test(command.join(' ')) && kind !== 'ca_expiring')
         t.true(text.endsWith(`discards ${discards}`), text)
+  })
+
+for (const kind of PROBLEM_KINDS)
+  test(`the remedy for ${kind} in a project names no command that the next deploy undoes`, (t) => {
+    const found = problemsOf(EXAMPLES[kind]!, { isProject: true })
+    t.true(found.some((problem) => problem.kind === kind))
+    for (const problem of found) t.notRegex(problem.remedy, /service (rollback|update)/)
   })
 
 test('a value is one argument whatever it contains, and is quoted in the text', (t) => {

@@ -2,7 +2,10 @@ import { ResponseCounts, type Task, type TaskResponses, UpdateConfig, UsageRepor
 import type { Rng } from '../../../src/common/index.js'
 import { FEATURES } from '../../../src/common/rules/features.js'
 import { USAGE_INTERVAL_MS } from '../../../src/common/rules/usage.js'
+import { clusterMs } from '../../../src/manager/objects/index.js'
 import type { Problem } from '../../../src/manager/problems/contract.js'
+import { problemKey } from '../../../src/manager/problems/index.js'
+import { remedyWithRollback } from '../../../src/manager/problems/rollback-advice.js'
 import { ReleaseMonitor, releaseProblems } from '../../../src/manager/releases/index.js'
 import { TestCluster } from '../support/cluster.js'
 import { serviceSpec } from '../support/service-spec.js'
@@ -88,7 +91,12 @@ export class Site extends TestCluster {
   }
 
   problems(): readonly Problem[] {
-    return releaseProblems(this.store.view(), this.clock.now())
+    const view = this.store.view()
+    const member = { observedMs: clusterMs(this.store.now()) }
+    return releaseProblems(view, this.clock.now()).map((problem) => ({
+      ...problem,
+      ...remedyWithRollback(view, { problem, member, incidentKey: problemKey(problem) }, []),
+    }))
   }
 
   get image(): string {

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks'
 import {
   entryDetails,
   entryLabel,
+  entryLogLines,
   TIMELINE_KINDS,
   TIMELINE_LIMIT_MAX,
   type TimelineEntryJson,
@@ -137,7 +138,7 @@ function KeptLog({ entry: { ID, Time, TaskID } }: { entry: TimelineEntryJson }):
   return (
     <Result of={useEngine<TimelineJson>(`/shoal/timeline?${query}`, TaskID)}>
       {({ Entries: [found] }) => (
-        <pre class="mono">{found?.Log?.map(({ Text }) => Text).join('\n') ?? 'The lines are no longer kept.'}</pre>
+        <pre class="mono">{found?.Log ? entryLogLines(found).join('\n') : 'The lines are no longer kept.'}</pre>
       )}
     </Result>
   )

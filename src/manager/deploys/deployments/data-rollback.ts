@@ -10,7 +10,7 @@ import {
   shortPointId,
 } from '../../../common/rules/restore-points.js'
 import { millis } from '../../objects/index.js'
-import { latestPointOf } from '../../releases/index.js'
+import { latestPointOf } from '../../problems/index.js'
 import { authorizePointRestore, isRestricted } from '../../stack-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import {

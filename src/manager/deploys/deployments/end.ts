@@ -23,7 +23,7 @@ import {
   stackOf,
   withMinAvailableOf,
 } from '../../objects/index.js'
-import { dataRollbackAdvice } from '../../releases/index.js'
+import { dataRollbackAdvice } from '../../problems/index.js'
 import type { Transaction } from '../../store/index.js'
 import { recordImages } from '../projects/images.js'
 import { recordHostPaths } from '../projects/record.js'

@@ -1,7 +1,7 @@
 // Where `stack rollback --with-data` goes without a revision number. It is stored in the stack's last revision. Pure.
 import { type Deployment, DeploymentState, RollbackTarget, type StackRevision, StepAction } from '#proto'
 import { equal, hasSucceeded, isDeploying, ranUntilReplaced, rollbackRevision } from '../../objects/index.js'
-import { latestPointOf } from '../../releases/index.js'
+import { latestPointOf } from '../../problems/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { leavesData } from '../rehearsals/rehearsal-result.js'
 import { storedRevision } from '../stacks/revision-specs.js'

@@ -17,11 +17,15 @@ export function failoverImages(view: ReadView, stack: string): string[] {
   return [...new Set(services.flatMap((service) => (isGlobal(service) ? [] : imagesOfTask(service.spec?.task))))]
 }
 
+/** Whether no registry outside the swarm has the image, as after a build. */
+export const isOnlyInSwarm = (view: ReadView, reference: string): boolean =>
+  Boolean(view.get('imageTag', fullTag(reference))) || !hasOutsideRegistry(view, reference)
+
 /** The images that every manager keeps: project files, and the failover images that no registry outside the swarm has. */
 export function managerImages(view: ReadView): string[] {
   const irreplaceable = view
     .list('projectRecord')
     .flatMap(({ id }) => failoverImages(view, id))
-    .filter((reference) => view.get('imageTag', fullTag(reference)) || !hasOutsideRegistry(view, reference))
+    .filter((reference) => isOnlyInSwarm(view, reference))
   return [...new Set([...retainedProjectFiles(view), ...irreplaceable])]
 }

@@ -18,7 +18,10 @@ export interface PhaseStep extends Pick<DeploymentPhase, 'state' | 'message'> {
   readonly project?: Partial<ProjectDeployment>
 }
 
-export type ImageModules = Pick<ApiModules, 'store' | 'clock' | 'connectToNode' | 'lookUpImage' | 'queryNodesForImage'>
+export type ImageModules = Pick<
+  ApiModules,
+  'store' | 'clock' | 'connectToNode' | 'lookUpImage' | 'permitImage' | 'queryNodesForImage'
+>
 
 export interface ProjectModules extends DeploymentModules, ImageModules {
   /** Starts a deployment of the leader's own. @throws unavailable `stackChanged` if it would undo a change since `basis` */

@@ -17,6 +17,8 @@ export interface PhaseNeeds {
   readonly convertsLast?: boolean
   readonly imports?: boolean
   readonly hasStandby?: boolean
+  /** Whether it has an image that a second node needs a spare copy of, since no outside registry has it. */
+  readonly needsSpareImage?: boolean
   /** Set if the deployment is rehearsed. `monitors`: the error rate is watched after the cutover. */
   readonly rehearsal?: { readonly hasCutover: boolean; readonly monitors: boolean }
 }
@@ -49,7 +51,7 @@ export function phaseOrder(needs: PhaseNeeds): PhaseName[] {
     ['cleanup', beginsTakeover],
     ['convert', needs.converts && convertsAfterCleanup],
     ['standby', needs.hasStandby],
-    ['images', needs.hasStandby],
+    ['images', needs.hasStandby || needs.needsSpareImage],
   ]
   return phases.filter(([, isNeeded]) => isNeeded).map(([name]) => name)
 }

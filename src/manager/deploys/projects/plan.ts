@@ -25,6 +25,7 @@ import { replacingDomains } from './domains-phase.js'
 import { checkOtherData } from './first-deploy.js'
 import { planHostPaths, storedHostPaths } from './host-paths.js'
 import { checkEndedImports, planImport } from './imports.js'
+import { isOnlyInSwarm } from './kept-images.js'
 import { planFiles, planSource } from './local-paths.js'
 import { checkOneNode } from './one-node.js'
 import { checkPartialTakeover, checkUnaffected, withOtherServices } from './partial.js'
@@ -94,6 +95,7 @@ export function planProject(input: PlanInput, steps: readonly DeploymentStep[], 
     convertsLast: conversions.some(({ regrouped }) => regrouped.some((name) => sent.includes(name))),
     imports: copies.length > 0,
     hasStandby: hasStandby(request),
+    needsSpareImage: needsSpareImage(view, steps),
   }
   const phases = phaseOrder(phaseNeeds)
   // The services of an inactive profile keep their paths.
@@ -204,6 +206,10 @@ function pendingLabelsOf({ view, stack, checkout, warnings }: PlanContext): read
 
 const hasStandby = ({ services }: DeployRequest): boolean =>
   services.some(({ spec }) => mountsOf(spec).some((mount) => standbyIntervalMs(mount.volumeLabels) > 0))
+
+const needsSpareImage = (view: ReadView, steps: readonly DeploymentStep[]): boolean =>
+  view.list('node').length > 1 &&
+  steps.some(({ spec }) => spec?.task?.container && isOnlyInSwarm(view, spec.task.container.image))
 
 /** Returns the phases to store. A deployment that only updates services needs no phases. */
 const storedPhases = (names: readonly PhaseName[]): DeploymentPhase[] =>

@@ -1,14 +1,16 @@
 // The phases after a deployment's success: the wait for standbys, and the images that a failover needs.
 import { ImageQuery, type Node, NodeState, PhaseState, ProtectionState, type Volume } from '#proto'
-import { failoverMaxLossMs, standbyIntervalMs } from '../../../common/index.js'
+import { failoverMaxLossMs, runInSlices, standbyIntervalMs } from '../../../common/index.js'
 import { digestIn } from '../../../common/rules/backup-images.js'
+import { imagesOfTask } from '../../../common/rules/task-images.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../../images/options.js'
+import { planSpareImages } from '../../images/spare-plan.js'
 import { clusterMs, hostnameOf, phaseNamed } from '../../objects/index.js'
 import { protectionContext, protectionOf } from '../../protection/index.js'
 import type { ReadView } from '../../store/index.js'
 import { findVolume, standbyStatus, volumeName } from '../../volume-model/index.js'
 import { servicesOf } from '../stacks/steps.js'
-import { failoverImages, managerImages } from './kept-images.js'
+import { failoverImages, isOnlyInSwarm, managerImages } from './kept-images.js'
 import { askNode } from './nodes.js'
 import type { ImageModules, PhaseContext, PhaseStep } from './phase-contract.js'
 import { mountsOf } from './record.js'
@@ -56,22 +58,30 @@ interface ImagesRequest {
   readonly onProgress: (message: string) => Promise<void>
 }
 
-/** Asks the managers and standbys that keep the stack's images to fetch them now. Returns what is still missing. */
+/** Asks the managers, standbys and nodes with spare copies of the stack's images to fetch them now. Returns what is still missing. */
 export async function prepareFailoverImages(modules: ImageModules, request: ImagesRequest): Promise<string[]> {
   const { stack, signal, onProgress } = request
   const view = modules.store.view()
   const standbys = [...protectedVolumes(view, stack).keys()].flatMap(({ standby }) => standby ?? [])
-  if (standbys.length === 0) return []
+  const { spares } = await runInSlices(planSpareImages(view), { clock: modules.clock })
+  const withSpare = servicesOf(view, stack)
+    .flatMap(({ spec }) => imagesOfTask(spec?.task))
+    .filter((reference) => spares.has(reference) && isOnlyInSwarm(view, reference))
   const ready = view.list('node').filter(({ status }) => status?.state === NodeState.NODE_READY)
   const errors: string[] = []
-  for (const reference of failoverImages(view, stack)) {
+  for (const reference of new Set([...(standbys.length > 0 ? failoverImages(view, stack) : []), ...withSpare])) {
     const [name] = reference.split('@')
     const { digest } = await modules.lookUpImage(reference)
     // No node has the image of a job that has never run.
     if (digest === '') continue
     const isOnManagers = managerImages(modules.store.view()).includes(reference)
+    const spareId = withSpare.includes(reference) ? spares.get(reference) : undefined
+    // The leader grants a worker its spare copy only after that worker's next poll.
+    if (spareId) await modules.permitImage(reference, [spareId])
     const keeps = ({ id, managerStatus }: Node): boolean =>
-      (isOnManagers && managerStatus !== null) || standbys.some((s) => s.nodeId === id && s.images.includes(reference))
+      id === spareId ||
+      (isOnManagers && managerStatus !== null) ||
+      standbys.some((s) => s.nodeId === id && s.images.includes(reference))
     const lacking = await nodesWithout(modules, reference, ready.filter(keeps))
     if (lacking.length > 0) await onProgress(`Copying image ${name} to ${lacking.map(hostnameOf).join(', ')}`)
     const path = imageRoute(reference, digest)

@@ -54,6 +54,7 @@ export class TestStack extends TestCluster {
       writer: stackWriter(s.store, s.clock, admissions),
       connectToNode: unused,
       lookUpImage: unused,
+      permitImage: unused,
       queryNodesForImage: unused,
       deploy: unused,
     }

@@ -9,6 +9,7 @@ import type { ImageModules } from '../../../../src/manager/deploys/projects/phas
 import { prepareFailoverImages } from '../../../../src/manager/deploys/projects/protection-phases.js'
 import type { ReadView } from '../../../../src/manager/store/index.js'
 import { named, spec } from '../../control/lab.js'
+import { startCluster } from '../../support/cluster.js'
 import { FakeClock } from '../../support/fake-clock.js'
 
 const DIGEST = `sha256:${'1'.repeat(64)}`
@@ -43,6 +44,7 @@ function viewOf({ labels = { 'shoal.standby': '5s' } as Record<string, string>, 
     get: (kind: string, id: string) => (kind === 'imageTag' && id === 'docker.io/library/shop-web:latest' ? {} : null),
     byName: () => volume,
     servicesPublishing: () => [],
+    iterateTasksOfService: () => [],
   } as unknown as ReadView
 }
 
@@ -66,6 +68,7 @@ test('a deploy has each ready node fetch the images that it keeps and lacks, and
   const modules: Omit<ImageModules, 'store'> = {
     clock: new FakeClock(),
     connectToNode,
+    permitImage: async () => {},
     lookUpImage: async () => FindImageResponse.create({ digest: DIGEST }),
     queryNodesForImage: async () => [
       NodeAnswer.create({ nodeId: 'm1', answer: ImageAnswer.create({ isWhole: true }) }),
@@ -78,4 +81,33 @@ test('a deploy has each ready node fetch the images that it keeps and lacks, and
   })
   t.deepEqual(fetched, [`m2 ${BUILT}`, `w1 ${PUBLISHED}`, `m2 ${IN_SWARM}`])
   t.deepEqual(errors, ['image 127.0.0.1:5000/api:1 is not on m2 yet: no space left'])
+})
+
+test('a deploy without a standby has the spare copy of a built image fetched, also by a worker', async (t) => {
+  const c = await startCluster(2)
+  await c.createService('web', { image: IN_SWARM, spec: { annotations: named('web', { [STACK_LABEL]: 'shop' }) } })
+  await c.createService('db', { image: PUBLISHED, spec: { annotations: named('db', { [STACK_LABEL]: 'shop' }) } })
+  await c.clock.advance(1000)
+  const web = c.store
+    .view()
+    .list('task')
+    .find((task) => task.spec?.container?.image === IN_SWARM)!
+  const other = web.nodeId === 'n1' ? 'n2' : 'n1'
+  const calls: string[] = []
+  const modules: ImageModules = {
+    store: c.store,
+    clock: new FakeClock(),
+    lookUpImage: async () => FindImageResponse.create({ digest: DIGEST }),
+    queryNodesForImage: async () => [],
+    permitImage: async (reference, nodeIds) => void calls.push(`permit ${nodeIds} ${reference}`),
+    connectToNode: async (nodeId) => {
+      const [near, far] = duplexPair()
+      calls.push(`fetch ${nodeId}`)
+      createServer((_, response) => response.end()).emit('connection', far)
+      return near
+    },
+  }
+  const request = { stack: 'shop', signal: new AbortController().signal, onProgress: async () => {} }
+  t.deepEqual(await prepareFailoverImages(modules, request), [])
+  t.deepEqual(calls, [`permit ${other} ${IN_SWARM}`, `fetch ${other}`])
 })
