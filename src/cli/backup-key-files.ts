@@ -23,14 +23,17 @@ export function isBackupKeyFile(path: string | Buffer, stats: Stats | BigIntStat
 /** The files that this command has warned of. A deploy reads a build context several times. */
 const reported = new Set<string>()
 
-/** Warns, once for each file, that a key is left out. By default it writes to standard error. */
+const PLACES = { build: 'the build context', directory: 'the directory that is sent' }
+
+/** Warns, once for each file and place, that a key is left out of that place. By default it writes to standard error. */
 export function reportBackupKeyFile(
   path: string,
+  place: keyof typeof PLACES,
   warn: (message: string) => unknown = (message) => process.stderr.write(`WARNING: ${message}\n`),
 ): void {
-  if (reported.has(path)) return
-  reported.add(path)
+  if (reported.has(`${place} ${path}`)) return
+  reported.add(`${place} ${path}`)
   warn(
-    `${printable(relative('', path))} has a backup key, and is left out: move it out of the project. If an earlier version has sent it, replace the backup target`,
+    `${printable(relative('', path))} has a backup key, and is left out of ${PLACES[place]}: move it out of the project. If an earlier version has sent it, replace the backup target`,
   )
 }

@@ -95,7 +95,7 @@ export async function prepareOneOffService(
     Checkout: await checkoutOf(deploy, definition, scanned),
   }
   const plan = (await fetchPlan(api, stack.name, body, run.warn))!
-  checkUnsentFiles(scanned.classified, plan)
+  checkUnsentFiles(scanned, plan)
   for (const { Code, Message } of plan.Warnings) if (Code.startsWith('path_')) run.warn(Message)
   checkLocalWriters(translated, scanned.sources, plan)
   const project = (mounts: ScannedMounts): Project => withDeployedMounts(withPlan(mounts, plan), deployed)

@@ -73,3 +73,4 @@ export type { SourceOutcome, VersionReference, VolumeSources, WantedVersion } fr
 export type { IncomingSnapshot, StandbySnapshot, VolumeSnapshots } from './volume/standby-contract.js'
 export { hasVolumeImage } from './volume/volume-image.js'
 export { createVolumeService, type VolumeOptions } from './volume/volumes.js'
+export { SENT_LIST, versionsPath } from './volume/source-directory.js'

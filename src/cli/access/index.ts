@@ -1,4 +1,3 @@
-import { METADATA } from '../../common/rules/address-ranges.js'
 import { type Cli, type Command, collect, Exit, printList, unsigned } from '../command.js'
 import { compile } from '../format/template.js'
 
@@ -25,7 +24,7 @@ export function registerAccess(parent: Command, cli: Cli): void {
       const access = await (await cli.api()).post<AccessJson>('/shoal/access/enable', { body })
       printStatus(cli, access)
       const missing = access.Managers.filter(({ State }) => State === 'failed' || State === 'starting')
-      if (missing.length === 0) return recommendDenyEgress(cli)
+      if (missing.length === 0) return
       const names = missing.map((manager) => manager.Hostname).join(', ')
       const remedy = missing.some(({ State }) => State === 'failed')
         ? 'free the port, or choose another with --port'
@@ -58,15 +57,4 @@ function printStatus(cli: Cli, { Enabled, Port, Names, Managers }: AccessJson): 
     const rows = Managers.map(({ Hostname, State, Error: error }) => ({ Hostname, State, Error: error }))
     printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'Hostname' }, { format: '' })
   }
-}
-
-/** Prints how to close the clouds' metadata services to tasks, unless the swarm has done so. */
-async function recommendDenyEgress(cli: Cli): Promise<void> {
-  // Access is enabled by now, so a failure of this request must not fail the command. It may have closed the caller's port.
-  const swarm = await (await cli.api()).get<{ Spec: { DenyEgress?: string[] } }>('/swarm').catch(() => null)
-  const ranges = swarm?.Spec.DenyEgress ?? []
-  if (!swarm || ranges.includes(METADATA)) return
-  cli.err(
-    `On a cloud, deployers' tasks can read the hosts' credentials from the metadata service. To prevent that, run:\n    shoal swarm update --deny-egress ${[...ranges, METADATA].join(',')}\n`,
-  )
 }

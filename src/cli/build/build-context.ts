@@ -142,7 +142,7 @@ function counted(from: Readable, count: { bytes: number }): Readable {
 function isSent(path: string): boolean {
   const s = lstatSync(path)
   if (isBackupKeyFile(path, s)) {
-    reportBackupKeyFile(path)
+    reportBackupKeyFile(path, 'build')
     return false
   }
   return s.isFile() || s.isDirectory() || s.isSymbolicLink()

@@ -51,7 +51,7 @@ function pathFilter(root: string, { include, exclude, follow }: Selection): Path
 export function walkDirectory(
   root: string,
   selection: Selection,
-  onBackupKey: (path: string) => void = reportBackupKeyFile,
+  onBackupKey: (path: string) => void = (path) => reportBackupKeyFile(path, 'build'),
 ): SentFiles {
   const { isWanted, isEntered } = pathFilter(root, selection)
   const originals = new Map<string, string>()

@@ -35,6 +35,8 @@ export interface ScannedSource {
   readonly isNew: boolean
   /** Whether a container has written to its volume, or the home cannot tell. */
   readonly mayHaveData: boolean
+  /** Whether `json.Parts` has each text file that may have changed. */
+  readonly hasAllTextFiles: boolean
 }
 
 /** Scans a path. A large one is read only if nothing else tells whether it has changed. */
@@ -84,6 +86,16 @@ export async function describeSource(
     local &&
     (local.sizeBytes <= SMALL_SOURCE_BYTES ||
       (local.sizeBytes === sent?.SizeBytes && local.fingerprint !== sent.LocalFingerprint))
+  const isData = contents?.State === 'data'
+  const { hasAllTextFiles, ...parts } =
+    source.path === '' || !(scanned || hasRequests)
+      ? { Parts: [], Followed: [], HasFileList: false, hasAllTextFiles: true }
+      : await describeParts(deploy, project, {
+          ...{ source, ...requests, sent: contents?.Sent, isData },
+          kept: isData ? requests.kept : [],
+          mayHaveOtherChanges:
+            !replaces && contents?.State !== 'empty' && local?.fingerprint !== version?.LocalFingerprint,
+        })
   const json: CheckoutSource = {
     Path: source.displayPath,
     RelativePath: relative(project.directory, source.path),
@@ -103,16 +115,9 @@ export async function describeSource(
     MissingFile: (local?.exists && contents?.Paths.find((path) => !local.has(path) && !isDesktopFile(path))) || '',
     Replaces: replaces,
     IsSent: false,
-    ...(source.path === '' || !(scanned || hasRequests)
-      ? { Parts: [], Followed: [], HasFileList: false }
-      : await describeParts(deploy, project, {
-          ...{ source, ...requests, sent: contents?.Sent },
-          kept: contents?.State === 'data' ? requests.kept : [],
-          mayHaveOtherChanges:
-            !replaces && contents?.State !== 'empty' && local?.fingerprint !== version?.LocalFingerprint,
-        })),
+    ...parts,
   }
-  return { source, local: scanned, json, isNew, mayHaveData: status === null || contents?.State === 'data' }
+  return { source, local: scanned, json, isNew, mayHaveData: status === null || isData, hasAllTextFiles }
 }
 
 /** Scans a local path, and reads none of its files. */
@@ -129,7 +134,7 @@ export async function scanLocal(
     { ...source, fileName },
     { projectDirectory: project.directory, signal: deploy.signal, withDesktopFiles },
   )
-  for (const file of scanned.backupKeyFiles) reportBackupKeyFile(file, deploy.context.warn)
+  for (const file of scanned.backupKeyFiles) reportBackupKeyFile(file, 'directory', deploy.context.warn)
   const excludes = withDesktopFiles ? undefined : isDesktopFile
   return {
     ...scanned,

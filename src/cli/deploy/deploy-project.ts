@@ -152,7 +152,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const body = { Manifest, Checkout: await checkoutOf(deploy, definition, mounts), Copy }
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {
     const plan = (await fetchPlan(run.api, name, { ...request, ...body }, run.warn))!
-    checkUnsentFiles(mounts.classified, plan)
+    checkUnsentFiles(mounts, plan)
     warnings.push(...plan.Warnings.filter(({ Message }) => !warnings.some((known) => known.Message === Message)))
     for (const { Message } of plan.Warnings) run.warn(Message)
     return plan

@@ -83,7 +83,7 @@ export class ProjectBuilds {
       this.project,
       service,
       (name, pulls) => this.#resolveBase(name, pulls),
-      (path) => reportBackupKeyFile(path, this.run.context.warn),
+      (path) => reportBackupKeyFile(path, 'build', this.run.context.warn),
     )
   }
 

@@ -42,7 +42,7 @@ export async function describeProjectFiles(
   for (const source of files) {
     const options = { projectDirectory: project.directory, signal: deploy.signal, onEntry: entryCheck(source) }
     const local = await scanSource(source, options)
-    for (const file of local.backupKeyFiles) reportBackupKeyFile(file, deploy.context.warn)
+    for (const file of local.backupKeyFiles) reportBackupKeyFile(file, 'directory', deploy.context.warn)
     const checksums = await checksumsOf(source, local, options)
     const checksum = checksums[0]!
     const stored = Files.filter(({ Reference }) => Reference.startsWith(`${source.repository}:`))

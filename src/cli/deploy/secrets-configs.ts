@@ -1,8 +1,11 @@
 // `compose up` mounts the files of secrets and configs, so it accepts some that a swarm cannot store.
 import { type Stats, statSync } from 'node:fs'
 import { posix, relative } from 'node:path'
+import { BACKUP_KEY } from '../../common/rules/backup-key.js'
 import { labelReference } from '../../common/rules/domain-labels.js'
 import type { FileReference, Project, Service } from '../../compose/index.js'
+import { isBackupKeyFile } from '../backup-key-files.js'
+import { Exit } from '../command.js'
 import { payloadBytesMax } from '../secret/content.js'
 
 type Kind = 'secret' | 'config'
@@ -25,6 +28,18 @@ export function withUsedFiles(p: Project): Project {
       ),
     )
   return { ...p, secrets: used('secret'), configs: used('config') }
+}
+
+/** Refuses a config with a backup key, since everyone who may inspect a config can read it. @throws Exit */
+export function checkConfigsForKeys({ configs }: Project): void {
+  for (const [key, { file, content = '' }] of Object.entries(configs)) {
+    const stats = file ? statOrNull(file) : null
+    if (BACKUP_KEY.test(content) || (stats && isBackupKeyFile(file!, stats)))
+      throw new Exit(
+        1,
+        `config ${key} has a backup key, which opens all data and secrets: remove the config, or if the service needs the key, give it as a secret`,
+      )
+  }
 }
 
 function translateKind(p: Project, kind: Kind): Project {

@@ -64,14 +64,22 @@ interface PartsInput extends PartRequests {
   readonly sent: SentFiles | undefined
   /** Whether files outside the requested parts may differ from those that were sent. */
   readonly mayHaveOtherChanges: boolean
+  /** Whether a container has written to the volume. */
+  readonly isData: boolean
+}
+
+/** The result of comparing a writable path with the files that were sent. */
+export interface ComparedParts extends Pick<CheckoutSource, 'Parts' | 'Followed' | 'HasFileList'> {
+  /** Whether `Parts` has each text file that may have changed. */
+  readonly hasAllTextFiles: boolean
 }
 
 /** Compares the local files with those that were sent. @throws Exit if a requested part cannot be sent */
 export async function describeParts(
   { flags, signal }: DeployContext,
   project: Project,
-  { source, sent, replaced, followed, kept, mayHaveOtherChanges }: PartsInput,
-): Promise<Pick<CheckoutSource, 'Parts' | 'Followed' | 'HasFileList'>> {
+  { source, sent, replaced, followed, kept, mayHaveOtherChanges, isData }: PartsInput,
+): Promise<ComparedParts> {
   const sentDigests = new Map(sent?.Files.filter(([name]) => !isDesktopFile(name)))
   const path = resolveSource(source, project.directory)
   const tree: Tree = { ...source, path, excludes: isDesktopFile, excludesFile: isBackupKeyFile }
@@ -122,18 +130,20 @@ export async function describeParts(
     })
   }
   const requested = parts.size
-  // A file that cannot be read only makes the warning less exact.
-  const all = sent?.IsComplete && mayHaveOtherChanges ? await list('').catch(() => null) : null
+  // Without a complete list, each unlisted file counts as changed, and the leader compares it with the volume's.
+  const all = (sent?.IsComplete || isData) && mayHaveOtherChanges ? await list('').catch(() => null) : null
   if (all) compare(all, '', 'changed')
   const others = [...parts.values()]
     .slice(requested)
     .filter(({ Name }) => ![...replaced, ...kept].some((part) => isBelow(Name, part)))
-  // Text files come first, so that the limit does not hide one behind caches or uploads.
+  // Text files and deleted files come first, so that the limit does not hide one behind caches or uploads.
   const texts = new Set(others.filter(({ Name }) => isTextFile(source.fileName ? path : join(path, Name))))
+  const ordered = new Set([...texts, ...others.filter(({ IsRemoved }) => IsRemoved), ...others])
   return {
-    Parts: [...[...parts.values()].slice(0, requested), ...[...new Set([...texts, ...others])].slice(0, CHANGES_MAX)],
+    Parts: [...[...parts.values()].slice(0, requested), ...[...ordered].slice(0, CHANGES_MAX)],
     Followed,
     HasFileList: Boolean(sent?.IsComplete) && (all !== null || !mayHaveOtherChanges),
+    hasAllTextFiles: !mayHaveOtherChanges || (all !== null && texts.size <= CHANGES_MAX),
   }
 }
 

@@ -17,7 +17,7 @@ import { fetchVolumesOfImage } from './image-volumes.js'
 import { prepareImages } from './images.js'
 import { type RestrictedPort, restrictedPortLines } from './port-defaults.js'
 import { choosePorts } from './ports.js'
-import { withStorableFiles } from './secrets-configs.js'
+import { checkConfigsForKeys, withStorableFiles } from './secrets-configs.js'
 
 /** Checks the project's keys, builds its images, and translates all but its mounts. Only the services that `select` keeps get their images. */
 export async function buildAndTranslate(
@@ -33,6 +33,7 @@ export async function buildAndTranslate(
 > {
   const { api, images, flags } = run
   const input = withStorableFiles(withSeccompProfiles(declared))
+  checkConfigsForKeys(input)
   const existing = await fetchExisting(api, declared.name)
   const swarm = await swarmFacts(api, declared, existing)
   // Refusals come before the builds, which take long.

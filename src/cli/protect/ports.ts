@@ -37,7 +37,7 @@ export interface PortChanges {
  * ports that are closed already. @throws Exit for a port that the project does not publish
  */
 export function portChanges(declared: Project, flags: PortFlags, loadOriginal: () => Project): PortChanges {
-  const project = flags.openPort ? withReopenedPorts(declared, flags.openPort, loadOriginal()) : declared
+  const project = flags.openPort || flags.localPort ? withReopenedPorts(declared, flags, loadOriginal()) : declared
   const select = (flag: string, values: readonly string[] = [], isClosed = (_: string): boolean => false): Port[] =>
     values.flatMap((value) =>
       checkFlag(flag, value, () => {
@@ -92,17 +92,21 @@ export function portChanges(declared: Project, flags: PortFlags, loadOriginal: (
   return { edits, settingEdits, lines, project: { ...project, services, extensions } }
 }
 
-/** Returns the project with the ports that `--open-port` names as they are without compose.shoal.yaml. */
-function withReopenedPorts(project: Project, values: readonly string[], original: Project): Project {
+/** Returns the project with the ports that `--open-port` names, and the closed ones that `--local-port` names, as they are without compose.shoal.yaml. */
+function withReopenedPorts(project: Project, flags: PortFlags, original: Project): Project {
   // The original lacks the services that only compose.shoal.yaml has.
   const source = { ...original, services: { ...project.services, ...allServices(original) }, disabled: {} }
-  const named = values.flatMap((value) => checkFlag('--open-port', value, () => selectPorts(source, value)))
+  const select = (flag: string, values: readonly string[] = []): Port[] =>
+    values.flatMap((value) => checkFlag(flag, value, () => selectPorts(source, value)))
+  const [opened, local] = [select('--open-port', flags.openPort), select('--local-port', flags.localPort)]
   const reopen = (services: Project['services']): Project['services'] =>
     mapServices({ ...project, services }, (service, name) => {
       const { ports = [] } = service
       const isOpen = (port: Port): boolean => ports.some((p) => nameOf(p) === nameOf(port) && !isLoopback(p.host_ip))
       const missing = (source.services[name]?.ports ?? []).filter(
-        (port) => named.includes(port) && !isLoopback(port.host_ip) && !isOpen(port),
+        (port) =>
+          (opened.includes(port) && !isLoopback(port.host_ip) && !isOpen(port)) ||
+          (local.includes(port) && !ports.map(nameOf).includes(nameOf(port))),
       )
       const others = ports.filter((port) => !missing.map(nameOf).includes(nameOf(port)))
       return missing.length > 0 ? { ...service, ports: [...others, ...missing] } : service

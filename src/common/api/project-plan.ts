@@ -236,7 +236,10 @@ export interface PathPlan {
   readonly Message: string
   /** The relative paths that the action `parts` changes. Nothing else in the volume changes. */
   readonly Parts?: readonly PartPlan[]
-  /** The relative paths of the files that are new or have changed only in the checkout, and that the deploy does not send. */
+  /**
+   * The relative paths of the added, changed and deleted files in `Parts` that the deploy leaves out. It is absent if the
+   * deploy is known to leave out no change.
+   */
   readonly UnsentFiles?: readonly string[]
 }
 

@@ -1,4 +1,5 @@
-import { closeFlags, isLoopback, openPorts, type PublishedPort } from '../../common/rules/open-ports.js'
+import { storeOfImage } from '../../common/rules/data-stores.js'
+import { closeFlags, isLoopback, LOCAL_ADDRESS, openPorts, type PublishedPort } from '../../common/rules/open-ports.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { Port } from '../service-fields.js'
@@ -41,7 +42,13 @@ function openPortLines(p: Project): string[] {
 function restrictedPortLines(p: Project): string[] {
   return Object.entries(p.services).flatMap(([name, s]) => {
     const node = `the node that "shoal service ps ${swarmServiceName(p, name)}" shows`
-    if (s.network_mode === 'host') return `Ports of ${name}: on the host network of ${node}`
+    if (s.network_mode === 'host') {
+      const store = storeOfImage(s.image)
+      const risk = store
+        ? `, which exposes ${store.name} to other machines: remove network_mode, or make it listen only on ${LOCAL_ADDRESS}`
+        : ''
+      return `Ports of ${name}: on the host network of ${node}${risk}`
+    }
     const why = whyUnpublished(p, s)
     if (why) return s.ports?.length ? `Ports of ${name}: not published, since ${why}` : []
     return (s.ports ?? []).flatMap((port) => {

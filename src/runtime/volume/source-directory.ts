@@ -35,6 +35,9 @@ export interface StoredVersion {
 /** The directory with a volume's stored versions. `parent` contains the volume's root, so a rename reaches them. */
 export const versionsPath = (parent: string, volume: string): string => join(parent, '.sources', volume)
 
+/** The prefix of the lists of sent files in that directory. */
+export const SENT_LIST = 'sent-'
+
 /** The caller keeps the volume mounted, and makes one change at a time. */
 export class SourceDirectory {
   /** The directory with the stored versions. */

@@ -17,10 +17,10 @@ import { readIfPresent } from '../../common/state-files.js'
 import { copyTree } from '../copy-tree.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import { comparablePart, copyParts, exchangeParts, findPart, inheritOwners } from './part-files.js'
-import { type SourceDirectory, UNRECORDED, VERSIONS_BYTES_MAX, VERSIONS_MAX } from './source-directory.js'
+import { SENT_LIST, type SourceDirectory, UNRECORDED, VERSIONS_BYTES_MAX, VERSIONS_MAX } from './source-directory.js'
 
 /** Nodes before 0.6.0 ignore these names, and so never take parts for a whole version. */
-const [PARTS, LIST] = ['parts-', 'sent-']
+const PARTS = 'parts-'
 const [FILES, RECORD] = ['files', 'record.json']
 
 interface PartsRecord {
@@ -145,7 +145,7 @@ export class SourceParts {
       else await this.directory.remove(path)
     }
     for (const entry of await this.directory.entries())
-      if (entry.startsWith(LIST) && !ids.has(entry.slice(LIST.length))) await rm(join(this.directory.versions, entry))
+      if (entry.startsWith(SENT_LIST) && !ids.has(entry.slice(SENT_LIST.length))) await rm(join(this.directory.versions, entry))
   }
 
   /** Deletes former files unless they are small. Their retired copy remains. */
@@ -217,7 +217,7 @@ export class SourceParts {
     return found.sort((a, b) => b.storedMs - a.storedMs)
   }
 
-  #listPath = (id: string): string => join(this.directory.versions, LIST + id)
+  #listPath = (id: string): string => join(this.directory.versions, SENT_LIST + id)
 
   #writeList(id: string, list: SentFiles): Promise<void> {
     return writeFile(this.#listPath(id), JSON.stringify(list), { flush: true })

@@ -1,6 +1,7 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupRepository, BackupResult, StageVolumeOperation } from '#proto'
+import { versionsPath } from '../../runtime/index.js'
 import type { NodeVolumes } from '../volumes/index.js'
 import { DUMP_FILE, type OperationContext } from './backup-volume.js'
 import { readAll } from './read-all.js'
@@ -28,7 +29,7 @@ export async function stageGroup(
   }
   const fill = async (path: string): Promise<void> => {
     for (const { repository, snapshot, wanted } of backups) {
-      const places = wanted.map(({ name, member }) => ({ member, path: join(path, name) }))
+      const places = wanted.map(({ name, member }) => ({ member, path: join(path, name), versions: versionsPath(path, name) }))
       if (snapshot.mode === 'command') await mkdir(places[0]!.path, { mode: 0o755 })
       else await restoreFiles(repository, snapshot, path, places)
     }

@@ -1,10 +1,11 @@
 import { lstat, mkdir, rename } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { BackupResult, type BackupSnapshot, type LoadDumpOperation, type StageVolumeOperation } from '#proto'
 import { conflict, labelledSizeBytes } from '../../common/index.js'
 import { removeTree } from '../../common/remove-tree.js'
+import { SENT_LIST, versionsPath } from '../../runtime/index.js'
 import { TASK_LABEL } from '../task-label.js'
 import type { NodeVolumes } from '../volumes/index.js'
 import { DATA_DIR, DUMP_FILE, type OperationContext } from './backup-volume.js'
@@ -103,6 +104,7 @@ export async function restoredBytes(
 
 /**
  * Restores the volume's directory (`member` is "") or those of a group's members, with their owners and modes.
+ * A member that is restored into a group also gets its lists of sent files, with which a deploy finds local changes.
  *
  * @param copyPath the staged copy, beside which restic writes
  */
@@ -110,14 +112,24 @@ export async function restoreFiles(
   repository: Repository,
   snapshot: BackupSnapshot,
   copyPath: string,
-  wanted: readonly { readonly member: string; readonly path: string }[],
+  wanted: readonly { readonly member: string; readonly path: string; readonly versions?: string }[],
 ): Promise<void> {
   const parent = `${copyPath}.restore`
   await mkdir(parent, { mode: 0o700 })
   const included = wanted.flatMap(({ member }) => (member === '' ? [] : memberPath(member)))
-  await repository.restore(snapshot.id, parent, included)
+  const lists = wanted.flatMap(({ member, versions }) =>
+    member && versions ? { from: versionsPath(`/${DATA_DIR}`, member), to: versions } : [],
+  )
+  await repository.restore(snapshot.id, parent, [...included, ...lists.map(({ from }) => `${from}/${SENT_LIST}*`)])
   for (const { member, path } of wanted)
     await rename(member === '' ? await restoredData(parent) : await restoredMember(parent, member), path)
+  for (const { from, to } of lists) {
+    const restored = join(parent, from)
+    const stats = await Promise.all([dirname(restored), restored].map((path) => lstat(path).catch(() => null)))
+    if (!stats.every((entry) => entry?.isDirectory())) continue
+    await mkdir(dirname(to), { recursive: true, mode: 0o700 })
+    await rename(restored, to)
+  }
   await removeTree(parent)
 }
 

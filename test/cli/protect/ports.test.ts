@@ -152,3 +152,23 @@ test('a memory limit agrees with the other resource keys of its service', (t) =>
   ] as const)
     t.throws(() => limit('mem_limit: 1G, mem_reservation: 128M, memswap_limit: 2G', '', ...flags), { message })
 })
+
+test('--local-port publishes a closed port again, on 127.0.0.1', (t) => {
+  const closed = protect({ closePort: ['all'] })
+  for (const [flags, expected] of [
+    [{ localPort: ['db=5432'] }, 'local:5432'],
+    [{ localPort: ['files'] }, 'local:9000 local:9001'],
+    [{ localPort: ['5432'], openPort: ['222'] }, '222 local:5432'],
+  ] as const) {
+    const text = protect(flags, closed)
+    t.is(deployedPorts(load(text)), expected)
+    t.is(protect(flags, text), text)
+  }
+})
+
+test("the plan says that the host's network exposes a data store", (t) => {
+  const plan = (image: string): string =>
+    translateProject(load('', `services: { a: { image: ${image}, network_mode: host } }`)).lines.join('\n')
+  t.regex(plan('postgres'), /^Ports of a: on the host network .* exposes PostgreSQL to other machines/m)
+  t.regex(plan('nginx'), /^Ports of a: on the host network .* shows$/m)
+})

@@ -173,7 +173,10 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
   const isData = contents?.State === 'data'
   const parts = hasFiles && storedName === FileName ? selectParts(context, local, { decision, isOwn }) : []
   if (decision.action === 'keep') noteKeptPath(context, local, { ...decision, isData, hasParts: parts.length > 0 })
-  const unsent = decision.action === 'keep' && decision.conflict ? { UnsentFiles: unsentFiles(context, local) } : {}
+  // Without the list of the sent files, only the project's record shows that the checkout is unchanged.
+  const isAsDeployed = !local.HasFileList && lastPath(context, local.Volume)?.digest === localDigest(local)
+  const mayOmitChanges = decision.action === 'keep' && decision.conflict && !isAsDeployed
+  const unsent = mayOmitChanges ? { UnsentFiles: unsentFiles(context, local, isOwn) } : {}
   if (parts.length > 0) {
     const Message = planParts(context, { local, parts, status })
     return {

@@ -114,23 +114,31 @@ export const partPlans = (context: PlanContext, local: CheckoutSource, parts: re
     return { Name, Action: isFile ? 'empty_file' : 'empty_directory' }
   })
 
-/** Returns the files outside the followed paths that the checkout has added or changed, and that the cluster has as they were sent. */
-export const unsentFiles = (context: PlanContext, local: CheckoutSource): string[] =>
-  local.Parts.filter(({ Name, Reason, Digest, SentDigest }) => {
-    if (Reason !== 'changed' || Digest === '' || !context.facts.parts.has(local.Volume)) return false
-    const present = stateOf(context, local, Name)
-    const isAsSent = SentDigest === '' ? present.Type === 'missing' : hasSameBytes(present.Digest, SentDigest)
-    return isAsSent && !hasSameBytes(present.Digest, Digest)
-  }).map(({ Name }) => Name)
+/** Returns the text files outside the followed paths that the checkout lacks, although they were sent and the cluster has them. */
+const missingTextFiles = (context: PlanContext, local: CheckoutSource): CheckoutPart[] =>
+  local.Parts.filter(
+    ({ Name, Reason, IsRemoved }) => Reason === 'changed' && IsRemoved && stateOf(context, local, Name).Type === 'text',
+  )
 
-/** Returns the warning about a path that has changed on both sides, or null if the cluster has all local changes. */
-export function conflictWarning(context: PlanContext, local: CheckoutSource): string | null {
-  const changed = local.Parts.filter(
+/** Returns the files outside the followed paths that the checkout has added or changed, and that differ from the cluster's. */
+const changedFiles = (context: PlanContext, local: CheckoutSource): CheckoutPart[] =>
+  local.Parts.filter(
     ({ Name, Reason, Digest }) =>
       Reason === 'changed' && Digest !== '' && !hasSameBytes(Digest, stateOf(context, local, Name).Digest),
   )
-  const isFollowed = local.Followed.some(({ Name }) => Name === '')
-  if (isFollowed || (local.HasFileList && changed.length === 0)) return null
+
+/** Returns the local changes that a deploy leaves out. A missing file counts as deleted only in a checkout that had it (`isOwn`). */
+export const unsentFiles = (context: PlanContext, local: CheckoutSource, isOwn: boolean): string[] =>
+  [...changedFiles(context, local), ...(isOwn ? missingTextFiles(context, local) : [])].map(({ Name }) => Name)
+
+/** Returns the warning about a path that has changed on both sides, or null if the cluster has all local changes. */
+export function conflictWarning(context: PlanContext, local: CheckoutSource): string | null {
+  if (local.Followed.some(({ Name }) => Name === '')) return null
+  const changed = changedFiles(context, local)
+  if (local.HasFileList && changed.length === 0) {
+    const missing = missingTextFiles(context, local)
+    return missing.length > 0 ? `this checkout lacks ${namesText(local, missing)}, so the cluster keeps its own` : null
+  }
   // A database's file must not be proposed.
   const settings = changed.filter(({ Name }) => ['text', 'missing'].includes(stateOf(context, local, Name).Type))
   const paths = local.FileName ? [local.Path] : settings.slice(0, NAMES_MAX).map(({ Name }) => pathOf(local, Name))

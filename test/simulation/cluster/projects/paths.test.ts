@@ -53,10 +53,7 @@ testOn('m1', 'a file beside data is replaced or followed by itself, and comes ba
   for (const [path, text] of Object.entries({ rows: 'rows', 'dags/cache': 'cache', 'app.ini': 'one secret' }))
     task(sim).files.write(`/data/${path}`, text)
   project.write({ 'data/app.ini': 'two' })
-  t.regex(
-    await project.succeed('deploy'),
-    /Changed here: .\/data\/app.ini\..*"shoal deploy --replace .\/data\/app.ini".*"shoal protect --follow .\/data\/app.ini"/,
-  )
+  t.regex((await project.run('deploy')).stderr, /would not send .*"shoal protect --follow .\/data\/app.ini"/)
   project.write({ '.env': `VERSION=${BROKEN}` })
   t.regex((await project.run('deploy --replace data/app.ini')).stderr, /failed and was rolled back/)
   t.is(read(sim, '/data/app.ini'), 'one secret')

@@ -1,4 +1,5 @@
 // A deploy does what was changed, and nothing else: images, edited files and variables. Also who gets the stack's data.
+import { rmSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
@@ -103,6 +104,88 @@ testOn('an edited text file is sent or refused, and the choice is made once', as
   await project.succeed('protect --keep ./app')
   t.notRegex(await project.succeed('deploy'), /has changed both/)
   t.deepEqual(['a.py', 'local.log'].map(read), ['3', null])
+})
+
+/** Deploys ./src, in which the container then changes conf.ini. */
+async function deploySources(sim: Simulation, files: Record<string, string> = {}): Promise<Checkout> {
+  const project = new Checkout(sim, 'shop', {
+    ...file({ web: { ...SERVER, volumes: ['./src:/src'] } }),
+    ...{ 'src/a.php': '1', 'src/conf.ini': 'local', ...files },
+  })
+  await project.succeed('deploy')
+  task(sim, 'web').files.write('/src/conf.ini', 'written')
+  return project
+}
+
+testOn('unsent files: an edit is refused after a restore, also of a file that both sides have changed', async (t, sim) => {
+  const project = await deploySources(sim)
+  await project.succeed('backup target add main /mnt/backups')
+  const restore = async (): Promise<void> => {
+    await project.succeed('backup run shop_data.group')
+    await project.succeed('volume restore --force shop_data.group')
+  }
+  await restore()
+  t.notRegex(await project.succeed('deploy'), /has changed both/)
+  project.write({ 'src/a.php': '2' })
+  t.regex(await refusal(t, project, 'deploy'), /changes of .\/src\/a.php, since/)
+
+  await project.succeed('protect --follow ./src/a.php')
+  await project.succeed('deploy')
+  await restore()
+  t.notRegex(await project.succeed('deploy'), /has changed both/)
+  project.write({ 'src/a.php': '3' })
+  t.notRegex(await project.succeed('deploy'), /Remove/)
+  t.is(task(sim, 'web').files.read('/src/a.php'), '3')
+  project.write({ 'src/conf.ini': 'edited' })
+  t.regex(await refusal(t, project, 'deploy'), /changes of .\/src\/conf.ini, since/)
+})
+
+testOn('unsent files: a deleted text file is refused, and the remedy deletes it', async (t, sim) => {
+  const project = await deploySources(sim, { 'src/old/b.php': '1' })
+  const clone = { ...file({ web: { ...SERVER, volumes: ['./src:/src'] } }), 'src/a.php': '1', 'src/conf.ini': 'local' }
+  t.regex(await new Checkout(sim, 'bob/shop', clone).succeed('deploy'), /this checkout lacks .\/src\/old\/b.php/)
+  rmSync(`${project.directory}/src/old`, { recursive: true })
+  t.regex(await refusal(t, project, 'deploy'), /changes of .\/src\/old\/b.php, .*"shoal protect --follow .\/src"/)
+  await project.succeed('protect --follow ./src')
+  await project.succeed('deploy')
+  const { files } = task(sim, 'web')
+  t.deepEqual([files.read('/src/old/b.php'), files.read('/src/conf.ini')], [null, 'written'])
+})
+
+testOn("unsent files: without the list of the sent files, the volume's are compared", async (t, sim) => {
+  const project = await deploySources(sim)
+  await project.succeed('deploy --replace ./src --data empty')
+  await project.succeed('deploy')
+  task(sim, 'web').files.write('/src/conf.ini', 'local')
+  project.write({ 'src/a.php': '2' })
+  t.regex(await refusal(t, project, 'deploy'), /changes of .\/src\/a.php, since .* has no list/)
+
+  const names = ['a.php', ...Array.from({ length: 100 }, (_, i) => `${i}.php`)]
+  project.write(Object.fromEntries(names.map((name) => [`src/${name}`, '2'])))
+  for (const name of names) task(sim, 'web').files.write(`/src/${name}`, '2')
+  t.regex(await refusal(t, project, 'deploy'), /too many to compare.*"shoal protect --keep .\/src"/)
+  await project.succeed('protect --keep ./src')
+  await project.succeed('deploy')
+})
+
+testOn('a backup key is refused as a config, and allowed as a secret', async (t, sim) => {
+  const key = `SHLKEY-1-${'ab'.repeat(32)}`
+  const project = new Checkout(sim, 'shop', { 'src/main.key': key, 'src/a.php': '1' })
+  const use = (section: string, k: object): void => {
+    const web = { ...SERVER, volumes: ['./src:/src'], [section]: ['k'] }
+    project.write({ 'compose.yaml': JSON.stringify({ name: 'shop', services: { web }, [section]: { k } }) })
+  }
+  for (const config of [{ file: './src/main.key' }, { content: `key=${key}` }, { environment: 'KEY' }]) {
+    use('configs', config)
+    t.regex(await refusal(t, project, 'deploy', { KEY: key }), /config k has a backup key/)
+  }
+  use('secrets', { file: './src/main.key' })
+  t.regex(await project.succeed('deploy'), /main.key has a backup key, and is left out of the directory that is sent/)
+  t.is(task(sim, 'web').files.read('/run/secrets/k'), key)
+})
+
+testOn('access enable gives no advice on the metadata service, which is closed by default', async (t, sim) => {
+  t.is((await new Checkout(sim, 'shop').run('access enable --ssh-only')).stderr, '')
 })
 
 testOn('a lost variable without a default refuses a deploy in which it changes a service', async (t, sim) => {

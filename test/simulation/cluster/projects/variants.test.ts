@@ -61,7 +61,7 @@ testOn('m1 w1', 'a path follows the project and its rollbacks until a container 
   const home = task(sim, 'db').host.name === 'm1' ? 'w1' : 'm1'
   await project.succeed(`volume move ${volume} ${home}`)
 
-  project.write({ 'app.conf': 'two', 'db/rows': 'local' })
+  project.write({ 'app.conf': 'two', 'db/rows': 'local\0' })
   t.regex(await project.succeed('deploy'), /\.\/db has changed both here and in the cluster.*--replace \.\/db/)
   t.deepEqual([db(), read(task(sim, 'web'), '/etc/app/app.conf')], ['two seed row', 'two'])
 
