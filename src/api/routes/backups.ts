@@ -1,4 +1,3 @@
-import { releaseChoiceFrom } from '../convert/release-choice.js'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type BackupSnapshot, BackupTarget, type RepositoryFinding, StartRestoreRequest } from '#proto'
 import type { VolumeFileJson } from '../../common/api/cluster-volume.js'
@@ -27,6 +26,7 @@ import { followRepairs } from '../backup-repair.js'
 import { object, type ShapeOf } from '../body.js'
 import type { ApiModules, BackupBackend } from '../contract.js'
 import { chosenBackupFlags, jobJson, runJson, snapshotsJson, targetJson } from '../convert/backup.js'
+import { releaseChoiceFrom } from '../convert/release-choice.js'
 import { progress } from '../progress.js'
 import { bool, list, parseTimestamp, type Query, text } from '../query.js'
 import { rebuildImages } from '../rebuild-images.js'
@@ -287,7 +287,13 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
     if (wanted.dryRun) {
       const run = runs[0]!.run!
       const Combined = isCombined(run, wanted.volume) || undefined
-      return { ...runJson(run), DownNode: downHostname, Warnings: warnings, Combined, DeployedStack: deployedStack || undefined }
+      return {
+        ...runJson(run),
+        DownNode: downHostname,
+        Warnings: warnings,
+        Combined,
+        DeployedStack: deployedStack || undefined,
+      }
     }
     reportFlags(
       request,

@@ -1,12 +1,11 @@
-import { ReleaseOutcome } from '#proto'
-import { releaseChoiceFrom } from '../convert/release-choice.js'
-import type { FastifyReply, FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyReply } from 'fastify'
 import {
   CopyState,
   FailoverVolumeRequest,
   MovePhase,
   MoveVolumeRequest,
   NodeState,
+  ReleaseOutcome,
   type VolumeCopy,
   type VolumeFailover,
   VolumeMove,
@@ -33,6 +32,7 @@ import {
 } from '../../manager/index.js'
 import { reportChanged } from '../audit/report.js'
 import type { ApiModules } from '../contract.js'
+import { releaseChoiceFrom } from '../convert/release-choice.js'
 import { sizeJson } from '../convert/volume.js'
 import { formerCopyJson, protectionJson } from '../convert/volume-protection.js'
 import { adoptReserved } from '../copy-reservations.js'

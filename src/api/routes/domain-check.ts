@@ -4,7 +4,13 @@ import { get, type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import { connect } from 'node:http2'
 import { addAbortSignal, type Duplex, type Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
-import { type ContainerPorts, type DomainCheckJson, type DomainCheckResult, type PageJson, urlOfCheck } from '../../common/api/rehearsal.js'
+import {
+  type ContainerPorts,
+  type DomainCheckJson,
+  type DomainCheckResult,
+  type PageJson,
+  urlOfCheck,
+} from '../../common/api/rehearsal.js'
 import { conflict, ShoalError } from '../../common/index.js'
 import { pageAssets } from '../../common/rules/page-assets.js'
 import type { ContainerView } from '../../engine/index.js'
@@ -12,7 +18,14 @@ import { strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { connectToContainer } from './service-forward.js'
 
-const BODY = { Port: 'number', Path: 'string', Host: 'string', HTTPS: 'boolean', H2C: 'boolean', ReadsPage: 'boolean' } as const
+const BODY = {
+  Port: 'number',
+  Path: 'string',
+  Host: 'string',
+  HTTPS: 'boolean',
+  H2C: 'boolean',
+  ReadsPage: 'boolean',
+} as const
 /** How long a task has for the headers of its response, in ms, as with a gateway's check. */
 const TIMEOUT_MS = 9000
 /** The maximum size of a response's headers, which is what a gateway accepts. */
@@ -55,7 +68,12 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
           responseOf(container, check, abort.signal))
         if (response === null) return { Failure: 'no connection', IsClosed: true }
         const { status, page } = response
-        return { Failure: status < 400 ? '' : `status ${status}`, IsClosed: false, Status: status, ...(page && { Page: page }) }
+        return {
+          Failure: status < 400 ? '' : `status ${status}`,
+          IsClosed: false,
+          Status: status,
+          ...(page && { Page: page }),
+        }
       } catch (caught) {
         return {
           Failure: abort.signal.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : ShoalError.from(caught).message,
@@ -80,7 +98,11 @@ export async function requestContainer(
   return (await responseOf(container, check, signal))?.status ?? null
 }
 
-async function responseOf(container: ContainerView, check: DomainCheckJson, signal: AbortSignal): Promise<CheckResponse | null> {
+async function responseOf(
+  container: ContainerView,
+  check: DomainCheckJson,
+  signal: AbortSignal,
+): Promise<CheckResponse | null> {
   const socket = await connectToContainer(container, check.Port).catch(() => null)
   if (socket && check.Path !== '') return sendRequest(socket, check, signal)
   socket?.destroy()

@@ -1,9 +1,9 @@
-import { releaseChoiceFrom } from '../convert/release-choice.js'
 import type { FastifyInstance } from 'fastify'
 import { RestoreFromPointRequest } from '#proto'
 import { invalid } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { ApiModules } from '../contract.js'
+import { releaseChoiceFrom } from '../convert/release-choice.js'
 import { bool, type Query, text } from '../query.js'
 
 type P = { Params: { name: string; id: string } }

@@ -1,6 +1,5 @@
 // The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
 
-import { KEEP_DATA_KEY } from '../../common/rules/release-choice.js'
 import { BACKUP_EXCLUDE } from '../../common/rules/backup-exclusions.js'
 import { MIN_AGE_KEY, UPDATES_KEY, updatesText } from '../../common/rules/image-updates.js'
 import { checkLabels, ignoredLabels } from '../../common/rules/known-labels.js'
@@ -8,6 +7,7 @@ import { LABELS } from '../../common/rules/label-table.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { CLOSE_PORTS_KEY, OPEN_PORTS_KEY } from '../../common/rules/port-settings.js'
 import { REHEARSE_KEY, rehearseSetting, TEST_KEY } from '../../common/rules/rehearse-setting.js'
+import { KEEP_DATA_KEY } from '../../common/rules/release-choice.js'
 import { checkRestorePointsLabel, pointRetentionMs } from '../../common/rules/restore-points.js'
 import { scheduleOf } from '../../common/rules/schedule-words.js'
 import { isSharedLabel } from '../../common/rules/volume-group.js'
@@ -48,7 +48,10 @@ export function protectionLabels(project: Project): Labels {
   const unknown = Object.keys(settings).find((other) => !keys.includes(other))
   if (unknown !== undefined) throw mistake([extension, unknown], `unknown key: use ${keys.join(', ')}`)
   if (typeof (settings[KEEP_DATA_KEY] ?? false) !== 'boolean')
-    throw mistake([extension, KEEP_DATA_KEY], `invalid value ${JSON.stringify(settings[KEEP_DATA_KEY])}: use true or false`)
+    throw mistake(
+      [extension, KEEP_DATA_KEY],
+      `invalid value ${JSON.stringify(settings[KEEP_DATA_KEY])}: use true or false`,
+    )
   const given = settings[key] ?? {}
   if (!isMapping(given)) throw mistake(VOLUME_LABELS_PATH, 'must be a mapping, such as { shoal.size: 10G }')
   const entries = Object.entries(given).map(([name, value]) => {

@@ -14,14 +14,20 @@ export function testOf({ extensions }: Project): string {
 /** Says why a service cannot be the test, with the remedy; "" if it can. */
 export function testObstacle(project: Project, name: string): string {
   const all = { ...project.disabled, ...project.services }
-  if (!Object.hasOwn(all, name)) return `no such service: ${name}: the project has ${Object.keys(all).sort().join(', ')}`
+  if (!Object.hasOwn(all, name))
+    return `no such service: ${name}: the project has ${Object.keys(all).sort().join(', ')}`
   const { ports, labels, deploy, restart = '', depends_on: dependencies = {} } = all[name]!
   if (ports?.length || DOMAIN_LABEL in { ...labels, ...deploy?.labels } || /^(always|unless-stopped)$/.test(restart))
     return `service ${name} has a port, a domain or \`restart: always\`, and a test never runs in production: name a service that exits when it is done`
   const dependent = Object.keys(project.services).find((other) => project.services[other]!.depends_on?.[name])
-  if (dependent) return `service ${dependent} depends on ${name}, and a test never runs in production: remove that dependency`
-  const inactive = Object.keys(dependencies).find((other) => other in project.disabled && dependencies[other]!.required !== false)
-  return inactive ? `the test ${name} depends on ${inactive}, whose profile is not active: remove that dependency or the profile` : ''
+  if (dependent)
+    return `service ${dependent} depends on ${name}, and a test never runs in production: remove that dependency`
+  const inactive = Object.keys(dependencies).find(
+    (other) => other in project.disabled && dependencies[other]!.required !== false,
+  )
+  return inactive
+    ? `the test ${name} depends on ${inactive}, whose profile is not active: remove that dependency or the profile`
+    : ''
 }
 
 /**

@@ -68,7 +68,10 @@ export function registerProtect(parent: Command, cli: Cli): void {
       '--standby-max-interval <duration>',
       'under heavy writes, lengthen the interval of snapshots up to this, or "none"',
     )
-    .option('--test <service>', 'run this service on the copy in each rehearsal, and stop a release if it fails, or "none"')
+    .option(
+      '--test <service>',
+      'run this service on the copy in each rehearsal, and stop a release if it fails, or "none"',
+    )
     .option(
       '--updates <schedule>',
       'keep the images: "notify" of newer ones, update on a schedule as for --backup, or "none"',

@@ -1,14 +1,14 @@
-import type { ReleaseFlags, ReleaseOutcomeJson } from '../../common/rules/release-choice.js'
-import { followRestoreDeployment, releaseQuery } from './release-choice.js'
 import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { NodeNameJson } from '../../common/api/node.js'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
+import type { ReleaseFlags, ReleaseOutcomeJson } from '../../common/rules/release-choice.js'
 import { protectionText } from '../../common/rules/volume-protection.js'
 import { standbyIntervalMs, standbyText } from '../../common/rules/volume-standby.js'
 import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
+import { followRestoreDeployment, releaseQuery } from './release-choice.js'
 import { usageColumn, usageText } from './usage.js'
 
 /** The flags of `volume adopt`. Only `volume restore --from` has `detach`. */
@@ -144,12 +144,7 @@ export async function confirmChange(cli: Cli, force: boolean | undefined, warnin
 
 export const CUT_OFF = 'If that host is only cut off, its task may still be taking writes; stop the host first.'
 
-export async function adoptVolume(
-  cli: Cli,
-  name: string,
-  reference: string,
-  flags: AdoptFlags,
-): Promise<void> {
+export async function adoptVolume(cli: Cli, name: string, reference: string, flags: AdoptFlags): Promise<void> {
   const choice = releaseQuery(flags)
   if (flags.copy !== undefined && !flags.retired) throw new Exit(1, '--copy needs --retired')
   if (flags.copy === '')
@@ -182,7 +177,8 @@ export async function adoptVolume(
   const outcome = await api.post<(ReleaseOutcomeJson & { Warnings?: string[] }) | undefined>(path, { query })
   for (const warning of outcome?.Warnings ?? []) cli.err(`WARNING: ${printable(warning)}\n`)
   cli.out(`${name}\n`)
-  if (outcome?.DeployedStack && !flags.detach) await followRestoreDeployment(cli, outcome.DeployedStack, choice.deployment!)
+  if (outcome?.DeployedStack && !flags.detach)
+    await followRestoreDeployment(cli, outcome.DeployedStack, choice.deployment!)
   if (Home !== null && Home.NodeID !== ID) await warnOfVolumesApart(cli, name, Home)
   if (members.length === 0 || Home === null) return
   // The adoption has succeeded also if this request fails.

@@ -1,5 +1,3 @@
-import type { AdoptFlags } from './cluster.js'
-import { releaseFlags } from './release-choice.js'
 import { Option } from 'commander'
 import type { FileSystemJson, VolumeJson, VolumeListJson } from '../../common/api/volume.js'
 import { ignoredLabels, labelWarning } from '../../common/rules/known-labels.js'
@@ -19,12 +17,14 @@ import {
   printList,
 } from '../command.js'
 import { humanSize } from '../format/units.js'
+import type { AdoptFlags } from './cluster.js'
 import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePath } from './cluster.js'
 import { type FailoverFlags, failOverVolume } from './failover.js'
 import { registerFiles } from './files.js'
 import { registerHistory, type VolumeNamer } from './history.js'
 import { type MoveFlags, moveVolume } from './move.js'
 import { registerPoints } from './points.js'
+import { releaseFlags } from './release-choice.js'
 import { type RemoveFlags, removeVolumes } from './remove.js'
 import { registerRestore } from './restore.js'
 import { unfenceVolume } from './unfence.js'
@@ -153,9 +153,7 @@ export function registerVolume(parent: Command, cli: Cli, volumeOfPath: VolumeNa
     .option('-f, --force', 'do not prompt for confirmation')
     .option('--retired', "use the node's newest retired copy")
     .option('--copy <id>', 'with --retired: use the copy with this ID')
-    .action((name: string, node: string, f: AdoptFlags) =>
-      adoptVolume(cli, name, node, f),
-    )
+    .action((name: string, node: string, f: AdoptFlags) => adoptVolume(cli, name, node, f))
   parent
     .command('abandon')
     .description('Give up a volume whose home is lost, and start with an empty one')

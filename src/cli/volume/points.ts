@@ -1,9 +1,8 @@
 // `shoal volume points`, and `shoal volume restore --point`.
 
-import type { ReleaseFlags } from '../../common/rules/release-choice.js'
-import { followRestoreDeployment, releaseQuery } from './release-choice.js'
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
+import type { ReleaseFlags } from '../../common/rules/release-choice.js'
 import {
   type PointRestoreJson,
   type PointRestoreStatusJson,
@@ -17,6 +16,7 @@ import { ago, rfc3339 } from '../format/units.js'
 import { followOperation } from '../operation-wait.js'
 import { pollerFor } from '../polling.js'
 import { volumePath } from './cluster.js'
+import { followRestoreDeployment, releaseQuery } from './release-choice.js'
 import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 export interface PointRestoreFlags extends ReleaseFlags {

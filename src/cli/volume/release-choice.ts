@@ -1,10 +1,10 @@
 // The flags by which a restore chooses what happens with the data of another release.
 import { randomUUID } from 'node:crypto'
+import type { DeploymentJson } from '../../common/api/deployment.js'
+import { printable } from '../../common/printable.js'
 import { type ReleaseFlags, requireOneChoice } from '../../common/rules/release-choice.js'
 import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
-import type { DeploymentJson } from '../../common/api/deployment.js'
-import { printable } from '../../common/printable.js'
 import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import { pollerFor } from '../polling.js'
 
@@ -39,10 +39,12 @@ export async function followRestoreDeployment(cli: Cli, stack: string, id: strin
   const poller = pollerFor(await cli.api(), cli)
   const endMs = poller.clock.monotonic() + BEGIN_TIMEOUT_MS
   const read = (): Promise<DeploymentJson | null> =>
-    poller.get<DeploymentJson>(`/shoal/stacks/${encodeURIComponent(stack)}/deployments/${id}`).catch((error: unknown) => {
-      if (error instanceof ApiError && error.status === 404) return null
-      throw error
-    })
+    poller
+      .get<DeploymentJson>(`/shoal/stacks/${encodeURIComponent(stack)}/deployments/${id}`)
+      .catch((error: unknown) => {
+        if (error instanceof ApiError && error.status === 404) return null
+        throw error
+      })
   const statusOf = (deployment: DeploymentJson | null, nowMs: number): OperationStatus => {
     if (deployment?.State === 'succeeded')
       return { state: 'completed', message: `The services and the data of ${stack} are of one release.` }

@@ -1,7 +1,6 @@
-import type { ReleaseFlags, ReleaseOutcomeJson } from '../../common/rules/release-choice.js'
-import { followRestoreDeployment, releaseFlags, releaseQuery } from './release-choice.js'
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
+import type { ReleaseFlags, ReleaseOutcomeJson } from '../../common/rules/release-choice.js'
 import { AT_HELP, parseAt } from '../backup/input.js'
 import { waitForTarget } from '../backup/waiting.js'
 import { type Cli, type Command, Exit, readLine } from '../command.js'
@@ -12,6 +11,7 @@ import { isCiJob } from '../stdin.js'
 import { adoptVolume, volumePath } from './cluster.js'
 import { type EarlierData, FROM_HELP, findEarlierData, VOLUME_HELP, type VolumeNamer } from './history.js'
 import { restoreFromPoint } from './points.js'
+import { followRestoreDeployment, releaseFlags, releaseQuery } from './release-choice.js'
 import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 interface RestoreFlags extends ReleaseFlags {
@@ -92,7 +92,8 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       if (asks || choice.deployment) {
         const plan = await waitForTarget(cli, api.post<PlanJson>(PATH, { query: { ...query, dryRun: true } }))
         // A plain restore asks only on a terminal, since scripts from before --from run it without --force.
-        if (asks && (process.stdin.isTTY || plan.DownNode || (earlier && !into))) await confirmRestore(cli, volume, plan)
+        if (asks && (process.stdin.isTTY || plan.DownNode || (earlier && !into)))
+          await confirmRestore(cli, volume, plan)
         deployedStack = plan.DeployedStack
         const backup = plan.Combined ? {} : { at: undefined, snapshot: plan.Snapshot.ID }
         query = { ...query, ...backup, target: plan.Target, force: f.force || plan.DownNode !== '' }

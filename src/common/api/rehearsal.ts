@@ -1,3 +1,8 @@
+import type { DomainCheckJson } from '../rules/domain-check.js'
+import type { PageAsset } from '../rules/page-assets.js'
+
+export type { DomainCheckJson, PageAsset }
+
 /** How many of the paths that visitors use a rehearsal requests for each route. It requests as many of those of API clients. */
 export const PATHS_PER_ROUTE_MAX = 30
 
@@ -30,18 +35,6 @@ export interface RehearsalJson {
   readonly RestoreError?: string
 }
 
-/** The request of `shoal.domain.check` that a node sends to one of its containers. */
-export interface DomainCheckJson {
-  readonly Port: number
-  /** The path to request. If it is "", the node only connects. */
-  readonly Path: string
-  readonly Host: string
-  readonly HTTPS: boolean
-  readonly H2C: boolean
-  /** Whether the result also describes the response, in `Page`. A node before 0.8.0 refuses the field. */
-  readonly ReadsPage?: boolean
-}
-
 export interface DomainCheckResult {
   /** Why the check has failed, or "" for a status below 400. */
   readonly Failure: string
@@ -58,12 +51,6 @@ export interface PageJson {
   readonly Location: string
   readonly IsHTML: boolean
   readonly Assets: readonly PageAsset[]
-}
-
-/** A script or a style sheet that a page loads. */
-export interface PageAsset {
-  readonly URL: string
-  readonly IsScript: boolean
 }
 
 /** Returns the URL that a check requests. */

@@ -39,6 +39,9 @@ export const gapText = ({ Cause, Remedy }: UpdateGap): string => (Remedy ? `${Ca
 
 /** Says what follows for a project with these settings if no rehearsal can run. */
 export const unrehearsedEffect = ({ RehearsesDeploys, HasSchedule }: UpdateSafetyJson): string =>
-  [HasSchedule && 'no scheduled update runs', RehearsesDeploys && 'a deploy that changes an image or a job needs --no-rehearse']
+  [
+    HasSchedule && 'no scheduled update runs',
+    RehearsesDeploys && 'a deploy that changes an image or a job needs --no-rehearse',
+  ]
     .filter(Boolean)
     .join(', and ')

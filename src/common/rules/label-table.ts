@@ -389,7 +389,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.rehearsal.assets': {
     places: ['service'],
     role: 'deployer',
-    meaning: 'With `false`, a [rehearsal](rehearsals.md#what-is-verified) does not request the scripts and style sheets of its pages',
+    meaning:
+      'With `false`, a [rehearsal](rehearsals.md#what-is-verified) does not request the scripts and style sheets of its pages',
     usage: { default: '`true`', example: 'false' },
     values: ['true', 'false'],
   },

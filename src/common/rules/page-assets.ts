@@ -1,5 +1,10 @@
 // Finds the scripts and style sheets that a page loads (docs/reference/rehearsals.md, "What is verified"). Pure.
-import type { PageAsset } from '../api/rehearsal.js'
+
+/** A script or a style sheet that a page loads. */
+export interface PageAsset {
+  readonly URL: string
+  readonly IsScript: boolean
+}
 
 /** The service label that turns off a rehearsal's requests for scripts and style sheets. */
 export const ASSETS_LABEL = 'shoal.rehearsal.assets'

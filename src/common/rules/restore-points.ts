@@ -1,9 +1,10 @@
 // The label shoal.restore-points, and restore points as the API serves them (docs/reference/restore-points.md).
-import type { ReleaseOutcomeJson } from './release-choice.js'
+
 import { parseNonNegativeDuration } from '../duration.js'
 import { invalid } from '../errors.js'
 import { printable } from '../printable.js'
 import type { OptionalLabels } from './labels.js'
+import type { ReleaseOutcomeJson } from './release-choice.js'
 import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 
 /** The label that says for how long a volume keeps restore points. */

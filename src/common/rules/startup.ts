@@ -1,7 +1,7 @@
 // Whether a running task of a project has finished its start (docs/reference/projects.md, "Slow starts"). Pure.
 // Its node observes the task and applies `startupWait`. The managers read the result from the task's status.
 import { type StartupProbe, StartupWait, type Task, type TaskStartup, TaskState } from '#proto'
-import type { DomainCheckJson } from '../api/rehearsal.js'
+import type { DomainCheckJson } from './domain-check.js'
 import { CHECK_LABEL, DOMAIN_LABEL, labelEntries, PROTOCOL_LABEL, TLS_LABEL } from './domain-labels.js'
 import { parseRoute } from './domain-route.js'
 import { awaitsPort, closedPort, closedPortText } from './listening.js'

@@ -1,4 +1,3 @@
-import { requestRestore } from '../releases/index.js'
 import {
   type BackupSnapshot,
   type BackupTarget,
@@ -27,6 +26,7 @@ import {
   restorableBackupOf,
   volumeJobId,
 } from '../objects/index.js'
+import { requestRestore } from '../releases/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import {
   findVolume,
@@ -309,7 +309,12 @@ export function startRestore(
       )
     saveJob(tx, withRun(jobOf(tx, jobId), run))
   }
-  return StartedRuns.create({ runs: [{ jobId, run }], downHostname: down ? hostnameOf(down) : '', warnings, deployedStack: outcome.deployedStack })
+  return StartedRuns.create({
+    runs: [{ jobId, run }],
+    downHostname: down ? hostnameOf(down) : '',
+    warnings,
+    deployedStack: outcome.deployedStack,
+  })
 }
 
 /**

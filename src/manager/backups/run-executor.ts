@@ -1,4 +1,3 @@
-import { presentRelease, releasesOfVolume, requestRestore } from '../releases/index.js'
 import {
   BackupImagesOperation,
   BackupOperation,
@@ -27,6 +26,7 @@ import { imageKey } from '../../common/rules/backup-images.js'
 import { memberIn, repositoryName } from '../../common/rules/backup-members.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { endReason, hostnameOf, isLostNode, isWanted, managersSupport, restoreBlocker } from '../objects/index.js'
+import { presentRelease, releasesOfVolume, requestRestore } from '../releases/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { copyIdFor, findVolume, homeName, switchToStagedCopy, volumeObject } from '../volume-model/index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
@@ -340,7 +340,8 @@ export class RunExecutor {
         const { needsHome } = this.run.restore!
         const others = otherMembers(tx, name, members, !needsHome)
         if (members[0] && name !== source) requireOthersKept(name, members[0].name, others)
-        if (this.run.restore!.isOfRebuild) requestJobsOfRebuild(tx, { ...this.run, volume: name, isLoaded: dumps.length > 0 })
+        if (this.run.restore!.isOfRebuild)
+          requestJobsOfRebuild(tx, { ...this.run, volume: name, isLoaded: dumps.length > 0 })
         const kept = members.length > 0 && { keptMembers: others.kept }
         switchToStagedCopy(tx, { name, labels, nodeId, copyId, needsHome, ...kept }, newObjectId)
       }

@@ -16,7 +16,16 @@ import {
   type VolumeReleases,
 } from '#proto'
 import { failoverMaxLossMs } from '../../common/index.js'
-import { equal, isDeploying, isOneOffService, millis, runsOnce, specName, stackOf, stackRevisions } from '../objects/index.js'
+import {
+  equal,
+  isDeploying,
+  isOneOffService,
+  millis,
+  runsOnce,
+  specName,
+  stackOf,
+  stackRevisions,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { formerCopies, hasDataOf, pointsOf, stackVolumes, VolumeIndex, volumeName } from '../volume-model/index.js'
 import { jobDigest, jobState } from './job-versions.js'
@@ -118,7 +127,11 @@ export function releasesOfVolume(view: ReadView, name: string): (VolumeReleases 
 }
 
 /** Returns the release of a copy that was a volume's data; null if it is not known. */
-export function releaseOfFormerCopy(view: ReadView, volume: Volume, { id, generation }: VolumeCopy): DataRelease | null {
+export function releaseOfFormerCopy(
+  view: ReadView,
+  volume: Volume,
+  { id, generation }: VolumeCopy,
+): DataRelease | null {
   const releases = releasesOfVolume(view, volumeName(volume))
   const writesUntil = formerCopies(new VolumeIndex(view), volume).find(
     ({ copy }) => copy.id === id && copy.generation === generation,
@@ -190,6 +203,8 @@ const completionMs = (view: ReadView, { id }: Service): number =>
   Math.max(0, ...view.tasksOfService(id).map(({ status }) => millis(status?.timestamp ?? null)))
 
 function writerImages(index: VolumeIndex, volume: Volume): string[] {
-  const writers = index.services(volumeName(volume)).filter(({ service, use }) => use.isWritable && !runsOnce(service.spec!))
+  const writers = index
+    .services(volumeName(volume))
+    .filter(({ service, use }) => use.isWritable && !runsOnce(service.spec!))
   return [...new Set(writers.map(({ service }) => service.spec!.task!.container!.image))].sort()
 }

@@ -1,15 +1,15 @@
+export { presentRelease, projectData, releaseOfFormerCopy, releaseOfPoint, releasesOfVolume } from './data-releases.js'
 export { admitErrorLimit, type ErrorLimitResult, errorLimitOf, errorLimitResult } from './error-limit.js'
 export { failingRoutesOf } from './failing-routes.js'
+export { findJob, jobDigest, jobState } from './job-versions.js'
+export { mismatchProblems } from './mismatch-problems.js'
 export { ReleaseMonitor } from './monitor.js'
 export { releaseProblems } from './problems.js'
+export { hasLaterJob, lacksJob, releaseJobs } from './release-jobs.js'
+export { allDependencies, requestRestore } from './restore-choice.js'
 export {
   expectedPorts,
   type ObservedService,
   type Verification,
   verificationsOf,
 } from './verification.js'
-export { presentRelease, projectData, releaseOfFormerCopy, releaseOfPoint, releasesOfVolume } from './data-releases.js'
-export { findJob, jobDigest, jobState } from './job-versions.js'
-export { mismatchProblems } from './mismatch-problems.js'
-export { hasLaterJob, lacksJob, releaseJobs } from './release-jobs.js'
-export { allDependencies, requestRestore } from './restore-choice.js'

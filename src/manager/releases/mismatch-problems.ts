@@ -5,13 +5,13 @@ import { hasKeepDataSetting } from '../../common/rules/release-choice.js'
 import { remedy } from '../../common/rules/remedy.js'
 import { isDeploying, specName, stackRevisions } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { dataRollbackAdvice } from '../problems/data-rollback-advice.js'
 import type { ReadView } from '../store/index.js'
 import { appliedRestores } from '../volume-model/index.js'
 import { presentRelease } from './data-releases.js'
 import { jobDigest } from './job-versions.js'
 import { completedReleaseJobs, hasLaterJob, lacksJob } from './release-jobs.js'
 import { revisionOfData } from './restore-choice.js'
-import { dataRollbackAdvice } from './rollback-advice.js'
 
 /** Projects whose data lacks a job of their release, or has had that of another. */
 export const mismatchProblems: ProblemRule = (view) =>

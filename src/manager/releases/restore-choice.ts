@@ -61,7 +61,10 @@ export function requestRestore(tx: Transaction, replacement: DataReplacement): R
   const isActive = action === RELEASE_ACTION_RUN_JOBS || action === RELEASE_ACTION_ROLL_BACK
   if (isActive) requireManagers(tx, 'data-releases', '--run-jobs and --with-release')
   if (!/^[\w-]{0,64}$/.test(choice?.deploymentId ?? '') || tx.get('deployment', choice?.deploymentId ?? ''))
-    throw invalid('badDeployment', `invalid deployment ID "${printable(choice!.deploymentId, 80)}": use a new, random one`)
+    throw invalid(
+      'badDeployment',
+      `invalid deployment ID "${printable(choice!.deploymentId, 80)}": use a new, random one`,
+    )
   const releases = managersSupport(tx, 'data-releases') ? releasesOfVolume(tx, volume) : null
   if (!releases && isActive)
     throw invalid('notOfProject', `volume ${volume} is not the data of a project: omit --run-jobs and --with-release`)
@@ -111,7 +114,8 @@ export function requestRestore(tx: Transaction, replacement: DataReplacement): R
       `cannot tell whether ${listOf(jobs.map(specName))} has run on this data, whose release is not recorded. To run a job: shoal service restart JOB`,
     later.length > 0 && isUnresolved && `a later release's ${listOf(later.map(specName))} has run on this data`,
     images.length > 0 && !target && `this data was written by other images: ${printable(listOf(images), 1000)}`,
-    kept.length > 0 && `the data of ${listOf(kept)} is not restored, and is of another release than revision ${target!.number}`,
+    kept.length > 0 &&
+      `the data of ${listOf(kept)} is not restored, and is of another release than revision ${target!.number}`,
   ]
   return { warnings: warnings.flatMap((warning) => warning || []), deployedStack: isDeployed ? stack : '' }
 }

@@ -90,12 +90,14 @@ export const isInScope = (view: ReadView, hold: TaskHold, task: Task): boolean =
 /** Returns a function that says why the scheduler must not assign a task yet, or undefined if it may. */
 export function operationWaits(view: ReadView): (task: Task) => string | undefined {
   const holds = holdingOperations(view).map((operation) => operation.holds!)
-  return (task) => holds.find((hold) => isInScope(view, hold, task) && !hold.mayStart?.(task))?.reason ?? restoredDataWait(view, task)
+  return (task) =>
+    holds.find((hold) => isInScope(view, hold, task) && !hold.mayStart?.(task))?.reason ?? restoredDataWait(view, task)
 }
 
 /** Whether the event may let a task start that a deployment or a restore holds. */
 export function mayEndHold(view: Pick<ReadView, 'get'>, event: StoreEvent): boolean {
-  if (event.kind === 'projectRecord') return (event.old ?? event.object).data?.restores.some(({ heldServices }) => heldServices.length > 0) ?? false
+  if (event.kind === 'projectRecord')
+    return (event.old ?? event.object).data?.restores.some(({ heldServices }) => heldServices.length > 0) ?? false
   if (event.kind !== 'deployment' && event.kind !== 'deploymentStep') return false
   const deployment = event.kind === 'deployment' ? event.object : view.get('deployment', event.object.id.split('/')[0]!)
   return Boolean(deployment?.dataRestore || view.get('projectRecord', deployment?.stack ?? ''))

@@ -1,6 +1,5 @@
 // `shoal volume adopt`.
 
-import { releaseOfFormerCopy, requestRestore } from '../releases/index.js'
 import {
   CopyState,
   FormerCopyReason,
@@ -18,6 +17,7 @@ import { printable } from '../../common/printable.js'
 import { groupOf, isGroup, withKind } from '../../common/rules/volume-kind.js'
 import { hostnameOf, isIncompleteCopy, lookUp } from '../objects/index.js'
 import type { Transaction } from '../objects/store-contract.js'
+import { releaseOfFormerCopy, requestRestore } from '../releases/index.js'
 import {
   adoptStep,
   asGroup,

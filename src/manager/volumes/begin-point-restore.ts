@@ -1,5 +1,5 @@
 // `shoal volume restore --point`: checks a request, and writes its move. Pure.
-import { releaseOfFormerCopy, releaseOfPoint, releasesOfVolume, requestRestore } from '../releases/index.js'
+
 import {
   PointSource,
   type RestoreFromPointRequest,
@@ -14,6 +14,7 @@ import { isRestorePending, type MoveKind, moveFields } from '../../common/rules/
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { hostnameOf, lookUp, requireUnclaimed, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
+import { releaseOfFormerCopy, releaseOfPoint, releasesOfVolume, requestRestore } from '../releases/index.js'
 import {
   asGroup,
   asMember,

@@ -145,7 +145,8 @@ export class SourceParts {
       else await this.directory.remove(path)
     }
     for (const entry of await this.directory.entries())
-      if (entry.startsWith(SENT_LIST) && !ids.has(entry.slice(SENT_LIST.length))) await rm(join(this.directory.versions, entry))
+      if (entry.startsWith(SENT_LIST) && !ids.has(entry.slice(SENT_LIST.length)))
+        await rm(join(this.directory.versions, entry))
   }
 
   /** Deletes former files unless they are small. Their retired copy remains. */

@@ -29,7 +29,11 @@ export async function stageGroup(
   }
   const fill = async (path: string): Promise<void> => {
     for (const { repository, snapshot, wanted } of backups) {
-      const places = wanted.map(({ name, member }) => ({ member, path: join(path, name), versions: versionsPath(path, name) }))
+      const places = wanted.map(({ name, member }) => ({
+        member,
+        path: join(path, name),
+        versions: versionsPath(path, name),
+      }))
       if (snapshot.mode === 'command') await mkdir(places[0]!.path, { mode: 0o755 })
       else await restoreFiles(repository, snapshot, path, places)
     }

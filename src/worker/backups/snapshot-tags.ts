@@ -117,7 +117,9 @@ const releaseTags = (release: DataRelease | null): string[] =>
   release
     ? [
         `release-stack=${release.stack}`,
-        ...release.jobs.map((job) => `release-job=${job.service}/${job.digest}${job.isSuperseded ? '/superseded' : ''}`),
+        ...release.jobs.map(
+          (job) => `release-job=${job.service}/${job.digest}${job.isSuperseded ? '/superseded' : ''}`,
+        ),
         ...release.images.map((image) => `release-image=${image}`),
       ]
     : []

@@ -92,7 +92,9 @@ test('a rehearsal denies all egress, and stops the services that would bypass th
         Network.create({ id: `${name}-id`, spec: NetworkSpec.create({ driverConfig: Driver.create({ name }) }) }),
       ),
       stackAllowlists: [StackAllowlist.create({ id: 'shop', grants })],
-      alertStates: [AlertState.create({ receivers: [AlertReceiver.create({ heartbeatUrl: 'https://example.com/up' })] })],
+      alertStates: [
+        AlertState.create({ receivers: [AlertReceiver.create({ heartbeatUrl: 'https://example.com/up' })] }),
+      ],
       services: [
         ...['overlay-id', 'macvlan-id', 'host', 'none'].map((target) =>
           service(target, { networks: [NetworkAttachmentConfig.create({ target })] }),

@@ -37,9 +37,9 @@ import {
   updateCopy,
 } from '../projects/copy-record.js'
 import type { PhaseContext, PhaseStep } from '../projects/phase-contract.js'
-import { requestRehearsalPoint } from '../rehearsals/point-space.js'
 import { servicesOf } from '../stacks/steps.js'
 import { authorizeCopy, takenName } from './data-plan.js'
+import { requestRehearsalPoint } from './rehearsal-point.js'
 
 /** How long the home may take to report the restore point, in ms. */
 const POINT_TIMEOUT_MS = 90_000

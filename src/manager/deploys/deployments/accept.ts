@@ -1,7 +1,5 @@
 // Validates a request for a deployment, and stores it.
 
-import { acceptData, checkRollbackData, withJobsForData } from '../stacks/data-checks.js'
-import { storePresentData } from './restore-follow-up.js'
 import {
   type DeployedService,
   Deployment,
@@ -36,13 +34,14 @@ import type { ProjectPlan } from '../projects/plan.js'
 import { updateRecord } from '../projects/record.js'
 import { withoutStoppedWaits } from '../projects/stopped-dependencies.js'
 import { noteStoppedDeploy } from '../projects/stopped-deploy.js'
-import { withUnnamedServices } from '../rehearsals/rehearsal-request.js'
 import { requireNoCutover } from '../rehearsals/cutover-restore.js'
+import { withUnnamedServices } from '../rehearsals/rehearsal-request.js'
 import { ServiceBatch } from '../stacks/apply.js'
 import { auditedUpdate } from '../stacks/audit.js'
 import { tracksJobs } from '../stacks/completed-jobs.js'
 import type { DeploymentModules, Resource, StackWriter } from '../stacks/contract.js'
 import { keepOrResumeStep, keepStep } from '../stacks/convergence.js'
+import { acceptData, checkRollbackData, withJobsForData } from '../stacks/data-checks.js'
 import { jobRepairSteps, jobRollbackSteps, withCompletedJobs } from '../stacks/job-steps.js'
 import { changedPaths } from '../stacks/path-versions.js'
 import { historyWarnings, updateWithSpecs } from '../stacks/revision-specs.js'
@@ -54,6 +53,7 @@ import { beginDataRestore } from './data-rollback.js'
 import { interrupt } from './end.js'
 import { withUpdateSafety } from './pending-safety.js'
 import { type Planner, requireNoTakeover } from './planner.js'
+import { storePresentData } from './restore-follow-up.js'
 
 const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
 
@@ -126,7 +126,9 @@ export async function acceptDeployment(
     recordCopy(tx, request)
     noteStoppedDeploy(tx, request)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
-    const updatedByOthers = request.project?.isPartial ? changedOutside(tx, { ...deployment, baseRevision, stepCount: requested.length }) : []
+    const updatedByOthers = request.project?.isPartial
+      ? changedOutside(tx, { ...deployment, baseRevision, stepCount: requested.length })
+      : []
     const paths = changedPaths(tx, deployment)
     tx.create('deployment', { ...deployment, baseRevision, dataRestore, updatedByOthers, paths })
   })
@@ -330,7 +332,8 @@ function stepsFor(view: ReadView, request: DeployRequest): DeploymentStep[] {
         ? withoutStoppedWaits(view, stack, steps)
         : steps),
   ]
-  if (!revision || !tracksJobs(revision.services)) return withJobsForData(view, request, withCompletedJobs(view, stack, all))
+  if (!revision || !tracksJobs(revision.services))
+    return withJobsForData(view, request, withCompletedJobs(view, stack, all))
   // The leader decides about a project's jobs, whatever the client has planned for them.
   const jobs = new Set(revision.services.filter(runsOnce).map(nameOf))
   const rollback = [

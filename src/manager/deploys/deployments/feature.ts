@@ -1,6 +1,6 @@
-import { mismatchProblems } from '../../releases/index.js'
 import { Stacks } from '#proto'
 import type { ApiModules, Feature } from '../../feature/index.js'
+import { mismatchProblems } from '../../releases/index.js'
 import { pendingProtectionProblems } from '../projects/pending-protection.js'
 import { undoProblems } from '../rehearsals/undo-problems.js'
 import type { StackWriter } from '../stacks/contract.js'

@@ -56,7 +56,11 @@ export async function preparePlan(
   return (view, steps) => {
     const plan = { ...planner(view, steps)!, observed }
     const { isRehearsed, exemption } = chooseRehearsal(view, request, steps)
-    if (isRehearsed) return withRehearsalPlan({ view, request, steps: withUnnamedServices(view, request, steps), memory, connections }, plan)
+    if (isRehearsed)
+      return withRehearsalPlan(
+        { view, request, steps: withUnnamedServices(view, request, steps), memory, connections },
+        plan,
+      )
     return exemption ? { ...plan, json: { ...plan.json, NotRehearsed: exemption } } : plan
   }
 }

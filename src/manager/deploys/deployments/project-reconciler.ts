@@ -1,4 +1,3 @@
-import { dueRestore, followRestore, storePresentData, withPresentData } from './restore-follow-up.js'
 import type { ProjectRecord } from '#proto'
 import { newObjectId, ShoalError, type Timer } from '../../../common/index.js'
 import { hasSucceeded, runsOnce, WorkLoop } from '../../objects/index.js'
@@ -15,6 +14,7 @@ import { runningDeployment } from '../stacks/steps.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
 import { BackgroundJobs } from './background-jobs.js'
 import { advanceRemoval } from './copy-removal.js'
+import { dueRestore, followRestore, storePresentData, withPresentData } from './restore-follow-up.js'
 
 /** How long after a change of the cluster the projects are checked, in ms. */
 const CHECK_INTERVAL_MS = 1000
@@ -43,7 +43,10 @@ export class ProjectReconciler {
       },
       ({ events }) => {
         if (events.some(({ kind }) => kind === 'deployment' || kind === 'projectRecord')) this.#loop.kick()
-        else if (store.view().list('projectRecord').length > 0 && events.some((e) => e.kind !== 'task' || e.object.jobIteration))
+        else if (
+          store.view().list('projectRecord').length > 0 &&
+          events.some((e) => e.kind !== 'task' || e.object.jobIteration)
+        )
           this.#checkLater()
       },
     )

@@ -1,5 +1,5 @@
 // Reads and writes the record of a project (docs/internals/projects.md, "The record").
-import { KEEP_DATA_KEY } from '../../../common/rules/release-choice.js'
+
 import { resolve } from 'node:path'
 import {
   type Mount,
@@ -18,6 +18,7 @@ import { isOfProject } from '../../../common/rules/listening.js'
 import { isSystemPath } from '../../../common/rules/mount-paths.js'
 import { DATA_GROUP, PATH_LABEL } from '../../../common/rules/project-labels.js'
 import { REHEARSE_KEY } from '../../../common/rules/rehearse-setting.js'
+import { KEEP_DATA_KEY } from '../../../common/rules/release-choice.js'
 import { labelledVersion } from '../../../common/rules/source-label.js'
 import { GROUP_LABEL, isSharedLabel } from '../../../common/rules/volume-group.js'
 import { equal, hostnameOf, stackOf } from '../../objects/index.js'

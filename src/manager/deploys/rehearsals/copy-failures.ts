@@ -1,5 +1,14 @@
 // Tells the failures of a rehearsal's copy that may not be caused by the revision. Pure.
-import { type Deployment, ProbeFailure, type ServiceSpec, StepAction, StepState, type Task, TaskEndReason, TaskState } from '#proto'
+import {
+  type Deployment,
+  ProbeFailure,
+  type ServiceSpec,
+  StepAction,
+  StepState,
+  type Task,
+  TaskEndReason,
+  TaskState,
+} from '#proto'
 import { writesData } from '../../../common/rules/omitted-services.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
 import { endReason, hostnameOf, runsOnce, stateOf } from '../../objects/index.js'
@@ -32,7 +41,8 @@ export const bootIdsOf = (view: ReadView): Map<string, string> =>
  */
 export function hostFault(view: ReadView, stack: string, earlier: ReadonlyMap<string, string>): string {
   const present = bootIdsOf(view)
-  const hasRebooted = (id: string): boolean => Boolean(earlier.get(id) && present.get(id)) && earlier.get(id) !== present.get(id)
+  const hasRebooted = (id: string): boolean =>
+    Boolean(earlier.get(id) && present.get(id)) && earlier.get(id) !== present.get(id)
   const interrupted = servicesOf(view, stack)
     .flatMap(({ id }) => view.tasksOfService(id))
     .find((task) => endReason(task) === TaskEndReason.END_HOST_DOWN || hasRebooted(task.nodeId))

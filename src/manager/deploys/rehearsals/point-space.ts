@@ -1,28 +1,12 @@
 // Finds out on a rehearsal's copy whether the cutover's restore point would fit (docs/internals/rehearsals.md, "Space"). Pure.
-import { type Deployment, RestorePointRequest } from '#proto'
+import type { Deployment } from '#proto'
 import { SIZE_LABEL } from '../../../common/index.js'
 import { POINT_USAGE_PERCENT_MAX } from '../../../common/rules/restore-points.js'
-import { phaseNamed } from '../../objects/index.js'
 import { isProjectData } from '../../problems/projects.js'
-import type { ReadView, Transaction } from '../../store/index.js'
+import type { ReadView } from '../../store/index.js'
 import { currentCopy, pointReport, VolumeIndex, volumeObject } from '../../volume-model/index.js'
-import { copyOf } from '../projects/copy-record.js'
 
 const GIB = 2 ** 30
-
-/** Requests a point of a copy's data from before its first task, if the copy belongs to a rehearsal with a cutover. */
-export function requestRehearsalPoint(
-  tx: Transaction,
-  { id: deploymentId, stack, project }: Deployment,
-  id: string,
-): void {
-  const owner = tx.get('deployment', copyOf(tx, stack)?.ownerDeploymentId ?? '')
-  const volume = volumeObject(tx, project!.copy!.destination)
-  if (!volume || !owner || !phaseNamed(owner, 'stop')) return
-  const purpose = { isForCopy: true, isForRehearsal: true }
-  const request = RestorePointRequest.create({ id, stack, deploymentId, createdAt: tx.now, ...purpose })
-  tx.update('volume', { ...volume, pointRequests: [...volume.pointRequests, request] })
-}
 
 /** Says that the copy of this deployment has deleted its point for space, with a size that would do; "" if it has not. */
 export function pointSpaceObstacle(view: ReadView, { project }: Deployment): string {

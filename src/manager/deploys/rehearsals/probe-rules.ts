@@ -87,10 +87,15 @@ export const isOfTest = ({ group }: Page): boolean => group === TEST_GROUP
 /** Returns the path and the query of a URL that a gateway would send to this route, and "" for any other URL. */
 export function ownPath(
   { host, pathname, search }: URL,
-  { route, check, allRoutes = [] }: { readonly route: string; readonly check: { readonly Host: string }; readonly allRoutes?: readonly string[] },
+  {
+    route,
+    check,
+    allRoutes = [],
+  }: { readonly route: string; readonly check: { readonly Host: string }; readonly allRoutes?: readonly string[] },
 ): string {
   const matches = (other: string): boolean => `${route.split('/')[0]}${pathname}/`.startsWith(`${other}/`)
-  const isOwn = host === check.Host && matches(route) && !allRoutes.some((other) => other.length > route.length && matches(other))
+  const isOwn =
+    host === check.Host && matches(route) && !allRoutes.some((other) => other.length > route.length && matches(other))
   return isOwn ? pathname + search : ''
 }
 
@@ -201,7 +206,11 @@ export function remedyLines(failures: readonly ProbeFailure[]): string[] {
       (failure) => isRoot(failure) && failure.status === 404,
       (services) => `If the release has no page at /, give ${services} the label ${CHECK_LABEL}=/PATH`,
     ),
-    ...remedy(lacksAsset, (services) => `If the pages work without those files, give ${services} the label ${ASSETS_LABEL}=false in deploy.labels`),
+    ...remedy(
+      lacksAsset,
+      (services) =>
+        `If the pages work without those files, give ${services} the label ${ASSETS_LABEL}=false in deploy.labels`,
+    ),
   ]
 }
 

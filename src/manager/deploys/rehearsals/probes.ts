@@ -15,7 +15,15 @@ import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routes
 import { missingAssets } from './page-links.js'
 import { type PageRequests, requestPages, visitedPaths } from './page-probes.js'
 import { awaitPorts, observeService, observeServices, portsText } from './port-probes.js'
-import { comparedPage, isRoot, isShared, isShownPage, lacksAsset, monitorPeriodMs, pagesToRequest } from './probe-rules.js'
+import {
+  comparedPage,
+  isRoot,
+  isShared,
+  isShownPage,
+  lacksAsset,
+  monitorPeriodMs,
+  pagesToRequest,
+} from './probe-rules.js'
 import { tasksNamed } from './task-exits.js'
 import { type MonitoredService, TaskMonitor } from './task-monitor.js'
 
@@ -210,7 +218,13 @@ async function plannedRequests(
   const { reports = [], silent = [] } = compared || served.size === 0 ? {} : await visitedPaths(modules, signal)
   if (silent.length > 0)
     results.unverified.push(`the pages that visitors use on ${listOf(silent)}: its gateway has not reported them`)
-  const allSpecs = [...specs, ...modules.store.view().list('service').map(({ spec }) => spec!)]
+  const allSpecs = [
+    ...specs,
+    ...modules.store
+      .view()
+      .list('service')
+      .map(({ spec }) => spec!),
+  ]
   const allRoutes = allSpecs.flatMap(routesOf).map(({ name, path }) => name + path)
   const requests = specs.flatMap((spec) => {
     const service = nameOf(spec)
@@ -263,8 +277,11 @@ async function probeAssets(
   for (const request of requests) {
     const { service, route } = request
     if (specs.find((spec) => nameOf(spec) === service)!.annotations?.labels[ASSETS_LABEL] === 'false') continue
-    const wanted = compared?.filter((failure) => failure.route === route && lacksAsset(failure)) ?? request.pages.filter(isShownPage)
-    const pages = wanted.filter(({ path }) => !results.failures.some((failure) => failure.route === route && failure.path === path))
+    const wanted =
+      compared?.filter((failure) => failure.route === route && lacksAsset(failure)) ?? request.pages.filter(isShownPage)
+    const pages = wanted.filter(
+      ({ path }) => !results.failures.some((failure) => failure.route === route && failure.path === path),
+    )
     const failures = await missingAssets(modules, { ...request, pages }, signal)
     if (failures) results.failures.push(...failures)
     else results.unverified.push(`${service}: its node has not read the scripts and style sheets of ${route}`)

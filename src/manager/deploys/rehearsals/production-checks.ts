@@ -37,7 +37,9 @@ export async function checkProduction(
     }
   }
   const failures = await Promise.all([
-    ...ports.map((own) => failureOf(own.service, (wait) => awaitPorts(modules, { ...wait, expected: async () => own.ports }))),
+    ...ports.map((own) =>
+      failureOf(own.service, (wait) => awaitPorts(modules, { ...wait, expected: async () => own.ports })),
+    ),
     ...completedServices.map((name) => failureOf(name, (wait) => awaitCompletion(modules, wait))),
   ])
   const view = modules.store.view()

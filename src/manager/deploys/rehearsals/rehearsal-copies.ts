@@ -92,7 +92,8 @@ export class RehearsalAttempt {
     const present = await this.#tryRevision('present', probes?.failures ?? [])
     if (probes && present.type === 'started') return this.#compare(probes, present.probes.failures)
     if (probes?.failures.every(needsComparison)) {
-      const entry = 'the paths that answer 404 without credentials, and missing scripts and style sheets: the present revision has not started on a copy'
+      const entry =
+        'the paths that answer 404 without credentials, and missing scripts and style sheets: the present revision has not started on a copy'
       return this.#pass({ ...probes, failures: [], unverified: [...probes.unverified, entry] })
     }
     if (!probes && present.type !== 'failed') return this.#fail(RehearsalResult.REHEARSAL_FAILED, copyError)
@@ -116,8 +117,12 @@ export class RehearsalAttempt {
     )
     const compared = { ...probes, failures, unverified: [...probes.unverified, ...unverified] }
     if (failures.length === 0 && shared.some(isOfTest)) {
-      const cause = 'the test is broken, since the present revision fails it too: repair it, or run `shoal protect --test none`'
-      return this.#fail(RehearsalResult.REHEARSAL_NOT_REHEARSED, `${this.#errorOf(shared.filter(isOfTest))}\nnot rehearsed: ${cause}`)
+      const cause =
+        'the test is broken, since the present revision fails it too: repair it, or run `shoal protect --test none`'
+      return this.#fail(
+        RehearsalResult.REHEARSAL_NOT_REHEARSED,
+        `${this.#errorOf(shared.filter(isOfTest))}\nnot rehearsed: ${cause}`,
+      )
     }
     if (failures.length === 0) return this.#pass(compared)
     const copyError = [truncated(this.#errorOf(failures), ERROR_LENGTH_MAX), ...remedyLines(failures)].join('\n')
@@ -168,7 +173,8 @@ export class RehearsalAttempt {
     if (!isSuccess && ended.state !== DeploymentState.DEPLOYMENT_FAILED)
       return { type: 'unknown', error: `the deploy of the copy ${stack} was ended by ${ended.error}` }
 
-    const sidecars = isSuccess || hasNotRun(store.view(), ended) ? [] : sidecarFailures(store.view(), this.deployment, ended)
+    const sidecars =
+      isSuccess || hasNotRun(store.view(), ended) ? [] : sidecarFailures(store.view(), this.deployment, ended)
     const isStarted = isSuccess || sidecars.length > 0
     const { check: failure, results } = isStarted ? await this.#probe(revision, compared, sidecars) : {}
     const error = isStarted
@@ -224,7 +230,11 @@ export class RehearsalAttempt {
   }
 
   /** Probes the services other than the `sidecars`, which have failed already, and adds those failures to the results. */
-  async #probe(revision: Revision, compared: ProbedCopy['compared'], sidecars: readonly ProbeFailure[]): ReturnType<typeof probeCopy> {
+  async #probe(
+    revision: Revision,
+    compared: ProbedCopy['compared'],
+    sidecars: readonly ProbeFailure[],
+  ): ReturnType<typeof probeCopy> {
     const { id, stack: source, options } = this.deployment
     const { stack } = copyIdentity(this.deployment, revision)
     const specs = rehearsedSpecs(this.modules.store.view(), { id, stack: source, steps: this.#steps() }, revision)

@@ -126,7 +126,9 @@ function sealObstacles({ view, stack, steps = [], id = '' }: AssessedRevision): 
 function testObstacles({ view, stack, manifest }: AssessedRevision, specs: readonly ServiceSpec[]): UpdateGap[] {
   const test = testServiceOf(stack, manifest ?? view.get('projectRecord', stack)?.manifest)
   const cause = omittedOf(specs).get(test)
-  return cause ? [obstacle(`the test ${test} cannot run on a sealed copy, since it ${cause}`, 'remove that from the service')] : []
+  return cause
+    ? [obstacle(`the test ${test} cannot run on a sealed copy, since it ${cause}`, 'remove that from the service')]
+    : []
 }
 
 /** The obstacles that the stack's volumes will have once they have the labels of these services. */

@@ -57,7 +57,9 @@ export function withUnnamedServices(
     .filter((service) => !isStopped(service) && !(runsOnce(service.spec!) && jobState(view, service) === 'failed'))
     .map((service) => keepStep(view, service))
   const isStarted = (name: string): boolean =>
-    [...steps, ...unnamed].some((step) => step.name === name && (step.starts || !serviceNamed(view, stack, name)?.halt?.all))
+    [...steps, ...unnamed].some(
+      (step) => step.name === name && (step.starts || !serviceNamed(view, stack, name)?.halt?.all),
+    )
   const dependenciesOf = (name: string): DeploymentStep['dependencies'] =>
     (manifest?.services.find(({ service }) => service === name)?.dependsOn ?? [])
       .filter(({ service }) => isStarted(service))
@@ -71,7 +73,9 @@ export function rehearsedSpecs(view: ReadView, { id, stack, steps }: Rehearsed, 
   const deferred = project?.rehearsal?.deferredServices ?? []
   // Both revisions get the new test, so that they can be compared.
   const test = testServiceOf(stack, project?.manifest)
-  const changes = steps.filter(({ action, name }) => action !== StepAction.STEP_KEEP && (revision === 'new' || name === test))
+  const changes = steps.filter(
+    ({ action, name }) => action !== StepAction.STEP_KEEP && (revision === 'new' || name === test),
+  )
   const specs = specsWith(view, stack, changes, 'spec')
   const omitted = omittedOf(specs)
   return specs.filter((spec) => {

@@ -18,7 +18,10 @@ export async function runTest(
   { service, results }: { readonly service: string; readonly results: ProbeResults },
 ): Promise<CheckFailure | null> {
   const [name, timeoutMs] = [nameInCopy(service, copy), copy.timeoutMs || TEST_TIMEOUT_MS]
-  const notRun = (cause: string): CheckFailure => ({ code: 'nodeFailed', message: `the test ${service} has not run: ${cause}` })
+  const notRun = (cause: string): CheckFailure => ({
+    code: 'nodeFailed',
+    message: `the test ${service} has not run: ${cause}`,
+  })
   const failed = (message: string): null => {
     results.failures.push(ProbeFailure.create({ service, group: TEST_GROUP, message }))
     return null
@@ -34,7 +37,10 @@ export async function runTest(
     if (!store.view().byName('service', name)) return notRun('the copy does not have it. If it is stopped, start it')
     const tasks = tasksNamed(store.view(), name)
     const ended = tasks.find(hasFailedByItself)
-    if (ended) return stateOf(ended) === TaskState.TASK_REJECTED ? notRun(errorOf(ended)) : failed(`the test has failed: ${errorOf(ended)}`)
+    if (ended)
+      return stateOf(ended) === TaskState.TASK_REJECTED
+        ? notRun(errorOf(ended))
+        : failed(`the test has failed: ${errorOf(ended)}`)
     if (tasks.some((task) => stateOf(task) === TaskState.TASK_COMPLETE)) break
     if (clock.monotonic() >= endMs) return failed(`the test has not ended ${limitText(timeoutMs)}`)
   }

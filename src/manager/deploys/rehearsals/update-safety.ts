@@ -51,7 +51,8 @@ export function updateSafety(input: SafetyInput): UpdateSafetyJson {
   const specs = specsWith(view, stack, steps, 'spec')
   const omitted = omittedOf(specs)
   // Whether a later update runs a job is not known, since only a changed one does.
-  const running = steps.length > 0 ? rehearsedSpecs(view, { id: '', stack, steps }, 'new') : specs.filter((spec) => !runsOnce(spec))
+  const running =
+    steps.length > 0 ? rehearsedSpecs(view, { id: '', stack, steps }, 'new') : specs.filter((spec) => !runsOnce(spec))
   const test = testServiceOf(stack, manifest)
   const copied = running.filter((spec) => nameOf(spec) !== test && !omitted.has(nameOf(spec)) && !isTriggered(spec))
   const verifications = verificationsOf(copied, observed)

@@ -1,16 +1,17 @@
 // Keeps deploys and rollbacks from putting a release on the data of another unasked (docs/reference/project-rollbacks.md,
 // "Data of another release"). Pure.
+
 import { type DeploymentStep, type DeployRequest, type ServiceSpec, StepAction } from '#proto'
 import { conflict } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { hasKeepDataSetting } from '../../../common/rules/release-choice.js'
 import { runsOnce } from '../../objects/index.js'
+import { latestPointOf } from '../../problems/index.js'
 import {
   hasLaterJob,
   jobDigest,
   jobState,
   lacksJob,
-  latestPointOf,
   presentRelease,
   projectData,
   releaseJobs,
@@ -49,7 +50,9 @@ export function withJobsForData(view: ReadView, request: DeployRequest, steps: D
   if (withheld.length > 0 && !runsJobs && !hasKeepDataSetting(project.manifest)) {
     const target = revisionsOf(view, stack).findLast(
       (revision) =>
-        withheld.every(({ spec }) => releaseJobs(view, stack, revision.number).map(jobDigest).includes(jobDigest(spec))) &&
+        withheld.every(({ spec }) =>
+          releaseJobs(view, stack, revision.number).map(jobDigest).includes(jobDigest(spec)),
+        ) &&
         !revision.isRollback &&
         latestPointOf(view, revision),
     )

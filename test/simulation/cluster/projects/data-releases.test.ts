@@ -187,26 +187,31 @@ testShop('restore points and retired copies know their release', async (t, shop)
 
 testShop('data whose release is not recorded is restored with a warning', async (t, shop, sim) => {
   await shop.at('2').succeed('deploy')
-  await sim.leaderStore().update((tx) => tx.update('projectRecord', { ...tx.get('projectRecord', 'shop')!, data: null }))
+  await sim
+    .leaderStore()
+    .update((tx) => tx.update('projectRecord', { ...tx.get('projectRecord', 'shop')!, data: null }))
   const output = await shop.succeed(`volume restore --force --point ${await latestPoint(shop)} ${GROUP}`)
   t.regex(output, /cannot tell whether shop_migrate has run on this data/)
   t.is(shop.state(), '2 on 1')
 })
 
-testShop('after an automatic rollback, scheduled updates wait until a deploy ends the problem', async (t, shop, sim) => {
-  await shop.succeed('protect --updates *\t*\t*\t*\t* --min-age 0')
-  await shop.succeed('deploy')
-  t.is((await shop.at('2web').run('deploy')).status, 1)
-  t.regex(await shop.status(), /another release's shop_migrate has run.*--keep-data.*rollback --with-data shop \d/s)
-  const digest = sim.registry.publish(IMAGE, { files: { '/release': 'next' } })
-  const isUpdated = (): boolean => sim.service('shop_web')!.spec!.task!.container!.image.endsWith(digest)
-  await sim.clock.sleep(200_000)
-  t.false(isUpdated())
-  t.regex(await shop.at('1').refusal('deploy'), /--keep-data.*shoal stack rollback --with-data shop \d/)
-  await shop.succeed('deploy --keep-data')
-  await sim.until('the update has ended', () => isUpdated() && !runningDeployment(sim.view(), 'shop'), 600_000)
-  t.regex(await shop.status(), /No problems/)
-})
+testShop(
+  'after an automatic rollback, scheduled updates wait until a deploy ends the problem',
+  async (t, shop, sim) => {
+    await shop.succeed('protect --updates *\t*\t*\t*\t* --min-age 0')
+    await shop.succeed('deploy')
+    t.is((await shop.at('2web').run('deploy')).status, 1)
+    t.regex(await shop.status(), /another release's shop_migrate has run.*--keep-data.*rollback --with-data shop \d/s)
+    const digest = sim.registry.publish(IMAGE, { files: { '/release': 'next' } })
+    const isUpdated = (): boolean => sim.service('shop_web')!.spec!.task!.container!.image.endsWith(digest)
+    await sim.clock.sleep(200_000)
+    t.false(isUpdated())
+    t.regex(await shop.at('1').refusal('deploy'), /--keep-data.*shoal stack rollback --with-data shop \d/)
+    await shop.succeed('deploy --keep-data')
+    await sim.until('the update has ended', () => isUpdated() && !runningDeployment(sim.view(), 'shop'), 600_000)
+    t.regex(await shop.status(), /No problems/)
+  },
+)
 
 testShop(
   'after a failover to data that lacks a job, the next deploy runs it',
@@ -232,21 +237,24 @@ testShop(
   { hosts: ['m1', 'm2', 'm3'] },
 )
 
-testShop("a rebuild's restore runs the jobs that the data lacks first, and opens if one fails", async (t, shop, sim) => {
-  await backUpAndMigrate(shop)
-  /** Stores the run with which a rebuilt swarm begins. */
-  const restoreAsRebuild = async (id: string): Promise<void> => {
-    await sim.leaderStore().update((tx) => {
-      const job = tx.get('backupJob', volumeJobId(GROUP))!
-      const restore = RestoreSource.create({ volume: GROUP, isOfRebuild: true })
-      tx.update('backupJob', withRun(job, BackupRun.create({ id, started: tx.now, target: 'main', restore })))
-    })
-    await sim.until('the server has started', () => shop.starts.length > 0, 600_000)
-    await sim.clock.sleep(30_000)
-  }
-  await restoreAsRebuild('first')
-  t.deepEqual(shop.starts.splice(0), ['2 on 2'])
-  shop.isJobBroken = true
-  await restoreAsRebuild('second')
-  t.deepEqual(shop.starts, ['2 on 1'])
-})
+testShop(
+  "a rebuild's restore runs the jobs that the data lacks first, and opens if one fails",
+  async (t, shop, sim) => {
+    await backUpAndMigrate(shop)
+    /** Stores the run with which a rebuilt swarm begins. */
+    const restoreAsRebuild = async (id: string): Promise<void> => {
+      await sim.leaderStore().update((tx) => {
+        const job = tx.get('backupJob', volumeJobId(GROUP))!
+        const restore = RestoreSource.create({ volume: GROUP, isOfRebuild: true })
+        tx.update('backupJob', withRun(job, BackupRun.create({ id, started: tx.now, target: 'main', restore })))
+      })
+      await sim.until('the server has started', () => shop.starts.length > 0, 600_000)
+      await sim.clock.sleep(30_000)
+    }
+    await restoreAsRebuild('first')
+    t.deepEqual(shop.starts.splice(0), ['2 on 2'])
+    shop.isJobBroken = true
+    await restoreAsRebuild('second')
+    t.deepEqual(shop.starts, ['2 on 1'])
+  },
+)

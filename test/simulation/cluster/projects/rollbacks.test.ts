@@ -113,7 +113,10 @@ testShop('if the data stays, neither release runs its job again', async (t, shop
   t.deepEqual(shop.releases(), ['2', '1'])
   await shop.succeed('compose stop')
   await shop.succeed('compose start')
-  t.regex(await shop.deploy('1', ' --rehearse --keep-data'), /shop_migrate does not run again.*shoal service restart shop_migrate/)
+  t.regex(
+    await shop.deploy('1', ' --rehearse --keep-data'),
+    /shop_migrate does not run again.*shoal service restart shop_migrate/,
+  )
   await shop.deploy('2')
   t.deepEqual([shop.releases(), shop.runs, shop.copyRuns], [['2', '2'], ['1', '2'], []])
 

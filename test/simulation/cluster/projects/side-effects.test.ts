@@ -117,28 +117,31 @@ async function deploySources(sim: Simulation, files: Record<string, string> = {}
   return project
 }
 
-testOn('unsent files: an edit is refused after a restore, also of a file that both sides have changed', async (t, sim) => {
-  const project = await deploySources(sim)
-  await project.succeed('backup target add main /mnt/backups')
-  const restore = async (): Promise<void> => {
-    await project.succeed('backup run shop_data.group')
-    await project.succeed('volume restore --force shop_data.group')
-  }
-  await restore()
-  t.notRegex(await project.succeed('deploy'), /has changed both/)
-  project.write({ 'src/a.php': '2' })
-  t.regex(await refusal(t, project, 'deploy'), /changes of .\/src\/a.php, since/)
+testOn(
+  'unsent files: an edit is refused after a restore, also of a file that both sides have changed',
+  async (t, sim) => {
+    const project = await deploySources(sim)
+    await project.succeed('backup target add main /mnt/backups')
+    const restore = async (): Promise<void> => {
+      await project.succeed('backup run shop_data.group')
+      await project.succeed('volume restore --force shop_data.group')
+    }
+    await restore()
+    t.notRegex(await project.succeed('deploy'), /has changed both/)
+    project.write({ 'src/a.php': '2' })
+    t.regex(await refusal(t, project, 'deploy'), /changes of .\/src\/a.php, since/)
 
-  await project.succeed('protect --follow ./src/a.php')
-  await project.succeed('deploy')
-  await restore()
-  t.notRegex(await project.succeed('deploy'), /has changed both/)
-  project.write({ 'src/a.php': '3' })
-  t.notRegex(await project.succeed('deploy'), /Remove/)
-  t.is(task(sim, 'web').files.read('/src/a.php'), '3')
-  project.write({ 'src/conf.ini': 'edited' })
-  t.regex(await refusal(t, project, 'deploy'), /changes of .\/src\/conf.ini, since/)
-})
+    await project.succeed('protect --follow ./src/a.php')
+    await project.succeed('deploy')
+    await restore()
+    t.notRegex(await project.succeed('deploy'), /has changed both/)
+    project.write({ 'src/a.php': '3' })
+    t.notRegex(await project.succeed('deploy'), /Remove/)
+    t.is(task(sim, 'web').files.read('/src/a.php'), '3')
+    project.write({ 'src/conf.ini': 'edited' })
+    t.regex(await refusal(t, project, 'deploy'), /changes of .\/src\/conf.ini, since/)
+  },
+)
 
 testOn('unsent files: a deleted text file is refused, and the remedy deletes it', async (t, sim) => {
   const project = await deploySources(sim, { 'src/old/b.php': '1' })

@@ -1,0 +1,11 @@
+/** The request of `shoal.domain.check` that a node sends to one of its containers. */
+export interface DomainCheckJson {
+  readonly Port: number
+  /** The path to request. If it is "", the node only connects. */
+  readonly Path: string
+  readonly Host: string
+  readonly HTTPS: boolean
+  readonly H2C: boolean
+  /** Whether the result also describes the response, in `Page`. A node before 0.8.0 refuses the field. */
+  readonly ReadsPage?: boolean
+}
