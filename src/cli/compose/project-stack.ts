@@ -3,6 +3,7 @@ import type { ProjectRecordJson, ProjectServiceJson } from '../../common/api/pro
 import type { ServiceJson } from '../../common/api/service.js'
 import type { TaskJson } from '../../common/api/task.js'
 import { activeServices, type ProfiledService } from '../../common/rules/active-services.js'
+import { TEST_KEY } from '../../common/rules/rehearse-setting.js'
 import type { Project } from '../../compose/index.js'
 import { isOneOffService, runsOnce, type Service } from '../../compose/stack/types.js'
 import { swarmServiceName } from '../../compose/translate/names.js'
@@ -46,7 +47,10 @@ export async function openStack(context: Context): Promise<ProjectStack> {
     }),
   ])
   context.cli.err(`Project ${name} is deployed: using its stack\n`)
-  const deployed = services.filter(({ Spec }) => !isOneOffService(Spec))
+  // The stack has the project's test only for its copies.
+  const testKey = (JSON.parse(record?.Manifest.Settings || '{}') as Record<string, unknown> | null)?.[TEST_KEY]
+  const test = record?.Manifest.Services.find(({ Name }) => Name === testKey)?.Service
+  const deployed = services.filter(({ Spec }) => !isOneOffService(Spec) && Spec.Name !== test)
   return new ProjectStack(context, api, {
     name,
     project,

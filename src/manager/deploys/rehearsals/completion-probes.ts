@@ -1,7 +1,7 @@
 // Waits for a service that has to exit with 0, such as a migration that is no job.
 import type { Task } from '#proto'
 import { EPHEMERAL_PORT_MIN } from '../../../common/rules/startup.js'
-import { errorOf, hasFailedByItself, hasFinalExit, isStopped } from '../../objects/index.js'
+import { errorOf, hasFailedByItself, hasFinalExit, isRunning, isStopped } from '../../objects/index.js'
 import { hasCompleted } from '../projects/active-services.js'
 import type { CheckModules } from './domain-checks.js'
 import { observeService, type ServiceWait } from './port-probes.js'
@@ -35,7 +35,8 @@ async function pollTasks(modules: CheckModules, wait: ServiceWait): Promise<Comp
     if (hasCompleted(view, service)) return { type: 'completed', startMs: nowMs - beganMs }
     if (!ports.some((port) => port < EPHEMERAL_PORT_MIN)) closedMs = nowMs
     if (nowMs - closedMs >= OTHER_PORTS_WAIT_MS) return { type: 'listening', startMs: closedMs - beganMs }
-    for (const task of tracker.takeExits(view).filter(hasFailedByItself)) {
+    // A task that the history has dropped was replaced, so it has failed too.
+    for (const task of tracker.takeExits(view).filter((exit) => hasFailedByItself(exit) || isRunning(exit))) {
       starting.delete(name)
       // The service may be waiting for one that is still starting, such as its database.
       if (starting.size === 0 || hasFinalExit(task)) exits.push(task)

@@ -20,6 +20,7 @@ import {
   unimplemented,
 } from '../../../../src/common/index.js'
 import { sequenceOf } from '../../../../src/common/rules/backup-sequence.js'
+import { SENT_LIST } from '../../../../src/runtime/volume/source-directory.js'
 import { checkedBackup } from '../../../../src/worker/backups/checked-backup.js'
 import { retentionOf } from '../../../../src/worker/backups/commit-backup.js'
 import { repairRepository } from '../../../../src/worker/backups/repair-repository.js'
@@ -191,7 +192,9 @@ export class BackupNode {
         if (snapshot) restore(repository.read(snapshot.id), member, root)
         for (const m of members) {
           const [backup, directory] = [open(m.repository!).read(m.snapshot!.id), root.create(m.name, 'directory')]
-          if (m.snapshot!.mode !== 'command') restore(backup, m.member, directory)
+          if (m.snapshot!.mode === 'command') continue
+          restore(backup, m.member, directory)
+          restoreSentLists(backup.files, m.member, root, m.name)
         }
         await copy.complete(
           { ...host.disk.resolve(volume)?.labels, ...labels },
@@ -246,4 +249,14 @@ export class BackupNode {
       members: request.backupState?.members ?? Object.keys(members),
     }))
   }
+}
+
+/** Copies a member's lists of sent files from a backup into a staged group, as `restoreFiles` does. */
+function restoreSentLists(files: Inode | undefined, member: string, root: Inode, name: string): void {
+  const versions = files?.entries?.get('.sources')?.entries?.get(member)?.entries ?? []
+  const lists = [...versions].filter(([entry]) => entry.startsWith(SENT_LIST))
+  if (lists.length === 0) return
+  const sources = root.entries!.get('.sources') ?? root.create('.sources', 'directory')
+  const directory = sources.create(name, 'directory')
+  for (const [entry, list] of lists) directory.create(entry, 'file').copyFrom(list)
 }

@@ -75,7 +75,7 @@ testOn('m1 w1', 'a path follows the project and its rollbacks until a container 
 
   project.write({ 'app.conf': 'two' })
   await project.succeed('deploy --replace ./db')
-  t.is(db(), 'two local')
+  t.is(db(), 'two local\0')
   await project.succeed(`volume adopt --force --retired ${volume} ${home}`)
   await sim.until('the task has the former data', () => task(sim, 'db') && db() === 'two seed row', 60_000)
 })

@@ -108,7 +108,7 @@ test.serial('a service that has completed in production is awaited, on the copy 
         },
       },
     )
-    t.regex(await deploy('bad', ''), /_seeder: it has not completed: .*non-zero exit.*has failed on a copy/s)
+    t.regex(await deploy('bad', ''), /_seeder: it has not completed: .*exit.*has failed on a copy/s)
     t.regex(await deploy('late', ''), /shop_seeder: it has not completed.*The data is as before/s)
     t.regex(await deploy('slow', ''), /where it started in 1m.*status 0$/s)
   }),
@@ -214,6 +214,8 @@ test.serial('the test of a project runs only on copies, and tells a bad release 
     t.regex(await deploy('bad', ' --rehearse web'), /_smoke: the test has failed: .*has failed on a copy/s)
     write(smoke({ environment: { VERSION: 'hangs' } }))
     t.regex(await deploy('3'), /the test has not ended after 5m.*the test is broken.*Production was not changed/s)
+    await shop.succeed('compose restart')
+    t.regex((await shop.run('compose run smoke')).stderr, /smoke is not deployed, and would run on the data/)
     t.deepEqual(tested.splice(0), ['2', 'bad', '2', '3', '2'])
 
     sim.registry.publish(`${REPOSITORY}:2`, { files: { '/RELEASE': 'bad' } })

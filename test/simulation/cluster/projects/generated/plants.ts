@@ -16,7 +16,7 @@ export const PROJECT_PLANTS: Readonly<Record<string, CodeChange>> = {
   skippedRestore: {
     bug: 'an undo takes the data for restored',
     file: 'manager/deploys/rehearsals/cutover-restore.js',
-    replace: ['!isRestored(volume)', '!BUG && $&'],
+    replace: ['hasOwnCopy(deployment, volume) && !(volume.pointRestore', '!BUG && $&'],
   },
   uncommittedStandby: {
     bug: 'the standby gets the data of a cutover that can still be undone',
