@@ -139,17 +139,21 @@ const BACKUP_PARAMETERS = [
   'at',
   'create',
   'dump',
+  'deployment',
   'detach',
   'dryRun',
   'force',
+  'keepData',
   'replace',
   'name',
   'path',
   'resume',
+  'runJobs',
   'snapshot',
   'target',
   'volume',
   'wholeStack',
+  'withRelease',
 ]
 
 /** The volumes of a backup or restore. */

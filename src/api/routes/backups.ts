@@ -280,7 +280,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
         dryRun: bool(q, 'dryRun'),
         mayReplace: bool(q, 'replace'),
         mayCreateGroup: bool(q, 'create'),
-        choice: releaseChoiceFrom(q),
+        choice: releaseChoiceFrom(request),
       },
     })
     const { runs, downHostname, warnings, deployedStack } = await backups.startRestore(wanted)

@@ -220,18 +220,18 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       ? reply.send({ Warnings: warnings, DeployedStack: deployedStack || undefined })
       : reply.code(204).send()
 
-  app.post<P>('/shoal/volumes/:name/adopt', async ({ params: { name }, query }, reply) => {
-    const q = query as Query
-    const request = { name, nodeId: text(q, 'node'), retired: bool(q, 'retired'), choice: releaseChoiceFrom(q) }
-    return sendOutcome(reply, await adoptCopy(VolumeRequest.create(request)))
+  app.post<P>('/shoal/volumes/:name/adopt', async (request, reply) => {
+    const [{ name }, q, choice] = [request.params, request.query as Query, releaseChoiceFrom(request)]
+    const wanted = VolumeRequest.create({ name, nodeId: text(q, 'node'), retired: bool(q, 'retired'), choice })
+    return sendOutcome(reply, await adoptCopy(wanted))
   })
 
-  app.post<P>('/shoal/volumes/:name/adopt-copy', async ({ params: { name }, query }, reply) => {
-    const q = query as Query
+  app.post<P>('/shoal/volumes/:name/adopt-copy', async (request, reply) => {
+    const [{ name }, q, choice] = [request.params, request.query as Query, releaseChoiceFrom(request)]
     const copyId = text(q, 'copy')
     if (copyId === '') throw invalid('badCopyId', 'the parameter copy is missing: give the ID of a retired copy')
-    const request = { name, nodeId: text(q, 'node'), retired: true, copyId, choice: releaseChoiceFrom(q) }
-    return sendOutcome(reply, await adoptCopy(VolumeRequest.create(request)))
+    const wanted = VolumeRequest.create({ name, nodeId: text(q, 'node'), retired: true, copyId, choice })
+    return sendOutcome(reply, await adoptCopy(wanted))
   })
 
   // This route acts on this node's own copy, and works without the managers.

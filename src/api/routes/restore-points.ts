@@ -27,7 +27,7 @@ export function registerRestorePoints(app: FastifyInstance, m: ApiModules): void
         nodeId: text(q, 'node'),
         dryRun: bool(q, 'dryRun'),
         isRetiredCopy: bool(q, 'retired'),
-        choice: releaseChoiceFrom(q),
+        choice: releaseChoiceFrom(request),
       }),
     )
   })

@@ -565,7 +565,7 @@ function requestJobsOfRebuild(
 ): void {
   const release = snapshot!.release
   if (!release || !managersSupport(tx, 'data-releases') || releasesOfVolume(tx, volume)?.stack !== release.stack) return
-  const choice = { action: ReleaseAction.RELEASE_ACTION_RUN_JOBS, deploymentId: '' }
+  const choice = { action: ReleaseAction.RELEASE_ACTION_RUN_JOBS, deploymentId: '', user: '' }
   requestRestore(tx, { id, volume, release, choice, isLoaded })
 }
 

@@ -95,6 +95,7 @@ export function requestRestore(tx: Transaction, replacement: DataReplacement): R
     ...{ id, volume, release, action, jobs: toRun },
     deploymentId: isDeployed ? choice!.deploymentId || `restore-${id}` : '',
     revision: target?.number ?? 0,
+    user: choice?.user ?? '',
     heldServices: affected.filter((service) => !loaders.includes(service.id)).map(heldServiceKey),
   })
   if (!replacement.isDryRun) {

@@ -10,6 +10,7 @@ import {
   type ServiceSpec,
 } from '#proto'
 import { conflict, isKind, ShoalError } from '../../../common/index.js'
+import { callerNamed } from '../../access/index.js'
 import { equal, isDeploying, managersSupport, millis, runsOnce, volumeJobId } from '../../objects/index.js'
 import { allDependencies, projectData } from '../../releases/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
@@ -69,7 +70,8 @@ export async function followRestore(modules: ProjectModules, stack: string, rest
   const id = restore.deploymentId
   try {
     const { manifest } = projectRecord(view, stack)!
-    const base = storedRequest(view, { id, stack, manifest: manifest!, change: (spec) => spec, nowMs: clock.now() })
+    const stored = storedRequest(view, { id, stack, manifest: manifest!, change: (spec) => spec, nowMs: clock.now() })
+    const base = restore.user ? { ...stored, caller: callerNamed(view, restore.user, clock.now()) } : stored
     await deploy(restore.revision > 0 ? rollbackRequest(view, base, restore) : jobRequest(view, base, restore), view)
   } catch (caught) {
     if (isKind(caught, 'unavailable')) throw caught
