@@ -42,6 +42,11 @@ export class Checkout {
     writeFileSync(path, [...others, `${name}=${value}\n`].join('\n'))
   }
 
+  /** Adds services to the project, in Compose's override file. */
+  addServices(services: object): void {
+    writeFileSync(join(this.#directory, 'compose.override.yaml'), JSON.stringify({ services }))
+  }
+
   /** Runs a command, and logs its output as it comes. Never throws for the exit status. */
   async run(args: readonly string[], host = this.host): Promise<Result> {
     this.#log.write(`$ shoal ${args.join(' ')}`)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { pack } from 'tar-stream'
 import { BUSYBOX } from '../../../src/lab/index.js'
@@ -9,7 +10,18 @@ export type Release = 'old' | 'new' | 'bad'
 
 const MANIFEST_TYPE = 'application/vnd.oci.image.manifest.v1+json'
 const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar'
-const BAD_DIRECTORY = 'bad-release'
+const BUSYBOX_PATH = '/usr/local/bin/busybox'
+const ENTRYPOINT = '/usr/local/bin/changed-release'
+
+/** What is changed in a release's image. */
+export interface ImageChange {
+  /** A shell script that runs in place of the entry point, which it gets as its arguments. */
+  readonly script?: string
+  /** Whether the image gets /opt/app/bin/psql. */
+  readonly hasPsql?: boolean
+  /** The relative path of a file that the image loses. */
+  readonly removed?: string
+}
 
 interface Descriptor {
   readonly mediaType: string
@@ -43,10 +55,12 @@ export class Releases {
     this.#url = `http://${registry}/v2/${application}/`
   }
 
-  /** Moves the tag `current` to a release. */
-  async publish(release: Release): Promise<void> {
-    const body = release === 'bad' ? await this.#badManifest() : await this.#get(`manifests/${release}`)
-    await this.#request('manifests/current', { method: 'PUT', headers: { 'content-type': MANIFEST_TYPE }, body })
+  /** Moves a tag to a release, or to that release with a change. */
+  async publish(release: Release, change?: ImageChange, tag = 'current'): Promise<void> {
+    if (release === 'bad') return this.publish('new', { script: exitInProduction(this.registry) })
+    const plain = await this.#get(`manifests/${release}`)
+    const body = change ? await this.#changed(JSON.parse(String(plain)) as Manifest, change) : plain
+    await this.#request(`manifests/${tag}`, { method: 'PUT', headers: { 'content-type': MANIFEST_TYPE }, body })
   }
 
   /** Returns the digest of the release that was published last. */
@@ -54,21 +68,30 @@ export class Releases {
     return digestOf(await this.#get('manifests/current'))
   }
 
-  /** Uploads the new release with an entry point that makes it fail in production, and returns its manifest. */
-  async #badManifest(): Promise<Buffer> {
-    const manifest = JSON.parse(String(await this.#get('manifests/new'))) as Manifest
+  /** Uploads an image with busybox and a change, and returns its manifest. */
+  async #changed(manifest: Manifest, { script, hasPsql, removed }: ImageChange): Promise<Buffer> {
     const image = JSON.parse(String(await this.#get(`blobs/${manifest.config.digest}`))) as ImageConfig
     const tar = pack()
-    tar.entry({ name: BAD_DIRECTORY, type: 'directory', mode: 0o755 })
-    tar.entry({ name: `${BAD_DIRECTORY}/busybox`, mode: 0o755 }, readFileSync(BUSYBOX))
-    tar.entry({ name: `${BAD_DIRECTORY}/entrypoint`, mode: 0o755 }, badEntrypoint(this.registry))
+    tar.entry({ name: BUSYBOX_PATH.slice(1), mode: 0o755 }, readFileSync(BUSYBOX))
+    if (script) tar.entry({ name: ENTRYPOINT.slice(1), mode: 0o755 }, `#!${BUSYBOX_PATH} sh\n${script}\n`)
+    if (removed) tar.entry({ name: join(dirname(removed), `.wh.${basename(removed)}`) }, '')
     tar.finalize()
-    const layer = await this.#upload(LAYER_TYPE, await buffer(tar))
-    image.config.Entrypoint = [`/${BAD_DIRECTORY}/entrypoint`, ...(image.config.Entrypoint ?? [])]
-    image.rootfs.diff_ids.push(layer.digest)
-    manifest.layers.push(layer)
+    const layers = [
+      ...(hasPsql ? [await this.#postgresLayer()] : []),
+      await this.#upload(LAYER_TYPE, await buffer(tar)),
+    ]
+    if (script) image.config.Entrypoint = [ENTRYPOINT, ...(image.config.Entrypoint ?? [])]
+    image.rootfs.diff_ids.push(...layers.map(({ digest }) => digest))
+    manifest.layers.push(...layers)
     manifest.config = await this.#upload(manifest.config.mediaType, Buffer.from(JSON.stringify(image)))
     return Buffer.from(JSON.stringify(manifest))
+  }
+
+  /** Adds the layer with PostgreSQL's programs to this repository. */
+  async #postgresLayer(): Promise<Descriptor> {
+    const layer = (JSON.parse(String(await this.#get('../postgres/manifests/17'))) as Manifest).layers[1]!
+    await this.#request(`blobs/uploads/?mount=${layer.digest}&from=postgres`, { method: 'POST' })
+    return layer
   }
 
   async #upload(mediaType: string, body: Buffer): Promise<Descriptor> {
@@ -94,24 +117,23 @@ export class Releases {
  * A script that runs the application, and exits 2 s after that listens on an address other than loopback. By then the
  * application has migrated its data. A sealed copy cannot reach the registry, and there the application runs as usual.
  */
-const badEntrypoint = (registry: string): string => `#!/${BAD_DIRECTORY}/busybox sh
-busybox=/${BAD_DIRECTORY}/busybox
-if ! $busybox timeout 3 $busybox wget -q -Y off -O /dev/null http://${registry}/v2/ 2>/dev/null; then
+const exitInProduction = (registry: string): string => `
+if ! busybox timeout 3 busybox wget -q -Y off -O /dev/null http://${registry}/v2/ 2>/dev/null; then
   exec "$@"
 fi
 "$@" &
 application=$!
 trap 'kill $application' TERM INT QUIT
 listens() {
-  $busybox netstat -ltn 2>/dev/null | $busybox awk '/LISTEN/ && $4 !~ /^(127\\.|::1:)/ { found = 1 } END { exit !found }'
+  busybox netstat -ltn 2>/dev/null | busybox awk '/LISTEN/ && $4 !~ /^(127\\.|::1:)/ { found = 1 } END { exit !found }'
 }
 while kill -0 $application 2>/dev/null; do
   if listens; then
-    $busybox sleep 2
+    busybox sleep 2
     echo 'the bad release exits' >&2
     exit 1
   fi
-  $busybox sleep 0.3
+  busybox sleep 0.3
 done
 wait $application
 `

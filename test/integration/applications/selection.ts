@@ -10,6 +10,7 @@ const PREREQUISITES = {
   update: 'protect',
   rollback: 'update',
   'bad-update': 'protect',
+  'broken-releases': 'protect',
   failover: 'standby',
   backup: 'protect',
 } as const

@@ -1,10 +1,12 @@
 // What an operator does in each step, and what must not happen meanwhile.
 import assert from 'node:assert/strict'
+import type { DeploymentJson } from '../../../src/common/api/deployment.js'
 import type { Forecast } from '../../../src/common/api/forecast.js'
 import type { ServiceJson } from '../../../src/common/api/service.js'
 import type { StatusJson } from '../../../src/common/api/status.js'
 import { SWARM_PORT } from '../../../src/lab/swarm.js'
 import { call, clock, until } from '../support.js'
+import { BROKEN_RELEASES } from './broken-releases.js'
 import { HTTPS_PORT } from './http-client.js'
 import * as readme from './readme-commands.js'
 import { ADDED_HOSTS, type StepName } from './selection.js'
@@ -29,6 +31,7 @@ export const STEPS: Readonly<Record<StepName, Step>> = {
   update: { run: update, forbidsFailedRequests: true, forbidsAlerts: true },
   rollback: { run: rollBack },
   'bad-update': { run: deployBadRelease },
+  'broken-releases': { run: deployBrokenReleases, forbidsFailedRequests: true },
   failover: { run: failOver },
   backup: { run: backUp },
 }
@@ -137,6 +140,36 @@ async function deployBadRelease(installation: Installation, step: StepContext): 
   if (await stackRunsCurrentRelease(installation)) return
   step.failures.push('the deploy was not rolled back')
   await step.recover()
+}
+
+/** Deploys releases that only a rehearsal's requests or the application's test can tell from good ones. */
+async function deployBrokenReleases(installation: Installation, step: StepContext): Promise<void> {
+  const { application, checkout, releases, release } = installation
+  const { test, releases: broken = {} } = BROKEN_RELEASES[application.name] ?? {}
+  if (test) {
+    await releases.publish(release, {}, 'smoke')
+    const [image, command] = [releases.image.replace(/current$/, 'smoke'), [test.script.replaceAll('$', '$$$$')]]
+    const { networks } = test
+    checkout.addServices({ smoke: { image, profiles: ['test'], entrypoint: ['sh', '-ec'], command, networks } })
+    await checkout.output(['protect', '--test', 'smoke'])
+    await step.deploy()
+  }
+  const tasks = async (): Promise<string> =>
+    checkout.output(['stack', 'ps', '--quiet', '--filter', 'desired-state=running', application.name])
+  const before = await tasks()
+  for (const [part, change] of Object.entries(broken)) {
+    await releases.publish(release, change)
+    await checkout.run(['deploy'])
+    const { Rehearsal } = await call<DeploymentJson>(
+      checkout.host.socket,
+      'GET',
+      `/shoal/stacks/${application.name}/deployments/current`,
+    )
+    step.notes.push(`broken ${part}: ${Rehearsal?.CopyError.split('\n')[0]}`)
+    if (Rehearsal?.Result !== 'failed') step.failures.push(`the release with broken ${part} has not failed on the copy`)
+  }
+  await releases.publish(release)
+  if ((await tasks()) !== before) step.failures.push("production's tasks were replaced")
 }
 
 /** Cuts the power of the host with the data. The outcome has to be within the forecast. */

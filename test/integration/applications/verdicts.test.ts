@@ -18,7 +18,7 @@ test('a named step runs with only the steps and hosts that it needs', (t) => {
 test('without a name all are selected, and an unknown name is refused', (t) => {
   t.deepEqual(parseSelection(['first'], APPLICATIONS).applications, APPLICATIONS)
   t.deepEqual(parseSelection(['wiki'], APPLICATIONS).applications, ['wiki'])
-  t.is(parseSelection(['wiki'], APPLICATIONS).steps.length, 10)
+  t.is(parseSelection(['wiki'], APPLICATIONS).steps.length, 11)
   t.throws(() => parseSelection(['shop'], APPLICATIONS), { message: /"shop" is no application \(blog, wiki\)/ })
 })
 

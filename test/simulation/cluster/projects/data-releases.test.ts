@@ -104,7 +104,7 @@ testShop('a rollback across a job that has run needs a choice, or the setting', 
   await shop.at('2').succeed('deploy')
   for (const flags of ['', ' --force', ' --dry-run'])
     t.regex(await shop.refusal(`stack rollback${flags} shop`), /shop_migrate has run.*--with-data.*--keep-data/)
-  t.regex(await shop.refusal('stack rollback --with-data --keep-data shop'), /only one of/)
+  t.regex(await shop.refusal('stack rollback --with-data --keep-data shop'), /exclude each other/)
   await shop.succeed('stack rollback --keep-data shop')
   t.is(shop.state(), '1 on 2')
   t.regex(await shop.status(), /No problems/)
