@@ -363,20 +363,3 @@ test('numbers in default-ulimits may be quoted', (t) => {
   ])
   t.regex(mistakes({ 'default-ulimits': { nofile: { Soft: 'many' } } }), /default-ulimits.nofile.Soft .*, not "many"$/)
 })
-
-test('invalid values that an earlier version started with are warnings', (t) => {
-  const path = file('')
-  const content = {
-    labels: ['site=Z\u00fcrich'],
-    'dns-search': ['a.test # office', '; none', 'b.test'],
-    builder: { gc: { defaultMinFreeSpace: '20%', defaultKeepStorage: '1GB', policy: [{ reservedSpace: 5 }] } },
-  }
-  writeFileSync(path, JSON.stringify(content), 'latin1')
-  const { options } = parseOptions(['--config-file', path], '1.0')
-  t.like(options, { labels: ['site=Z\ufffdrich'], buildCache: { keepBytes: 2 ** 30 } })
-  t.deepEqual(options.dnsSearch, ['a.test', 'b.test'])
-  t.regex(
-    options.warnings.join('\n'),
-    /invalid UTF-8.*\n.*taken as "a.test".*\n.*taken as "".*\n.*"20%" has no effect.*\n.*policy.0.reservedSpace 5 has no/,
-  )
-})

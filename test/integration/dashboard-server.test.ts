@@ -176,10 +176,8 @@ test.serial('in a lab, the dashboard moves to another manager when its own is pa
   const page = await client.follow()
   /** Changes a node through a manager, and waits until the page shows that. */
   const follows = async (manager: LabHost, step: string): Promise<void> => {
-    await until('the write is accepted', WAIT_S, () =>
-      ok(manager, 'node', 'update', '--label-add', `step=${step}`, 'm1'),
-    )
-    await sees(`the page follows when ${step}`, () => page.nodes.some((node) => node.labels.step === step))
+    await until('the write is accepted', WAIT_S, () => ok(manager, 'node', 'update', '--label-add', `${step}=1`, 'm1'))
+    await sees(`the page follows when ${step}`, () => page.nodes.some((node) => step in node.labels))
     await sees('it is connected', () => page.latest('engine')?.isConnected)
   }
   await client.act({ type: 'lab-partition', from: 'm2' })

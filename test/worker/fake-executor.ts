@@ -1,6 +1,7 @@
 import type { LogLine, LogRequest, NetworkUpdate, NodeDescription, Task } from '#proto'
 import { NodeDescription as Description, LogLine as LogLineType } from '#proto'
 import { ShoalError } from '../../src/common/index.js'
+import { FEATURES } from '../../src/common/rules/features.js'
 import type { Dependencies, Executor, TaskController } from '../../src/worker/index.js'
 
 interface Container {
@@ -49,7 +50,7 @@ export class FakeExecutor implements Executor {
   constructor(readonly host = new FakeHost()) {}
 
   async describe(): Promise<NodeDescription> {
-    return Description.create({ hostname: this.hostname })
+    return Description.create({ hostname: this.hostname, features: [...FEATURES] })
   }
 
   controller(task: Task, dependencies: Dependencies): TaskController {

@@ -79,7 +79,10 @@ test('autoscaling that cannot work is refused with the remedy', async (t) => {
     [{ ...good, task: { ...good.task!, resources: null } }, /needs a CPU reservation.*--reserve-cpu/],
     [{ ...good, mode: ServiceMode.create({ global: {} }) }, /a global service cannot be autoscaled: use the mode/],
     [{ ...good, mode: ServiceMode.create({ replicatedJob: job }) }, /a job cannot be autoscaled/],
-    [fileSpec(null, 1, { labels: { 'shoal.autoscale': POLICY } }), /not of its containers.*deploy\.labels/],
+    [
+      fileSpec(null, 1, { labels: { 'shoal.autoscale': POLICY } }),
+      /of the containers: set it on a service .*deploy\.labels/,
+    ],
     [{ ...good, annotations: named('web', { 'shoal.autoscale.max': '3' }) }, /unknown label "shoal.autoscale.max"/],
     [fileSpec('max=100001,cpu=60'), /100,001 replicas are more than the limit/],
     [fileSpec(POLICY, 1, { mounts: [home] }), /volume db has a home.*read-only/],

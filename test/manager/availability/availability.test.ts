@@ -183,7 +183,7 @@ test('labels that cannot work are refused with their numbers, and a volume for e
       message: /use a number of replicas, or majority/,
     })
   await t.throwsAsync(create(c, 'db', { 'shoal.health': 'ready', 'shoal.min-available': '0' }), {
-    message: /"ready": use liveness or readiness/,
+    message: /=ready: use liveness or readiness/,
   })
   const { id } = await create(c, 'db', { 'shoal.min-available': '2' }, { replicas: 3 })
   const scaled = c.updateService(id, (s) => ({ ...s, mode: { ...s.mode!, replicated: { replicas: 1 } } }))

@@ -140,23 +140,20 @@ test('an older agent gets whole messages, and the whole list of members for each
   t.is(d.stateOf(0), NodeState.NODE_READY)
 })
 
-test('an older agent whose state is above 8 MiB is told to upgrade, and its node goes down although it retries', async (t) => {
+test('an agent that cannot receive its state is told why, and its node goes down although it retries', async (t) => {
   const d = await DispatcherFixture.create(1)
   const first = d.connect(0, OLDER_AGENT)
   await d.settle()
   t.is(d.stateOf(0), NodeState.NODE_READY)
   await addLargeTasks(d)
   await d.settle()
-  t.regex(
-    first.error!,
-    /node node00000 needs a message of 9\d{6} bytes, and its version of Shoal accepts 8388608: upgrade it/,
-  )
+  t.regex(first.error!, /node node00000 needs a message of 9\d{6} bytes, and it accepts 8388608/)
   for (let i = 0; i < 6; i++) {
     const call = d.connect(0, OLDER_AGENT)
     await d.clock.advance(1000)
     call.send({ beat: { periodMs: 0, clockMs: 0 } })
     await d.clock.advance(1000)
-    t.regex(call.error!, /upgrade it/)
+    t.regex(call.error!, /it accepts/)
   }
   t.is(d.stateOf(0), NodeState.NODE_DOWN)
   d.connect(0)

@@ -18,10 +18,9 @@ test('only a node whose data address can be used is announced to the others', (t
   )
 })
 
-test('an IPv6 address is announced in a field that older nodes ignore, unless its own node is older', (t) => {
-  const member = (dataPathAddress: string, features = ['ipv6-data-path']) =>
-    memberOf(Node.create({ description: NodeDescription.create({ dataPathAddress, features }) }))
+test('an IPv6 address is announced in a field of its own', (t) => {
+  const member = (dataPathAddress: string) =>
+    memberOf(Node.create({ description: NodeDescription.create({ dataPathAddress }) }))
   t.like(member('FD00:0::1'), { dataPathAddress: '', dataPathIpv6Address: 'fd00::1' })
-  t.is(member('fd00::1', []), null)
   for (const bad of ['::', '::1', 'fe80::1', 'ff02::1', 'fd00::1%eth0', 'fd00::1; x']) t.is(member(bad), null)
 })

@@ -20,11 +20,10 @@ const NEW = `sha256:${'1'.repeat(64)}`
 const task = (image: string, desiredState: TaskState = TaskState.TASK_RUNNING): Task =>
   Task.create({ desiredState, spec: { ...Task.create().spec!, container: { image } as never } as never })
 
-/** A store that has only nodes. Its upgrade is not finalized, so no tags are stored. */
+/** A store that has only nodes, and stores no tags. */
 function storeOf<V extends { get(kind: string, id: string): unknown }>(nodes: V): Store {
   const get = (kind: string, id: string): unknown => (kind === 'node' ? nodes.get(kind, id) : null)
-  const cluster = () => ({ maintenance: { unfinalized: { features: [] } } })
-  return { view: () => ({ ...nodes, get, cluster }) } as unknown as Store
+  return { view: () => ({ ...nodes, get }), update: async () => {} } as unknown as Store
 }
 
 /** Nodes "m" (a manager) and workers; each answers with what it has, and notes whom it is to serve. */

@@ -286,7 +286,7 @@ testTable('an overdue step is a problem that names it', SHOP, problemsOf([overdu
   restoring: [/restoring the data(?!.*cancel)/, closedSince(CutoverState.CUTOVER_RESTORING, 16)],
   rehearsal: [
     /^operation_overdue shop: has been rehearsing.*stack cancel shop/,
-    earlier(16, project({ rehearse: PHASE_RUNNING })),
+    earlier(17, project({ rehearse: PHASE_RUNNING })),
   ],
   'an ordinary deploy': ['', earlier(600, deployment())],
   'a scheduled one': [/starting the services of a scheduled update/, earlier(11, deployment()), SCHEDULED],

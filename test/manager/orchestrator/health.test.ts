@@ -5,7 +5,6 @@ import {
   Mount,
   MountType,
   NodeMaintenance,
-  NodeRole,
   Placement,
   RestartCondition,
   RestartPolicy,
@@ -20,7 +19,7 @@ import {
 } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'
-import { type ConditionScope, isStable, serviceCondition } from '../../../src/manager/objects/index.js'
+import { type ConditionScope, serviceCondition } from '../../../src/manager/objects/index.js'
 import { MS, RUNS, type ServiceOptions, startCluster } from '../support/cluster.js'
 
 const { FAILURE_PAUSE, FAILURE_ROLLBACK } = UpdateFailureAction
@@ -120,36 +119,6 @@ test('a shorter monitor period also applies to the tasks that run', async (t) =>
   await c.updateService(id, (s) => ({ ...s, update: { ...s.update!, monitor: 1000 * MS } }))
   t.like(await after(3), { reason: 'stable' })
 })
-
-for (const [image, end] of [
-  ['good', 'good'],
-  ['bad', 'nginx'],
-] as const)
-  test(`a ${image} update that an older leader began ends at ${end}; that is recorded once all managers are upgraded`, async (t) => {
-    const { c, id, after, deploy, images } = await setup(t, { replicas: 2 }, FAILURE_ROLLBACK)
-    const setFeatures = (features: string[]) =>
-      c.store.update((tx) => {
-        for (const n of tx.list('node'))
-          tx.update('node', { ...n, role: NodeRole.MANAGER, description: { ...n.description!, features } })
-      })
-    await setFeatures([])
-    await after(11)
-    await deploy(image)
-    await after(2)
-    await c.stop()
-    await c.store.update((tx) => {
-      for (const task of c.tasks(id))
-        tx.update('task', { ...task, monitor: null, status: { ...task.status!, isStable: false } })
-    })
-    c.start()
-    await after(9)
-    t.false(c.running(id).some(isStable))
-    t.like(await after(30), { stable: 2 })
-    t.deepEqual(images(), [end, undefined])
-    await setFeatures(['task-health', 'stable-releases'])
-    await after(1)
-    t.deepEqual(images(), [end, end])
-  })
 
 test("a deployer's failed update does not bring back a mount that an administrator has removed", async (t) => {
   const annotations = { name: 'shop_web', labels: { 'com.docker.stack.namespace': 'shop' } }

@@ -1,12 +1,9 @@
 import test, { type ExecutionContext } from 'ava'
-import { AnySpec, JobResult, Overlap, Schedule, ServiceAction, UpdateRequest } from '#proto'
+import { JobResult, Overlap, Schedule, ServiceAction } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
 import { ignoredLabels } from '../../../src/common/rules/known-labels.js'
-import { ServiceControl } from '../../../src/manager/control/services.js'
-import { ADMISSIONS } from '../../../src/manager/features.js'
 import { jobs } from '../../../src/manager/jobs/index.js'
 import { blockedJobProblems } from '../../../src/manager/jobs/problems.js'
-import { labelProblems } from '../../../src/manager/labels/problems.js'
 import { serviceCondition } from '../../../src/manager/objects/index.js'
 import { RUNS, type ServiceOptions, startCluster } from '../support/cluster.js'
 
@@ -53,23 +50,6 @@ test('the time for which a job was stopped does not count, and a complete job st
     await c.clock.advance(5 * MINUTE)
   }
   t.is(condition().reason, 'completed')
-})
-
-test('a limit with a unit that an earlier version has ignored stops no job until the service is updated', async (t) => {
-  const { c, id, condition } = await job(t, { spec: limit('2min') })
-  const ignored = () => labelProblems(c.store.view(), 0).map((p) => p.cause)
-  await c.clock.advance(5 * MINUTE)
-  t.is(c.running(id).length, 1)
-  t.deepEqual(ignored(), ['label shoal.job.timeout has no effect'])
-
-  const { meta, spec } = c.service(id)
-  const request = UpdateRequest.create({ id, version: meta!.version, spec: AnySpec.create({ service: spec }) })
-  await new ServiceControl(c.store, c.clock, ADMISSIONS).update(request)
-  t.deepEqual(ignored(), [])
-  await c.clock.advance(115_000)
-  t.is(c.running(id).length, 1)
-  await c.clock.advance(MINUTE)
-  t.regex(condition().message, /longer than its shoal.job.timeout/)
 })
 
 test('after a run has timed out, the schedule goes on', async (t) => {

@@ -201,7 +201,7 @@ test('wrong labels are refused with the remedy', async (t) => {
     [{ [WITH]: 'a', [AVOID]: 'b' }, /^web has to run with b .*, but web avoids b .*: remove one of the rules$/],
     [{ [WITH]: 'a,db' }, /^web has to run with b and db .*, but b avoids db /],
     [{ [WITH]: 'db' }, /does not apply to a global service/, { mode: { global: {} } }],
-    [{}, /is a label of the service, not of its containers: use --label/, { task: { container } }],
+    [{}, /of the containers: set it on a service \(--label/, { task: { container } }],
   ]
   for (const [labels, message, options] of cases) await t.throwsAsync(create(c, 'web', labels, options), { message })
   await t.throwsAsync(relabel(c, db.id, { [WITH]: 'a' }), { message: /^db has to run with b .*, but b avoids db / })

@@ -1,4 +1,4 @@
-// Each side of a move, against the bytes of a present and of an older node.
+// Each side of a move, against the bytes of the other side.
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -82,21 +82,16 @@ async function startSend(headers: Record<string, string> = {}) {
   return { clock, move, target, sender, outcome }
 }
 
-/** Starts a send whose older target closes the connection after one request, while the sender still runs. */
-async function closeAfter(request: 'p' | 'f') {
-  const { clock, move, target, sender, outcome } = await startSend()
-  target.send(request)
+test('before the final pass, a closed connection fails the send at once', async (t) => {
+  const { clock, target, sender, outcome } = await startSend({ 'shoal-frames': '1' })
+  target.send(frame(1, 'p'))
   await once(sender.stdin, 'data')
   target.close()
   await clock.settle()
-  return { clock, move, result: outcome.settled, exit: sender.exit }
-}
-
-test('before the final pass, a closed connection fails the send at once', async (t) => {
-  t.is(await (await closeAfter('p')).result, LOST)
+  t.is(outcome.state, LOST)
 })
 
-/** Starts a send to a present target, up to the output of its final pass. */
+/** Starts a send that runs up to the output of its final pass. */
 async function sendFinalPass() {
   const send = await startSend({ 'shoal-frames': '1' })
   send.target.send(frame(1, 'f'))

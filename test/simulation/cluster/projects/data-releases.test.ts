@@ -30,6 +30,7 @@ class Shop extends Checkout {
     cluster.registry.publish(IMAGE)
     cluster.programs.push(({ service, env, files }) => {
       const release = env.find((variable) => variable.startsWith('V='))?.slice(2) ?? ''
+      if (service.includes('-rehearsal-')) return service.endsWith('_web') ? undefined : { runMs: 100 }
       if (service === 'shop_web') {
         this.starts.push(`${release} on ${files.read('/db/schema')}`)
         return release.endsWith('web') ? FAILS : undefined
@@ -229,7 +230,7 @@ testShop(
     await shop.succeed(`volume failover --force ${GROUP}`, { host: other!.name })
     await sim.clock.sleep(30_000)
     t.is(shop.state(), '2 on 1')
-    t.regex((await run('stack status shop')).stdout, /data is of revision 1 and lacks the run of shop_migrate/)
+    t.regex((await run('stack status shop')).stdout, /data is of revision 2 and lacks the run of shop_migrate/)
     t.is((await run('deploy')).status, 0)
     t.is(shop.state(), '2 on 2')
     t.notRegex((await run('stack status shop')).stdout, /shop_migrate has run|lacks the run/)
