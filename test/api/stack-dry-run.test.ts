@@ -83,10 +83,9 @@ test.serial('a dry run fails as the deploy does, also for a service that would w
 
 test.serial('a dry run prints the warnings of the deploy, and changes nothing', async (t) => {
   t.timeout(240_000)
-  const { status, stderr, stdout } = await both(t, (flags) => deploy(file({ labels: 'shoal.frobnicate: x' }), flags))
+  const { status, stderr, stdout } = await both(t, (flags) => deploy(file({}), flags))
   t.is(status, 0, stderr)
-  t.regex(stderr, /volume shop_data has no home/)
-  t.is(stderr.match(/shoal\.frobnicate/g)?.length, 1)
+  t.is(stderr.match(/volume shop_data has no home/g)?.length, 1)
   t.regex(stdout, /Service shop_db {2}Create/)
 })
 

@@ -196,7 +196,7 @@ test('a service scales up by at most four replicas or twice their number, and th
 
 test('usage within the tolerance writes nothing to the store', async (t) => {
   const s = await Scenario.start('min=1,max=10,cpu=50', 4)
-  await s.run(216, MINUTE)
+  await s.run(216, 2 * MINUTE)
   const { entries } = s.c.log
   await s.run(184, 10 * MINUTE)
   t.is(s.c.log.entries, entries)

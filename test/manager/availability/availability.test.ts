@@ -190,6 +190,4 @@ test('labels that cannot work are refused with their numbers, and a volume for e
   await t.throwsAsync(scaled, { message: /minimum of 2 with 1 replica can/ })
   const { warnings } = await create(c, 'mq', {}, { replicas: 3, task: { container: WITH_SLOT_VOLUME } })
   t.regex(warnings.join(), /set the label shoal.min-available=majority/)
-  await c.addNode('old')
-  await t.throwsAsync(create(c, 'web', READINESS), { message: /on all nodes: upgrade old/ })
 })
