@@ -64,7 +64,8 @@ export function replaceTask(tx: Transaction, { id }: Task): void {
   if (task !== null && needsReplacement(task)) tx.update('task', { ...task, replace: UpdateOrder.STOP_FIRST })
 }
 
-const needsReplacement = (task: Task): boolean => isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST
+/** Whether `replaceTask` would change the task. */
+export const needsReplacement = (task: Task): boolean => isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST
 
 function tasksOfScope(view: ReadView, index: VolumeIndex, scope: TaskScope): Task[] {
   const { stack, serviceIds = [], taskIds = [], volumes = [] } = scope

@@ -1,6 +1,7 @@
 import type { ProjectRecord } from '#proto'
 import { newObjectId, ShoalError, type Timer } from '../../../common/index.js'
 import { hasSucceeded, runsOnce, WorkLoop } from '../../objects/index.js'
+import { needsReplacement, replaceTask, tasksBeforeRestore } from '../../volume-model/index.js'
 import { isBeingCleared } from '../projects/copy-record.js'
 import { dueLabels, liveLabels, withDataLabels } from '../projects/pending-protection.js'
 import type { ProjectModules } from '../projects/phase-contract.js'
@@ -89,10 +90,14 @@ export class ProjectReconciler {
     }
   }
 
-  /** Stores the releases of a project's data. Returns whether a restore's deployment is due, which it then begins. */
+  /** Stores the releases of a project's data, and stops what must not use restored data. Returns whether a restore's deployment is due, which it then begins. */
   async #followData(stack: string): Promise<boolean> {
     const { store, clock } = this.modules
     if (withPresentData(store.view(), stack, clock.now())) await store.update((tx) => storePresentData(tx, stack))
+    if (tasksBeforeRestore(store.view(), stack).some(needsReplacement))
+      await store.update((tx) => {
+        for (const task of tasksBeforeRestore(tx, stack)) replaceTask(tx, task)
+      })
     const restore = dueRestore(store.view(), stack)
     if (restore) this.#jobs.start(`restore/${stack}`, () => followRestore(this.modules, stack, restore))
     return restore !== undefined

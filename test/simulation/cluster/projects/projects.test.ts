@@ -10,6 +10,7 @@ const SEEDS: readonly (readonly [number, string])[] = [
   [3471, 'action: bad setting'],
   [11026, 'action: backup'],
   [23218, 'power failure in state updating'],
+  [33507113, 'action: restore a backup'],
 ]
 const knownFaults = readKnownFaults()
 
