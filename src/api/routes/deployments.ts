@@ -63,6 +63,7 @@ type Body = Optional<{
   RollbackOnFailure: boolean
   RollbackTo: number
   Rehearse: boolean
+  SkipCopy: boolean
   InterruptJobs: boolean
   RestorePoint: string
   KeepData: boolean
@@ -94,6 +95,7 @@ const BODY = {
   RollbackOnFailure: 'boolean',
   RollbackTo: 'number',
   Rehearse: 'boolean',
+  SkipCopy: 'boolean',
   InterruptJobs: 'boolean',
   RestorePoint: 'string',
   KeepData: 'boolean',
@@ -288,6 +290,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
       rollbackOnFailure: body.RollbackOnFailure ?? false,
       rollbackTo: body.RollbackTo ?? 0,
       rehearse: body.Rehearse ?? false,
+      skipsCopy: body.SkipCopy ?? false,
       interruptsJobs: body.InterruptJobs ?? false,
       timeoutMs: body.TimeoutSeconds == null ? null : Math.min(body.TimeoutSeconds * 1000, Number.MAX_SAFE_INTEGER),
     },

@@ -31,6 +31,8 @@ export interface DataFlags extends CopyFlags {
   readonly yes?: boolean
   /** Whether to rehearse the deploy. If the flag is absent, the project's setting decides. */
   readonly rehearse?: boolean
+  /** Whether to leave out the rehearsal's copy, and keep the undo. */
+  readonly skipCopy?: boolean
   readonly json?: boolean
   readonly dryRun?: boolean
   readonly detach?: boolean

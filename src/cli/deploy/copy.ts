@@ -29,14 +29,17 @@ export function checkCopyFlags({ copyOf, point, data, takeOver, services = [], s
 /** @throws Exit for a flag that a rehearsed deploy cannot honour */
 export function checkRehearsalFlags({
   rehearse,
+  skipCopy,
   rollback,
   copyOf,
   start,
-}: DataFlags & { readonly rollback: boolean }): void {
-  if (!rehearse) return
-  if (!rollback) throw new Exit(1, '--rehearse rolls back an update that fails: leave out --no-rollback')
-  if (copyOf) throw new Exit(1, '--rehearse makes its own copy: leave out --copy-of')
-  if (start === false) throw new Exit(1, '--rehearse restarts all services: leave out --no-start')
+}: DataFlags & { readonly rollback: boolean; readonly skipCopy?: boolean }): void {
+  if (!rehearse && !skipCopy) return
+  const flag = skipCopy ? '--skip-copy' : '--rehearse'
+  if (rehearse === false) throw new Exit(1, '--skip-copy keeps the undo that --no-rehearse turns off: give only one')
+  if (!rollback) throw new Exit(1, `${flag} rolls back an update that fails: leave out --no-rollback`)
+  if (copyOf) throw new Exit(1, `${flag} ${skipCopy ? 'makes no' : 'makes its own'} copy: leave out --copy-of`)
+  if (start === false) throw new Exit(1, `${flag} restarts all services: leave out --no-start`)
 }
 
 /** The settings that a copy has after this deploy. Null for a stack that is no copy. @throws Exit */

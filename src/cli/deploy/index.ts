@@ -42,7 +42,8 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       'follow the tags of images, also for data stores, the setting "updates" and "pull_policy: missing"',
     )
     .option('--rehearse', 'first run the new revision on a copy of the data, and undo a failed update with its data')
-    .option('--no-rehearse', 'skip the rehearsal that "shoal protect --rehearse" has turned on')
+    .option('--no-rehearse', 'skip the rehearsal and the undo that "shoal protect" has turned on')
+    .option('--skip-copy', 'do not run the new revision on a copy first, but undo a failed update with its data')
     .option('--interrupt-jobs', 'stop running jobs and one-off containers instead of waiting for them')
     .option(
       '--replace <path>',

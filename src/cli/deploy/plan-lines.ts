@@ -44,20 +44,23 @@ export function planLines(plan: PlanJson): string[] {
         ]
       : []),
     ...Conversions.flatMap(conversionLines),
-    ...(Rehearsal ? rehearsalLines(Rehearsal) : []),
+    ...(Rehearsal ? rehearsalLines(Rehearsal, plan.Phases.includes('rehearse')) : []),
     ...(plan.NotRehearsed ? [`Deploy without a rehearsal, since ${plan.NotRehearsed}`] : []),
     ...updateSafetyLines(plan),
   ]
 }
 
-const rehearsalLines = ({
-  RestoresData,
-  ClosesPorts,
-  DeferredServices = [],
-}: NonNullable<PlanJson['Rehearsal']>): string[] => [
-  'Rehearse the new revision on a sealed copy of the data',
+const rehearsalLines = (
+  { RestoresData, ClosesPorts, DeferredServices = [] }: NonNullable<PlanJson['Rehearsal']>,
+  hasCopy: boolean,
+): string[] => [
+  hasCopy
+    ? 'Rehearse the new revision on a sealed copy of the data'
+    : 'Update production without a rehearsal on a copy',
   ...(RestoresData
-    ? ['  Then requests are held while all services restart. A failure restores the services and the data']
+    ? [
+        `  ${hasCopy ? 'Then requests' : 'Requests'} are held while all services restart. A failure restores the services and the data`,
+      ]
     : []),
   ...(ClosesPorts ? ['  Published ports accept no connections meanwhile'] : []),
   ...DeferredServices.map(

@@ -4,6 +4,11 @@ import { nameList } from '../polling.js'
 
 /** Formats the assessment of a project's later updates. */
 export function safetyLines(safety: UpdateSafetyJson): string[] {
+  if (!safety.CanRehearse && safety.RestoresData)
+    return [
+      'Updates cannot be rehearsed on a copy, but one that fails is undone with its data:',
+      ...safety.Gaps.flatMap(gapLines),
+    ]
   if (!safety.CanRehearse)
     return [`Updates cannot be rehearsed, so ${unrehearsedEffect(safety)}:`, ...safety.Gaps.flatMap(gapLines)]
   const undo = safety.RestoresData ? 'and one that fails is undone with its data' : 'but their data is not restored'

@@ -48,6 +48,8 @@ export interface DeployFlags {
   readonly requiresDigests?: boolean
   /** Whether to rehearse the deploy. Only `shoal deploy` has this flag. */
   readonly rehearse?: boolean
+  /** Whether to deploy by the cutover alone. Only `shoal deploy` has this flag. */
+  readonly skipCopy?: boolean
   /** Whether a cutover stops running jobs instead of waiting for them. Only `shoal deploy` has this flag. */
   readonly interruptJobs?: boolean
   /** The choice for data on which another release's job has run. Only `shoal deploy` has these flags. */
@@ -190,6 +192,7 @@ async function deploymentRequest(
     RollbackOnFailure: flags.rollbackOnFailure,
     TimeoutSeconds: flags.waitTimeout,
     ...(flags.rehearse !== undefined && { Rehearse: flags.rehearse }),
+    ...(flags.skipCopy && { Rehearse: true, SkipCopy: true }),
     ...(flags.keepData && { KeepData: true }),
     ...(flags.runJobs && { RunJobs: true }),
     ...(flags.interruptJobs && { InterruptJobs: true }),

@@ -324,7 +324,7 @@ export interface PlanJson {
   readonly Copy?: CopyPlan
   readonly Phases: readonly PhaseName[]
   readonly Kept: readonly Kept[]
-  /** The plan of a `--rehearse`, which says whether a failure in production also restores the data. */
+  /** The plan of a `--rehearse`, which says whether a failure in production also restores the data. Without the phase `rehearse`, it has no copy. */
   readonly Rehearsal?: {
     readonly RestoresData: boolean
     /** Whether published ports are closed until the checks have passed, and the services that start only then. Absent before 0.7.0. */

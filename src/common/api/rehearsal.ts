@@ -23,6 +23,8 @@ export interface RehearsalJson {
   readonly Message: string
   /** How long the revision has taken to start on the copy; 0 until it has passed there. */
   readonly StartSeconds: number
+  /** Why the revision is deployed without a copy; otherwise "". A manager before 0.8.0 omits it. */
+  readonly CopyObstacle?: string
   /** Why it has failed on the copy. */
   readonly CopyError: string
   /** The pages that have failed on the copy, such as "shop.example.com/cart: status 500". A manager before 0.7.0 omits it. */

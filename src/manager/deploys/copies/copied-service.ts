@@ -23,20 +23,27 @@ export function copiedService(spec: ServiceSpec): CopiedService {
   const { networkService, pidService, ipcService } = container.host?.compose ?? {}
   const sources = (matches: (mount: Mount) => boolean): string[] =>
     mountsOf(spec).flatMap((mount) => (matches(mount) ? mount.source : []))
-  const isExternal = (mount: Mount): boolean =>
-    !['', 'local:tmpfs'].includes(driverKindOf(mount)) ||
-    (mount.source !== '' && mount.volumeLabels[STACK_LABEL] !== stackOf(spec))
   return {
     name: nameOf(spec),
     host: hostSettings(container),
     hasHostNetwork: networksOf(spec).some(({ target }) => target === 'host'),
     hostPaths: sources(({ type }) => type === MountType.BIND),
-    externalVolumes: sources((mount) => mount.type === MountType.VOLUME && isExternal(mount)),
+    externalVolumes: sources((mount) => isExternalVolume(spec, mount)),
     writesMount: mountsOf(spec).some(isWrittenData),
     env: container.env,
     owners: [networkService, pidService, ipcService].flatMap((name) => name || []),
   }
 }
+
+/** Whether a service's mount is a volume that has a driver, or that its stack does not own. */
+const isExternalVolume = (spec: ServiceSpec, mount: Mount): boolean =>
+  mount.type === MountType.VOLUME &&
+  (!['', 'local:tmpfs'].includes(driverKindOf(mount)) ||
+    (mount.source !== '' && mount.volumeLabels[STACK_LABEL] !== stackOf(spec)))
+
+/** Returns the names of such volumes that a service can write to. */
+export const writtenExternalVolumes = (spec: ServiceSpec): string[] =>
+  mountsOf(spec).flatMap((mount) => (isExternalVolume(spec, mount) && isWrittenData(mount) ? mount.source : []))
 
 export function hostSettings({ host, capabilityAdd }: ContainerSpec): HostSettings {
   const compose = host?.compose

@@ -160,6 +160,7 @@ function checkOptions(request: DeployRequest): void {
   if (prune && project?.isPartial) refuse('a deploy of some services removes no others: leave out Prune')
   if (options?.rehearse && (!project || !options.rollbackOnFailure || options.rollbackTo || copiesData(request)))
     refuse('Rehearse needs a Manifest and RollbackOnFailure, and cannot be combined with RollbackTo or Copy.Source')
+  if (options?.skipsCopy && !options.rehearse) refuse('SkipCopy needs Rehearse')
   if (options?.rehearse && project!.noStart) refuse('Rehearse starts all services: leave out Checkout.NoStart')
   if (copiesData(request) && (project!.isPartial || project!.noStart))
     refuse('Copy.Source starts all services: leave out Checkout.IsPartial and Checkout.NoStart')
@@ -193,7 +194,8 @@ function checkRequest(request: DeployRequest): void {
 
 /** Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one. */
 export function requireFeatures(view: ReadView, writer: StackWriter, request: DeployRequest): void {
-  const { services, runsJobs } = request
+  const { services, runsJobs, options } = request
+  if (options?.skipsCopy) requireManagers(view, 'cutover-without-copy', '--skip-copy')
   if (runsJobs) requireManagers(view, 'data-releases', '--run-jobs')
   for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }

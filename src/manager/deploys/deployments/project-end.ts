@@ -33,6 +33,7 @@ import { restoredManifest, updateRecord } from '../projects/record.js'
 import { removalsOf, specsWith } from '../projects/removals.js'
 import { markVolumes } from '../rehearsals/cutover-state.js'
 import { endedRehearsal } from '../rehearsals/rehearsal-result.js'
+import { recordVerdict } from '../rehearsals/update-method.js'
 import { deployStepsOf, isApplied, servicesOf } from '../stacks/steps.js'
 
 const { PHASE_PENDING, PHASE_SUCCEEDED, PHASE_FAILED, PHASE_SKIPPED } = PhaseState
@@ -48,6 +49,7 @@ export function endProjectDeployment(tx: Transaction, ended: Deployment, isResto
   discardPartialCopy(tx, ended)
   if (!ended.project) return ended
   const isSuccess = ended.state === DeploymentState.DEPLOYMENT_SUCCEEDED
+  if (ended.project.rehearsal) recordVerdict(tx, ended.stack, ended.project.rehearsal, isSuccess)
   const phases = ended.project.phases.map((phase): DeploymentPhase => {
     if (!isOpen(phase) || phaseRule(phase).continuesAfter === 'any' || (isSuccess && isFollowUp(phase))) return phase
     if (phase.name === 'convert' && ended.project!.conversions.some(({ moveId }) => moveId))

@@ -6,7 +6,7 @@ import type { Store, Transaction } from '../../store/index.js'
 import type { ProjectModules } from '../projects/phase-contract.js'
 import { advanceCutover, beginCutover, failedToStop, stepsToRepeat, stopForCutover } from '../rehearsals/cutover.js'
 import { waitReporter } from '../rehearsals/domain-checks.js'
-import { checkProduction } from '../rehearsals/production-checks.js'
+import { checkProduction, observeProduction } from '../rehearsals/production-checks.js'
 import { RehearsalAttempt } from '../rehearsals/rehearsal-copies.js'
 import { advancePreparation } from '../rehearsals/stop-preparation.js'
 import { fetchImages, observeListeners } from '../rehearsals/stop-requests.js'
@@ -51,9 +51,11 @@ export async function prepareStop(modules: ProjectModules, deployment: Deploymen
   const onProgress = (message: string): Promise<void> => updatePhase(modules, id, 'stop', () => ({ state, message }))
   await fetchImages(modules, deployment, { signal, onProgress })
   const listeners = await observeListeners(modules, stack, signal)
+  const { copyObstacle, probes: ofCopy } = deployment.project!.rehearsal!
+  const probes = copyObstacle ? await observeProduction(modules, deployment, signal) : ofCopy
   await updatePhase(modules, id, 'stop', ({ tx, deployment: { project } }) => {
     const preparation = StopPreparation.create({ ...listeners, since: tx.now })
-    return { state, message: '', project: { rehearsal: { ...project!.rehearsal!, preparation } } }
+    return { state, message: '', project: { rehearsal: { ...project!.rehearsal!, preparation, probes } } }
   })
 }
 

@@ -31,7 +31,7 @@ export const imageOf = (spec: ServiceSpec | null): string => spec?.task?.contain
 const declaredName = (spec: ServiceSpec | null): string => spec?.annotations?.labels[DECLARED_IMAGE_LABEL] ?? ''
 
 /** Whether the step gives a service an image which it did not have. */
-export const changesImage = ({ action, spec, previousSpec }: DeploymentStep): boolean =>
+const changesImage = ({ action, spec, previousSpec }: DeploymentStep): boolean =>
   action !== StepAction.STEP_KEEP && spec !== null && imageOf(spec) !== imageOf(previousSpec)
 
 /** Returns the steps of a deployment, and not of its rollback, that change an image. */

@@ -20,7 +20,7 @@ export interface PhaseNeeds {
   /** Whether it has an image that a second node needs a spare copy of, since no outside registry has it. */
   readonly needsSpareImage?: boolean
   /** Set if the deployment is rehearsed. `monitors`: the error rate is watched after the cutover. */
-  readonly rehearsal?: { readonly hasCutover: boolean; readonly monitors: boolean }
+  readonly rehearsal?: Readonly<Record<'hasCopy' | 'hasCutover' | 'monitors', boolean>>
 }
 
 /**
@@ -34,7 +34,7 @@ export function phaseOrder(needs: PhaseNeeds): PhaseName[] {
   const convertsAfterCleanup = beginsTakeover && takeover.hosts.some(({ containers }) => containers.length > 0)
   const convertsBeforeCleanup = needs.converts && !convertsAfterCleanup
   const phases: [PhaseName, isNeeded: boolean | null | undefined][] = [
-    ['rehearse', rehearsal !== undefined],
+    ['rehearse', rehearsal?.hasCopy],
     ['domains', needs.awaitsDomains],
     ['copy', needs.copies],
     ['takeover', beginsTakeover],

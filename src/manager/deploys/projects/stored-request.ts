@@ -3,9 +3,9 @@ import { DeploymentOptions, DeployRequest, type ProjectManifest, ProjectRequest,
 import { callerNamed } from '../../access/index.js'
 import { runsOnce } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
+import { managedServices } from '../stacks/active-services.js'
 import { jobState } from '../stacks/completed-jobs.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
-import { managedServices } from './active-services.js'
 
 export interface StoredChange {
   readonly id: string

@@ -8,8 +8,8 @@ import { DECLARED_IMAGE_LABEL, taggedName } from '../../../common/rules/project-
 import { stackOfImage } from '../../../common/rules/stack-image.js'
 import { clusterArchitectures } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
+import { managedServices } from '../stacks/active-services.js'
 import { nameOf } from '../stacks/steps.js'
-import { managedServices } from './active-services.js'
 
 /** How many digests are kept for a tag, beside those that services run. */
 const DIGESTS_MAX = 50

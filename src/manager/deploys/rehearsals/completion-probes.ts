@@ -2,7 +2,7 @@
 import type { Task } from '#proto'
 import { EPHEMERAL_PORT_MIN } from '../../../common/rules/startup.js'
 import { errorOf, hasFailedByItself, hasFinalExit, isRunning, isStopped } from '../../objects/index.js'
-import { hasCompleted } from '../projects/active-services.js'
+import { hasCompleted } from '../stacks/active-services.js'
 import type { CheckModules } from './domain-checks.js'
 import { observeService, type ServiceWait } from './port-probes.js'
 import { limitText, OTHER_PORTS_WAIT_MS, waitText } from './probe-rules.js'

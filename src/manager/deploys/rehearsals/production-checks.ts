@@ -1,13 +1,22 @@
 // The phase "check" of a cutover: production has to do what the copy has done (docs/internals/rehearsals.md, "Probes").
-import type { Deployment } from '#proto'
-import { isStopped, readyLimitMs } from '../../objects/index.js'
-import { hasExited } from '../projects/active-services.js'
+import { type Deployment, ProbeResults, StepAction } from '#proto'
+import { NO_RESPONSE } from '../../../common/rules/startup.js'
+import { isRunning, isStopped, readyLimitMs } from '../../objects/index.js'
+import { hasExited, isExpectedToComplete } from '../stacks/active-services.js'
 import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
 import { awaitCompletion, type CompletionOutcome } from './completion-probes.js'
-import { type CheckFailure, type CheckModules, checkDomains, type OnWait, routesOf } from './domain-checks.js'
+import {
+  type CheckFailure,
+  type CheckModules,
+  checkDomains,
+  type OnWait,
+  routesOf,
+  sendCheck,
+} from './domain-checks.js'
 import { type PageRequests, requestPages } from './page-probes.js'
 import { awaitPorts, type PortOutcome, type ServiceWait } from './port-probes.js'
-import { failureTexts, pagesToRequest } from './probe-rules.js'
+import { failureTexts, isSuspect, pagesToRequest } from './probe-rules.js'
+import { tasksNamed } from './task-exits.js'
 
 interface CheckOptions {
   readonly onWait: OnWait
@@ -53,6 +62,34 @@ export async function checkProduction(
     (await checkDomains(modules, services, { portTimeoutMs: timeoutMs, onWait, signal })) ??
     checkRoots(modules, deployment, { onWait, signal })
   )
+}
+
+/**
+ * Returns what a cutover without a copy expects of the new revision: the roots that answer in production now, and the services that
+ * have completed there. The ports need no entry, since a task is ready only when it listens as its predecessor did.
+ */
+export async function observeProduction(
+  modules: CheckModules,
+  deployment: Deployment,
+  signal: AbortSignal,
+): Promise<ProbeResults> {
+  const view = modules.store.view()
+  const specs = servicesOf(view, deployment.stack).map(({ spec }) => spec!)
+  const answers = specs.flatMap((spec) =>
+    routesOf(spec).map(async ({ name, path, check }) => {
+      const task = tasksNamed(view, nameOf(spec)).find(isRunning)
+      // A node that does not answer gives no reason to expect a page.
+      const result = task && (await sendCheck(modules, task, { ...check, Path: `${path}/` }, signal).catch(() => null))
+      return isSuspect(result?.Status ?? NO_RESPONSE) ? [] : [{ service: nameOf(spec), route: name + path }]
+    }),
+  )
+  const answeringRoutes = (await Promise.all(answers)).flat()
+  signal.throwIfAborted()
+  const completedServices = stepsOf(view, deployment).flatMap(({ name, spec, action }) => {
+    const next = action === StepAction.STEP_KEEP ? view.byName('service', name)?.spec : spec
+    return next && isExpectedToComplete(view, next) ? name : []
+  })
+  return ProbeResults.create({ answeringRoutes, completedServices })
 }
 
 /** Requests the root of each route that has answered it on the copy. Other pages may have effects, so they are not requested. */

@@ -4,7 +4,7 @@ import { invalid } from '../../../common/index.js'
 import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import type { ReadView } from '../../store/index.js'
 import { copiesData, copyOf } from '../projects/copy-record.js'
-import { isNewRelease } from '../projects/new-release.js'
+import { isNewRelease } from '../stacks/new-release.js'
 import { servicesOf } from '../stacks/steps.js'
 
 /** Whether the request asks for a rehearsal, or the setting may. The setting applies to `shoal deploy`, and not to the leader's own deployments. */

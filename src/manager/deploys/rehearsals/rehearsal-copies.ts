@@ -14,7 +14,7 @@ import {
 import { isKind, ShoalError, secondsText } from '../../../common/index.js'
 import { truncated } from '../../../common/printable.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import { clusterMs, isDeploying, phaseNamed } from '../../objects/index.js'
+import { clusterMs, isDeploying, isScheduledUpdate, phaseNamed } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { checkCopyTarget } from '../copies/plan.js'
 import { beginCopyRemoval, copyOf, isBeingCleared, updateCopy } from '../projects/copy-record.js'
@@ -35,10 +35,11 @@ const POLL_MS = 250
 const LOG_READ_MS = 5000
 const ERROR_LENGTH_MAX = 1500
 
-/** What a copy has shown about a revision. `unknown`: the cluster has failed, or could not make the copy. */
+/** What a copy has shown about a revision. `unknown`: the cluster has failed, or could not make the copy. `isTimeout`: the
+ * start has taken all of `--wait-timeout`. */
 type Outcome =
   | { readonly type: 'started'; readonly probes: ProbeResults }
-  | { readonly type: 'failed' | 'unknown'; readonly error: string }
+  | { readonly type: 'failed' | 'unknown'; readonly error: string; readonly isTimeout?: boolean }
 
 /** Stores a change of the phase, and of the deployment's rehearsal. */
 type Report = (step: Pick<PhaseStep, 'state' | 'message'>, change?: Partial<Rehearsal>) => Promise<void>
@@ -97,15 +98,42 @@ export class RehearsalAttempt {
       return this.#pass({ ...probes, failures: [], unverified: [...probes.unverified, entry] })
     }
     if (!probes && present.type !== 'failed') return this.#fail(RehearsalResult.REHEARSAL_FAILED, copyError)
-    const timeoutMs = this.deployment.options?.timeoutMs ?? null
-    const limit = timeoutMs === null ? '' : `a --wait-timeout of ${secondsText(timeoutMs)} is too short for it, or `
+    return this.#endWithoutVerdict(copyError, present as Extract<Outcome, { error: string }>)
+  }
+
+  /** Ends the phase when the present revision has not started on a copy. If the cause is that revision, the cutover runs alone. */
+  #endWithoutVerdict(copyError: string, present: Extract<Outcome, { error: string }>): Promise<void> {
+    const { options, project } = this.deployment
+    const { copyRequirement } = project!.rehearsal!
+    const failsOnCopy = present.type === 'failed' && !present.isTimeout
+    const limit = present.isTimeout
+      ? `a --wait-timeout of ${secondsText(options!.timeoutMs!)} is too short for it, or `
+      : ''
     const cause =
       present.type === 'unknown'
         ? `the present revision could not be compared with it: ${present.error}`
         : `the present revision fails on a copy too, so ${limit}the application needs something outside the stack, or is already broken`
-    return this.#fail(
-      RehearsalResult.REHEARSAL_NOT_REHEARSED,
-      [copyError, `not rehearsed: ${cause}`, ...omittedLines(this.modules.store.view(), this.deployment)].join('\n'),
+    if (failsOnCopy && copyRequirement === '' && phaseNamed(this.deployment, 'stop')) {
+      const message = `Not rehearsed: ${cause}\nThe update goes on without a copy. A failure restores the services and the data`
+      const copyObstacle = 'the present revision fails on a copy too'
+      return this.report(
+        { state: PhaseState.PHASE_SUCCEEDED, message },
+        { failsOnCopy, copyObstacle, copyError: '', probes: null },
+      )
+    }
+    const remedy = copyRequirement || 'to update without a copy, and keep the undo, deploy with --skip-copy'
+    const view = this.modules.store.view()
+    const lines = [
+      copyError,
+      `not rehearsed: ${cause}`,
+      ...(present.type === 'failed' ? [`not rehearsed: ${remedy}`] : []),
+    ]
+    // An alert is cut short, so its remedy comes first.
+    if (isScheduledUpdate(view, this.deployment)) lines.reverse()
+    const message = [...lines, ...omittedLines(view, this.deployment)].join('\n')
+    return this.report(
+      { state: PhaseState.PHASE_FAILED, message },
+      { result: RehearsalResult.REHEARSAL_NOT_REHEARSED, failsOnCopy },
     )
   }
 
@@ -187,8 +215,11 @@ export class RehearsalAttempt {
     // A failure may be an effect of the full volume, so it says nothing about the revision.
     const lack = revision === 'new' ? pointSpaceObstacle(view, ended) : ''
     if (lack) return { type: 'unknown', error: [lack, error].filter(Boolean).join('\n') }
-    if (error) return { type: failure?.code === 'nodeFailed' || hasNotRun(view, ended) ? 'unknown' : 'failed', error }
-    const servicesMs = clusterMs(ended.meta?.updatedAt) - clusterMs(phaseNamed(ended, 'services')?.startedAt)
+    const beganMs = clusterMs(phaseNamed(ended, 'services')?.startedAt)
+    const isTimeout = clusterMs(store.now()) - beganMs >= (this.deployment.options?.timeoutMs || Infinity)
+    if (error)
+      return { type: failure?.code === 'nodeFailed' || hasNotRun(view, ended) ? 'unknown' : 'failed', error, isTimeout }
+    const servicesMs = clusterMs(ended.meta?.updatedAt) - beganMs
     return { type: 'started', probes: { ...results!, startMs: Math.max(1, Math.round(servicesMs) + results!.startMs) } }
   }
 

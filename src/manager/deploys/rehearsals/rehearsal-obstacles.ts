@@ -1,4 +1,4 @@
-// Finds what prevents the rehearsal of a stack's revision, each with a remedy that would be accepted. Pure.
+// Finds what prevents the undo of a stack's revision, and what prevents its copy, each with a remedy that would be accepted. Pure.
 import type { DeploymentStep, ProjectManifest, ServiceSpec } from '#proto'
 import type { UpdateGap } from '../../../common/api/update-safety.js'
 import { labelledSizeBytes, ShoalError, SIZE_LABEL, STACK_LABEL, volumeUsedPercent } from '../../../common/index.js'
@@ -37,6 +37,7 @@ import { mountsOf } from '../projects/record.js'
 import { specsWith } from '../projects/removals.js'
 import { testServiceOf } from '../projects/test-service.js'
 import { nameOf } from '../stacks/steps.js'
+import { plannedSpaceObstacle } from './copy-space.js'
 import { externalDatabases } from './external-databases.js'
 import { copyRequestOf, nameObstacles, rehearsedSpecs } from './rehearsal-request.js'
 import { restoredVolumes } from './restore-obstacles.js'
@@ -53,7 +54,7 @@ export interface AssessedRevision {
   readonly manifest?: ProjectManifest | null
   /**
    * Whether a deploy has yet to apply the services' volume labels. The labels then count instead of the volumes' state, and the
-   * nodes' free space and memory do not count.
+   * nodes' memory does not count.
    */
   readonly isPending?: boolean
 }
@@ -61,12 +62,15 @@ export interface AssessedRevision {
 /** The remedy for a project's data without restore points. */
 export const POINTS_REMEDY = 'run `shoal protect --restore-points 1d`, and deploy that first'
 
-const obstacle = (Cause: string, Remedy = ''): UpdateGap => ({ Kind: 'rehearsal', Cause, Remedy })
+/** Returns a reason why no rehearsal can run. */
+export const obstacle = (Cause: string, Remedy = ''): UpdateGap => ({ Kind: 'rehearsal', Cause, Remedy })
 
-export function rehearsalObstacles(revision: AssessedRevision): UpdateGap[] {
-  const { view, stack, steps = [], isPending } = revision
+const distinct = (gaps: readonly UpdateGap[]): UpdateGap[] => [...new Map(gaps.map((gap) => [gap.Cause, gap])).values()]
+
+/** Returns what prevents an update with and without a copy: mostly data that no restore point would have. */
+export function updateObstacles({ view, stack, steps = [], id = '', isPending }: AssessedRevision): UpdateGap[] {
   const specs = specsWith(view, stack, steps, 'spec')
-  const found = [
+  const found = distinct([
     ...externalDatabases(specs).map((cause) =>
       obstacle(
         `${cause}, so it can be neither copied nor restored`,
@@ -74,13 +78,25 @@ export function rehearsalObstacles(revision: AssessedRevision): UpdateGap[] {
       ),
     ),
     ...specs.flatMap(hostDataObstacles),
+    ...(isPending ? labelObstacles(view, stack, specs) : volumeObstacles(view, stack, specs)),
+  ])
+  const isStopped = !isPending && rehearsedSpecs(view, { id, stack, steps }, 'new').every(isTriggered)
+  return found.length === 0 && isStopped
+    ? [obstacle(`all services of ${stack} that a copy could run are stopped`, 'start them')]
+    : found
+}
+
+/** Returns what prevents only the copy of a revision that has no `updateObstacles`. */
+export function rehearsalObstacles(revision: AssessedRevision): UpdateGap[] {
+  const { view, stack, steps = [], isPending } = revision
+  const specs = specsWith(view, stack, steps, 'spec')
+  const found = [
     ...sealObstacles(revision),
     ...testObstacles(revision, specs),
-    ...(isPending ? labelObstacles(view, stack, specs) : volumeObstacles(view, stack, specs)),
+    ...(isPending ? plannedCopyObstacles(view, stack, specs) : []),
   ]
   // The plan of the copy would repeat these in other words.
-  const all = found.length > 0 ? found : obstaclesOfCopy(revision)
-  return [...new Map(all.map((gap) => [gap.Cause, gap])).values()]
+  return distinct(found.length > 0 ? found : obstaclesOfCopy(revision))
 }
 
 /** Whether `protect --import` accepts a path that the service mounts. */
@@ -92,32 +108,31 @@ const isImportable = (spec: ServiceSpec, path: string): boolean =>
 const importRemedy = (path: string): string =>
   `bring it in with \`shoal protect --import ${shellWord(path)}\`, and deploy that first`
 
+/** A path in /tmp has no data that an undo would have to restore. */
 const hostDataObstacles = (spec: ServiceSpec): UpdateGap[] =>
-  bindDataPaths(spec.task).map((path) =>
-    obstacle(
-      `${nameOf(spec)} writes to ${path}, which is outside the project's data`,
-      isImportable(spec, path) ? importRemedy(path) : 'mount it read-only, or use a named volume',
-    ),
-  )
+  bindDataPaths(spec.task)
+    .filter((path) => !isSystemMount(path))
+    .map((path) =>
+      obstacle(
+        `${nameOf(spec)} writes to ${path}, which is outside the project's data`,
+        isImportable(spec, path) ? importRemedy(path) : 'mount it read-only, or use a named volume',
+      ),
+    )
 
 /** The services that the copy can neither seal nor leave out. */
 function sealObstacles({ view, stack, steps = [], id = '' }: AssessedRevision): UpdateGap[] {
   return rehearsedSpecs(view, { id, stack, steps }, 'new').flatMap((spec) => {
     if (isTriggered(spec)) return []
     const described = copiedService(spec)
-    // The paths that it writes to have an obstacle of their own.
-    const hostPaths = described.hostPaths.filter(
-      (path) => !isHarmlessHostPath(path) && !bindDataPaths(spec.task).includes(path),
-    )
-    const cause = sealObstacle({ ...described, hostPaths })
+    const cause = sealObstacle(described)
     if (!cause) return []
     const need = writesData(described) ? "it writes the project's data" : 'the copy needs it'
-    const [path] = hostPaths
+    const path = described.hostPaths.find((one) => !isHarmlessHostPath(one))
     return obstacle(
       `service ${nameOf(spec)} ${cause}, and cannot be left out of the copy, since ${need}`,
       path && isImportable(spec, path)
         ? `unless the host itself updates that path, ${importRemedy(path)}`
-        : 'remove that from the service, or move it to a service without data',
+        : 'if the service works without that, remove it, or move it to a service without data',
     )
   })
 }
@@ -131,12 +146,15 @@ function testObstacles({ view, stack, manifest }: AssessedRevision, specs: reado
     : []
 }
 
-/** The obstacles that the stack's volumes will have once they have the labels of these services. */
-function labelObstacles(view: ReadView, stack: string, specs: readonly ServiceSpec[]): UpdateGap[] {
-  const index = new VolumeIndex(view)
-  const uses = specs
+/** The mounts of the stack's own volumes that have one home. */
+const homedUses = (stack: string, specs: readonly ServiceSpec[]): ReturnType<typeof volumeUses> =>
+  specs
     .flatMap((spec) => volumeUses(sampleTask({ id: '', spec })))
     .filter(({ labels, group }) => labels[STACK_LABEL] === stack && (group || labels[HOME_LABEL] === 'one'))
+
+/** The obstacles that a copy will have once the stack's volumes have the labels of these services. */
+function plannedCopyObstacles(view: ReadView, stack: string, specs: readonly ServiceSpec[]): UpdateGap[] {
+  const uses = homedUses(stack, specs)
   const homes = [...new Set(uses.map(({ name, group }) => group || name))]
   if (homes.length > 1)
     return [
@@ -145,7 +163,15 @@ function labelObstacles(view: ReadView, stack: string, specs: readonly ServiceSp
         `give the volumes the same ${GROUP_LABEL} and no size of their own`,
       ),
     ]
-  return uses.flatMap(({ name, group, labels, isWritable }) => {
+  const labels = uses.find((use) => labelledSizeBytes(use.labels))?.labels
+  const cause = labels && plannedSpaceObstacle(view, { stack, name: homes[0]!, labels })
+  return cause ? [obstacle(cause, 'free that space, or add a node')] : []
+}
+
+/** The obstacles that the stack's volumes will have once they have the labels of these services. */
+function labelObstacles(view: ReadView, stack: string, specs: readonly ServiceSpec[]): UpdateGap[] {
+  const index = new VolumeIndex(view)
+  return homedUses(stack, specs).flatMap(({ name, group, labels, isWritable }) => {
     const hasPoints = labelledSizeBytes(labels) && pointRetentionMs(labels)
     // A volume keeps its labels while its mounts have none.
     const keepsPoints = !(SIZE_LABEL in labels) && pointObstacle(index, findVolume(view, name)) === null
@@ -184,15 +210,13 @@ function* volumeObstacles(view: ReadView, stack: string, specs: readonly Service
 
 function obstaclesOfCopy({ view, stack, steps = [], id = '', memory, isPending }: AssessedRevision): UpdateGap[] {
   const request = copyRequestOf(view, { id, stack, steps }, 'new')
-  if (request.services.length === 0 && !isPending)
-    return [obstacle(`all services of ${stack} that a copy could run are stopped`, 'start them')]
   const longNames = request.services.map(({ spec }) => nameOf(spec)).filter((name) => name.length > NAME_LENGTH_MAX)
   const prefixLength = `${request.stack}_`.length
   if (longNames.length > 0)
     return longNames.map((name) =>
       obstacle(
         `the name of service ${stack}_${name.slice(prefixLength)} would have more than ${NAME_LENGTH_MAX} characters on a copy`,
-        `shorten it to ${NAME_LENGTH_MAX - prefixLength} characters in the Compose file, and deploy that with --no-rehearse`,
+        `shorten it to ${NAME_LENGTH_MAX - prefixLength} characters in the Compose file`,
       ),
     )
   const texts = [

@@ -17,6 +17,7 @@ import { needsMonitoring } from './monitor-phase.js'
 import { copyRequestOf } from './rehearsal-request.js'
 import { restoreObstacle } from './restore-obstacles.js'
 import { planTunnels, type StackConnections } from './tunnels.js'
+import { chooseUpdateMethod, triggerOf } from './update-method.js'
 import { updateSafety } from './update-safety.js'
 
 interface RehearsalInput {
@@ -33,7 +34,7 @@ const WARNING_CODES: Partial<Record<UpdateGapKind, WarningCode>> = {
   volume: 'volume_not_restored',
 }
 
-/** @throws conflict `notRehearsed` if no copy could tell how the deploy will go */
+/** @throws conflict `notRehearsed` if the deploy can have neither a copy nor a cutover alone */
 export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): ProjectPlan {
   const { view, request, steps, connections } = input
   const { stack } = request
@@ -43,19 +44,21 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const unready = [...planObstacles(view, stack, plan)]
   // Without steps, the command asks only for the plan of its paths, and the present services decide nothing.
   const isAssessed = steps.length > 0 && unready.length === 0
-  const safety = isAssessed
-    ? updateSafety({ ...input, stack, id: request.id, manifest, observed: plan.observed })
-    : null
-  const obstacles = [...unready, ...(safety?.CanRehearse === false ? safety.Gaps.map(gapText) : [])]
+  const revision = { ...input, stack, id: request.id, manifest, observed: plan.observed }
+  const choice = isAssessed ? chooseUpdateMethod(revision, triggerOf(request)) : null
+  const safety = choice && updateSafety(revision, choice)
+  const obstacles = [...unready, ...(choice?.method === 'refused' ? choice.obstacles.map(gapText) : [])]
   if (obstacles.length > 0)
     throw conflict(
       'notRehearsed',
-      `not rehearsed: ${[...new Set(obstacles)].join('\nnot rehearsed: ')}\nNothing was changed. ${hasSetting ? 'With --no-rehearse' : 'Without --rehearse'}, the deploy does not need a copy.`,
+      `not rehearsed: ${[...new Set(obstacles)].join('\nnot rehearsed: ')}\nNothing was changed. ${hasSetting ? 'With --no-rehearse' : `Without ${triggerOf(request) === '--skip-copy' ? '--skip-copy' : '--rehearse'}`}, the deploy has no copy, and no undo of its data.`,
     )
   const hasChanges = steps.some(({ action }) => action !== StepAction.STEP_KEEP)
+  const hasCopy = choice?.method !== 'cutover'
+  if (!hasCopy && !hasChanges) return plan
   const obstacle = hasChanges ? restoreObstacle(view, stack, specs, hasSetting) : ''
   const RestoresData = hasChanges && obstacle === ''
-  const rehearsal = { hasCutover: RestoresData, monitors: RestoresData && needsMonitoring(steps) }
+  const rehearsal = { hasCopy, hasCutover: RestoresData, monitors: RestoresData && needsMonitoring(steps) }
   const Phases = phaseOrder({ ...plan.phaseNeeds, rehearsal })
   const warnings = (hasChanges ? (safety?.Gaps ?? []) : []).flatMap((gap): PlanWarning[] => {
     const Code = WARNING_CODES[gap.Kind]
@@ -65,7 +68,7 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const { deferredServices = [], outboundServices = [] } = tunnels ?? {}
   warnings.push(...(tunnels?.warnings ?? []))
   const ClosesPorts = RestoresData && hasSetting && specs.some(({ endpoint }) => endpoint?.ports.length)
-  if (steps.length > 0)
+  if (steps.length > 0 && hasCopy)
     warnings.push(...planData(view, copyRequestOf(view, { ...request, steps }, 'new'), input.memory).warnings)
   return {
     ...plan,
@@ -90,6 +93,8 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
         hasSetting,
         deferredServices,
         outboundServices,
+        copyObstacle: choice?.obstacles.map(({ Cause }) => Cause).join(', and ') ?? '',
+        copyRequirement: choice?.copyRequirements.map(gapText).join('; ') ?? '',
       }),
     },
   }

@@ -44,16 +44,17 @@ export function leavesData(deployment: Deployment): boolean {
 
 /** Returns one sentence about the result; "" while there is none. */
 export function rehearsalText({ project }: Deployment): string {
-  const { result, startMs, restoreObstacle, hasSetting } = project!.rehearsal!
+  const { result, startMs, restoreObstacle, hasSetting, copyObstacle } = project!.rehearsal!
   switch (result) {
     case RehearsalResult.REHEARSAL_PENDING:
       return ''
     case RehearsalResult.REHEARSAL_PASSED:
+      if (copyObstacle) return `The revision has passed in production. It was not rehearsed, since ${copyObstacle}.`
       return `The revision has passed on a copy of the data, where it started in ${secondsText(startMs)}, and in production.`
     case RehearsalResult.REHEARSAL_FAILED:
       return 'The revision has failed on a copy of the data. Production was not changed.'
     case RehearsalResult.REHEARSAL_NOT_REHEARSED:
-      return `The revision was not rehearsed. Production was not changed.${hasSetting ? ' With --no-rehearse, a deploy does not need a copy.' : ''}`
+      return `The revision was not rehearsed. Production was not changed.${hasSetting ? ' With --no-rehearse, a deploy has no copy and no undo.' : ''}`
     case RehearsalResult.REHEARSAL_UNDONE_WITH_DATA:
       return undoneText(project!.rehearsal!)
     case RehearsalResult.REHEARSAL_ROLLED_BACK_WITHOUT_DATA:
@@ -93,6 +94,7 @@ export function rehearsalJson(deployment: Deployment): RehearsalJson | undefined
     Result: REHEARSAL_RESULTS[rehearsal.result],
     Message: rehearsalText(deployment),
     StartSeconds: rehearsal.startMs / 1000,
+    CopyObstacle: rehearsal.copyObstacle,
     CopyError: rehearsal.copyError,
     FailedPages: (rehearsal.probes?.failures ?? []).flatMap((f) => (f.route ? `${pageOf(f)}: ${f.message}` : [])),
     NotVerified: rehearsal.probes?.unverified ?? [],

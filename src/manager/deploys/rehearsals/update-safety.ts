@@ -8,16 +8,17 @@ import { runsOnce } from '../../objects/index.js'
 import { errorLimitOf, type ObservedService, type Verification, verificationsOf } from '../../releases/index.js'
 import { findVolume } from '../../volume-model/index.js'
 import { isTriggered, omittedOf } from '../copies/copied-service.js'
-import { isExpectedToComplete } from '../projects/active-services.js'
 import { specsWith } from '../projects/removals.js'
 import { settingsOf } from '../projects/tags.js'
 import { testServiceOf } from '../projects/test-service.js'
+import { isExpectedToComplete } from '../stacks/active-services.js'
 import { nameOf } from '../stacks/steps.js'
 import { routesOf } from './domain-checks.js'
 import { holdGap } from './hold-gap.js'
-import { type AssessedRevision, rehearsalObstacles } from './rehearsal-obstacles.js'
+import type { AssessedRevision } from './rehearsal-obstacles.js'
 import { rehearsedSpecs } from './rehearsal-request.js'
 import { restoreObstacle, unrestoredVolumes } from './restore-obstacles.js'
+import { chooseUpdateMethod, NEEDS_COMMAND } from './update-method.js'
 
 export interface SafetyInput extends AssessedRevision {
   /** It has the project's settings. */
@@ -31,22 +32,22 @@ export const asksForRehearsals = (manifest: ProjectManifest | null): boolean =>
   hasRehearseSetting(manifest) || Boolean(settingsOf({ manifest, copy: null })?.schedule)
 
 /** Assesses the rehearsed update of a stack to a revision. Without steps, that is a later update of its present services. */
-export function updateSafety(input: SafetyInput): UpdateSafetyJson {
+export function updateSafety(input: SafetyInput, { method, obstacles } = chooseUpdateMethod(input)): UpdateSafetyJson {
   const { view, stack, steps = [], manifest, observed } = input
   const settings = {
     RehearsesDeploys: hasRehearseSetting(manifest),
     HasSchedule: Boolean(settingsOf({ manifest, copy: null })?.schedule),
   }
-  const obstacles = rehearsalObstacles(input)
-  if (obstacles.length > 0)
-    return {
-      ...settings,
-      CanRehearse: false,
-      RestoresData: false,
-      VerifiedServices: [],
-      Gaps: obstacles,
-      Suggestions: [],
-    }
+  if (method !== 'rehearsal') {
+    const RestoresData = method === 'cutover'
+    const awaitsCommand =
+      RestoresData &&
+      settings.HasSchedule &&
+      steps.length === 0 &&
+      !view.get('projectRecord', stack)?.wasDeployedWithoutCopy
+    const Gaps = awaitsCommand ? [...obstacles, NEEDS_COMMAND] : obstacles
+    return { ...settings, CanRehearse: false, RestoresData, VerifiedServices: [], Gaps, Suggestions: [] }
+  }
 
   const specs = specsWith(view, stack, steps, 'spec')
   const omitted = omittedOf(specs)

@@ -9,10 +9,10 @@ import {
   StepState,
 } from '#proto'
 import { newObjectId } from '../../../common/index.js'
-import { hasRollback, runsOnce, stackOf } from '../../objects/index.js'
+import { hasRollback, stackOf } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { mayNeedPoints, requestPoints, requirePointsBefore } from '../../volumes/point-requests.js'
-import { jobDigest } from './completed-jobs.js'
+import { isNewRelease } from './new-release.js'
 import { revisionsOf, specsOf } from './revisions.js'
 import { stepsOf } from './steps.js'
 import { haveSameDefinitions, isRevised } from './stored-spec.js'
@@ -21,16 +21,9 @@ const isChange = ({ action }: DeploymentStep): boolean => action !== StepAction.
 const newSpecs = (steps: readonly DeploymentStep[]): ServiceSpec[] =>
   steps.filter(isChange).flatMap(({ spec }) => spec ?? [])
 
-/** Whether a change of a service is a new release: it brings another image, or a job that has not run in this form. */
-function isNewRelease({ previousSpec, spec }: Pick<DeploymentStep, 'previousSpec' | 'spec'>): boolean {
-  if (!spec || !previousSpec) return spec !== null
-  if (runsOnce(spec)) return jobDigest(spec) !== jobDigest(previousSpec)
-  return spec.task?.container?.image !== previousSpec.task?.container?.image
-}
-
 /** Whether a deployment brings a new release. */
 export const deploysRelease = (view: ReadView, deployment: Deployment): boolean =>
-  !deployment.options?.rollbackTo && stepsOf(view, deployment).filter(isChange).some(isNewRelease)
+  !deployment.options?.rollbackTo && stepsOf(view, deployment).some((step) => isNewRelease(view, step))
 
 /** Requests the points of a deployment with its first change. Call it before the `ready` steps are applied. */
 export function requestPointsForSteps(tx: Transaction, deployment: Deployment, ready: readonly DeploymentStep[]): void {
@@ -73,7 +66,7 @@ export function requestPointsForUpdate(tx: Transaction, { from, to }: Record<'fr
       stack,
       revisionId: last.id,
       followsFailure: last.outcome === RevisionOutcome.OUTCOME_FAILED,
-      isBeforeRelease: isNewRelease({ previousSpec: from, spec: to }),
+      isBeforeRelease: isNewRelease(tx, { previousSpec: from, spec: to }),
       deploymentId: '',
       specs,
     })

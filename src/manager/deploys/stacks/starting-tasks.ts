@@ -13,12 +13,13 @@ export const startingTasks = (view: ReadView, service: Service): Task[] =>
 /** Returns the error of a service that takes much longer to start in a cutover than on the copy; otherwise "". */
 export function lateStartError(view: ReadView, deployment: Deployment, service: Service, nowMs: number): string {
   if (deployment.state !== DeploymentState.DEPLOYMENT_RUNNING || !activeCutover(deployment)) return ''
-  const { ports = [], answeringRoutes = [] } = deployment.project!.rehearsal!.probes ?? {}
+  const { probes, copyObstacle } = deployment.project!.rehearsal!
+  const { ports = [], answeringRoutes = [] } = probes ?? {}
   if (![...ports, ...answeringRoutes].some((seen) => seen.service === nameOf(service.spec))) return ''
   const limitMs = readyLimitMs(deployment)
   const late = startingTasks(view, service).find((task) => nowMs - statusMs(task) > limitMs)
   return late
-    ? `after ${secondsText(limitMs)}, a task ${startupText(late)}, unlike on the copy; if it needs longer, give a --wait-timeout`
+    ? `after ${secondsText(limitMs)}, a task ${startupText(late)}, unlike ${copyObstacle ? 'before' : 'on the copy'}; if it needs longer, give a --wait-timeout`
     : ''
 }
 

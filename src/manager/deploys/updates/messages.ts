@@ -46,12 +46,16 @@ export const newVolumesProblem = (
   ),
 })
 
-export const updatedProblem = (subject: Subject, unverified: readonly string[] = []): PastProblem => ({
+export const updatedProblem = (
+  subject: Subject,
+  unverified: readonly string[] = [],
+  copyObstacle = '',
+): PastProblem => ({
   kind: 'image_updated',
   ...about(
     subject,
     [
-      `was updated to ${imagesText(subject)}, after a rehearsal`,
+      `was updated to ${imagesText(subject)}, ${copyObstacle ? `without a rehearsal, since ${copyObstacle}` : 'after a rehearsal'}`,
       ...unverified.map((entry) => `not verified: ${entry}`),
     ].join('\n'),
   ),

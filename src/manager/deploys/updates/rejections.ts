@@ -31,7 +31,7 @@ export function rejectImages(tx: Transaction, deployment: Deployment): void {
   if (!record || record.copy) return
   if (!isRollback && !hasRevisionFailed(deployment)) return
   // A copy has run the images of all steps.
-  const isTried = deployment.project?.rehearsal ? () => true : isApplied
+  const isTried = deployment.project?.rehearsal?.copyObstacle === '' ? () => true : isApplied
   const state = stateOf(record)
   const tags = new Map(state.tags.map((tag) => [tag.image, tag]))
   const useOf = (spec: ServiceSpec | null) => spec && tagUseOf(spec)

@@ -31,7 +31,7 @@ export function endImageUpdate(tx: Transaction, deployment: Deployment, dataAdvi
   announcePastProblem(
     tx,
     project.rehearsal.result === RehearsalResult.REHEARSAL_PASSED
-      ? updatedProblem(subject, project.rehearsal.probes?.unverified)
+      ? updatedProblem(subject, project.rehearsal.probes?.unverified, project.rehearsal.copyObstacle)
       : notUpdatedProblem(subject, causes.filter(Boolean).join('\n'), {
           isSkipped: hasRevisionFailed(deployment),
           dataAdvice: dataAdvice(),

@@ -3,7 +3,7 @@ import { hasRehearseSetting } from '../../../common/rules/rehearse-setting.js'
 import type { ReadView } from '../../store/index.js'
 import { omittedOf } from '../copies/copied-service.js'
 import type { TagUse } from '../projects/tags.js'
-import { rehearsalObstacles } from '../rehearsals/rehearsal-obstacles.js'
+import { chooseUpdateMethod } from '../rehearsals/update-method.js'
 import { servicesOf } from '../stacks/steps.js'
 
 /**
@@ -18,6 +18,7 @@ export function scheduledUses(view: ReadView, stack: string, uses: readonly TagU
 
 /** Returns the flags with which a deploy of newer images would be accepted, and be rehearsed if it can. */
 export function rehearsalFlags(view: ReadView, stack: string): string[] {
-  if (rehearsalObstacles({ view, stack }).length === 0) return ['--rehearse']
+  if (chooseUpdateMethod({ view, stack }).method !== 'refused') return ['--rehearse']
+  if (chooseUpdateMethod({ view, stack }, '--skip-copy').method !== 'refused') return ['--skip-copy']
   return hasRehearseSetting(view.get('projectRecord', stack)?.manifest) ? ['--no-rehearse'] : []
 }

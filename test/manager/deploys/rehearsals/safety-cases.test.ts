@@ -147,7 +147,7 @@ const OBSTACLES: Cases = {
   none: [''],
   'a sidecar with a socket': ['', agent([SOCKET])],
   'a writer with a socket': [
-    /^service shop_db mounts \S+ of its node, and cannot be left out of the copy, since it writes the project's data: remove that from the service[^\n]*$/,
+    /^service shop_db mounts \S+ of its node, and cannot be left out of the copy, since it writes the project's data: if the service works without that, remove it[^\n]*$/,
     member('shop_db', [dataMount(), SOCKET]),
   ],
   'the owner of the namespace of a writer': [
@@ -172,7 +172,10 @@ const OBSTACLES: Cases = {
     /data: mount it read-only, or use a named volume$/,
     member('shop_web', [bind('/srv/a', WRITABLE)], s.GLOBAL),
   ],
-  '/tmp cannot be imported': [/data: mount it read-only/, member('shop_web', [bind('/tmp/a', WRITABLE)])],
+  '/tmp has no data, and cannot be imported': [
+    /^service shop_web mounts \/tmp\/a of its node, .*: if the service works without that[^\n]*$/,
+    member('shop_web', [bind('/tmp/a', WRITABLE)]),
+  ],
   'a shared mount cannot be imported': [
     /data: mount it read-only/,
     member('shop_web', [bind('/srv/a', { ...WRITABLE, bindPropagation: 'rshared' })]),
@@ -227,7 +230,7 @@ testTable(
 )
 testTable(
   'before a deploy, the labels of the data count instead of its state',
-  SHOP,
+  [...SHOP, ...ROOM],
   gapsOf(['rehearsal'], { isPending: true }),
   {
     ...OBSTACLES,
@@ -300,6 +303,25 @@ testTable(
     "another stack's service on the data": [
       /service blog_web of stack blog uses shop_data.group/,
       s.service('blog_web', [mount('shop_db')]),
+    ],
+  },
+)
+
+testTable(
+  'without a copy, an update needs a restore point of all that it writes',
+  [...SHOP, ...ROOM, member('shop_db', [dataMount(), SOCKET]), settings({ rehearse: true })],
+  (tx) => (assess(tx).RestoresData ? 'restored' : gapsOf(['rehearsal'])(tx)),
+  {
+    'only its own data': ['restored'],
+    'a published port': ['restored', member('shop_web', [], PORT)],
+    'a path in /tmp': ['restored', member('shop_web', [bind('/tmp', WRITABLE)])],
+    'it reads an external volume': ['restored', member('shop_web', [s.readOnly('media')])],
+    'it writes an external volume': [/shop_web writes to volume media, which no/, member('shop_web', [mount('media')])],
+    'a standalone container on the network': [/has to be undone with its data, but a container/, container('w3')],
+    'the volume is full': [/^volume \S+ is too full[^\n]*$/, FULL],
+    'a manager of the previous release': [
+      /needs Shoal 0.8.0 or later on all managers/,
+      s.reports('m1', { features: [] }),
     ],
   },
 )
@@ -394,6 +416,7 @@ const findings = (tx: Transaction): string =>
     .map(({ Result, Cause, Remedy }) => `${Result}: ${Cause}; ${Remedy}`)
     .join('\n')
 const UNSEALED = member('shop_db', [dataMount(), SOCKET])
+const UNCOVERED = member('shop_db', [dataMount(), bind('/srv/a', WRITABLE)])
 testTable('the checklist fails only if the settings ask for rehearsals that cannot run', [...SHOP, ...ROOM], findings, {
   protected: ['', settings({ rehearse: true })],
   'no setting': [/^unknown: the deploys of stack shop are not rehearsed.*`shoal protect --rehearse`/],
@@ -402,16 +425,21 @@ testTable('the checklist fails only if the settings ask for rehearsals that cann
     data(UNSIZED),
   ],
   'no setting, and that command would not help': [
-    /^unknown: the updates of stack shop cannot be rehearsed: service shop_db mounts(?!.*--rehearse)/s,
-    UNSEALED,
+    /^unknown: the updates of stack shop cannot be rehearsed: shop_db writes to(?!.*--rehearse)/s,
+    UNCOVERED,
   ],
   'a schedule that cannot run': [
-    /^failed: .*so no scheduled update runs: service shop_db mounts/,
-    UNSEALED,
+    /^failed: .*so no scheduled update runs: shop_db writes to/,
+    UNCOVERED,
     settings({ updates: '@weekly' }),
   ],
   'only notifications': [/^unknown/, UNSEALED, settings({ updates: 'notify' })],
-  'deploys that are refused': [/^failed: .*needs --no-rehearse/, UNSEALED, settings({ rehearse: true })],
+  'deploys that are refused': [/^failed: .*needs --no-rehearse/, UNCOVERED, settings({ rehearse: true })],
+  'deploys without a copy': [
+    /^unknown: .* on a copy, but one that fails is undone[^\n]*$/,
+    UNSEALED,
+    settings({ rehearse: true }),
+  ],
   'a sidecar': [
     /^unknown: in stack shop, a rehearsal leaves out service shop_agent/,
     agent([SOCKET]),
@@ -442,8 +470,10 @@ testTable(
   (tx) => rehearsalFlags(tx, 'shop'),
   {
     'it can be rehearsed': [['--rehearse']],
-    'it cannot': [[], UNSEALED],
-    'it cannot, with the setting': [['--no-rehearse'], UNSEALED, settings({ rehearse: true })],
+    'it can be undone without a copy': [['--rehearse'], UNSEALED],
+    'its test needs a copy': [['--skip-copy'], UNSEALED, settings({ rehearse: true, test: 'web' })],
+    'it cannot': [[], UNCOVERED],
+    'it cannot, with the setting': [['--no-rehearse'], UNCOVERED, settings({ rehearse: true })],
   },
 )
 

@@ -67,7 +67,7 @@ test.serial('all three say that no update will run, and a start that outlasts th
   simulate({ hosts: ['m1'] }, async (sim) => {
     publishImages(sim)
     const project = new Checkout(sim, 'shop', filesOf({ db: { mounts: ['db:/db'], ...PRIVILEGED } }))
-    const obstacle = /cannot be rehearsed, so no scheduled update runs:\s+service shop_db has access/
+    const obstacle = /cannot be rehearsed on a copy, but .*:\s+service shop_db has access/
     await project.succeed('gateway enable')
     t.regex(
       await project.succeed('protect --size 256M --updates weekly --domain db=shop.internal:80 --hold 10s'),
@@ -76,7 +76,8 @@ test.serial('all three say that no update will run, and a start that outlasts th
     t.regex(await project.succeed('deploy'), obstacle)
     const { Result, Findings } = await updatesCheck(project)
     t.is(Result, 'failed')
-    t.regex(Findings[0]!.Cause, obstacle)
+    t.true(Findings.some(({ Cause }) => obstacle.test(Cause)))
+    t.true(Findings.some(({ Cause }) => /no scheduled update runs/.test(Cause)))
 
     project.write(filesOf({ db: { mounts: ['db:/db'] } }))
     t.regex(await project.succeed('deploy'), /^Updates can be rehearsed.*\n {2}a rehearsal verifies shop_db$/m)

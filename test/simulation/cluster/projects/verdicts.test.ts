@@ -134,7 +134,7 @@ test.serial('an unchanged sidecar that fails on both copies is not verified', (t
     t.regex(await deploy('3'), /_cron: .*has failed on a copy/s)
     needsOldWeb = false
     write({ cron: { tag: '2', dependsOn: 'web' } })
-    t.regex(await deploy('2'), /not rehearsed: the present revision fails on a copy too/)
+    t.regex(await deploy('2'), /Not rehearsed: the present revision fails on a copy too.*status 0$/s)
   }),
 )
 

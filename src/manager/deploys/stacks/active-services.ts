@@ -3,7 +3,7 @@ import type { ProjectManifest, Service, ServiceSpec } from '#proto'
 import { activeServices } from '../../../common/rules/active-services.js'
 import { completedSlots, isTerminal, runsOnce } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
-import { nameOf, servicesOf } from '../stacks/steps.js'
+import { nameOf, servicesOf } from './steps.js'
 
 /** Returns the stack's services, without those that have exited and were not active in the last deploy. A change would run them. */
 export function managedServices(view: ReadView, stack: string, manifest: ProjectManifest | null): Service[] {
