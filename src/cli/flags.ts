@@ -25,6 +25,8 @@ export class Command extends Base {
   argumentsText: string | null = null
   /** The exit status for a wrong flag. Verbs inherit it. */
   flagStatus = 125
+  /** The long names of the options that the help lists first, in that order. */
+  commonOptions: readonly string[] = []
 
   override createCommand(name?: string): Command {
     const verb = new Command(name)
@@ -213,16 +215,19 @@ export function helpText(c: Command, aliases: readonly string[] = []): string {
         .map((x): [string, string] => [x.name(), x.description()]),
     )}`
   const options = optionRows(c)
+  const common = options.splice(0, c.commonOptions.length)
+  if (common.length > 0) out += `\nCommon Options:\n${rows(common)}`
   if (options.length > 0) out += `\nOptions:\n${rows(options)}`
   if (c.commands.length > 0) out += `\nRun '${c.path} COMMAND --help' for more information on a command.\n`
   return out
 }
 
-/** The flags and the description of each option that is not hidden, sorted by name. */
+/** The flags and the description of each option that is not hidden: the common ones, and then the others by name. */
 export function optionRows(c: Command): [string, string][] {
+  const rank = ({ long }: Option): number => [...c.commonOptions, long].indexOf(long)
   return c.options
     .filter((o) => !o.hidden)
-    .sort((a, b) => (a.long! < b.long! ? -1 : 1))
+    .sort((a, b) => rank(a) - rank(b) || (a.long! < b.long! ? -1 : 1))
     .map((o): [string, string] => {
       const value = /[<[](.+)[>\]]/.exec(o.flags)?.[1]
       const standard = o.defaultValue

@@ -14,7 +14,7 @@ import { withStackLogin } from './distribution.js'
 import { imageUser } from './image-user.js'
 
 type StackRoute = { Params: { name: string } }
-type ImageDefaults = Pick<NonNullable<Image['config']['config']>, 'Volumes' | 'User'>
+type ImageDefaults = Pick<NonNullable<Image['config']['config']>, 'Volumes' | 'User' | 'ExposedPorts'>
 
 const CACHED_IMAGES_MAX = 1024
 
@@ -23,15 +23,15 @@ export function registerStackPlanning(app: FastifyInstance, m: ApiModules): void
   const cached = new Map<string, ImageDefaults>()
   const defaultsOf = async (request: FastifyRequest<StackRoute>, reference: string): Promise<ImageDefaults> => {
     const key = `${request.params.name} ${reference}`
-    const { Volumes, User } = cached.get(key) ?? (await imageConfig(m, request, reference)).config ?? {}
+    const { Volumes, User, ExposedPorts } = cached.get(key) ?? (await imageConfig(m, request, reference)).config ?? {}
     if (cached.size >= CACHED_IMAGES_MAX) cached.clear()
-    if (digestIn(reference)) cached.set(key, { Volumes, User })
-    return { Volumes, User }
+    if (digestIn(reference)) cached.set(key, { Volumes, User, ExposedPorts })
+    return { Volumes, User, ExposedPorts }
   }
 
   app.get<StackRoute>('/shoal/stacks/:name/image/volumes', async (request) => {
-    const { Volumes } = await defaultsOf(request, imageReference(m, request))
-    return { Volumes: Object.keys(Volumes ?? {}) }
+    const { Volumes, ExposedPorts } = await defaultsOf(request, imageReference(m, request))
+    return { Volumes: Object.keys(Volumes ?? {}), ExposedPorts: Object.keys(ExposedPorts ?? {}) }
   })
 
   app.get<StackRoute>('/shoal/stacks/:name/image/user', async (request) => {

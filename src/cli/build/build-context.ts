@@ -21,6 +21,14 @@ export interface SentContext {
   readonly count: { bytes: number }
 }
 
+interface ContextOptions {
+  readonly file: string
+  readonly compress: boolean
+  readonly stdin: Readable
+  /** Patterns that count after those of .dockerignore. */
+  readonly excludes?: readonly string[]
+}
+
 /** Whether the path of a build is a URL, which the engine fetches by itself. */
 export const isRemote = (path: string): boolean => /^(?:https?:\/\/|git:\/\/|github\.com\/|git@)/.test(path)
 
@@ -37,10 +45,7 @@ export const isArchive = (head: Buffer): boolean =>
   ARCHIVES.some((magic) => magic.every((b, i) => head[i] === b)) || head.toString('latin1', 257, 262) === 'ustar'
 
 /** Opens the context. `path` is a directory, a URL, or - for a tar or a Dockerfile on standard input. */
-export async function openContext(
-  path: string,
-  o: { readonly file: string; readonly compress: boolean; readonly stdin: Readable },
-): Promise<SentContext> {
+export async function openContext(path: string, o: ContextOptions): Promise<SentContext> {
   if (path === '-') {
     if (o.file === '-') throw new Exit(1, "invalid argument: can't use stdin for both build context and dockerfile")
     return fromInput(o.stdin, o.file)
@@ -85,17 +90,14 @@ async function fromInput(stdin: Readable, file: string): Promise<SentContext> {
   return { body: counted(tar.pipe(body), count), remote: '', dockerfile: 'Dockerfile', count }
 }
 
-async function fromDirectory(
-  path: string,
-  o: { readonly file: string; readonly compress: boolean; readonly stdin: Readable },
-): Promise<SentContext> {
+async function fromDirectory(path: string, o: ContextOptions): Promise<SentContext> {
   const stats = statSync(path, { throwIfNoEntry: false })
   if (!stats) throw new Exit(1, `unable to prepare context: path ${JSON.stringify(path)} not found`)
   if (!stats.isDirectory())
     throw new Exit(1, `unable to prepare context: context must be a directory: ${resolve(path)}`)
   const root = realpathSync(path)
   const ignoreFile = readIgnoreText(root)
-  const patterns = readIgnoreFile(ignoreFile ?? '')
+  const patterns = [...readIgnoreFile(ignoreFile ?? ''), ...(o.excludes ?? [])]
   // The engine needs these two even if they are ignored. It removes them itself.
   const kept = new Set(['.dockerignore'])
   const outside = await outsideDockerfile(root, o)

@@ -1,3 +1,4 @@
+import { Option } from 'commander'
 import type { Int64 } from '../../common/int64.js'
 import { type Command, collect } from '../command.js'
 import { int64, size64, size64OrUnlimited } from '../int64-flags.js'
@@ -19,6 +20,8 @@ export interface BuildFlags {
   readonly cgroupParent?: string
   readonly check?: boolean
   readonly compress?: boolean
+  /** Patterns that count after those of .dockerignore. The flag is hidden: `shoal deploy` gives it. */
+  readonly exclude?: string[]
   readonly cpuPeriod?: Int64
   readonly cpuQuota?: Int64
   readonly cpuShares?: Int64
@@ -78,6 +81,7 @@ export const buildFlags = (c: Command): Command =>
     .option('--cgroup-parent <cgroup>', 'set the parent cgroup for the RUN instructions during build')
     .option('--check', 'shorthand for --call=check')
     .option('--compress', 'compress the build context using gzip')
+    .addOption(new Option('--exclude <pattern>').argParser(collect).hideHelp())
     .option('--cpu-period <microseconds>', 'limit the CPU CFS period', int64)
     .option('--cpu-quota <microseconds>', 'limit the CPU CFS quota', int64)
     .option('-c, --cpu-shares <weight>', 'CPU shares (relative weight)', int64)

@@ -42,7 +42,12 @@ async function build(cli: Cli, path: string, f: BuildFlags, secretVariables?: No
 
 async function buildClassic(cli: Cli, api: Api, path: string, f: BuildFlags): Promise<void> {
   const { openContext } = await import('./build-context.js')
-  const context = await openContext(path, { file: f.file ?? '', compress: f.compress ?? false, stdin: process.stdin })
+  const context = await openContext(path, {
+    file: f.file ?? '',
+    compress: f.compress ?? false,
+    stdin: process.stdin,
+    excludes: f.exclude ?? [],
+  })
   context.body?.on('end', () => {
     if (!f.quiet) cli.out(`Sending build context to Shoal daemon  ${humanSize(context.count.bytes, 4)}\n`)
   })

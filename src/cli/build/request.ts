@@ -69,6 +69,7 @@ export async function readRequest(path: string, f: BuildFlags, place: RequestEnv
     },
     offered: {
       folders: new Map([...input.folders, ...contexts.folders]),
+      excludes: f.exclude ?? [],
       uploads: input.uploads,
       secrets: new Map((f.secret ?? []).map((text) => readSecret(text, place.secretVariables))),
       agents: new Map((f.ssh ?? []).map(readAgent)),

@@ -13,6 +13,8 @@ import { walkDirectory } from './send-directory.js'
 export interface SessionResources {
   /** Local directories, by the names that the daemon requests. */
   readonly folders: ReadonlyMap<string, string>
+  /** Patterns of files that are never sent from those directories. */
+  readonly excludes?: readonly string[]
   readonly secrets: ReadonlyMap<string, () => Uint8Array>
   /** The sockets of SSH agents, by id. */
   readonly agents: ReadonlyMap<string, string>
@@ -41,7 +43,7 @@ export function clientServices(o: SessionResources): CallHandlers {
     if (root === undefined) throw notFound('noFolder', `no access allowed to dir "${name}"`)
     const selection = {
       include: valuesOf(call.headers, 'include-patterns'),
-      exclude: valuesOf(call.headers, 'exclude-patterns'),
+      exclude: [...valuesOf(call.headers, 'exclude-patterns'), ...(o.excludes ?? [])],
       follow: valuesOf(call.headers, 'followpaths'),
     }
     await sendFiles(call.as(FileSync.DiffCopy), walkDirectory(root, selection), () => {})

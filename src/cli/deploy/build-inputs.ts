@@ -10,6 +10,7 @@ import { isIgnored, readIgnoreFile } from '../../common/path-patterns.js'
 import { contextService, imageOf, type Project } from '../../compose/index.js'
 import { walkDirectory } from '../build/send-directory.js'
 import { imagesOfDockerfile } from './dockerfile-images.js'
+import { SHOAL_FILE_PATTERNS } from './load.js'
 
 /** A larger context gets no digest. The build reads only what it copies, which may be far less. */
 const CONTEXT_BYTES_MAX = 2 * 1024 ** 3
@@ -78,7 +79,8 @@ function addDirectory(
   onBackupKey?: (path: string) => void,
 ): void {
   const patterns = ownPatterns ?? patternsIn(join(root, '.dockerignore')) ?? []
-  const files = walkDirectory(root, { include: [], exclude: [...patterns, '.git'], follow: [] }, onBackupKey)
+  const exclude = [...patterns, '.git', ...SHOAL_FILE_PATTERNS]
+  const files = walkDirectory(root, { include: [], exclude, follow: [] }, onBackupKey)
   const total = { entries: 0, bytes: 0 }
   for (const { path, mode, link } of files.entries as Iterable<FileStat>) {
     const name = Buffer.from(path).toString('latin1')

@@ -1,6 +1,7 @@
 // Translates the flag `--domain` of `shoal protect` and `shoal deploy` into routes. Pure.
 import { DOMAIN_LABEL, labelEntries } from '../../common/rules/domain-labels.js'
 import { parseRoute } from '../../common/rules/domain-route.js'
+import { purposeOfPort } from '../../common/rules/port-purposes.js'
 import type { Project, Service } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { checkFlag } from './check-flag.js'
@@ -55,11 +56,17 @@ export function containerPorts({ ports = [], expose = [] }: Service): number[] {
   return [...new Set([...published, ...exposed])].filter(Boolean)
 }
 
-/** Returns a route with its port, which by default is the service's only one. */
+/** The ports of a service that may serve HTTP: those of no other known protocol, or 80 if it is among them. */
+export function httpPorts(service: Service): number[] {
+  const ports = containerPorts(service).filter((port) => purposeOfPort(port) === '')
+  return ports.includes(HTTP_PORT) ? [HTTP_PORT] : ports
+}
+
+/** Returns a route with its port, which by default is the service's only one for HTTP, or else its only one. */
 function normalRoute(text: string, service: Service): string {
   const { name, path, port } = parseRoute(text)
-  const ports = containerPorts(service)
-  if (text.includes(':') || ports.length === 0 || ports.includes(HTTP_PORT)) return `${name}${path}:${port}`
+  const ports = httpPorts(service).length > 0 ? httpPorts(service) : containerPorts(service)
+  if (text.includes(':') || ports.length === 0) return `${name}${path}:${port}`
   if (ports.length > 1)
     throw new Error(`the service has the ports ${ports.join(', ')}: add the one for HTTP, as in ${text}:${ports[0]}`)
   return `${name}${path}:${ports[0]}`

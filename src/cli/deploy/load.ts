@@ -10,6 +10,8 @@ import { withTestService } from './test-service.js'
 export { SHOAL_FILE }
 
 const SPELLINGS = [SHOAL_FILE, 'compose.shoal.yml', 'docker-compose.shoal.yaml', 'docker-compose.shoal.yml']
+/** The patterns that keep compose.shoal.yaml out of a deploy's builds, so that a change of protection makes no new image. */
+export const SHOAL_FILE_PATTERNS: readonly string[] = SPELLINGS.map((name) => `**/${name}`)
 
 /** Returns the path of the project's compose.shoal.yaml, beside its first Compose file. It need not exist. */
 export function shoalFilePath(context: Context): string {

@@ -40,7 +40,7 @@ export function planLines(plan: PlanJson): string[] {
     ...(Restart
       ? [
           `Restart ${nameList(Restart.Services)} to apply ${nameList(Restart.Labels)}`,
-          `  Each stops ${Conversions.length > 0 ? 'once, for this and the conversion' : 'as in any update'}`,
+          `  Each stops ${Conversions.length > 0 && !Rehearsal ? 'once, for this and the conversion' : 'as in any update'}`,
         ]
       : []),
     ...Conversions.flatMap(conversionLines),

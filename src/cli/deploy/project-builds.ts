@@ -20,6 +20,7 @@ import { registryAuthHeader } from '../registry-auth.js'
 import { findPreviousBuild } from '../stack/build.js'
 import { reportBuiltPlatforms } from '../stack/built-platforms.js'
 import type { StackDeploy } from '../stack/deploy.js'
+import { SHOAL_FILE_PATTERNS } from './load.js'
 
 /** The builds of one deploy. */
 export class ProjectBuilds {
@@ -177,7 +178,8 @@ export class ProjectBuilds {
     const directory = mkdtempSync(join(tmpdir(), 'shoal-deploy-'))
     try {
       const file = join(directory, 'id')
-      await buildService(context.cli, this.project, service, local, { more: ['--iidfile', file], progress })
+      const more = ['--iidfile', file, ...SHOAL_FILE_PATTERNS.flatMap((pattern) => ['--exclude', pattern])]
+      await buildService(context.cli, this.project, service, local, { more, progress })
       return readFileSync(file, 'utf8')
     } finally {
       rmSync(directory, { recursive: true, force: true })

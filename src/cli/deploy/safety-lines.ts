@@ -25,7 +25,8 @@ export const verificationLines = ({ VerifiedServices, Gaps }: UpdateSafetyJson):
   ...Gaps.flatMap(gapLines),
 ]
 
-const gapLines = ({ Cause, Remedy }: UpdateGap): string[] => [
+/** Formats a gap with its remedy. */
+export const gapLines = ({ Cause, Remedy }: UpdateGap): string[] => [
   `  ${Cause}`,
   ...(Remedy ? [`    remedy: ${Remedy}`] : []),
 ]

@@ -23,7 +23,10 @@ import { BACKUP_LABEL } from '../deploy/protection.js'
 export interface ProtectFlags {
   readonly domain?: readonly string[]
   readonly hold?: string
+  readonly checkPath?: readonly string[]
+  readonly maxErrorRate?: readonly string[]
   readonly backup?: string
+  readonly verify?: string
   readonly dump?: readonly string[]
   readonly follow?: readonly string[]
   readonly exclude?: readonly string[]
@@ -52,7 +55,7 @@ export const TIME_ZONE_LABEL = `${BACKUP_LABEL}.timezone`
 
 /** The retention of a new schedule. `last` keeps a day of hourly backups. */
 const KEEP = 'last=24,daily=7,weekly=4,monthly=6'
-const VERIFY_LABEL = `${BACKUP_LABEL}.verify`
+export const VERIFY_LABEL = `${BACKUP_LABEL}.verify`
 /** The verification of a new schedule, after Sunday's backup. Nothing else finds damage to old data on the target. */
 const VERIFY = '0 5 * * 0'
 const STANDBY: Labels = { [STANDBY_LABEL]: '10s', [MAX_LOSS_LABEL]: '2m' }
@@ -69,11 +72,16 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
     if (labels[VERIFY_LABEL] === VERIFY) delete labels[VERIFY_LABEL]
     if (!labels[VERIFY_LABEL]) delete labels[TIME_ZONE_LABEL]
   } else if (flags.backup !== undefined) {
-    labels[BACKUP_LABEL] = parseBackupFlag(flags.backup)
+    labels[BACKUP_LABEL] = parseSchedule('--backup', flags.backup)
     if (!current[BACKUP_LABEL]) {
       labels[KEEP_LABEL] ??= KEEP
       labels[VERIFY_LABEL] ??= VERIFY
     }
+  }
+  if (flags.verify !== undefined) {
+    if (!isNone(flags.verify) && !labels[BACKUP_LABEL]) throw new Exit(1, '--verify needs backups: add --backup daily')
+    // Unlike a missing label, the empty one stays when a schedule is added.
+    labels[VERIFY_LABEL] = isNone(flags.verify) ? '' : parseSchedule('--verify', flags.verify)
   }
   if (flags.standby && !standbyIntervalMs(current)) Object.assign(labels, STANDBY)
   if (flags.standby === false && STANDBY_LABEL in current) {
@@ -134,9 +142,9 @@ const checkUnit = (flag: string, label: string, text: string): void =>
 export const lacksSize = (labels: Labels): boolean =>
   Boolean(standbyIntervalMs(labels) || pointRetentionMs(labels)) && !labelledSizeBytes(labels)
 
-function parseBackupFlag(text: string): string {
+function parseSchedule(flag: string, text: string): string {
   const cron = scheduleOf(text)
-  return checkFlag('--backup', text, () => {
+  return checkFlag(flag, text, () => {
     if (!/^@|\s/.test(cron)) throw new Error('use hourly, daily, weekly, none, or a schedule such as "0 3 * * *"')
     if (parseCron({ cron, timeZone: '' }).nextRun(new Date(0)) === null) throw new Error('there is no such day')
     return cron

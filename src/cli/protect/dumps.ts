@@ -1,6 +1,7 @@
 // Translates `shoal protect --dump` into labels, and finds the databases that backups protect badly. Pure.
 import { type DataStore, REDIS, storeOfDirectory, storeOfImage } from '../../common/rules/data-stores.js'
 import { AUTO_DUMP, DUMP_LABEL, dumpCommandOf, parseCommand } from '../../common/rules/dumps.js'
+import { shellWord } from '../../common/shell-word.js'
 import type { Project, Service } from '../../compose/index.js'
 import { isOneShot } from '../../compose/stack/index.js'
 import { serviceKey, swarmServiceName } from '../../compose/translate/index.js'
@@ -13,6 +14,8 @@ import type { LabelEdit } from './shoal-file.js'
 export interface DumpChanges {
   readonly edits: readonly LabelEdit[]
   readonly lines: readonly string[]
+  /** The services that get a dump without a flag. */
+  readonly defaults: readonly string[]
   readonly warnings: readonly string[]
   /** The warnings for a project with a standby. */
   readonly standbyWarnings: readonly string[]
@@ -24,6 +27,8 @@ export interface DumpProjects {
   readonly classified: Project
   /** The names of the stack's services. The volumes that an image declares are known only for those. */
   readonly deployed: readonly string[]
+  /** Whether the project gets its first backup schedule, which adds a dump to each database without the label. */
+  readonly hasNewSchedule?: boolean
 }
 
 /** Returns the changes that the `--dump` flags ask for. @throws Exit for a flag whose dump could never be made */
@@ -49,25 +54,32 @@ export function dumpChanges(projects: DumpProjects, flags: readonly string[] = [
       if (command === '') return
       if (!parseCommand(command)) throw new Error('give a shell command, or a JSON array of strings')
       if (isJob(name)) throw new Error('it is a job: name the service of the database')
-      if (!mayHaveData(projects, name))
-        throw new Error(`${name} mounts none of the project's data: name the service of the database`)
+      if (!mayHaveData(projects, name)) throw new Error(noDataText(projects, name))
     })
-  const commands = new Map([...current, ...given])
   const stores = Object.entries(declared.services).filter(([name]) => !isJob(name) && mayHaveData(projects, name))
+  const hasLabel = (name: string): boolean => DUMP_LABEL in (all.services[name]!.deploy?.labels ?? {})
+  const undecided = stores.filter(([name]) => !given.has(name) && !hasLabel(name))
+  const services = Object.values(declared.services)
+  const defaults = projects.hasNewSchedule
+    ? undecided.filter(([, service]) => isDatabaseServer(service, services)).map(([name]) => name)
+    : []
+  for (const name of defaults) given.set(name, AUTO_DUMP)
+  const commands = new Map([...current, ...given])
   return {
+    defaults,
     edits: [...given]
-      .filter(([name, command]) => command !== current.get(name))
+      .filter(([name, command]) => command !== current.get(name) || !hasLabel(name))
       .map(([name, command]) => ({
         path: ['services', name, 'deploy', 'labels'],
         label: DUMP_LABEL,
-        value: command || null,
+        value: command || 'none',
       })),
     lines: [...commands].flatMap(([name, command]) =>
       command === ''
         ? []
         : `Dump:     of ${name} with each backup: ${command === AUTO_DUMP ? 'all databases' : command}`,
     ),
-    warnings: stores
+    warnings: undecided
       .filter(([name, service]) => storeOf(service)?.directory && !commands.get(name))
       .map(
         ([name]) =>
@@ -91,6 +103,36 @@ function storeOf({ image, volumes = [] }: Service): DataStore | undefined {
   if (/(^|\/)bitnami\w*\//.test(image ?? '')) return undefined
   const written = volumes.filter(({ read_only }) => !read_only)
   return storeOfImage(image) ?? written.map(({ target = '' }) => storeOfDirectory(target)).find(Boolean)
+}
+
+/**
+ * Whether a service is the server of a database that `shoal.dump=auto` knows. A client or a backup tool may have the
+ * same image, or mount the same directory.
+ */
+function isDatabaseServer(service: Service, all: readonly Service[]): boolean {
+  if (!storeOf(service)?.directory) return false
+  const directories = ({ volumes = [] }: Service): (string | undefined)[] =>
+    volumes.filter(({ target = '', read_only }) => !read_only && storeOfDirectory(target)).map(({ source }) => source)
+  const own = directories(service)
+  const sharesDirectory = all.some((other) => other !== service && directories(other).some((s) => s && own.includes(s)))
+  if (own.length > 0 && !sharesDirectory) return true
+  const [program = '-'] = [service.entrypoint ?? [], service.command ?? []].flat()
+  const runsServer = /^-|(^|\/)(postgres|mysqld|mariadbd|docker-entrypoint\.sh)(\s|$)/.test(program)
+  const namesServer = Object.keys(service.environment ?? {}).some((name) =>
+    /^(PG|POSTGRES_|MYSQL_|DB_)HOST$/.test(name),
+  )
+  return Boolean(storeOfImage(service.image)) && runsServer && !namesServer
+}
+
+/** Says why a service that mounts none of the project's data can have no dump, with the remedy. */
+function noDataText({ declared }: DumpProjects, name: string): string {
+  const outside = (declared.services[name]?.volumes ?? []).filter(
+    ({ type, source = '', read_only }) => !read_only && (type === 'bind' || declared.volumes[source]?.external),
+  )
+  const { source } = outside.find(({ target = '' }) => storeOfDirectory(target)) ?? {}
+  return source
+    ? `${name} keeps its files in ${source}, which is outside the project's data: add --import ${shellWord(source)}`
+    : `${name} mounts none of the project's data: name the service of the database, and add --import PATH if that keeps its files in an absolute path`
 }
 
 /** Whether a service mounts the project's data, or may do so by a VOLUME of its image. The deploy checks the latter. */

@@ -6,8 +6,27 @@ import { protectProject } from './protect-project.js'
 
 /** Registers `protect`, which writes a project's compose.shoal.yaml. */
 export function registerProtect(parent: Command, cli: Cli): void {
-  projectFlags(parent.command('protect').description('Add a domain, backups and a standby to a Compose project'))
-    .option('--backup <schedule>', 'back up the data: "hourly", "daily", "weekly", a crontab schedule, or "none"')
+  const command = parent.command('protect').description('Add a domain, backups and a standby to a Compose project')
+  command.commonOptions = ['--domain', '--backup', '--size', '--standby', '--dry-run']
+  projectFlags(command)
+    .option(
+      '--backup <schedule>',
+      'back up the data, with dumps and a weekly verification: "hourly", "daily", "weekly", a crontab schedule, or "none"',
+    )
+    .option(
+      '--check-path <path>',
+      "request a path to check a domain's service and its updates: SERVICE=/PATH, or SERVICE=none",
+      collect,
+    )
+    .option(
+      '--max-error-rate <rate>',
+      'roll back an update if more of its requests fail: SERVICE=5%, or SERVICE=none',
+      collect,
+    )
+    .option(
+      '--verify <schedule>',
+      'verify the latest backup on a schedule as for --backup, or "none" (default with new backups: each Sunday)',
+    )
     .option(
       '--close-port <port>',
       'stop publishing ports: PORT, SERVICE=PORT, SERVICE, or "all", which covers later ones',
@@ -22,7 +41,10 @@ export function registerProtect(parent: Command, cli: Cli): void {
     )
     .option('--exclude <path>', 'accept that backups lack an absolute path or an external volume, or "none"', collect)
     .option('--follow <path>', 'send a file or directory inside writable data whenever it changes, or "none"', collect)
-    .option('--hold <duration>', 'let requests wait for up to this long while the application restarts, or "none"')
+    .option(
+      '--hold <duration>',
+      'let requests wait for up to this long while the application restarts, "none", or "auto" for as long as a planned restart takes (default)',
+    )
     .option(
       '--import <path>',
       'add an absolute path of a host or an external volume to the project\'s data, or "none"',
@@ -46,7 +68,10 @@ export function registerProtect(parent: Command, cli: Cli): void {
       "let other machines reach a data store's port, one beside a domain, or a closed one; values as for --close-port",
       collect,
     )
-    .option('--rehearse', 'rehearse each deploy that changes an image or a job, and undo a failed one with its data')
+    .option(
+      '--rehearse',
+      'rehearse each deploy that changes an image or a job, and undo a failed one with its data (default with a new size)',
+    )
     .option('--no-rehearse', 'rehearse only the deploys that have the flag --rehearse')
     .option(
       '--replace-unhealthy <service>',
@@ -56,7 +81,7 @@ export function registerProtect(parent: Command, cli: Cli): void {
     .option('--restore-points <duration>', 'keep snapshots for this long, or "none" (default with a new size: 1d)')
     .option(
       '--size <size>',
-      'the size limit of all data together, or "none" (default with --standby: three times the data)',
+      'the size limit of all data together, which adds restore points and rehearsals, or "none" (default with --standby: three times the data)',
     )
     .option('--standby', 'keep a copy of the data on a second host, which takes over by itself')
     .option('--no-standby', 'remove the standby')

@@ -2,8 +2,9 @@
 
 import { someOf } from '../../common/list-of.js'
 import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
-import { parseRoute } from '../../common/rules/domain-route.js'
-import { isLoopback, LOCAL_ADDRESS, portName } from '../../common/rules/open-ports.js'
+import { routePort } from '../../common/rules/domain-route.js'
+import { exposedStore, isLoopback, LOCAL_ADDRESS, portName } from '../../common/rules/open-ports.js'
+import { purposeOfPort } from '../../common/rules/port-purposes.js'
 import { CLOSE_PORTS_KEY, isNamedOpen, OPEN_PORTS_KEY, type PortSettings } from '../../common/rules/port-settings.js'
 import type { Port, Project, Service } from '../../compose/index.js'
 import { mapServices, publishedPort } from '../../compose/translate/index.js'
@@ -30,6 +31,8 @@ export interface PortChanges {
   readonly lines: readonly string[]
   /** The project with these edits. */
   readonly project: Project
+  /** The open ports that only the value "all" has closed, by service. */
+  readonly closedByAll: ReadonlyMap<string, readonly Port[]>
 }
 
 /**
@@ -54,6 +57,8 @@ export function portChanges(declared: Project, flags: PortFlags, loadOriginal: (
   const before = projectPortSettings(project)
   const edits: LabelEdit[] = []
   const lines: string[] = []
+  const named = (flags.closePort ?? []).flatMap((value) => (value === 'all' ? [] : selectPorts(project, value)))
+  const closedByAll = new Map<string, Port[]>()
   const services = { ...project.services }
   let open = before.open
   for (const [name, service] of Object.entries(allServices(project))) {
@@ -65,7 +70,11 @@ export function portChanges(declared: Project, flags: PortFlags, loadOriginal: (
     const isRestricted = (entry: string): boolean =>
       [...removed, ...moved].some((port) => isNamedOpen([entry], name, publishedPort(port)))
     open = [...new Set([...open.filter((e) => !isRestricted(e)), ...added.map((port) => `${name}=${nameOf(port)}`)])]
-    const list = (some: readonly Port[]): string => someOf(some.map(nameOf), LISTED_MAX)
+    const list = (some: readonly Port[]): string => someOf(some.map(describedPort), LISTED_MAX)
+    closedByAll.set(
+      name,
+      removed.filter((port) => !named.includes(port) && !isLoopback(port.host_ip)),
+    )
     if (removed.length > 0) lines.push(`Ports:    ${name} no longer publishes ${list(removed)}`)
     if (moved.length > 0) lines.push(`Ports:    ${name} publishes ${list(moved)} only on ${LOCAL_ADDRESS} of its node`)
     if (removed.length + moved.length === 0 && service === allServices(declared)[name]) continue
@@ -89,7 +98,7 @@ export function portChanges(declared: Project, flags: PortFlags, loadOriginal: (
     [EXTENSION]: { ...(project.extensions[EXTENSION] as object), ...settings },
   }
   const settingEdits = editsOfSettings(before, { open, closesAll })
-  return { edits, settingEdits, lines, project: { ...project, services, extensions } }
+  return { edits, settingEdits, lines, closedByAll, project: { ...project, services, extensions } }
 }
 
 /** Returns the project with the ports that `--open-port` names, and the closed ones that `--local-port` names, as they are without compose.shoal.yaml. */
@@ -139,6 +148,27 @@ function editsOfSettings(before: PortSettings, { open, closesAll }: PortSettings
 
 const nameOf = (port: Port): string => portName(publishedPort(port))
 
+/** Returns a port's name with its purpose, if that is known: "222 (SSH)". */
+function describedPort(port: Port): string {
+  const purpose = purposeOfPort(Number(port.target))
+  return purpose ? `${nameOf(port)} (${purpose})` : nameOf(port)
+}
+
+/** Warns of the ports that `--close-port all` has closed, and that neither a domain replaces nor a data store has. */
+export function closedPortWarnings({ project, closedByAll }: PortChanges, routes: Protection['routes']): string[] {
+  return [...closedByAll].flatMap(([name, ports]) => {
+    const routed = (routes.get(name) ?? []).map(routePort)
+    const lost = ports.filter((port) => {
+      const published = publishedPort(port)
+      const isReplaced = published.protocol === 'tcp' && routed.includes(published.target)
+      return !isReplaced && !exposedStore(allServices(project)[name]!.image ?? '', published)
+    })
+    if (lost.length === 0) return []
+    const remedy = `shoal protect --open-port ${name}=${lost.length > 1 ? 'PORT' : nameOf(lost[0]!)}`
+    return `--close-port all closes ${someOf(lost.map(describedPort), LISTED_MAX)} of ${name}, which no domain replaces: if clients need that, run "${remedy}"`
+  })
+}
+
 /** Returns the ports that a flag's value names: "all", SERVICE, PORT or SERVICE=PORT. */
 function selectPorts(project: Project, value: string): Port[] {
   const all = Object.values(allServices(project))
@@ -184,16 +214,5 @@ export function portOutcome(
   const conflicts = ([...routes.values()].flat().length > 0 ? gatewayPortsOf(project) : []).map(
     (entry) => `the gateway needs the published port ${entry}: to close it, run "shoal protect --close-port ${entry}"`,
   )
-  const confused = Object.entries(declared.services).flatMap(([name, service]) => {
-    const unknown = (routes.get(name) ?? [])
-      .map((route) => parseRoute(route).port)
-      .filter((port) => !containerPorts(service).includes(port))
-    return (service.ports ?? [])
-      .filter(({ published, protocol = 'tcp' }) => protocol === 'tcp' && unknown.includes(Number(published)))
-      .map(
-        (port) =>
-          `${port.published} is a published port of ${name}, but a domain needs the container's: use ${port.target}`,
-      )
-  })
-  return { lines: restrictedPortLines(restricted), warnings: [...conflicts, ...confused] }
+  return { lines: restrictedPortLines(restricted), warnings: conflicts }
 }

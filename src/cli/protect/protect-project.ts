@@ -6,6 +6,7 @@ import { readFileText } from '../../common/file-text.js'
 import { printable } from '../../common/printable.js'
 import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
 import type { Labels } from '../../common/rules/labels.js'
+import { isNoHold } from '../../common/rules/request-hold.js'
 import { requireSizeForData, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import { humanSize } from '../../common/size.js'
@@ -23,23 +24,33 @@ import { checkSettingsPlace } from '../deploy/misplaced-settings.js'
 import { classifyProject } from '../deploy/mounts.js'
 import { EXTENSION } from '../deploy/path-settings.js'
 import { BACKUP_LABEL, checkLabelValues, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
+import { safetyLines } from '../deploy/safety-lines.js'
 import { withStorableFiles } from '../deploy/secrets-configs.js'
 import { writeOutputFile } from '../output-file.js'
 import { withSeccompProfiles } from '../stack/project.js'
 import { changedVolumeLabels, lacksSize, type ProtectFlags } from './changes.js'
 import { measureData } from './data-size.js'
+import { domainCheckChanges } from './domain-checks.js'
+import { domainPortWarnings, withImagePorts } from './domain-ports.js'
 import { dumpChanges } from './dumps.js'
 import { healthChanges } from './health.js'
-import { changedHolds, holdEdits } from './holds.js'
+import { changedHolds, holdEdits, holdLines } from './holds.js'
 import { memoryChanges } from './memory.js'
 import { pathChanges } from './paths.js'
-import { portChanges, portOutcome } from './ports.js'
+import { closedPortWarnings, portChanges, portOutcome } from './ports.js'
 import { missingPrerequisites } from './prerequisites.js'
 import { askForFlags, Prompt } from './questions.js'
-import { rehearseChanges, testChanges, withRehearsalPoints, withTestRehearsal } from './rehearse.js'
+import {
+  isRehearsalUndecided,
+  rehearseChanges,
+  testChanges,
+  withRehearsalPoints,
+  withTestRehearsal,
+} from './rehearse.js'
+import { allServices } from './services.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
-import { type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
-import { updateSafetyLines } from './update-safety.js'
+import { costLines, type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
+import { assessUpdates, canUndo, noUndoLines } from './update-safety.js'
 import { updateChanges } from './updates.js'
 
 /** Updates the project's compose.shoal.yaml, and says what the swarm still lacks. */
@@ -51,7 +62,7 @@ export async function protectProject(context: Context, given: ProtectFlags): Pro
   const path = shoalFilePath(context)
   const prompt = process.stdin.isTTY ? new Prompt(context.cli, process.stdin) : null
   if (!prompt && !hasSettings(flags) && !existsSync(path))
-    throw new Exit(1, 'nothing to add: give --domain, --backup or --standby, or run the command on a terminal')
+    throw new Exit(1, 'nothing to add: give --domain, --backup or --size, or run the command on a terminal')
   const health = healthChanges(declared, flags)
   const ports = portChanges(declared, flags, () => loadWithoutShoalFile(context))
   const memory = memoryChanges(declared, flags.limitMemory)
@@ -66,67 +77,83 @@ export async function protectProject(context: Context, given: ProtectFlags): Pro
       ? await classifyProject(api, { ...translated, volumes, extensions: paths.extensions })
       : present
   const stack = await fetchDeployedStack(api, declared.name)
-  const deployed = stack.services.map(({ Spec }) => Spec.Name)
-  const dumps = dumpChanges({ declared, classified: classified.project, deployed }, flags.dump)
-  const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
+  const withPorts = await withImagePorts(api, { project: declared, stack }, flags.domain)
+  const protection = await chooseProtection({ context, declared: withPorts, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
+  const { labels, routes } = protection
+  const current = protectionLabels(declared)
+  const deployed = stack.services.map(({ Spec }) => Spec.Name)
+  const hasNewSchedule = Boolean(labels[BACKUP_LABEL]) && !current[BACKUP_LABEL]
+  const dumps = dumpChanges({ declared, classified: classified.project, deployed, hasNewSchedule }, flags.dump)
   // With a schedule from before, other flags still work, so that the paths can be settled one by one.
-  if (flags.backup !== undefined || !protectionLabels(declared)[BACKUP_LABEL])
-    requireBackupCoverage(classified, protection.labels, stack)
-  const holds = changedHolds(declared, protection.routes, flags.hold)
-  const updates = updateChanges(classified.project, protection.labels, flags)
-  const rehearse = rehearseChanges(classified.project, protection.labels, flags)
-  const published = portOutcome(ports.project, protection.routes)
+  if (flags.backup !== undefined || !current[BACKUP_LABEL]) requireBackupCoverage(classified, labels, stack)
+  const holds = changedHolds(declared, routes, flags.hold)
+  const checks = domainCheckChanges(declared, routes, flags)
+  const updates = updateChanges(classified.project, labels, flags)
+  const published = portOutcome(ports.project, routes)
   const test = testChanges(declared, flags.test)
-  const summary = [
-    ...summaryLines(classified, { ...protection, holds }),
+  const missing = await missingPrerequisites(api, classified.project, protection)
+
+  const before = existsSync(path) ? readFileText(path) : ''
+  const textWith = (rehearsalEdits: readonly LabelEdit[]): string =>
+    editLabels(before, [
+      ...routeEdits(declared, protection),
+      ...holdEdits(declared, holds),
+      ...checks.edits,
+      ...health.edits,
+      ...ports.edits,
+      ...memory.edits,
+      ...dumps.edits,
+      ...inOwnExtension(declared, before, [
+        ...volumeEdits(declared, protection),
+        ...ports.settingEdits,
+        ...paths.edits,
+        ...updates.edits,
+        ...rehearsalEdits,
+        ...test.edits,
+      ]),
+    ])
+  const rehearsal = await chooseRehearsals(context, { project: classified.project, labels, flags, textWith })
+  const after = textWith(rehearsal.edits)
+  if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
+
+  const hasNewHold = [...holds].some(
+    ([name, hold]) => !isNoHold(hold) && routesOf(allServices(declared)[name]!).length === 0,
+  )
+  printLines(context, [
+    ...summaryLines(classified, protection, [...holdLines(holds), ...checks.lines]),
     ...ports.lines,
     ...published.lines,
     ...paths.lines,
     ...dumps.lines,
-    ...rehearse.lines,
+    ...rehearsal.lines,
     ...test.lines,
     ...updates.lines,
     ...health.lines,
     ...memory.lines,
-  ]
-  const missing = await missingPrerequisites(api, classified.project, protection)
-
-  const before = existsSync(path) ? readFileText(path) : ''
-  const after = editLabels(before, [
-    ...routeEdits(declared, protection),
-    ...holdEdits(declared, holds),
-    ...health.edits,
-    ...ports.edits,
-    ...memory.edits,
-    ...dumps.edits,
-    ...inOwnExtension(declared, before, [
-      ...volumeEdits(declared, protection),
-      ...ports.settingEdits,
-      ...paths.edits,
-      ...updates.edits,
-      ...rehearse.edits,
-      ...test.edits,
-    ]),
-  ])
-  if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
-
-  printLines(context, [
-    ...summary,
-    ...(await updateSafetyLines(context, after)),
+    ...rehearsal.assessment,
+    ...costLines({
+      before: current,
+      after: labels,
+      hasNewHold,
+      dumps: dumps.defaults,
+      hasNewRehearsals: rehearsal.isNew,
+    }),
     ...(flags.standby ? ['', ...STANDBY_COSTS] : []),
   ])
   const warnings = [
     ...published.warnings,
+    ...domainPortWarnings(withPorts, routes, flags.domain),
+    ...closedPortWarnings(ports, routes),
     ...projectWarnings(classified, protection),
     ...paths.warnings,
     ...health.warnings,
-    ...(protection.labels[BACKUP_LABEL] ? dumps.warnings : []),
-    ...(standbyIntervalMs(protection.labels) ? dumps.standbyWarnings : []),
+    ...(labels[BACKUP_LABEL] ? dumps.warnings : []),
+    ...(standbyIntervalMs(labels) ? dumps.standbyWarnings : []),
   ]
   for (const warning of warnings) context.warn(printable(warning))
-  if (dumps.lines.length > 0 && !protection.labels[BACKUP_LABEL])
+  if (dumps.lines.length > 0 && !labels[BACKUP_LABEL])
     context.warn('there is no backup schedule, so only `shoal backup run` makes dumps: add --backup daily')
   if (missing.length > 0) printLines(context, ['', 'Still missing:', ...missing.map((line) => `  - ${line}`)])
   const shown = relative(context.workingDirectory, path)
@@ -135,33 +162,42 @@ export async function protectProject(context: Context, given: ProtectFlags): Pro
   else printLines(context, ['', `Wrote ${shown}. To apply it: shoal deploy`])
 }
 
-const hasSettings = ({
-  domain,
-  hold,
-  backup,
-  standby,
-  standbyMaxInterval,
-  size,
-  restorePoints,
-  ...flags
-}: ProtectFlags): boolean =>
-  [
-    domain,
-    hold,
-    backup,
-    standby,
-    standbyMaxInterval,
-    size,
-    restorePoints,
-    flags.failoverAfter,
-    flags.updates,
-    flags.minAge,
-    flags.rehearse,
-    flags.test,
-  ].some((value) => value !== undefined) ||
-  Boolean(flags.closePort ?? flags.openPort ?? flags.localPort ?? flags.limitMemory) ||
-  Boolean(flags.follow ?? flags.keep ?? flags.import ?? flags.exclude) ||
-  Boolean(flags.dump ?? flags.replaceUnhealthy ?? flags.keepUnhealthy)
+/** The flags that change a setting. */
+const SETTING_FLAGS: readonly (keyof ProtectFlags)[] = [
+  ...(['domain', 'hold', 'checkPath', 'maxErrorRate', 'closePort', 'openPort', 'localPort'] as const),
+  ...(['backup', 'verify', 'dump', 'follow', 'keep', 'import', 'exclude'] as const),
+  ...(['size', 'restorePoints', 'standby', 'standbyMaxInterval', 'failoverAfter'] as const),
+  ...(['updates', 'minAge', 'rehearse', 'test', 'limitMemory', 'replaceUnhealthy', 'keepUnhealthy'] as const),
+]
+
+const hasSettings = (flags: ProtectFlags): boolean => SETTING_FLAGS.some((key) => flags[key] !== undefined)
+
+interface RehearsalInput {
+  readonly project: Project
+  /** The labels that the project's data gets. */
+  readonly labels: Labels
+  readonly flags: ProtectFlags
+  /** Returns the new compose.shoal.yaml with these edits of the setting. */
+  readonly textWith: (edits: readonly LabelEdit[]) => string
+}
+
+/** Applies the flags to the setting of rehearsals. Without a choice, a first size turns it on if updates could then be undone. */
+async function chooseRehearsals(
+  context: Context,
+  { project, labels, flags, textWith }: RehearsalInput,
+): Promise<ReturnType<typeof rehearseChanges> & { readonly assessment: readonly string[]; readonly isNew: boolean }> {
+  const isUndecided = isRehearsalUndecided(project, labels, flags)
+  const changes = rehearseChanges(project, labels, isUndecided ? { rehearse: true } : flags)
+  const safety = await assessUpdates(context, textWith(changes.edits))
+  if (isUndecided && safety && !canUndo(safety))
+    return {
+      ...rehearseChanges(project, labels, { rehearse: false }),
+      assessment: ['', ...noUndoLines(safety)],
+      isNew: false,
+    }
+  const isNew = changes.edits.some(({ value }) => value === 'true')
+  return { ...changes, assessment: safety ? ['', ...safetyLines(safety)] : [], isNew }
+}
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

@@ -3,11 +3,12 @@
 import type { Labels } from '../../common/rules/labels.js'
 import { REHEARSE_KEY, TEST_KEY } from '../../common/rules/rehearse-setting.js'
 import { pointRetentionMs } from '../../common/rules/restore-points.js'
+import { labelledSizeBytes } from '../../common/rules/volume-size.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { isProjectData } from '../deploy/data-group.js'
 import { EXTENSION } from '../deploy/path-settings.js'
-import { projectRehearses } from '../deploy/protection.js'
+import { projectRehearses, protectionLabels } from '../deploy/protection.js'
 import { testObstacle, testOf } from '../deploy/test-service.js'
 import { POINT_RETENTION, type ProtectFlags } from './changes.js'
 import type { LabelEdit } from './shoal-file.js'
@@ -19,6 +20,15 @@ const lacksPoints = (project: Project, labels: Labels): boolean =>
 export const withRehearsalPoints = (project: Project, labels: Labels, flags: ProtectFlags): ProtectFlags =>
   flags.rehearse && lacksPoints(project, labels) ? { restorePoints: POINT_RETENTION, ...flags } : flags
 
+/** Whether the data gets its first size, with restore points, while neither a flag nor the file decides about rehearsals. */
+export const isRehearsalUndecided = (project: Project, labels: Labels, flags: ProtectFlags): boolean =>
+  flags.rehearse === undefined &&
+  !hasSetting(project) &&
+  !labelledSizeBytes(protectionLabels(project)) &&
+  Boolean(labelledSizeBytes(labels) && pointRetentionMs(labels))
+
+const hasSetting = ({ extensions }: Project): boolean => REHEARSE_KEY in ((extensions[EXTENSION] ?? {}) as object)
+
 /** Returns the edits of the file, and the lines of the summary. `labels` are those that the data gets. @throws Exit */
 export function rehearseChanges(
   project: Project,
@@ -29,8 +39,9 @@ export function rehearseChanges(
   const isOn = flags.rehearse ?? wasOn
   if (isOn && (flags.restorePoints ?? flags.size) !== undefined && lacksPoints(project, labels))
     throw new Exit(1, 'rehearsals need restore points: keep those, or use --no-rehearse')
+  const isChange = isOn !== wasOn || (flags.rehearse !== undefined && !hasSetting(project))
   return {
-    edits: isOn === wasOn ? [] : [{ path: [EXTENSION], label: REHEARSE_KEY, value: isOn ? 'true' : null }],
+    edits: isChange ? [{ path: [EXTENSION], label: REHEARSE_KEY, value: String(isOn) }] : [],
     lines: isOn ? ['Deploys:  each one that changes an image or a job is first rehearsed on a copy of the data'] : [],
   }
 }

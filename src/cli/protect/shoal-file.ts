@@ -65,9 +65,12 @@ function applyEdit(document: Document, edit: LabelEdit): void {
     return
   }
   const text = (isSeq(labels) ? `${label}=${value}` : value).replaceAll('$', () => '$$')
-  if (isScalar(existing)) existing.value = text
-  else if (isSeq(labels)) labels.add(document.createNode(text))
-  else labels.set(label, document.createNode(text))
+  const node = isScalar(existing) ? Object.assign(existing, { value: text }) : document.createNode(text)
+  // Without quotes, an empty value would be read as null.
+  if (text === '') node.type = 'QUOTE_SINGLE'
+  if (node === existing) return
+  if (isSeq(labels)) labels.add(node)
+  else labels.set(label, node)
 }
 
 /**

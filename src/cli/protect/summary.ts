@@ -24,14 +24,12 @@ import { SHOAL_FILE } from '../deploy/load.js'
 import { importRemedy } from '../deploy/mount-lines.js'
 import { excludedSources } from '../deploy/path-settings.js'
 import { BACKUP_LABEL } from '../deploy/protection.js'
-import { KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
+import { KEEP_LABEL, TIME_ZONE_LABEL, VERIFY_LABEL } from './changes.js'
 
 /** The labels of a project's data, and the routes of its services. */
 export interface Protection {
   readonly labels: Labels
   readonly routes: ReadonlyMap<string, readonly string[]>
-  /** The value of `shoal.domain.hold`, by service. */
-  readonly holds?: ReadonlyMap<string, string>
 }
 
 /** The lines that explain what a standby costs. Their facts are those of docs/manual/storage.md. */
@@ -43,8 +41,43 @@ export const STANDBY_COSTS: readonly string[] = [
   '  - the whole size, reserved on both hosts. They need btrfs-progs, and 7946/udp between them.',
 ]
 
-/** Returns the summary of a project's protection, with one line for each setting. */
-export function summaryLines({ project, mounts }: Classification, { labels, routes, holds }: Protection): string[] {
+/** What a command has changed. */
+interface Changes {
+  /** The labels of the project's data. */
+  readonly before: Labels
+  readonly after: Labels
+  readonly hasNewHold: boolean
+  /** The services that have got a dump without a flag. */
+  readonly dumps: readonly string[]
+  readonly hasNewRehearsals: boolean
+}
+
+/** Returns the lines that say what the new settings cost, each with the flag that turns it off. */
+export function costLines({ before, after, hasNewHold, dumps, hasNewRehearsals }: Changes): string[] {
+  const isNew = (read: (labels: Labels) => unknown): boolean => Boolean(read(after)) && !read(before)
+  const costs = [
+    hasNewHold && 'the hold: clients get a slow response in a restart, instead of an error (off: --hold none)',
+    ...dumps.map(
+      (name) =>
+        `the dump of ${name}: each backup reads all its databases, and stores them again (off: --dump ${name}=none)`,
+    ),
+    isNew((labels) => labels[VERIFY_LABEL]) &&
+      'the verification: it downloads the latest backup, and needs its size as scratch space (off: --verify none)',
+    isNew(labelledSizeBytes) &&
+      'the size: it is reserved on the host, and a database keeps about 60 % of its write rate (off: --size none)',
+    isNew(pointRetentionMs) && 'restore points: they keep changed data, within the size (off: --restore-points none)',
+    hasNewRehearsals &&
+      'rehearsals: the copy needs the size again, and all services then stop for the update (off: --no-rehearse)',
+  ].flatMap((cost) => cost || [])
+  return costs.length > 0 ? ['', 'The new settings cost:', ...costs.map((cost) => `  - ${cost}`)] : []
+}
+
+/** Returns the summary of a project's protection, with one line for each setting. `domainLines` follow the domains. */
+export function summaryLines(
+  { project, mounts }: Classification,
+  { labels, routes }: Protection,
+  domainLines: readonly string[],
+): string[] {
   const domains = [...routes].flatMap(([service, entries]) =>
     entries.map(parseRoute).map(({ name, path, port }) => `${name}${path} -> ${service}, port ${port}`),
   )
@@ -62,11 +95,12 @@ export function summaryLines({ project, mounts }: Classification, { labels, rout
   const backups = `"${labels[BACKUP_LABEL]}" ${labels[TIME_ZONE_LABEL] ?? 'UTC'}, keeping ${labels[KEEP_LABEL] || 'all'}`
   return [
     ...(domains.length > 0 ? domains : ['none']).map((domain) => `Domain:   ${domain}`),
-    ...[...(holds ?? [])].map(
-      ([service, limit]) => `Hold:     requests for ${service} wait up to ${limit} in a restart`,
-    ),
+    ...domainLines,
     `Data:     ${[...new Set(data)].join(', ') || 'none yet'}; volumes that are added later are included`,
     `Backups:  ${labels[BACKUP_LABEL] ? backups : 'none'}`,
+    ...(labels[BACKUP_LABEL]
+      ? [`Verify:   ${labels[VERIFY_LABEL] ? `the latest backup, at "${labels[VERIFY_LABEL]}"` : 'none'}`]
+      : []),
     ...(sizeBytes
       ? [`Size:     ${binarySize(sizeBytes)} for all data; \`shoal protect --size\` raises it without a restart`]
       : []),

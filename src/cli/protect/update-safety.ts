@@ -12,30 +12,43 @@ import { loadWithShoalText } from '../deploy/load.js'
 import { classifyProject } from '../deploy/mounts.js'
 import { withPortDefaults } from '../deploy/port-defaults.js'
 import { projectRehearses, settingsText, withProtection } from '../deploy/protection.js'
-import { safetyLines } from '../deploy/safety-lines.js'
+import { gapLines } from '../deploy/safety-lines.js'
 import { withStorableFiles } from '../deploy/secrets-configs.js'
 import { stackPath } from '../stack/history.js'
 import { stackNetwork } from '../stack/permissions.js'
 import { withSeccompProfiles } from '../stack/project.js'
 
-/** Returns the lines of the assessment, or none unless the settings ask for rehearsals. `text` is the new compose.shoal.yaml. */
-export async function updateSafetyLines(context: Context, text: string): Promise<string[]> {
+/**
+ * Returns the assessment, or null if the settings ask for no rehearsals or the manager gives none. `text` is the new
+ * compose.shoal.yaml.
+ */
+export async function assessUpdates(context: Context, text: string): Promise<UpdateSafetyJson | null> {
   const declared = loadWithShoalText(context, text)
-  if (!projectRehearses(declared) && !projectUpdates(declared)?.schedule) return []
+  if (!projectRehearses(declared) && !projectUpdates(declared)?.schedule) return null
   const api = await context.api()
   const published = withPortDefaults(declared, { areDomainsServed: true, deployed: [] }).project
   const translated = translateProject(withStorableFiles(withSeccompProfiles(published))).project
   const { project } = await classifyProject(api, translated)
   try {
-    return ['', ...safetyLines(await fetchUpdateSafety(api, withLiteralText(withProtection(project, []))))]
+    return await fetchUpdateSafety(api, withLiteralText(withProtection(project, [])))
   } catch (error) {
     if (!(error instanceof ApiError)) throw error
     // The settings are valid without the assessment, and the deploy reports a mistake in a service with its line.
     const warning = `failed to check whether updates can be rehearsed: ${error.message}`
     if (!isUnknownRoute(error)) context.warn(warning)
-    return []
+    return null
   }
 }
+
+/** Whether an update that fails would be undone with its data. */
+export const canUndo = ({ RestoresData }: UpdateSafetyJson): boolean => RestoresData
+
+/** Returns the lines that say why a new size has not turned rehearsals on. */
+export const noUndoLines = ({ Gaps }: UpdateSafetyJson): string[] => [
+  'Deploys are not rehearsed, since a failed one could not be undone with its data:',
+  ...Gaps.filter(({ Kind }) => Kind === 'rehearsal' || Kind === 'restore').flatMap(gapLines),
+  '  Once that is corrected, run `shoal protect --rehearse`',
+]
 
 function fetchUpdateSafety(api: Api, project: Project): Promise<UpdateSafetyJson> {
   // The secrets and configs need not exist yet.

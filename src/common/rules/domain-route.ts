@@ -2,7 +2,7 @@
 import { domainToASCII } from 'node:url'
 import { invalid, type ShoalError } from '../errors.js'
 import { printable } from '../printable.js'
-import { DOMAIN_LABEL } from './domain-labels.js'
+import { CHECK_LABEL, DOMAIN_LABEL } from './domain-labels.js'
 
 const DNS_LABEL = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/
 const PATH_SEGMENT = /^(?!\.\.?$)[A-Za-z0-9._~-]+$/
@@ -62,3 +62,19 @@ export function parseName(label: string, text: string): string {
 
 /** Whether the text is an absolute path with an optional query, in the characters that RFC 3986 allows. */
 export const isRequestPath = (text: string): boolean => /^\/(?:[\w.~!$&'()*+,;=:@/?-]|%[0-9A-Fa-f]{2})*$/.test(text)
+
+/** Returns the routes that a value of `shoal.domain.check` belongs to. @throws invalid `badLabel` if there is none */
+export function routesOfCheck<R extends { readonly path: string }>(routes: readonly R[], checkPath: string): R[] {
+  if (checkPath.length > PATH_LENGTH_MAX || !isRequestPath(checkPath))
+    throw badLabel(
+      CHECK_LABEL,
+      `${quoted(checkPath)} is not a path: give one such as /health, with up to ${PATH_LENGTH_MAX} characters, percent-encoded as in a URL`,
+    )
+  const matching = routes.filter(({ path }) => `${checkPath.split('?')[0]}/`.startsWith(`${path}/`))
+  if (matching.length === 0)
+    throw badLabel(
+      CHECK_LABEL,
+      `${quoted(checkPath)} is not routed to this service: give a path below ${routes[0]!.path}`,
+    )
+  return matching
+}

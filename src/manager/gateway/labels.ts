@@ -13,14 +13,7 @@ import {
   REDIRECT_LABEL,
   TLS_LABEL,
 } from '../../common/rules/domain-labels.js'
-import {
-  badLabel,
-  isRequestPath,
-  PATH_LENGTH_MAX,
-  parseName,
-  parseRoute,
-  quoted,
-} from '../../common/rules/domain-route.js'
+import { badLabel, parseName, parseRoute, quoted, routesOfCheck } from '../../common/rules/domain-route.js'
 import { isWildcard } from '../../common/rules/gateway.js'
 import { formatCidr, parseCidr } from '../ipam/cidr.js'
 import {
@@ -156,17 +149,7 @@ function parseReference(label: string, value: string | undefined, form: string):
 /** Checks the routes that have the path. Another port is another server, and a wildcard may not know a made-up name. */
 function withCheck(routes: DomainLabels['routes'], checkPath: string): DomainLabels['routes'] {
   if (checkPath === '') return routes
-  if (checkPath.length > PATH_LENGTH_MAX || !isRequestPath(checkPath))
-    throw badLabel(
-      CHECK_LABEL,
-      `${quoted(checkPath)} is not a path: give one such as /health, with up to ${PATH_LENGTH_MAX} characters, percent-encoded as in a URL`,
-    )
-  const matching = routes.filter(({ path }) => `${checkPath.split('?')[0]}/`.startsWith(`${path}/`))
-  if (matching.length === 0)
-    throw badLabel(
-      CHECK_LABEL,
-      `${quoted(checkPath)} is not routed to this service: give a path below ${routes[0]!.path}`,
-    )
+  const matching = routesOfCheck(routes, checkPath)
   const exact = matching.filter(({ name }) => !isWildcard(name))
   const checked = exact.length > 0 ? exact : matching
   return routes.map((route) =>

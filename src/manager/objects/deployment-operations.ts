@@ -238,6 +238,8 @@ function importPaths(view: View, deployment: Deployment, phase: PhaseState = PHA
 function conversion(view: View, deployment: Deployment): Partial<Operation> | null {
   const moveIds = deployment.project?.conversions.map(({ moveId }) => moveId) ?? []
   if (deployment.state !== DeploymentState.DEPLOYMENT_RUNNING || moveIds.length === 0) return null
+  // The present revision runs on the converted data until the new one has passed its rehearsal.
+  if (deployment.project!.rehearsal) return { claims: [] }
   const converted = view
     .list('volume')
     .filter(({ lastMove }) => lastMove?.error === '' && moveIds.includes(lastMove.id))

@@ -1,27 +1,22 @@
 // The label that makes an update wait for the responses of its tasks, and roll back if too many are errors.
 import { DeploymentState, ErrorLimitCheck, ReleaseState, type Service, type ServiceSpec, UpdateState } from '#proto'
-import { badLabel, quoted } from '../../common/rules/domain-route.js'
+import { badLabel } from '../../common/rules/domain-route.js'
+import { checkErrorRate, MAX_ERROR_RATE_LABEL as LABEL, parseErrorRate } from '../../common/rules/error-rate.js'
 import { activeCutover, clusterMs, isDeploying, isPhaseRunning, stackOf, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Counts, rateOf, totalOf } from './statistics.js'
-
-const LABEL = 'shoal.domain.max-error-rate'
 
 const labelValue = (spec: ServiceSpec | null): string | undefined =>
   spec?.annotations?.labels[LABEL] ?? spec?.task?.container?.labels[LABEL]
 
 /** Returns the limit, from 0 to 1; null if the service has no valid one. */
-export function errorLimitOf(spec: ServiceSpec | null): number | null {
-  const percent = Number(/^(\d*\.?\d+) ?%$/.exec(labelValue(spec)?.trim().slice(0, 32) ?? '')?.[1])
-  return percent > 0 && percent < 100 ? percent / 100 : null
-}
+export const errorLimitOf = (spec: ServiceSpec | null): number | null => parseErrorRate(labelValue(spec))
 
 /** Checks the label of a service. @throws invalid `badLabel` */
 export function admitErrorLimit({ spec }: Service): void {
   const value = labelValue(spec)
   if (value === undefined || value.trim().toLowerCase() === 'none') return
-  if (errorLimitOf(spec) === null)
-    throw badLabel(LABEL, `${quoted(value)} is not a percentage above 0% and below 100%: give one such as 5%, or none`)
+  checkErrorRate(value)
   if (!usesGateway({ spec }))
     throw badLabel(LABEL, 'only the responses of a domain are counted: add the label shoal.domain, or remove this one')
 }

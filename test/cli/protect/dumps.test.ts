@@ -21,7 +21,7 @@ const edit = (text: string, ...flags: string[]): string => editLabels(text, chan
 const withService = (keys: string): string =>
   `services: { db: { ${keys} } }\nvolumes: { db: { labels: { shoal.group: data } } }`
 
-test('the command stays as it was typed, and none removes it', (t) => {
+test('the command stays as it was typed, and none turns it off', (t) => {
   for (const command of [
     `PGPASSWORD="$(cat $FILE)" pg_dump --format=custom -U '\${USER:-a}' $$ # b: c`,
     '["pg_dump", "a=b"]',
@@ -31,9 +31,8 @@ test('the command stays as it was typed, and none removes it', (t) => {
     const text = edit(FILE, `db=${command}`)
     t.is(projectOf(text).services.db!.deploy!.labels!['shoal.dump'], command)
     t.is(edit(text, `db=${command}`), text)
-    t.notRegex(edit(text, 'db=None'), /dump/)
+    t.regex(edit(text, 'db=None'), /shoal.dump: .?none/)
   }
-  t.is(edit(FILE, 'web=none'), FILE)
 })
 
 test('a dump that could never be made is refused', (t) => {
@@ -73,7 +72,22 @@ test('a database needs no command, and has a warning until it has a dump', (t) =
 test("before the first deploy, the data may be in the image's VOLUME", (t) => {
   const dump = (keys: string) => changes(withService(keys), ['db'], { isDeployed: false })
   t.is(dump('image: postgres').edits.length, 1)
-  t.throws(() => dump("image: postgres, volumes: ['/srv:/var/lib/postgresql']"), { message: /mounts none/ })
+  t.throws(() => dump("image: postgres, volumes: ['/srv:/var/lib/postgresql']"), { message: /add --import \/srv$/ })
+})
+
+test('a first schedule adds a dump to the servers of databases, and not to their clients', (t) => {
+  const project = projectOf(`services:
+  db: { image: postgres, command: postgres -c fsync=on, volumes: ['db:/var/lib/postgresql/data'] }
+  archiver: { image: own, volumes: ['db:/var/lib/postgresql/data'] }
+  built: { image: own, command: start, volumes: ['other:/var/lib/mysql'] }
+  moved: { image: postgres, environment: [PGDATA=/data], volumes: ['other:/data'] }
+  loop: { image: postgres, entrypoint: [sh, backup.sh], volumes: ['other:/dumps'] }
+  client: { image: own/backup-postgres, environment: [POSTGRES_HOST=db], volumes: ['other:/dumps'] }
+  declined: { image: mariadb, volumes: ['other:/data'], deploy: { labels: { shoal.dump: none } } }
+volumes: { db: { labels: { shoal.group: data } }, other: { labels: { shoal.group: data } } }`)
+  const defaults = (hasNewSchedule: boolean) =>
+    dumpChanges({ declared: project, classified: project, deployed: [], hasNewSchedule }).defaults.toSorted()
+  t.deepEqual([defaults(true), defaults(false)], [['built', 'db', 'moved'], []])
 })
 
 test('a Redis has a warning if its data is saved only by the default rules', (t) => {

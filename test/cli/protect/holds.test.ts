@@ -20,7 +20,8 @@ test('the flag sets the label on the services with a domain, and a service loses
   t.deepEqual(edits(HELD, '30s'), [])
   t.deepEqual(edits(HELD), [])
   t.deepEqual(edits(HELD, '1m'), ['web 1m'])
-  t.deepEqual(edits(HELD, 'None'), ['web null'])
+  t.deepEqual(edits(HELD, 'None'), ['web none'])
+  t.deepEqual(edits(HELD, 'auto'), ['web null'])
   t.deepEqual(edits(HELD, undefined, 'web=none'), ['web null'])
 })
 

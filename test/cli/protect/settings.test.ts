@@ -14,7 +14,7 @@ const project = projectOf(`
 services:
   db: { image: a, ports: ['127.0.0.1:5432:5432'], volumes: ['db:/db'] }
   web: { image: a, ports: ['8080:3000'] }
-  git: { image: a, expose: [22, 3000] }
+  git: { image: a, expose: [22, 3000, 9000] }
 volumes: { db: { labels: { shoal.group: data } } }`)
 
 test("a domain gets its service's only port", (t) => {
@@ -32,7 +32,7 @@ test('a bad flag is refused with its remedy', (t) => {
     [['a.test'], /give SERVICE=NAME/],
     [['www=a.test'], /no such service: the project has db, git, web/],
     [['web=https://a.test'], /leave out the scheme/],
-    [['git=a.test'], /has the ports 22, 3000/],
+    [['git=a.test'], /has the ports 3000, 9000/],
     [['web=a.test', 'db=a.test'], /both web and db/],
   ] as const)
     t.throws(() => changedRoutes(project, flags), { message })

@@ -19,7 +19,7 @@ export interface AlertReceiver {
   readonly critical: readonly WebhookAlert[]
 }
 
-/** Starts a webhook for the cluster's alerts. It runs until the process ends. */
+/** Starts a webhook for the cluster's alerts, which also answers /heartbeat. It runs until the process ends. */
 export async function startAlertReceiver(address: string, log: Log): Promise<AlertReceiver> {
   const critical: WebhookAlert[] = []
   const receive = ({ text, alerts = [] }: { text: string; alerts?: WebhookAlert[] }): void => {
@@ -29,6 +29,7 @@ export async function startAlertReceiver(address: string, log: Log): Promise<Ale
         critical.push(alert)
   }
   const server = createServer((request, response) => {
+    if (request.url === '/heartbeat') return void response.end()
     json(request)
       .then((message) => receive(message as Parameters<typeof receive>[0]))
       // The leader has lost power in the middle of a message, and the next one sends it again.

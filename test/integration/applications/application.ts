@@ -1,4 +1,4 @@
-// The applications of the reference data, whose README describes their files.
+// The applications of the reference data, whose README describes their files, and those of test/data/applications.
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -15,7 +15,7 @@ interface Driver {
   /** The service that serves clients, and its container's port. */
   readonly service: string
   readonly port: number
-  /** The database's service. */
+  /** The database's service, which has to get a dump. */
   readonly dump?: string
   /** A variable of .env that an operator would change, and its new value. */
   readonly setting: readonly [name: string, value: string]
@@ -35,7 +35,12 @@ export interface Application extends Driver {
   readonly domain: string
   /** The directory with its Compose file. */
   readonly projectDirectory: string
+  /** Whether its image is built from that directory. Otherwise it is in the lab's registry. */
+  readonly isBuilt: boolean
 }
+
+const BUILT_DIRECTORY = resolve('test/data/applications')
+const isBuilt = (name: string): boolean => existsSync(join(BUILT_DIRECTORY, name))
 
 const referenceDirectory = (): string =>
   resolve(
@@ -44,13 +49,21 @@ const referenceDirectory = (): string =>
   )
 
 export const applicationNames = (): string[] =>
-  readdirSync(referenceDirectory()).filter((name) => existsSync(join(referenceDirectory(), name, 'app.mjs')))
+  [BUILT_DIRECTORY, referenceDirectory()].flatMap((directory) =>
+    readdirSync(directory).filter((name) => existsSync(join(directory, name, 'app.mjs'))),
+  )
 
 export async function loadApplication(name: string): Promise<Application> {
-  const directory = join(referenceDirectory(), name)
+  const directory = join(isBuilt(name) ? BUILT_DIRECTORY : referenceDirectory(), name)
   const { default: driver } = (await import(pathToFileURL(join(directory, 'app.mjs')).href)) as { default: Driver }
   // The gateway's own CA signs for .internal, so no ACME server is asked.
-  return { ...driver, name, domain: `${name}.internal`, projectDirectory: join(directory, 'project') }
+  return {
+    ...driver,
+    name,
+    domain: `${name}.internal`,
+    projectDirectory: join(directory, 'project'),
+    isBuilt: isBuilt(name),
+  }
 }
 
 /** Downloads the layers of an application's images, unless the cache has them. */
@@ -62,6 +75,7 @@ export const pushImages = (name: string, registry: string): Promise<void> =>
   runImageScript(name, 'push', { env: { ...process.env, REGISTRY: registry } })
 
 async function runImageScript(name: string, verb: string, options: Parameters<typeof run>[2]): Promise<void> {
+  if (isBuilt(name)) return
   // Each application has its own directory, since their layers have the same file names.
   const cache = resolve(process.env.SHOAL_APPLICATION_CACHE || 'build/applications/cache', name)
   mkdirSync(cache, { recursive: true })

@@ -20,22 +20,22 @@ export class Checkout {
   readonly home: string
   /** The host that commands go to. */
   host: LabHost
-  readonly #directory: string
+  readonly directory: string
   readonly #log: Log
 
   constructor({ name, domain, projectDirectory }: Application, { home, registry, host, log }: CheckoutOptions) {
     this.home = home
     this.host = host
     this.#log = log
-    this.#directory = join(home, name)
-    cpSync(projectDirectory, this.#directory, { recursive: true })
-    cpSync(join(projectDirectory, 'env'), join(this.#directory, '.env'))
-    appendFileSync(join(this.#directory, '.env'), `\nREGISTRY=${registry}\nDOMAIN=${domain}\n`)
+    this.directory = join(home, name)
+    cpSync(projectDirectory, this.directory, { recursive: true })
+    cpSync(join(projectDirectory, 'env'), join(this.directory, '.env'))
+    appendFileSync(join(this.directory, '.env'), `\nREGISTRY=${registry}\nDOMAIN=${domain}\n`)
   }
 
   /** Sets a variable in .env. */
   setVariable(name: string, value: string): void {
-    const path = join(this.#directory, '.env')
+    const path = join(this.directory, '.env')
     const others = readFileSync(path, 'utf8')
       .split('\n')
       .filter((line) => line !== '' && !line.startsWith(`${name}=`))
@@ -44,14 +44,14 @@ export class Checkout {
 
   /** Adds services to the project, in Compose's override file. */
   addServices(services: object): void {
-    writeFileSync(join(this.#directory, 'compose.override.yaml'), JSON.stringify({ services }))
+    writeFileSync(join(this.directory, 'compose.override.yaml'), JSON.stringify({ services }))
   }
 
   /** Runs a command, and logs its output as it comes. Never throws for the exit status. */
   async run(args: readonly string[], host = this.host): Promise<Result> {
     this.#log.write(`$ shoal ${args.join(' ')}`)
     const env = { PATH: process.env.PATH, HOME: this.home, DOCKER_HOST: `unix://${host.socket}` }
-    const { running, done } = start(SHOAL, args, { cwd: this.#directory, env, timeout: COMMAND_TIMEOUT_MS })
+    const { running, done } = start(SHOAL, args, { cwd: this.directory, env, timeout: COMMAND_TIMEOUT_MS })
     for (const output of [running.stdout!, running.stderr!])
       output.on('data', (data: Buffer) => this.#log.write(String(data).trimEnd()))
     const result = await done

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { pack } from 'tar-stream'
+import type { TaskJson } from '../../../src/common/api/task.js'
 import { BUSYBOX } from '../../../src/lab/index.js'
+import { call } from '../support.js'
+import type { Application } from './application.js'
+import type { Checkout } from './checkout.js'
 
 export type Release = 'old' | 'new' | 'bad'
 
@@ -41,8 +45,39 @@ interface ImageConfig {
 
 const digestOf = (bytes: Buffer): string => `sha256:${createHash('sha256').update(bytes).digest('hex')}`
 
+/** The releases of an application. */
+export interface Releases {
+  /** Makes a release the one that the next deploy takes. Only an image in the registry can have a change, or another tag. */
+  publish(release: Release, change?: ImageChange, tag?: string): Promise<void>
+  /** Whether the stack runs the release that was published last, and no other. */
+  isDeployed(checkout: Checkout): Promise<boolean>
+}
+
+/** The releases of an application that is built from its checkout, where the file `release` names the present one. */
+export class SourceReleases implements Releases {
+  readonly #path: string
+
+  constructor(
+    directory: string,
+    private readonly application: Application,
+  ) {
+    this.#path = join(directory, 'release')
+    cpSync(BUSYBOX, join(directory, 'busybox'), { dereference: true })
+  }
+
+  async publish(release: Release): Promise<void> {
+    writeFileSync(this.#path, release)
+  }
+
+  async isDeployed(checkout: Checkout): Promise<boolean> {
+    const { name, service } = this.application
+    const { stdout } = await checkout.run(['exec', `${name}_${service}.1`, 'cat', 'release'])
+    return stdout === readFileSync(this.#path, 'utf8')
+  }
+}
+
 /** An application's repository in the lab's registry. Its Compose file names the tag `current`. */
-export class Releases {
+export class RegistryReleases implements Releases {
   /** The image as the Compose file names it. */
   readonly image: string
   readonly #url: string
@@ -63,9 +98,13 @@ export class Releases {
     await this.#request(`manifests/${tag}`, { method: 'PUT', headers: { 'content-type': MANIFEST_TYPE }, body })
   }
 
-  /** Returns the digest of the release that was published last. */
-  async currentDigest(): Promise<string> {
-    return digestOf(await this.#get('manifests/current'))
+  async isDeployed({ host }: Checkout): Promise<boolean> {
+    const images = (await call<TaskJson[]>(host.socket, 'GET', '/tasks'))
+      .filter(({ DesiredState }) => DesiredState === 'running')
+      .map(({ Spec }) => Spec.ContainerSpec?.Image ?? '')
+      .filter((image) => image.startsWith(this.image))
+    const digest = digestOf(await this.#get('manifests/current'))
+    return images.length > 0 && images.every((image) => image.endsWith(`@${digest}`))
   }
 
   /** Uploads an image with busybox and a change, and returns its manifest. */

@@ -9,11 +9,11 @@ import { loadApplication, pushImages } from './application.js'
 import { Checkout } from './checkout.js'
 import { Log } from './log.js'
 import { downtimeMs, type RecordComparison } from './measurements.js'
-import { Releases } from './releases.js'
+import { RegistryReleases, SourceReleases } from './releases.js'
 import { STEP_HEADER, type StepResult, stepLines } from './report.js'
 import { type RunOptions, resultsFile } from './run-options.js'
 import { COMPOSE_HOST, type StepName, withSetup } from './selection.js'
-import { type Installation, StepContext, stackRunsCurrentRelease } from './step-context.js'
+import { type Installation, StepContext } from './step-context.js'
 import { STEPS } from './steps.js'
 import { Workload } from './workload.js'
 
@@ -35,11 +35,14 @@ let setupEndMs = 0
 function installationOn(hostname: string): Installation {
   const { registry } = lab.plan
   const home = join(options.scratch, hostname)
+  const checkout = new Checkout(application, { home, registry, host: lab.host(hostname), log })
   return {
     application,
     lab,
-    checkout: new Checkout(application, { home, registry, host: lab.host(hostname), log }),
-    releases: new Releases(registry, application.name),
+    checkout,
+    releases: application.isBuilt
+      ? new SourceReleases(checkout.directory, application)
+      : new RegistryReleases(registry, application.name),
     workload: new Workload(application, log),
     webhookUrl: receiver.url,
     release: 'old',
@@ -58,7 +61,7 @@ async function runAndCheck(name: StepName, installation: Installation, step: Ste
     workload.stop()
     throw error
   })
-  if (name !== 'compose' && !(await stackRunsCurrentRelease(installation)))
+  if (name !== 'compose' && !(await installation.releases.isDeployed(installation.checkout)))
     step.failures.push(`the ${installation.release} release does not run`)
   const records = await workload.checkRecords(step.allowedLoss)
   if (records.wronglyLost.length > (application.lossUnderCompose ?? 0))

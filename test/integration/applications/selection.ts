@@ -12,7 +12,7 @@ const PREREQUISITES = {
   'bad-update': 'protect',
   'broken-releases': 'protect',
   failover: 'standby',
-  backup: 'protect',
+  backup: 'standby',
 } as const
 
 export type StepName = keyof typeof PREREQUISITES

@@ -1,5 +1,4 @@
-import type { TaskJson } from '../../../src/common/api/task.js'
-import { call, clock, type Lab } from '../support.js'
+import { clock, type Lab } from '../support.js'
 import type { Application } from './application.js'
 import type { Checkout } from './checkout.js'
 import type { Period } from './measurements.js'
@@ -53,14 +52,4 @@ export class StepContext {
       if (status === 0) return
     }
   }
-}
-
-/** Whether all of the stack's tasks with the application's image have the release that was published last. */
-export async function stackRunsCurrentRelease({ checkout, releases }: Installation): Promise<boolean> {
-  const images = (await call<TaskJson[]>(checkout.host.socket, 'GET', '/tasks'))
-    .filter(({ DesiredState }) => DesiredState === 'running')
-    .map(({ Spec }) => Spec.ContainerSpec?.Image ?? '')
-    .filter((image) => image.startsWith(releases.image))
-  const digest = await releases.currentDigest()
-  return images.length > 0 && images.every((image) => image.endsWith(`@${digest}`))
 }

@@ -1,20 +1,25 @@
 // What an operator does in each step, and what must not happen meanwhile.
 import assert from 'node:assert/strict'
+import { cpSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { ChecklistJson } from '../../../src/common/api/checklist.js'
 import type { DeploymentJson } from '../../../src/common/api/deployment.js'
 import type { Forecast } from '../../../src/common/api/forecast.js'
 import type { ServiceJson } from '../../../src/common/api/service.js'
 import type { StatusJson } from '../../../src/common/api/status.js'
+import { BACKUP_KEY } from '../../../src/common/rules/backup-key.js'
+import { DUMP_LABEL } from '../../../src/common/rules/dumps.js'
 import { SWARM_PORT } from '../../../src/lab/swarm.js'
 import { call, clock, until } from '../support.js'
 import { BROKEN_RELEASES } from './broken-releases.js'
 import { HTTPS_PORT } from './http-client.js'
 import * as readme from './readme-commands.js'
+import { RegistryReleases } from './releases.js'
 import { ADDED_HOSTS, type StepName } from './selection.js'
-import { type Installation, type StepContext, stackRunsCurrentRelease } from './step-context.js'
+import type { Installation, StepContext } from './step-context.js'
 
 /** What the client may add to a failover: a connection's timeout, and the interval between its requests. */
 const CLIENT_DELAY_SECONDS = 3
-const GATEWAY_PORTS = [80, HTTPS_PORT]
 
 export interface Step {
   readonly forbidsFailedRequests?: boolean
@@ -58,7 +63,7 @@ async function upgradeWithCompose(installation: Installation, step: StepContext)
   )
   await workload.untilWorking(120)
   await releases.publish('new')
-  await step.test(['compose', 'up', '--detach', '--pull', 'always'])
+  await step.test(['compose', 'up', '--detach', ...(application.isBuilt ? ['--build'] : ['--pull', 'always'])])
   await workload.untilWorking(300)
   if ((await container()).ImageID === before.ImageID) step.failures.push('the old release still runs')
 }
@@ -75,32 +80,37 @@ async function deployFirst(installation: Installation, step: StepContext): Promi
   await releases.publish('old')
   await step.deploy()
   const endMs = clock.monotonic()
-  const path = `/services/${application.name}_${application.service}`
-  const { Endpoint } = await call<ServiceJson>(checkout.host.socket, 'GET', path)
+  const { Endpoint } = await inspectService(installation, application.service)
   const port = Endpoint?.Ports?.find(({ TargetPort }) => TargetPort === application.port)
   await startWorkload(installation, port?.PublishedPort)
   step.notes.push(`the client was set up ${Math.round((clock.monotonic() - endMs) / 1000)} s after the deploy`)
 }
 
-async function protect(
-  { application, checkout, workload: { client } }: Installation,
-  step: StepContext,
-): Promise<void> {
-  if (!(await step.test(readme.ENABLE_GATEWAY))) {
-    const port = client.ports.find((published) => GATEWAY_PORTS.includes(published))
-    assert.ok(port, 'the gateway is not enabled')
-    step.notes.push(`then port ${port} was closed first`)
-    await checkout.output(['protect', '--close-port', String(port)])
-    await step.deploy()
-    await checkout.output(readme.ENABLE_GATEWAY)
-  }
-  await checkout.output(readme.addBackupTarget(checkout.home))
+async function protect(installation: Installation, step: StepContext): Promise<void> {
+  const {
+    application,
+    checkout,
+    workload: { client },
+  } = installation
+  await step.test(readme.ENABLE_GATEWAY)
+  await checkout.output(readme.ADD_BACKUP_TARGET)
+  // An operator may keep a copy of the key in the project, where `COPY . .` would take it.
+  if (application.isBuilt) cpSync(join(checkout.home, readme.BACKUP_KEY_FILE), join(checkout.directory, 'main.key'))
   await checkout.output(readme.protect(application))
   client.ca = await checkout.output(['domain', 'ca'])
   client.ports = [...client.ports, HTTPS_PORT]
+  const imageOf = ({ Spec }: ServiceJson): string | undefined => Spec.TaskTemplate.ContainerSpec?.Image
+  const before = await inspectService(installation, application.service)
   await step.deploy()
   client.ports = [HTTPS_PORT]
+  if (imageOf(await inspectService(installation, application.service)) !== imageOf(before))
+    step.failures.push('the settings have made a new image')
+  if (application.dump && !(await inspectService(installation, application.dump)).Spec.Labels?.[DUMP_LABEL])
+    step.failures.push(`${application.dump} has no dump`)
 }
+
+const inspectService = ({ application, checkout }: Installation, service: string): Promise<ServiceJson> =>
+  call<ServiceJson>(checkout.host.socket, 'GET', `/services/${application.name}_${service}`)
 
 async function addStandby({ lab, checkout, workload: { client } }: Installation, step: StepContext): Promise<void> {
   const token = await checkout.output(['swarm', 'join-token', '--quiet', 'manager'])
@@ -122,6 +132,25 @@ async function update(installation: Installation, step: StepContext): Promise<vo
   installation.release = 'new'
   await installation.releases.publish('new')
   await step.deploy()
+  if (installation.application.isBuilt) await requireNoBackupKey(installation)
+}
+
+/** Searches the files that the running image has got from the project's directory. @throws if one has the backup key */
+async function requireNoBackupKey({ application, checkout }: Installation): Promise<void> {
+  const key = BACKUP_KEY.exec(readFileSync(join(checkout.home, readme.BACKUP_KEY_FILE), 'utf8'))![0]
+  const files = await checkout.output([
+    'exec',
+    `${application.name}_${application.service}.1`,
+    'grep',
+    '-rlF',
+    '-e',
+    key,
+    '-e',
+    'COPY . .',
+    '.',
+  ])
+  // The Dockerfile shows that the search has seen the project's files.
+  assert.equal(files, './Dockerfile', `the image has the backup key: ${files}`)
 }
 
 async function rollBack(installation: Installation, step: StepContext): Promise<void> {
@@ -137,7 +166,7 @@ async function deployBadRelease(installation: Installation, step: StepContext): 
   await installation.releases.publish('bad')
   await step.test(['deploy'], 1)
   await installation.releases.publish(installation.release)
-  if (await stackRunsCurrentRelease(installation)) return
+  if (await installation.releases.isDeployed(installation.checkout)) return
   step.failures.push('the deploy was not rolled back')
   await step.recover()
 }
@@ -146,7 +175,7 @@ async function deployBadRelease(installation: Installation, step: StepContext): 
 async function deployBrokenReleases(installation: Installation, step: StepContext): Promise<void> {
   const { application, checkout, releases, release } = installation
   const { test, releases: broken = {} } = BROKEN_RELEASES[application.name] ?? {}
-  if (test) {
+  if (test && releases instanceof RegistryReleases) {
     await releases.publish(release, {}, 'smoke')
     const [image, command] = [releases.image.replace(/current$/, 'smoke'), [test.script.replaceAll('$', '$$$$')]]
     const { networks } = test
@@ -200,8 +229,12 @@ async function failOver({ application, lab, checkout, workload }: Installation, 
     step.failures.push('the application has returned later than the forecast')
 }
 
-/** Takes a backup and verifies it. Afterwards the cluster has no problem, once a failover is acknowledged. */
-async function backUp({ checkout }: Installation, step: StepContext): Promise<void> {
+/**
+ * Takes a backup and verifies it, and adds a heartbeat. Afterwards the cluster has no problem, once a failover is acknowledged,
+ * and `shoal check` has no failure.
+ */
+async function backUp({ checkout, webhookUrl }: Installation, step: StepContext): Promise<void> {
+  await checkout.output(['alert', 'add', 'monitor', '--heartbeat', `${webhookUrl}heartbeat`])
   await step.test(['backup', 'run'])
   await step.test(['backup', 'verify'])
   await until('shoal status exits with 0', 120, async () => {
@@ -211,5 +244,11 @@ async function backUp({ checkout }: Installation, step: StepContext): Promise<vo
     for (const { Kind, Subject } of Problems)
       if (Kind === 'volume_failed_over') await checkout.output(['alert', 'ack', Subject.Name])
     throw new Error(Problems.map(({ Kind }) => Kind).join(', '))
+  })
+  await until('shoal check has no failure', 120, async () => {
+    const { Checks } = JSON.parse((await checkout.run(['check', '--json'])).stdout) as ChecklistJson
+    const failed = Checks.filter(({ Result }) => Result === 'failed')
+    if (failed.length > 0) throw new Error(failed.map(({ ID }) => ID).join(', '))
+    return true
   })
 }

@@ -63,7 +63,7 @@ scenario(
       await sim.join(name)
       await sim.clock.sleep(3 * MINUTE)
     }
-    await forge.succeed('protect --standby --size 1g')
+    await forge.succeed('protect --standby --size 1g --no-rehearse')
     await forge.succeed('deploy')
     await sim.clock.sleep(3 * MINUTE)
     t.true(sim.view().byName('volume', GROUP)!.isArmed)
@@ -144,7 +144,7 @@ scenario('a deploy that is stuck is alerted after ten minutes', ['m1'], async (t
 
 scenario("a detached deploy converts a project's data, and a remedy grows it", ['m1'], async (t, sim, forge) => {
   await forge.succeed('deploy')
-  await forge.succeed('protect --size 1g')
+  await forge.succeed('protect --size 1g --no-rehearse')
   await forge.succeed('deploy --detach')
   await sim.clock.sleep(5 * MINUTE)
   t.deepEqual(chatMessages(sim), [])

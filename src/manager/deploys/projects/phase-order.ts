@@ -25,7 +25,7 @@ export interface PhaseNeeds {
 
 /**
  * Returns the phases of a deployment in their order. Data is converted before the services are updated, so that they
- * stop once.
+ * stop once. A rehearsal follows the conversion, since its copy comes from a restore point.
  */
 export function phaseOrder(needs: PhaseNeeds): PhaseName[] {
   const { takeover, rehearsal } = needs
@@ -34,13 +34,14 @@ export function phaseOrder(needs: PhaseNeeds): PhaseName[] {
   const convertsAfterCleanup = beginsTakeover && takeover.hosts.some(({ containers }) => containers.length > 0)
   const convertsBeforeCleanup = needs.converts && !convertsAfterCleanup
   const phases: [PhaseName, isNeeded: boolean | null | undefined][] = [
-    ['rehearse', rehearsal?.hasCopy],
+    ['rehearse', rehearsal?.hasCopy && !needs.converts],
     ['domains', needs.awaitsDomains],
     ['copy', needs.copies],
     ['takeover', beginsTakeover],
     // An earlier deployment's takeover has left its containers.
     ['cleanup', takeover && !beginsTakeover],
     ['convert', convertsBeforeCleanup && !needs.convertsLast],
+    ['rehearse', rehearsal?.hasCopy && needs.converts],
     ['import', needs.imports],
     ['stop', rehearsal?.hasCutover],
     ['services', true],

@@ -187,10 +187,13 @@ function labelObstacles(view: ReadView, stack: string, specs: readonly ServiceSp
 
 function* volumeObstacles(view: ReadView, stack: string, specs: readonly ServiceSpec[]): Iterable<UpdateGap> {
   const index = new VolumeIndex(view)
+  const uses = specs.flatMap((spec) => volumeUses(sampleTask({ id: '', spec })))
   for (const volume of restoredVolumes(view, stack, specs)) {
     const [name, size] = [volumeName(volume), currentCopy(index, volume)?.size]
     const [advice, isOfProject] = [pointObstacle(index, volume), isProjectData(view, name)]
-    if (advice)
+    // A cutover takes its own point, so the label may come with this revision.
+    const getsPoints = uses.some((use) => (use.group || use.name) === name && pointRetentionMs(use.labels))
+    if (advice && !(size && getsPoints))
       yield obstacle(
         `volume ${name} has no restore points`,
         isOfProject && !wantsPoints(volume) ? POINTS_REMEDY : advice,

@@ -44,7 +44,8 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   const unready = [...planObstacles(view, stack, plan)]
   // Without steps, the command asks only for the plan of its paths, and the present services decide nothing.
   const isAssessed = steps.length > 0 && unready.length === 0
-  const revision = { ...input, stack, id: request.id, manifest, observed: plan.observed }
+  const isPending = plan.json.Conversions.length > 0
+  const revision = { ...input, stack, id: request.id, manifest, observed: plan.observed, isPending }
   const choice = isAssessed ? chooseUpdateMethod(revision, triggerOf(request)) : null
   const safety = choice && updateSafety(revision, choice)
   const obstacles = [...unready, ...(choice?.method === 'refused' ? choice.obstacles.map(gapText) : [])]
@@ -100,11 +101,11 @@ export function withRehearsalPlan(input: RehearsalInput, plan: ProjectPlan): Pro
   }
 }
 
-function* planObstacles(view: ReadView, stack: string, { json, takeover }: ProjectPlan): Iterable<string> {
+function* planObstacles(view: ReadView, stack: string, { json, takeover, deployment }: ProjectPlan): Iterable<string> {
   if (takeover || servicesOf(view, stack).length === 0) yield `stack ${stack} is not deployed yet`
   if (copyOf(view, stack)) yield `stack ${stack} is a copy itself`
   for (const { Path } of json.Imports.filter(({ NodeID }) => NodeID !== ''))
     yield `${Path} is not in the project's data yet: deploy its import first, without the new release`
-  for (const { Name } of json.Conversions)
-    yield `${Name} has no restore points before its conversion: deploy that first, without the new release`
+  for (const name of deployment!.conversions.flatMap(({ regrouped }) => regrouped))
+    yield `${name} joins or leaves the project's data: deploy that first, without the new release`
 }

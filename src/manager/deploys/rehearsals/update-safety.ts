@@ -76,20 +76,22 @@ export function updateSafety(input: SafetyInput, { method, obstacles } = chooseU
     RestoresData: obstacle === '',
     VerifiedServices: verifiedBy('domain', 'health_check', 'port', 'exit_status'),
     Gaps: gaps.flatMap((gap) => gap || []),
-    Suggestions: suggestions(specs),
+    Suggestions: suggestions(stack, specs),
   }
 }
 
-/** Returns a line for each label that a service with a domain lacks, and that judges a release in production. */
-function suggestions(specs: readonly ServiceSpec[]): string[] {
+/** Returns a line for each setting that a service with a domain lacks, and that judges a release in production. */
+function suggestions(stack: string, specs: readonly ServiceSpec[]): string[] {
+  const command = (flag: string, names: readonly string[], value: string): string =>
+    `\`shoal protect ${names.map((name) => `${flag} ${name.slice(stack.length + 1)}=${value}`).join(' ')}\``
   const served = specs.filter((spec) => routesOf(spec).length > 0)
   const unchecked = served.filter((spec) => routesOf(spec).every(({ check }) => check.Path === '')).map(nameOf)
   const unlimited = served.filter((spec) => errorLimitOf(spec) === null).map(nameOf)
   return [
     unchecked.length > 0 &&
-      `to catch errors that only production has, give ${listOf(unchecked)} the label shoal.domain.check=/PATH`,
+      `to catch errors that only production has, run ${command('--check-path', unchecked, '/PATH')}`,
     unlimited.length > 0 &&
-      `to roll back after errors in writes or logins, give ${listOf(unlimited)} the label shoal.domain.max-error-rate=5%`,
+      `to roll back after errors in writes or logins, run ${command('--max-error-rate', unlimited, '5%')}`,
   ].flatMap((line) => line || [])
 }
 

@@ -94,7 +94,7 @@ test.serial('protect adds restore points, which can be read, restored and rolled
   simulate({ hosts: ['m1', 'w1', 'w2'] }, async (sim) => {
     const project = shop(sim)
     await project.succeed('backup target add main /backups')
-    await project.succeed('protect --size 1g --backup daily')
+    await project.succeed('protect --size 1g --no-rehearse --backup daily')
     await project.succeed('deploy')
     const volume = [...web(sim).mounts.keys()][0]
     web(sim).files.write('/data/rows', 'second')

@@ -75,7 +75,7 @@ test.serial(
       publishImages(sim)
       const services = { db: { mounts: ['./db:/data'] } }
       const project = new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }) })
-      await project.succeed('protect --size 1G')
+      await project.succeed('protect --size 1G --no-rehearse')
       await project.succeed('deploy')
       const { usage } = sim.state(Snapshots)
       const points = (): number => sim.view().list('node')[0]!.description!.restorePoints[0]?.points.length ?? 0

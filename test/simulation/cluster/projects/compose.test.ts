@@ -144,7 +144,7 @@ testOn('m1 m2', "a profile's tool gets the stack's data and its own paths, and l
   } as const
   const files = { 'uploads/f': 'seed', 'conf/f': 'one', 'token.txt': 'one', 'in/f': 'in', 'bin/f': 'bin' }
   const project = checkout(sim, services, { ...files, 'app/Dockerfile': `FROM ${REPOSITORY}:2\n` })
-  await project.succeed('protect --size 512M --backup daily')
+  await project.succeed('protect --size 512M --no-rehearse --backup daily')
   await project.succeed('deploy')
   const db = task(sim, 'db')!
   for (const path of ['/db/f', '/cache/f']) db.files.write(path, 'row')

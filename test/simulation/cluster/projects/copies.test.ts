@@ -43,7 +43,7 @@ testOn('m1 w1', "a copy runs the checkout on production's data, stays sealed, an
   const staging = (): string =>
     ['/db/row', '/etc/app/app.conf'].map((p) => task(sim, 'staging_db').files.read(p)).join(' ')
   await project.succeed('gateway enable')
-  await project.succeed('protect --size 256M --standby --backup daily --domain db=shop.internal:80')
+  await project.succeed('protect --size 256M --no-rehearse --standby --backup daily --domain db=shop.internal:80')
   await project.succeed('deploy')
   const production = task(sim, 'shop_db')
   production.files.write('/db/row', 'first')
@@ -94,7 +94,7 @@ testOn('m1', 'what cannot be sealed or copied is refused by name, and a deployer
   const project = checkout(sim, { services: { db } })
   await project.succeed('deploy')
   t.regex(await refusal(project, COPY), /shop_data.group has no size.*shoal protect --size/)
-  await project.succeed('protect --size 256M --restore-points 1h')
+  await project.succeed('protect --size 256M --no-rehearse --restore-points 1h')
   await project.succeed('deploy')
 
   const more = { privileged: true, network_mode: 'host', cap_add: ['SYS_ADMIN'] }

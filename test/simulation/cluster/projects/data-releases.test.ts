@@ -79,7 +79,11 @@ class Shop extends Checkout {
 type Script = (t: ExecutionContext, shop: Shop, sim: Simulation) => Promise<void>
 
 /** Runs a script after release 1 was deployed. */
-function testShop(title: string, script: Script, { hosts = ['m1'], protect = ' --size 256M' } = {}): void {
+function testShop(
+  title: string,
+  script: Script,
+  { hosts = ['m1'], protect = ' --size 256M --no-rehearse' } = {},
+): void {
   test.serial(title, (t) =>
     simulate({ hosts }, async (sim) => {
       const shop = new Shop(sim).at('1')

@@ -18,7 +18,7 @@ test('the history of a path has each kind of earlier data by time, and each ID r
       return stderr
     }
     await project.succeed('backup target add main /mnt/backups')
-    await project.succeed('protect --size 512M')
+    await project.succeed('protect --size 512M --no-rehearse')
     await project.succeed('deploy')
     t.is(await project.succeed('volume history -q ./data/'), await project.succeed('volume points -q shop_data.group'))
 

@@ -18,7 +18,7 @@ async function deployed(sim: Simulation, flags: string): Promise<Checkout> {
   const services = { db: { mounts: ['db:/db', 'files:/files'], more } }
   const project = new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }) })
   await project.succeed(`alert add ops --webhook ${WEBHOOK_URL}`)
-  await project.succeed(`protect ${flags}`)
+  await project.succeed(`protect --no-rehearse ${flags}`)
   await project.succeed('deploy')
   return project
 }

@@ -123,7 +123,7 @@ testOn('m1 m2 m3 w1', 'a service with the socket stays with its project in a mov
   const services = { proxy: WATCHER, web: {}, db: { volumes: ['db:/db'], depends_on: ['web', 'proxy'] } }
   const project = checkout(sim, 'shop', services, { volumes: { db: {} } })
   const hosts = () => hostsOf(sim, 'shop_proxy', 'shop_web', 'shop_db')
-  await project.succeed('protect --standby --size 256M')
+  await project.succeed('protect --standby --size 256M --no-rehearse')
   t.regex(await project.succeed('deploy'), /Placement of proxy: on one node .* mounts \/var\/run\/docker.sock/)
   t.is(hosts().length, 1)
   t.regex(await project.succeed('swarm rebalance --dry-run'), /shop_web.*stays with its stack/)

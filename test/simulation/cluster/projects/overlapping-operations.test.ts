@@ -25,7 +25,7 @@ function testOn(hosts: string, title: string, script: (t: ExecutionContext, sim:
 
 async function deployed(sim: Simulation, project: Project, flags = ''): Promise<Checkout> {
   const checkout = new Checkout(sim, project.name, { 'compose.yaml': composeFile(project) })
-  await checkout.succeed(`protect --size 256M ${flags}`.trim())
+  await checkout.succeed(`protect --size 256M --no-rehearse ${flags}`.trim())
   await checkout.succeed('deploy')
   return checkout
 }

@@ -91,7 +91,7 @@ testOn('m1 m2 m3', '--no-start creates stopped services, and the next deploy sta
   }
   const project = new Checkout(sim, 'shop', { ...compose(services), '.env': 'VERSION=broken', 'data/seed': 'seed' })
   await project.succeed('gateway enable')
-  await project.succeed('protect --standby --size 512M --domain web=shop.internal:80')
+  await project.succeed('protect --standby --size 512M --no-rehearse --domain web=shop.internal:80')
   const created = await project.succeed('deploy --no-start')
   t.regex(created, /^Leave shop_db, .* stopped, until a deploy without --no-start$/m)
   t.notRegex(created, /WARNING/)

@@ -33,7 +33,10 @@ testOn('m1 w1', 'an external volume joins the group with its data, and gets the 
   await sim.clock.sleep(10_000)
   await project.succeed('deploy')
   task(sim).files.write('/queue/job', 'job')
-  t.regex(await project.succeed('protect --standby --size 512M'), /outside the project's group.*--import queue"/)
+  t.regex(
+    await project.succeed('protect --standby --size 512M --no-rehearse'),
+    /outside the project's group.*--import queue"/,
+  )
   t.regex((await project.run('deploy')).stderr, /cannot fail over to the same moment.*shoal protect --import jobs`/)
   t.regex((await project.run('protect --import jbos')).stderr, /or an external volume that exists/)
   t.regex(await project.succeed('protect --import jobs'), /volume queue is no longer external/)
@@ -135,7 +138,7 @@ testOn(
     t.regex(await project.succeed('deploy'), /path on m1.*"shoal protect --import \/srv\/db"/)
     t.regex(await project.succeed('node what-if m1').catch(String), /shoal protect --import \/srv\/db/)
     task(sim).files.write('/db/a', 'a')
-    await project.succeed('protect --import /srv/db --size 256M')
+    await project.succeed('protect --import /srv/db --size 256M --no-rehearse')
     project.write({ '.env': `VERSION=${BROKEN}` })
     t.regex((await project.run('deploy')).stderr, /rolled back.*\/srv\/db on m1 is as it was/s)
     task(sim).files.write('/db/b', 'b')

@@ -25,7 +25,7 @@ async function deployShop(sim: Simulation, labels = {}) {
     'compose.yaml': composeFile({ name: 'shop', services }),
     '.env': 'VERSION=1',
   })
-  for (const line of ['gateway enable', 'protect --size 8G --domain web=shop.internal:80', 'deploy'])
+  for (const line of ['gateway enable', 'protect --size 8G --no-rehearse --domain web=shop.internal:80', 'deploy'])
     await project.succeed(line)
   const rehearse = async (version: string): Promise<{ status: number | null; output: string }> => {
     project.write({ '.env': `VERSION=${version}` })

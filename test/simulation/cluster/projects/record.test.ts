@@ -153,7 +153,7 @@ testOn(
         )
           started.add(e.object.id)
     })
-    await project.succeed('protect --standby --backup daily --size 256M')
+    await project.succeed('protect --standby --backup daily --size 256M --no-rehearse')
     await killIn(sim, project, 'convert', { leader: true })
     t.deepEqual([started.size, task(sim, 'db').files.read('/db/row'), group(sim).isArmed], [2, 'kept', true])
     t.regex(await project.succeed('deploy'), /fails: stack shop returns after about \dm/)
@@ -169,7 +169,7 @@ testOn(
     const services = { init: { kind: 'job', mounts: ['db:/db'] } } as const
     const withJob = new Checkout(sim, 'blog', { 'compose.yaml': composeFile({ name: 'blog', services }) })
     for (const each of [project, withJob]) {
-      await each.succeed('protect --standby --size 256M')
+      await each.succeed('protect --standby --size 256M --no-rehearse')
       t.regex(await each.succeed('deploy'), /there is no standby yet/)
     }
     const tasks = (): string[] =>

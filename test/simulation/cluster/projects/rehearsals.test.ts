@@ -72,8 +72,8 @@ test.serial('the plan refuses what no copy can tell, and says when a failure wou
     t.regex(await refusal({}), /not rehearsed: stack shop is not deployed yet/)
     await project.succeed('deploy')
     t.regex(await refusal({ tag: '2' }), /not rehearsed: .*restore points/)
-    await project.succeed('protect --size 8G')
-    t.regex(await refusal({}), /not rehearsed: .* before its conversion/)
+    await project.succeed('protect --size 8G --no-rehearse')
+    write({})
     await project.succeed('deploy')
     t.regex(await refusal({ mounts: ['/srv/web:/data'] }), /not rehearsed: .*\/srv\/web/)
     const environment = { DATABASE_URL: 'postgres://app:hunter2@pg.example.com/app' }
@@ -98,7 +98,7 @@ test.serial("a server that exits on the copy fails soon, and the stack's timelin
     publishImages(sim)
     const compose = composeFile({ name: 'shop', services: { db: { mounts: ['db:/db'] }, web: { env: true } } })
     const project = new Checkout(sim, 'shop', { 'compose.yaml': compose, '.env': 'VERSION=1' })
-    await project.succeed('protect --size 8G')
+    await project.succeed('protect --size 8G --no-rehearse')
     await project.succeed('deploy')
     project.write({ '.env': `VERSION=${BROKEN}` })
     const startMs = sim.clock.now()
@@ -128,7 +128,7 @@ test.serial('no other writer of the data runs between the restore point and the 
       service === 'shop_db' && files.read('/VERSION') === '2' ? { startMs: 70_000 } : undefined,
     )
     write('1')
-    await project.succeed('protect --size 8G')
+    await project.succeed('protect --size 8G --no-rehearse')
     await project.succeed('deploy')
     await project.succeed('service create -d --name report --mount src=shop_db,dst=/db registry.example.com/app:1')
     project.start('service run shop_db sleep 1d')

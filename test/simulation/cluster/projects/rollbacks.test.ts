@@ -69,7 +69,7 @@ function testShop(title: string, script: (t: ExecutionContext, shop: Shop, sim: 
     simulate({ hosts: ['m1'] }, async (sim) => {
       const shop = new Shop(sim)
       shop.define(MIGRATED)
-      await shop.succeed('protect --size 256M')
+      await shop.succeed('protect --size 256M --no-rehearse')
       await script(t, shop, sim)
     }),
   )

@@ -75,7 +75,7 @@ testProject("compose run names the stack's data and outdated variables, and take
     'compose.yaml': composeText({ volumes: ['./data:/data'], env_file: 'web.env' }),
     'web.env': 'MODE=old\nFORMAT={{x}}',
   })
-  await project.succeed('protect --size 256M')
+  await project.succeed('protect --size 256M --no-rehearse')
   await project.succeed('deploy')
   const first = await project.run('compose run --rm web true')
   t.regex(first.stderr, /the data of the deployed stack shop.*shoal volume points shop_data.group/)

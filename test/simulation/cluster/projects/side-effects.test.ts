@@ -68,7 +68,7 @@ testOn('a data store keeps its image, and no edit upgrades data that cannot be r
   await project.succeed('deploy')
   t.is(releases(), 'ddd')
 
-  await project.succeed('protect --size 256M')
+  await project.succeed('protect --size 256M --no-rehearse')
   await project.succeed('deploy')
   publish('e')
   edit('4')

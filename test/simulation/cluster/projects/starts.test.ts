@@ -12,7 +12,7 @@ import { composeFile, type Project } from './project.js'
 const NEVER = Number.POSITIVE_INFINITY
 const EXITS: Behaviour = { listenMs: NEVER, runMs: 100, exitCode: 1 }
 const DATABASE = { env: true, mounts: ['db:/db'] }
-const WITH_DOMAIN = ['gateway enable', 'protect --size 8G --domain web=shop.internal:80']
+const WITH_DOMAIN = ['gateway enable', 'protect --size 8G --no-rehearse --domain web=shop.internal:80']
 
 interface Result {
   readonly status: number | null
@@ -79,7 +79,7 @@ test.serial('rollbacks start a service when the conditions in its depends_on hol
         early.push(version)
       return version === 'bad' ? EXITS : undefined
     }
-    const { run } = await deployShop(sim, { app, db }, behave, ['protect --size 8G'])
+    const { run } = await deployShop(sim, { app, db }, behave, ['protect --size 8G --no-rehearse'])
     t.regex((await run('deploy', 'bad')).output, /the deploy failed and was rolled back/)
     for (const [line, version] of [
       ['deploy', '2'],
@@ -101,7 +101,7 @@ test.serial('a rollback with data succeeds after a rollback without it has faile
       files.write('/db/format', version)
       return undefined
     }
-    const { run } = await deployShop(sim, { db: DATABASE }, behave, ['protect --size 8G'])
+    const { run } = await deployShop(sim, { db: DATABASE }, behave, ['protect --size 8G --no-rehearse'])
     t.is((await run('deploy', '2')).status, 0)
     t.is((await run('stack rollback shop')).status, 1)
     const { status, output } = await run('stack rollback --with-data --force shop 1')

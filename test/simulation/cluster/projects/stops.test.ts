@@ -27,7 +27,7 @@ class Shop extends Checkout {
     simulation.programs.push(({ service }) => this.behaviours[service.replace(/^shop.*_/, '')])
   }
 
-  async create(services: Project['services'], protection = '--size 1G'): Promise<void> {
+  async create(services: Project['services'], protection = '--size 1G --no-rehearse'): Promise<void> {
     this.release(services)
     for (const line of ['gateway enable', `protect ${protection}`, 'deploy']) await this.succeed(line)
     const { simulation: sim, events } = this

@@ -48,7 +48,7 @@ class Shop extends Checkout {
   }
 
   async create(flags = ''): Promise<this> {
-    await this.succeed(`protect --size 1G${flags}`)
+    await this.succeed(`protect --size 1G --no-rehearse${flags}`)
     await this.succeed('deploy')
     return this
   }

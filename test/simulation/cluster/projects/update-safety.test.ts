@@ -70,7 +70,9 @@ test.serial('all three say that no update will run, and a start that outlasts th
     const obstacle = /cannot be rehearsed on a copy, but .*:\s+service shop_db has access/
     await project.succeed('gateway enable')
     t.regex(
-      await project.succeed('protect --size 256M --updates weekly --domain db=shop.internal:80 --hold 10s'),
+      await project.succeed(
+        'protect --size 256M --no-rehearse --updates weekly --domain db=shop.internal:80 --hold 10s',
+      ),
       obstacle,
     )
     t.regex(await project.succeed('deploy'), obstacle)
@@ -81,9 +83,9 @@ test.serial('all three say that no update will run, and a start that outlasts th
 
     project.write(filesOf({ db: { mounts: ['db:/db'] } }))
     t.regex(await project.succeed('deploy'), /^Updates can be rehearsed.*\n {2}a rehearsal verifies shop_db$/m)
-    t.deepEqual((await project.succeed('protect')).match(/give shop_db the label [\w.-]+/g), [
-      'give shop_db the label shoal.domain.check',
-      'give shop_db the label shoal.domain.max-error-rate',
+    t.deepEqual((await project.succeed('protect')).match(/protect --(check-path|max-error-rate) [^`]+/g), [
+      'protect --check-path db=/PATH',
+      'protect --max-error-rate db=5%',
     ])
     t.is((await updatesCheck(project)).Result, 'passed')
 

@@ -28,7 +28,7 @@ async function deployed(sim: Simulation, name: string, flags: string): Promise<C
     'compose.yaml': composeFile({ name, services: { db: { mounts: ['db:/db'], env: true } } }),
     '.env': 'VERSION=1',
   })
-  await project.succeed(`protect --size 256M${flags}`)
+  await project.succeed(`protect --size 256M --no-rehearse${flags}`)
   await project.succeed('deploy')
   return project
 }

@@ -146,7 +146,7 @@ testOn('m1', 'a volume that a later release adds is protected too, without a con
   const project = checkout(sim, { db: { mounts: ['db:/db'] } }, {})
   await project.succeed('deploy')
   task(sim, 'db').files.write('/db/row', 'kept')
-  await project.succeed('protect --backup daily --standby --size 256M')
+  await project.succeed('protect --backup daily --standby --size 256M --no-rehearse')
   await project.succeed('deploy')
   checkout(sim, { db: { mounts: ['db:/db', 'search:/search'] } }, {})
   t.notRegex(await project.succeed('deploy'), /Convert/)

@@ -5,7 +5,7 @@ hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: { mounts: [./data:/data/all] } } }
   - { shoal: deploy, in: ann/shop }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { compose: ann/shop, name: shop, services: { web: { mounts: [./data:/data/all, ./uploads:/data/uploads] } } }
   - { shoal: deploy, in: ann/shop }

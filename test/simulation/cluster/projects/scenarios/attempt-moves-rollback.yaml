@@ -3,7 +3,7 @@ seed: 1
 hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { migrate: { kind: job, image: pulled, schema: true }, web: { image: pulled, schema: true, dependsOn: migrate } } }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { publish: v1, stack: shop }
   - { shoal: deploy, in: ann/shop }

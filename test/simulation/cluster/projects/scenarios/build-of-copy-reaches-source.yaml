@@ -3,7 +3,7 @@ seed: 1
 hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: { image: built, build: named, schema: true, replicas: 2 }, worker: { image: built, replicas: 2 } } }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { clone: ann/shop, to: ann/branch }
   - { edit: ./app/release, in: ann/branch, text: v1 }

@@ -9,5 +9,5 @@ steps:
   - { shoal: stack rm shop, in: ann/shop }
   - { shoal: compose up -d, in: ann/shop }
   - { shoal: compose rm -f -s, in: ann/shop }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }

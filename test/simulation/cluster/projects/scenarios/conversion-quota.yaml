@@ -7,8 +7,8 @@ steps:
   - { shoal: access enable --ssh-only, in: ann/shop }
   - { shoal: user create ci-shop --role deployer --stack shop, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { shoal: stack quota set shop --volume-size 256M, in: ann/shop }
-  - { shoal: protect --size 400M, in: ann/shop }
+  - { shoal: protect --size 400M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop, as: ci-shop }

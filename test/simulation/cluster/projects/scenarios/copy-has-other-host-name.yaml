@@ -3,6 +3,6 @@ seed: 1
 hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: { mounts: [ db:/data/named ] } } }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { shoal: deploy -p copy-shop --copy-of shop --data copy, in: ann/shop }

@@ -5,7 +5,7 @@ hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: { mounts: [./data:/data/all] } } }
   - { edit: ./data/db/seed, in: ann/shop, text: v1 }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { write: /data/all, stack: shop, service: web }
   - { edit: ./data/row-shop-1, in: ann/shop, text: v2 }

@@ -4,7 +4,7 @@ seed: 1
 hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: { mounts: [./uploads:/data/uploads, /srv/shop/db:/data/host] } } }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { compose: ann/shop, name: shop, services: { web: { mounts: [./uploads:/data/uploads, /srv/shop/db:/data/host] }, migrate: { kind: job, mounts: [/srv/shop/db:/data/host] } } }
   - { shoal: protect --import /srv/shop/db, in: ann/shop }

@@ -9,5 +9,5 @@ steps:
   - { shoal: stack rm shop, in: ann/shop }
   - { shoal: stack quota set shop --volume-size 4G, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }

@@ -4,7 +4,7 @@ seed: 1
 hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: { mounts: [./conf:/etc/app/conf, ./data/db:/data/db] } } }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { write: /data/db, stack: shop, service: web }
   - { edit: ./data/db/import, in: ann/shop, text: import }

@@ -3,7 +3,7 @@ seed: 1
 hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: { mounts: [./conf:/etc/app/conf] }, worker: { mounts: [./conf:/etc/app/conf] } } }
-  - { shoal: protect --size 512M, in: ann/shop }
+  - { shoal: protect --size 512M --no-rehearse, in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { edit: ./conf/main.conf, in: ann/shop, text: v2 }
   - { shoal: deploy, in: ann/shop }

@@ -4,7 +4,7 @@ seed: 1
 hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: { image: pulled, mounts: [./conf:/etc/app/conf] } } }
-  - { shoal: "protect --size 512M --updates *\t*\t*\t*\t* --min-age 0", in: ann/shop }
+  - { shoal: "protect --size 512M --no-rehearse --updates *\t*\t*\t*\t* --min-age 0", in: ann/shop }
   - { shoal: deploy, in: ann/shop }
   - { edit: ./conf/main.conf, in: ann/shop, text: two }
   - { shoal: deploy, in: ann/shop }
