@@ -113,8 +113,10 @@ export async function restoreRevision(
       throw new Exit(1, 'nothing was rolled back')
   }
   for (const name of skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
-  if (hasDeployments && isEmpty) await cancelDeployment(api, stack)
-  if (isEmpty) return
+  // The leader has to record that a later job stays. Otherwise the next deploy would run the revision's job on its data.
+  const isDone = isEmpty && !(isProject && hasDeployments && skipped.length > 0)
+  if (hasDeployments && isDone) await cancelDeployment(api, stack)
+  if (isDone) return
   if (!hasDeployments)
     return rollBackFromClient({ api, progress, flags: f, warn: context.warn }, { stack, plan, revision, services })
   const id = await startDeployment(api, stack, request, warn)

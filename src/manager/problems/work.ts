@@ -18,6 +18,7 @@ import {
 } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
 import { isOutage } from '../../common/rules/incidents.js'
+import { isOfProject } from '../../common/rules/listening.js'
 import { replacesData } from '../../common/rules/move-kind.js'
 import type { ProblemKind } from '../../common/rules/problem-kinds.js'
 import {
@@ -219,10 +220,18 @@ function* deploys(target: Target, { view, deployments }: Context): Iterable<Cand
       kind: 'deploy',
       message: `stack ${stack} is being ${isUndoing ? 'rolled back' : 'deployed'}`,
     } as const
+    // A crash loop is still reported for a while after its last exit.
+    const hasExitedOnlyBefore = (ms: number): boolean =>
+      target.is('crash_loop') &&
+      isOfProject(service.spec?.task) &&
+      !target.problem.shortage &&
+      view.tasksOfService(service.id).every((task) => clusterMs(task.meta?.createdAt) <= ms)
     if (!isDeploying(deployment)) {
+      const endedMs = changedMs(deployment)
+      if (state === DeploymentState.DEPLOYMENT_SUCCEEDED && hasExitedOnlyBefore(endedMs))
+        yield { ...work, message: `stack ${stack} has just been deployed`, deadlineMs: endedMs + RECOVERY_MAX_MS }
       const isGood = state === DeploymentState.DEPLOYMENT_SUCCEEDED || state === DeploymentState.DEPLOYMENT_ROLLED_BACK
-      if (isGood && target.is('domain_failing'))
-        yield { ...work, deadlineMs: deadlineAfter(changedMs(deployment), target) }
+      if (isGood && target.is('domain_failing')) yield { ...work, deadlineMs: deadlineAfter(endedMs, target) }
       continue
     }
     const steps = Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`))
@@ -231,7 +240,13 @@ function* deploys(target: Target, { view, deployments }: Context): Iterable<Cand
     if (!isChanged || service.updateStatus?.blockedReason) continue
     // A rollback ends the failures of the version that it replaces.
     const isUndone = isUndoing && step.state !== StepState.STEP_CONVERGED
-    if (isUndone ? target.is(SERVICE_KINDS, 'crash_loop', 'update_paused') : isStarting(target))
+    // A project's step fails at the first exit that counts, so those before it are part of the start.
+    const isAwaited = isOfProject(service.spec?.task) && step.state === StepState.STEP_APPLIED
+    const isInStart =
+      isStarting(target) ||
+      (isAwaited && (target.is('crash_loop') || target.problem.shortage === 'restarting')) ||
+      (step.state === StepState.STEP_CONVERGED && hasExitedOnlyBefore(changedMs(step)))
+    if (isUndone ? target.is(SERVICE_KINDS, 'crash_loop', 'update_paused') : isInStart)
       yield { ...work, deadlineMs: Math.max(changedMs(step), target.problem.progressMs ?? 0) + RECOVERY_MAX_MS }
   }
 }

@@ -201,6 +201,20 @@ testShop('data whose release is not recorded is restored with a warning', async 
 })
 
 testShop(
+  'a rollback across a release that has changed only the job keeps the earlier job from running',
+  async (t, shop) => {
+    const services = { ...SERVICES, migrate: { ...SERVICES.migrate, environment: ['V=2'] } }
+    const file = (all: object): string => JSON.stringify({ name: 'shop', services: all, volumes: { db: {} } })
+    shop.write({ 'compose.yaml': file(services) })
+    await shop.succeed('deploy --no-rehearse')
+    await shop.succeed('stack rollback --keep-data shop')
+    shop.write({ 'compose.yaml': file(SERVICES) })
+    await shop.succeed('deploy --no-rehearse --keep-data')
+    t.deepEqual(shop.runs, ['1', '2'])
+  },
+)
+
+testShop(
   'after an automatic rollback, scheduled updates wait until a deploy ends the problem',
   async (t, shop, sim) => {
     await shop.succeed('protect --updates *\t*\t*\t*\t* --min-age 0')

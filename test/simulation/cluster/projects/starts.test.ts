@@ -3,6 +3,7 @@ import test from 'ava'
 import { ReleaseState, ResponseCounts } from '#proto'
 import { activeCutover } from '../../../../src/manager/objects/index.js'
 import type { Behaviour, Container } from '../model/container.js'
+import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
@@ -55,8 +56,11 @@ test.serial('an exit does not count while a database that was restarted with it 
       if (version === '2' && isUp() && versionOf(sim.containers('shop_db')[0]!) === '1') return EXITS
       return isUp() && version !== 'crashes' ? undefined : EXITS
     })
+    await run(`alert add ops --webhook ${WEBHOOK_URL}`)
     const good = await run('deploy', '2')
     t.is(good.status, 0, good.output)
+    await sim.clock.sleep(60_000)
+    t.deepEqual(sim.receiver.notifications, [], 'those exits cause no alert')
     t.true(isUp() && sim.containers('shop_app').length === 1)
 
     const beganMs = sim.time.now
