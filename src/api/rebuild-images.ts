@@ -24,7 +24,7 @@ export async function rebuildImages(
     const { services } = image
     const users = services.length > 0 ? `service ${services.join(', ')}` : 'a rollback'
     const what = `image ${shownImage(image)} of ${users}`
-    const remedy = 'load it with "shoal load", or use "shoal service update --image"'
+    const remedy = 'load it with "shoal load", or deploy the service again'
     if (state === 'missing') report.warnings.push(`${what} has no backup, and no registry confirms it: ${remedy}`)
     if (state === 'failed') report.errors.push(`${what} was not restored: ${error}; ${remedy}`)
     const status = { loading: 'Loading the image', restored: 'Image restored', missing: '', failed: 'Failed' }[state]

@@ -407,6 +407,7 @@ const FOR_ADMINS: Rules = {
   'POST /shoal/domains/:name/renew': { audit: { action: 'domain renew' } },
   'POST /shoal/gateway/disable': { audit: { action: 'gateway disable' } },
   'POST /shoal/gateway/enable': { audit: { action: 'gateway enable', flags: gatewayFlags } },
+  'GET /shoal/gateway/dependent-domains': {},
   'GET /shoal/gateway/nodes/:name/logs': {},
   'GET /shoal/gateway/logs': {},
   'DELETE /shoal/services/:id/logs': { audit: { action: 'service purge-logs' } },

@@ -34,8 +34,14 @@ export function printableJson<T>(value: T): T {
   return Object.fromEntries(Object.entries(value).map(([k, v]) => [printable(k), printableJson(v)])) as T
 }
 
-/** The text with at most `lengthMax` characters, of which the last is "…" if some were cut off. */
-export function truncated(text: string, lengthMax: number): string {
+/** A longer word, in characters, is cut: it is a hash or an encoded value, or a text without spaces. */
+const WORD_LENGTH_MAX = 60
+
+/** Returns the text with at most `lengthMax` characters. If some were cut off, it ends with a whole word and "…". */
+export const truncated = (text: string, lengthMax: number): string => withWholeWords(text, clipped(text, lengthMax))
+
+/** As `truncated`, but it may end within a word, as a table's cell does. */
+export function clipped(text: string, lengthMax: number): string {
   if (text.length <= lengthMax) return text
   const characters = [...text]
   return characters.length <= lengthMax ? text : `${characters.slice(0, lengthMax - 1).join('')}…`
@@ -46,5 +52,13 @@ export function truncatedToBytes(text: string, bytesMax: number): string {
   const encoder = new TextEncoder()
   if (encoder.encode(text).length <= bytesMax) return text
   const { read } = encoder.encodeInto(text, new Uint8Array(bytesMax - encoder.encode('…').length))
-  return `${text.slice(0, read)}…`
+  return withWholeWords(text, `${text.slice(0, read)}…`)
+}
+
+/** Removes the part of a word at the end of `cut`, which is `text` or its start with an ellipsis. */
+function withWholeWords(text: string, cut: string): string {
+  if (cut === text) return text
+  const kept = cut.slice(0, -1)
+  const space = /\s/.test(text[kept.length]!) ? kept.length : Math.max(kept.lastIndexOf(' '), kept.lastIndexOf('\n'))
+  return space > 0 && kept.length - space <= WORD_LENGTH_MAX ? `${kept.slice(0, space).trimEnd()}…` : cut
 }

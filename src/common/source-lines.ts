@@ -1,4 +1,4 @@
-import { truncated } from './printable.js'
+import { clipped } from './printable.js'
 
 const LINES_AROUND = 2
 const LINE_LENGTH_MAX = 1000
@@ -14,7 +14,7 @@ export function markedLines(name: string, text: string, ranges: readonly { start
   const shown = lines.slice(first - 1, last).map((line, i) => {
     const number = first + i
     const isMeant = ranges.some((r) => r.start <= number && number <= r.end)
-    return `${String(number).padStart(4)} | ${isMeant ? '>>>' : '   '} ${truncated(line.slice(0, 2 * LINE_LENGTH_MAX).replace(/\r$/, ''), LINE_LENGTH_MAX)}\n`
+    return `${String(number).padStart(4)} | ${isMeant ? '>>>' : '   '} ${clipped(line.slice(0, 2 * LINE_LENGTH_MAX).replace(/\r$/, ''), LINE_LENGTH_MAX)}\n`
   })
   return `${name}:${ranges[0]!.start}\n${RULE}\n${shown.join('')}${RULE}\n`
 }

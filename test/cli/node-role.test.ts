@@ -28,7 +28,9 @@ async function history(t: ExecutionContext, command: string): Promise<string[]> 
     }
   }
   const server = createServer(({ method, url }, response) => {
-    const body = answer(method!, /\/nodes\/(\w+)/.exec(url!)?.[1])
+    const body = url!.includes('/dependent-domains')
+      ? { Domains: [] }
+      : answer(method!, /\/nodes\/(\w+)/.exec(url!)?.[1])
     response.setHeader('Content-Type', 'application/json').end(JSON.stringify(body))
   })
   const socket = join(dir, 'api.sock')

@@ -12,11 +12,13 @@ import {
   chooseSnapshot,
   imageRepository,
   isCombined,
+  isPlacementPending,
   misdatedWarnings,
   parseCredentials,
   parseKey,
   parseTargetUrl,
   prepareRebuild,
+  projectsLeftDown,
   stateRepository,
   volumeOfJob,
 } from '../../manager/index.js'
@@ -30,6 +32,10 @@ import { releaseChoiceFrom } from '../convert/release-choice.js'
 import { progress } from '../progress.js'
 import { bool, list, parseTimestamp, type Query, text } from '../query.js'
 import { rebuildImages } from '../rebuild-images.js'
+
+/** How long a rebuild waits for the new node to get absolute paths and restores, and how often it checks that, in ms. */
+const PLACEMENT_WAIT_MS = 15_000
+const PLACEMENT_POLL_MS = 200
 
 interface TargetBody {
   Name?: string
@@ -364,14 +370,24 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       for (const text of [...plan.warnings, ...images.warnings, ...images.errors])
         onProgress({ status: `WARNING: ${text}` })
       const errors = [...images.errors]
+      const down: string[] = []
       try {
+        const readView = async () => (await m.cluster.monitoring()?.status.read())?.store?.view
+        for (const deadlineMs = clock.monotonic() + PLACEMENT_WAIT_MS; clock.monotonic() < deadlineMs; ) {
+          const view = await readView()
+          if (view && !isPlacementPending(view)) break
+          await clock.sleep(PLACEMENT_POLL_MS, signal)
+        }
         await followRuns({ backups: manager(), clock, onProgress, signal }, plan.restores, (run) => run.nodeId === '')
-        if (plan.hasServices) onProgress({ status: 'The services are starting: "shoal status" shows when they run.' })
+        const view = await readView()
+        down.push(...(view ? projectsLeftDown(view, plan.withoutBackup) : []))
+        if (plan.hasServices && down.length === 0)
+          onProgress({ status: 'The services are starting: "shoal status" shows when they run.' })
+      } finally {
         if (plan.domains.length > 0 && !b.ReadOnly && !b.NoVolumes)
           onProgress({
             status: `Point these domains at this host, or at another node with the gateway: ${plan.domains.join(', ')}`,
           })
-      } finally {
         // A rebuild cannot be repeated, so this outlasts a failed restore and the client's connection.
         const follower = { onProgress, signal: new AbortController().signal }
         const older = await rebuildImages(backend, imageRepository(access), plan.olderImages, follower)
@@ -379,7 +395,8 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
         for (const text of older.errors) onProgress({ status: `WARNING: ${text}` })
         errors.push(...older.errors)
       }
-      if (errors.length > 0) throw unavailable('imagesNotRestored', errors.join('\n'))
+      if (errors.length > 0) throw unavailable('imagesNotRestored', [...errors, ...down].join('\n'))
+      if (down.length > 0) throw unavailable('projectsDown', `the swarm is rebuilt, but ${down.join('\n')}`)
     })
   })
 }

@@ -1,13 +1,14 @@
 import type { FastifyInstance } from 'fastify'
 import type { DnsSpec, GatewaySpec } from '#proto'
 import type { DomainFields, GatewayFields, WithOtherFields } from '../../common/api/filtered-json.js'
-import type { GatewayNodeJson } from '../../common/api/gateway.js'
+import type { DependentDomainsJson, GatewayNodeJson } from '../../common/api/gateway.js'
 import { invalid, notFound, rfc3339 } from '../../common/index.js'
 import { GATEWAY_NAME } from '../../common/rules/gateway.js'
 import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'
 import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { forward, versionPrefix } from '../node-proxy/forward.js'
+import { bool, list, type Query } from '../query.js'
 import { clientGone } from '../streams.js'
 
 /** Used only if a request gives an email address and no directory. */
@@ -93,6 +94,12 @@ export function registerGateway(app: FastifyInstance, m: ApiModules): void {
       throw caught
     })
     return reply
+  })
+
+  app.get('/shoal/gateway/dependent-domains', async ({ query }): Promise<DependentDomainsJson> => {
+    const change = { nodeIds: list(query as Query, 'node'), isDemotion: bool(query as Query, 'demote') }
+    const { names, target } = await gateway().dependentDomains(change)
+    return { Domains: names, Target: target }
   })
 
   app.get('/shoal/domains', async () => (await gateway().domains()).map((d) => domainJson(d, m.clock.now())))

@@ -9,7 +9,7 @@ import { isSystemPath, overlap } from '../../common/rules/mount-paths.js'
 import { summarizeTree } from '../../common/rules/volume-source.js'
 import { defaultLayerTool, LayerTool } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
-import { type Query, text } from '../query.js'
+import { bool, type Query, text } from '../query.js'
 
 /** Registers the routes. */
 export function registerNodeHostPaths(app: FastifyInstance, m: ApiModules): void {
@@ -20,6 +20,7 @@ export function registerNodeHostPaths(app: FastifyInstance, m: ApiModules): void
     })
     if (!stats?.isDirectory())
       return { Kind: !stats ? 'missing' : stats.isFile() ? 'file' : 'other', SizeBytes: stats?.size ?? 0 }
+    if (!bool(query as Query, 'size', true)) return { Kind: 'directory', SizeBytes: 0 }
     return { Kind: 'directory', SizeBytes: await new LayerTool(defaultLayerTool()).usage(await realpath(path)) }
   })
 

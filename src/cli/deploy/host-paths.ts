@@ -41,7 +41,8 @@ export const withPinnedNodes = (project: Project, pinned: ReadonlyMap<string, Pi
     const node = pinned.get(name)
     if (!node) return service
     const placement = service.deploy?.placement
-    const constraints = [...new Set([...(placement?.constraints ?? []), node.constraint])]
+    // The leader changes only the last constraint when another node takes over the paths, so a user's equal one stays too.
+    const constraints = [...new Set(placement?.constraints), node.constraint]
     return { ...service, deploy: { ...service.deploy, placement: { ...placement, constraints } } }
   })
 

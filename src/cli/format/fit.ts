@@ -1,4 +1,4 @@
-import { printable, truncated } from '../../common/printable.js'
+import { clipped, printable } from '../../common/printable.js'
 import { align, type ListFormat, NOTE, type Row } from './table.js'
 
 /** How a table shrinks on a narrow terminal. Other columns are never changed. */
@@ -50,7 +50,7 @@ export function fitTable(
     widths.set(widest[0], widest[1] - 1)
   }
 
-  const cells = lines([...widths.keys()], (text, column) => truncated(text, widths.get(column)!))
+  const cells = lines([...widths.keys()], (text, column) => clipped(text, widths.get(column)!))
   return align(cells, { least: 0, apart: GAP })
     .split('\n')
     .slice(0, -1)

@@ -19,6 +19,7 @@ import { capital, printTasks } from '../task-rows.js'
 import { registerAdd } from './add.js'
 import { demoteIfDown, selfLast, waitUntilDemoted } from './demote.js'
 import { finishDrain, moveVolumesFirst } from './drain.js'
+import { checkDomainsKeepGateway } from './gateway-nodes.js'
 import { prettyNode } from './pretty.js'
 import { registerWhatIf } from './what-if.js'
 
@@ -31,6 +32,7 @@ interface UpdateFlags {
   labelAdd?: string[]
   labelRm?: string[]
   role?: string
+  force?: boolean
   order?: string
   wait?: boolean
   moveVolumes?: boolean
@@ -40,6 +42,7 @@ interface UpdateFlags {
   manager?: string[]
 }
 
+const FORCE_DEMOTION = "demote a manager also if it is the last gateway in a domain's DNS records"
 const COLUMNS = {
   ID: 'ID',
   Self: '',
@@ -67,7 +70,7 @@ async function updateAddresses(cli: Cli, name: string, f: UpdateFlags): Promise<
   if (Object.values(query).every((v) => v === undefined)) return false
   if (name !== 'self')
     throw new Exit(1, `addresses can only be changed on the node itself; run there: shoal node update ... self`)
-  const others = [f.availability, f.labelAdd, f.labelRm, f.role, f.order, f.wait]
+  const others = [f.availability, f.labelAdd, f.labelRm, f.role, f.force, f.order, f.wait]
   if (others.some((v) => v !== undefined)) throw new Exit(1, 'address flags cannot be combined with other flags')
   const api = await cli.api()
   if (api.target.otherHosts) await selfId(api)
@@ -144,6 +147,14 @@ export function registerNode(parent: Command, cli: Cli): void {
     return n
   }
 
+  const checkDemotion = async (names: readonly string[], force: boolean | undefined): Promise<void> => {
+    const api = await cli.api()
+    // An unknown name is reported by the demotion itself.
+    const found = await Promise.all(names.map((name) => getNode(api, name).catch(() => null)))
+    const nodes = found.flatMap((node) => (node?.Spec.Role === 'manager' ? node : []))
+    await checkDomainsKeepGateway(api, cli, { nodes, demote: true, force })
+  }
+
   parent
     .command('update')
     .description('Update a node')
@@ -152,6 +163,7 @@ export function registerNode(parent: Command, cli: Cli): void {
     .option('--label-add <key=value>', 'add or change a label (repeatable)', collect)
     .option('--label-rm <key>', 'remove a label (repeatable)', collect)
     .option('--role <role>', 'role: worker or manager')
+    .option('--force', `with --role worker: ${FORCE_DEMOTION}`)
     .option('--order <order>', 'with drain: start-first (new tasks run before old ones stop) or stop-first')
     .option('--wait', 'with drain: wait until no tasks remain on the node, and an address job has withdrawn it')
     .option('--move-volumes', 'with drain: first move the volumes whose home is the node to other nodes')
@@ -161,6 +173,8 @@ export function registerNode(parent: Command, cli: Cli): void {
     .option('--manager <address>', 'self only: manager address, if none is reachable (repeatable)', collect)
     .action(async (name: string, f: UpdateFlags) => {
       if (await updateAddresses(cli, name, f)) return
+      if (f.role?.toLowerCase() === 'worker') await checkDemotion([name], f.force)
+      else if (f.force) throw new Exit(1, '--force requires --role worker')
       if (f.moveVolumes) await moveVolumesFirst(await cli.api(), cli, name, f.availability)
       const node = await change(name, (spec) => {
         if ((f.order || f.wait) && (f.availability ?? spec.Availability) !== 'drain')
@@ -184,27 +198,29 @@ export function registerNode(parent: Command, cli: Cli): void {
     ['promote', 'manager', 'promoted to a manager in the swarm.'],
     ['demote', 'worker', 'demoted in the swarm.'],
   ] as const) {
-    parent
+    const command = parent
       .command(verb)
       .description(`${capital(verb)} nodes`)
       .argument('<node...>')
-      .action(async (names: string[]) => {
-        const api = await cli.api()
-        for (const group of verb === 'demote' ? await selfLast(api, names) : [names]) {
-          const leaving: NodeJson[] = []
-          for (const name of group) {
-            const n = await getNode(api, name)
-            if (verb === 'demote' && n.ManagerStatus) leaving.push(n)
-            if (n.Spec.Role === role) {
-              cli.out(`Node ${n.ID} is already a ${role}.\n`)
-              continue
-            }
-            await change(name, (spec) => ({ ...spec, Role: role }))
-            cli.out(`${verb === 'promote' ? 'Node' : 'Manager'} ${name} ${done}\n`)
+    if (verb === 'demote') command.option('-f, --force', FORCE_DEMOTION)
+    command.action(async (names: string[], f: { force?: boolean }) => {
+      const api = await cli.api()
+      if (verb === 'demote') await checkDemotion(names, f.force)
+      for (const group of verb === 'demote' ? await selfLast(api, names) : [names]) {
+        const leaving: NodeJson[] = []
+        for (const name of group) {
+          const n = await getNode(api, name)
+          if (verb === 'demote' && n.ManagerStatus) leaving.push(n)
+          if (n.Spec.Role === role) {
+            cli.out(`Node ${n.ID} is already a ${role}.\n`)
+            continue
           }
-          for (const n of leaving) await waitUntilDemoted(api, cli, n)
+          await change(name, (spec) => ({ ...spec, Role: role }))
+          cli.out(`${verb === 'promote' ? 'Node' : 'Manager'} ${name} ${done}\n`)
         }
-      })
+        for (const n of leaving) await waitUntilDemoted(api, cli, n)
+      }
+    })
   }
 
   parent
@@ -212,11 +228,16 @@ export function registerNode(parent: Command, cli: Cli): void {
     .alias('remove')
     .description('Remove nodes from the swarm')
     .argument('<node...>')
-    .option('-f, --force', 'force removal of a node that is not down, or of a manager that is down')
+    .option(
+      '-f, --force',
+      "force removal of a node that is not down, a manager that is down, or a domain's last gateway",
+    )
     .action(async (names: string[], f: { force?: boolean }) => {
       const api = await cli.api()
       await forEach(cli, names, async (name) => {
-        for (const { ID } of await findNodes(api, name, 'down')) {
+        const nodes = await findNodes(api, name, 'down')
+        await checkDomainsKeepGateway(api, cli, { nodes, demote: false, force: f.force })
+        for (const { ID } of nodes) {
           const path = `/nodes/${ID}`
           if (f.force) await demoteIfDown(api, cli, path, () => change(ID, (spec) => ({ ...spec, Role: 'worker' })))
           await api.delete(path, { force: f.force ?? false })

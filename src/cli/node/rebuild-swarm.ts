@@ -127,7 +127,7 @@ async function rebuildOverSsh(cli: Cli, name: string, request: RebuildRequest, f
   } catch (e) {
     const swarmId = await readSwarmId(host).catch(() => undefined)
     if (swarmId === undefined) throw new Exit(1, `${name}: ${(e as Error).message}\n${RESUME}`)
-    // The swarm exists, and only a volume or an image has not been restored. The operator needs the context to see why.
+    // The swarm exists, and only a volume, an image or a project has not returned. The operator needs the context to see why.
     await saveContext(cli, host, swarmId, f).catch(({ message }: Error) => cli.err(`WARNING: ${message}\n`))
     throw e
   }

@@ -5,6 +5,7 @@ import type { TimelineJson } from '../../common/api/timeline.js'
 import type { Clock } from '../../common/clock.js'
 import { withDistinctErrors } from '../../common/log-excerpt.js'
 import { printable } from '../../common/printable.js'
+import { isToleratedError } from '../../common/rules/service-condition.js'
 import type { Api } from '../api.js'
 import { Poller } from '../polling.js'
 import { printableExcerpt, quotedLog, taskLogExcerpt } from '../task-log.js'
@@ -41,6 +42,8 @@ export class StepLogs {
   /** The exits with different errors of each failed service, oldest first. */
   readonly #exits = new Map<string, readonly TaskExit[]>()
   readonly #failed = new Set<string>()
+  /** The tasks whose exits have not counted, since another service was starting. */
+  readonly #toleratedIds = new Set<string>()
   #failedOnCopy: string[] = []
   #readMs: number | null = null
 
@@ -73,6 +76,11 @@ export class StepLogs {
           .map((step) => step.Name),
       )
     }
+    const tolerated = Services.filter(
+      (step) => !this.#failed.has(step.Name) && isToleratedError(step.Condition?.LastError ?? ''),
+    )
+    for (const { Name } of tolerated.slice(0, SERVICES_MAX))
+      for (const task of (await this.#tasksOf(Name)).filter(hasExited)) this.#toleratedIds.add(task.ID)
     await Promise.all(names.map((name) => this.#read(name, sinceMs)))
   }
 
@@ -106,13 +114,29 @@ export class StepLogs {
     return `\n${lines.join('\n')}${LOG_COMMAND_PREFIX}${command}`
   }
 
-  async #read(service: string, sinceMs: number): Promise<void> {
-    const poller = new Poller(this.api, () => {}, this.clock, LIST_TIMEOUT_MS)
+  #poller(): Poller {
+    return new Poller(this.api, () => {}, this.clock, LIST_TIMEOUT_MS)
+  }
+
+  #tasksOf(service: string): Promise<TaskJson[]> {
     // The service may be gone. The deploy's result does not depend on its log.
-    const tasks = await poller.get<TaskJson[]>('/tasks', { filters: { service: [service] } }).catch(() => [])
+    return this.#poller()
+      .get<TaskJson[]>('/tasks', { filters: { service: [service] } })
+      .catch(() => [])
+  }
+
+  async #read(service: string, sinceMs: number): Promise<void> {
+    const tasks = await this.#tasksOf(service)
     if (this.#failed.has(service)) {
-      const [listed, kept] = await Promise.all([this.#listedExits(tasks, sinceMs), keptExits(poller, service, sinceMs)])
-      const exits = [...listed, ...kept.filter(({ taskId }) => !listed.some((exit) => exit.taskId === taskId))]
+      const [listed, kept] = await Promise.all([
+        this.#listedExits(
+          tasks.filter(({ ID }) => !this.#toleratedIds.has(ID)),
+          sinceMs,
+        ),
+        keptExits(this.#poller(), service, sinceMs),
+      ])
+      const skipped = new Set([...this.#toleratedIds, ...listed.map(({ taskId }) => taskId)])
+      const exits = [...listed, ...kept.filter(({ taskId }) => !skipped.has(taskId))]
       const distinct = withDistinctErrors(
         exits.sort((a, b) => a.timeMs - b.timeMs),
         ({ lines }) => lines,

@@ -20,3 +20,11 @@ export interface GatewayNodeJson {
   readonly PublicAddresses?: readonly string[]
   readonly AddressState?: AddressState
 }
+
+/** The response of `GET /shoal/gateway/dependent-domains`. */
+export interface DependentDomainsJson {
+  /** The domains that would resolve to no gateway any more. */
+  readonly Domains: readonly string[]
+  /** Where their records should point: "a gateway: 192.0.2.1 (m1)". */
+  readonly Target: string
+}

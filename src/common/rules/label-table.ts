@@ -380,6 +380,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'The addresses that an [address job](address-jobs.md#addresses) publishes for this gateway',
     usage: { default: "the node's address, if it is public", example: '203.0.113.7,2001:db8::7' },
   },
+  'shoal.replaces': {
+    places: ['node'],
+    role: 'admin',
+    meaning:
+      'The host names of lost nodes whose [absolute paths](projects.md#absolute-paths) this node takes over. The leader then removes the label',
+    usage: { default: 'none', example: 'db1,db2' },
+  },
   'shoal.rebalance': {
     places: ['service'],
     role: 'deployer',

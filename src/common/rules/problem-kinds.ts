@@ -554,6 +554,13 @@ const DEFINITIONS = {
       'A quarter or more of its responses have a status 5xx, it answers no request, its `shoal.domain.check` fails, or a [hold](holds.md) lasts over 15 s',
     remedy: "Check that the service listens on 0.0.0.0 and the route's port. See `shoal service logs SERVICE`",
   },
+  domain_dns_stale: {
+    subjects: ['domain'],
+    severity: 'critical',
+    isOutage: true,
+    meaning: 'It used to resolve to a gateway, and now [resolves only to former gateways](gateway.md#dns-records)',
+    remedy: 'Point its DNS records to a gateway that `shoal gateway ls` shows',
+  },
   certificate_failed: {
     subjects: ['domain'],
     severity: 'warning',
@@ -688,6 +695,14 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning: 'A [sealed copy](copies.md) has no services, or its removal cannot go on',
     remedy: 'Deploy it again with `--copy-of`, or remove it with `shoal stack rm --volumes STACK`',
+  },
+  project_node_missing: {
+    subjects: ['stack'],
+    severity: 'critical',
+    meaning:
+      "The node with a project's [absolute paths](projects.md#absolute-paths) has left, or since a rebuild no node meets a service's constraints",
+    remedy:
+      'Put the files on another node, and run `shoal node update --label-add shoal.replaces=NAME NODE`. For constraints, label a node or change them',
   },
   protection_pending: {
     subjects: ['stack'],

@@ -82,3 +82,10 @@ export const activityText = (counts: Readonly<Record<string, number>>): string =
     .filter(([state]) => counts[state])
     .map(([state, text]) => `${counts[state]} ${counts[state] === 1 ? 'task is' : 'tasks are'} ${text}`)
     .join('; ')
+
+/** Returns the `lastError` of an exit that a deploy tolerates, since the service `starting` was not ready. */
+export const toleratedError = (error: string, starting: string): string =>
+  `${error}; it is restarted while ${starting} is starting`
+
+export const isToleratedError = (lastError: string): boolean =>
+  /; it is restarted while \S+ is starting$/.test(lastError)

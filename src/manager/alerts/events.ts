@@ -1,5 +1,6 @@
 // The events that follow from a change of the firing alerts: one for each problem in JSON, one for each incident in chat. Pure.
 import { type Alert, AlertAudience, AlertEvent, type AlertState, type Incident, type Timestamp } from '#proto'
+import { truncated, truncatedToBytes } from '../../common/printable.js'
 import {
   groupIntoIncidents,
   isOutage,
@@ -13,7 +14,6 @@ import { isDown, summaryLines } from '../problems/index.js'
 import { type AnnouncedIncident, actionText, beginningText, indented, recoveryText } from './incident-text.js'
 import { eventText, subjectOf } from './message.js'
 import { EVENT_BYTES_MAX, ROOT_CAUSE_LENGTH_MAX } from './options.js'
-import { shortText, shortTextInBytes } from './shorten.js'
 
 const REMINDER_PREFIX = 'Still down: '
 
@@ -164,12 +164,12 @@ function outageSummary(incident: Incident): string[] {
 
 const shortAlert = (alert: Alert): Alert => ({
   ...alert,
-  cause: shortText(alert.cause, ROOT_CAUSE_LENGTH_MAX),
+  cause: truncated(alert.cause, ROOT_CAUSE_LENGTH_MAX),
   remedy: '',
 })
 
 const textEvent = (event: Partial<AlertEvent>, text: string): AlertEvent =>
-  AlertEvent.create({ ...event, alert: shortAlert(event.alert!), text: shortTextInBytes(text, EVENT_BYTES_MAX) })
+  AlertEvent.create({ ...event, alert: shortAlert(event.alert!), text: truncatedToBytes(text, EVENT_BYTES_MAX) })
 
 const withLines = (event: AlertEvent, lines: readonly string[]): AlertEvent =>
   lines.length > 0 ? textEvent(event, [eventText(event), ...lines].join('\n')) : event

@@ -1,5 +1,6 @@
 // What a chat message says about an incident. Pure.
 import type { Alert } from '#proto'
+import { truncated } from '../../common/printable.js'
 import {
   type IncidentItem,
   type IncidentOf,
@@ -12,7 +13,6 @@ import {
 } from '../../common/rules/incidents.js'
 import { RECOVERY_MAX_MS } from '../problems/index.js'
 import { INCIDENT_BYTES_MAX } from './options.js'
-import { shortText } from './shorten.js'
 
 /** How many characters of their causes the further problems of an incident keep. */
 const DETAIL_LENGTH_MAX = 160
@@ -72,4 +72,4 @@ function withProblems(head: readonly string[], problems: readonly Announced[], i
 
 /** Never ends within a command, since a part of one can be another valid command. */
 const shortCause = (cause: string): string =>
-  cause.length > DETAIL_LENGTH_MAX ? shortText(cause, DETAIL_LENGTH_MAX).replace(/`shoal[^`]*$/, '…') : cause
+  cause.length > DETAIL_LENGTH_MAX ? truncated(cause, DETAIL_LENGTH_MAX).replace(/`shoal[^`]*$/, '…') : cause

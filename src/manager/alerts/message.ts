@@ -1,9 +1,8 @@
 import { type Alert, type AlertEvent, AlertFormat, type AlertReceiver, type EmailSettings } from '#proto'
 import { humanDuration, timeText } from '../../common/index.js'
-import { printable } from '../../common/printable.js'
+import { printable, truncated } from '../../common/printable.js'
 import { type IncidentItem, problemText } from '../../common/rules/incidents.js'
 import { millis } from '../objects/index.js'
-import { shortText } from './shorten.js'
 
 /** The size of a message's text in bytes. ntfy turns a body of more than 4096 into an attachment. */
 const TEXT_BYTES_MAX = 3600
@@ -100,7 +99,7 @@ export const eventsInMessage = (receiver: AlertReceiver, { events }: Notificatio
 
 /** The event with as little text as still names the problem. */
 export const shortened = ({ alert, resolvedAt }: NotifiedEvent): NotifiedEvent => ({
-  alert: alert && { ...alert, cause: shortText(alert.cause, SHORT_CAUSE_LENGTH), remedy: 'see shoal status' },
+  alert: alert && { ...alert, cause: truncated(alert.cause, SHORT_CAUSE_LENGTH), remedy: 'see shoal status' },
   resolvedAt,
 })
 
@@ -110,10 +109,7 @@ export function requestFor(receiver: AlertReceiver, notification: Notification):
   if (!email) return webhookRequest(receiver, notification)
   const body = textOf(notification, PLAIN)
   // A command that is cut off can be another valid command.
-  const summary = shortText(printable(body.split('\n')[0]!), SUBJECT_SUMMARY_LENGTH).replace(
-    /`?\bshoal(?: .*)?\u2026$/,
-    '…',
-  )
+  const summary = printable(body.split('\n')[0]!, SUBJECT_SUMMARY_LENGTH).replace(/`?\bshoal(?: .*)?\u2026$/, '…')
   const events = notification.events.map(({ sequence, alert }) => [sequence, alert?.key, alert?.since])
   return {
     url: email.serverUrl,
@@ -222,7 +218,7 @@ function eventLines(events: readonly NotifiedEvent[], format: TextFormat): strin
   for (const event of events) {
     let text = eventText(event)
     while (format.sizeOf(format.escape(text)) >= format.sizeMax)
-      text = shortText(text, Math.floor([...text].length * 0.9))
+      text = truncated(text, Math.floor([...text].length * 0.9))
     const line = format.escape(text)
     size += format.sizeOf(line) + 1
     if (size > format.sizeMax) break

@@ -10,7 +10,7 @@ import {
   type Incident,
   type Timestamp,
 } from '#proto'
-import { printable } from '../../common/printable.js'
+import { printable, truncatedToBytes } from '../../common/printable.js'
 import { isNotice } from '../../common/rules/incidents.js'
 import { timestamp } from '../objects/index.js'
 import type { ActiveProblem } from '../problems/index.js'
@@ -24,7 +24,6 @@ import {
   REMEDY_BYTES_MAX,
   TITLE_LENGTH_MAX,
 } from './options.js'
-import { shortText, shortTextInBytes } from './shorten.js'
 
 const ID = 'alerts'
 
@@ -57,8 +56,8 @@ export const alertOf = (p: ActiveProblem): Alert =>
     subjectType: p.subject.type,
     subjectName: printable(p.subject.name, NAME_LENGTH_MAX),
     subjectTitle: printable(p.subject.title ?? '', TITLE_LENGTH_MAX),
-    cause: shortText(printable(p.cause), CAUSE_LENGTH_MAX),
-    remedy: shortTextInBytes(printable(p.remedy), REMEDY_BYTES_MAX),
+    cause: printable(p.cause, CAUSE_LENGTH_MAX),
+    remedy: truncatedToBytes(printable(p.remedy), REMEDY_BYTES_MAX),
     since: timestamp(p.sinceMs),
     severity: p.severity,
     incidentKey: p.incidentKey,

@@ -9,6 +9,7 @@ export { backupId, chooseSnapshot, needsNewBackup, shortId, stateJobId, volumeOf
 export { misdatedWarnings } from './order.js'
 export { checkOtherClusters } from './other-clusters.js'
 export { prepareRebuild } from './rebuild.js'
+export { isPlacementPending, projectsLeftDown } from './rebuilt-projects.js'
 export { shrinkageRemedy, shrinkageText } from './shrinkage.js'
 export { type Backup, type BackupManifest, readBackup, writeBackup } from './swarm-backup-file.js'
 export { type RestoredManager, type RestoreOptions, restoreManager } from './swarm-restore.js'

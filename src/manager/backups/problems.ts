@@ -3,7 +3,8 @@ import { timeText } from '../../common/index.js'
 import { discarding, type RemedyStep, remedy, step } from '../../common/rules/remedy.js'
 import { lastBackupOf, millis, restorableBackupOf } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
-import { nodeFailure, serviceOutage } from '../problems/problem-key.js'
+import { restoreObstacle } from '../problems/missing-nodes.js'
+import { nodeFailure, problemKey, serviceOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
 import { homeName } from '../volume-model/index.js'
 import { isPartlyLoaded, outstandingRestore } from './failed-restores.js'
@@ -31,7 +32,7 @@ export const backupProblems: ProblemRule = (view, nowMs) => {
       ['backup_failed', 'backup_unreliable'].includes(kind) &&
       (replicaWithLaterBackup(catalog.index, volume ?? '', sinceMs) !== null ||
         (last !== job.lastBackup && millis(last!.ended) > (sinceMs ?? 0)))
-    const problems = [ofRuns ? withCauses(ofRuns, job, catalog) : [], outstanding, dataProblems(job, nowMs)]
+    const problems = [ofRuns ? withCauses(ofRuns, job, { view, catalog }) : [], outstanding, dataProblems(job, nowMs)]
       .flat()
       .filter((p) => !isSuperseded(p))
     if (problems.length === 0 || volume === null || job.schedule || job.error !== '') return problems
@@ -56,7 +57,11 @@ function reportedRuns(view: ReadView, job: BackupJob): BackupRun[] {
 }
 
 /** A run fails with its node, or cannot begin without the one that has the data. A restore may keep services down. */
-function withCauses(problem: Problem, job: BackupJob, catalog: VolumeCatalog): Problem {
+function withCauses(
+  problem: Problem,
+  job: BackupJob,
+  { view, catalog }: { readonly view: ReadView; readonly catalog: VolumeCatalog },
+): Problem {
   const volume = volumeOfJob(job.id)
   const nodeIds = [
     ...job.runs.slice(-2).map((run) => run.nodeId),
@@ -67,6 +72,10 @@ function withCauses(problem: Problem, job: BackupJob, catalog: VolumeCatalog): P
   const aliases = users.map(({ service }) => serviceOutage(service.spec?.annotations?.name ?? ''))
   // The restore that replaces a lost host can fail for its own reasons.
   const causes = problem.kind.startsWith('restore_') ? job.runs.slice(-1).map((run) => run.nodeId) : nodeIds
+  // A restore on another node would leave the services down.
+  const missing = problem.kind === 'restore_waiting' && restoreObstacle(view, catalog.index, problem.subject.name)
+  if (missing)
+    return { ...problem, remedy: missing.remedy, remedySteps: missing.remedySteps, causedBy: [problemKey(missing)] }
   return { ...problem, causedBy: causes.flatMap(nodeFailure), aliases }
 }
 

@@ -204,6 +204,7 @@ const asDown = (node: Node): Node => ({
     ...node.status,
     state: NodeState.NODE_DOWN,
     message: 'the swarm was rebuilt from a backup',
+    isLostInRebuild: true,
   }),
 })
 

@@ -34,6 +34,8 @@ export function sealRehearsal(state: StoreSnapshot): { state: StoreSnapshot; war
       })),
       // A heartbeat of the rehearsal would hide an outage of production.
       alertStates: state.alertStates.map((alerts) => ({ ...alerts, receivers: [], queue: [] })),
+      // DNS is meant to point to production.
+      domains: state.domains.map((domain) => ({ ...domain, records: null })),
       services: withAddressJobsStopped(state.services).map((service) =>
         stopped.includes(service) ? { ...service, halt: Halt.create({ all: true }) } : service,
       ),

@@ -62,7 +62,7 @@ export class NodeControl {
         if (member && !this.raft.canRemove(member.raftId))
           throw refused('quorumLoss', `${QUORUM_LOSS}${this.#quorumRemedy(managers)}`, { node: node.id })
       }
-      for (const admission of this.admissions) admission.validateNode?.(node, { ...node, spec })
+      for (const admission of this.admissions) admission.validateNode?.(node, { ...node, spec }, tx)
       const isPromoted = node.spec?.desiredRole !== NodeRole.MANAGER && spec.desiredRole === NodeRole.MANAGER
       if (isPromoted) checkPromotion(node)
       if (isPromoted && node.description) requireStoredFeatures(tx, hostnameOf(node), node.description.features)

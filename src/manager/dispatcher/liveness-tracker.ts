@@ -284,7 +284,7 @@ export class NodeLivenessTracker implements ReportReceiver {
       unresponsiveSince,
     }
     if (p.health === 'down') return { ...status, state: NodeState.NODE_DOWN, message: HEARTBEAT_FAILURE }
-    if (p.sessionId !== '') return { ...status, state: NodeState.NODE_READY, message: '' }
+    if (p.sessionId !== '') return { ...status, state: NodeState.NODE_READY, message: '', isLostInRebuild: false }
     return stored.state === NodeState.NODE_READY
       ? { ...status, state: NodeState.NODE_UNKNOWN, message: LEADERSHIP_CHANGE }
       : status

@@ -21,7 +21,7 @@ import type { Clock, Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { SegmentStore } from '../history/index.js'
 import type { LeaderCallModules } from '../leader/index.js'
-import type { DnsSolver, Probe } from '../objects/index.js'
+import type { DnsSolver, Lookup, Probe } from '../objects/index.js'
 import type { ClusterStatus, ProblemRule } from '../problems/contract.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
@@ -49,7 +49,7 @@ export interface Admission {
   validatePayload?(view: ReadView, kind: 'secret' | 'config', object: Secret | Config, nowMs: number): void
   validatePayloadRemoval?(view: ReadView, kind: 'secret' | 'config', name: string): void
   /** Checks an update of a node's spec. */
-  validateNode?(old: Node, next: Node): void
+  validateNode?(old: Node, next: Node, view: ReadView): void
   /** Not called for a forced removal. */
   validateNodeRemoval?(view: ReadView, node: Node): void
 }
@@ -141,7 +141,12 @@ export interface LoopModules {
   readonly newId: () => string
   /** Replaces the checks of domains, the connections to ACME servers, and lego. */
   readonly acme?:
-    | { readonly probe: Probe; readonly createAgent: (ca: string) => Dispatcher; readonly solver?: DnsSolver }
+    | {
+        readonly probe: Probe
+        readonly lookup: Lookup
+        readonly createAgent: (ca: string) => Dispatcher
+        readonly solver?: DnsSolver
+      }
     | undefined
   /** Whether the node has a session with some manager. */
   readonly isConnected: (nodeId: string) => boolean

@@ -9,6 +9,7 @@ import { admitAddressJob, admitPublicAddress } from './address-admission.js'
 import { addressProblems } from './address-problems.js'
 import { AddressReconciler } from './address-reconciler.js'
 import { DnsChecks, LegoMonitor } from './dns-checks.js'
+import { recordProblems } from './domain-records.js'
 import { failingDomainProblems } from './failing-domains.js'
 import { GatewayControl } from './gateway-control.js'
 import { admitHold, holdProblems } from './hold-checks.js'
@@ -16,8 +17,9 @@ import { HoldReconciler } from './hold-reconciler.js'
 import { CertificateIssuer } from './issuer.js'
 import { Lego } from './lego.js'
 import { gatewayProblems } from './problems.js'
-import { probeDomain } from './reachability.js'
+import { SYSTEM_DNS } from './reachability.js'
 import { DomainReconciler } from './reconciler.js'
+import { RecordMonitor } from './record-monitor.js'
 import {
   admitDomains,
   checkFileRemoval,
@@ -48,7 +50,7 @@ export const gateway: Feature<GatewayControl> = {
       checkFileRemoval(view, kind, name)
     },
   },
-  problems: [gatewayProblems, failingDomainProblems, releaseProblems, addressProblems, holdProblems],
+  problems: [gatewayProblems, recordProblems, failingDomainProblems, releaseProblems, addressProblems, holdProblems],
   api: {
     service: Gateway,
     create: (modules) => new GatewayControl(modules, new DnsChecks({ ...modules, solver: solverOf(modules) })),
@@ -59,13 +61,14 @@ export const gateway: Feature<GatewayControl> = {
       new DomainReconciler(modules),
       new CertificateIssuer({
         ...modules,
-        probe: probeDomain,
+        probe: SYSTEM_DNS.probe,
         createAgent: createAcmeAgent,
         ...given.acme,
         solver: solverOf(modules),
       }),
       new HoldReconciler(forComponent(given, 'holds')),
       new AddressReconciler(forComponent(given, 'addresses')),
+      new RecordMonitor(given.acme ?? SYSTEM_DNS, modules),
       new LegoMonitor(dnsChecks!, modules),
     ]
   },

@@ -29,7 +29,8 @@ import { internalSuffixes, normalName, quoted, secretOf } from './labels.js'
 import { ensureGatewayNetwork } from './network.js'
 import { ENABLE_TIMEOUT_MS } from './options.js'
 import { canHandOverPorts, isGatewayPort } from './port-holders.js'
-import { probeDomain } from './reachability.js'
+import { type DnsClient, probedName, SYSTEM_DNS } from './reachability.js'
+import { type DependentDomains, dependentDomains, type NodeChange } from './record-monitor.js'
 import { RoutingTable, serviceName } from './routing-table.js'
 import { certificateOwner, isManaged, renewalRefusal, sourceFor } from './schedule.js'
 import { normalizeGatewaySpec } from './settings.js'
@@ -54,6 +55,8 @@ export interface GatewayControlModules extends LeaderCallModules {
   readonly clock: Clock
   /** Resolves when this manager's store has everything that was committed before the call. */
   readonly readBarrier: () => Promise<void>
+  /** Replaces the lookups and checks of domains. */
+  readonly acme?: DnsClient | undefined
 }
 
 /** Changes the gateway's settings through the leader, and reports on gateways and domains from this manager's store. */
@@ -127,14 +130,18 @@ export class GatewayControl {
   async explain(name: string): Promise<DomainExplanation> {
     const view = await this.#view()
     const domain = findDomain(view, name)
-    // Any name that a wildcard matches shows its DNS records.
-    const probed = domain.id.replace('*', 'shoal-check')
+    const { probe } = this.modules.acme ?? SYSTEM_DNS
     return explainDomain(
       view,
       domain,
       this.modules.store.now(),
-      await probeDomain(probed, view.cluster()?.gateway?.spec?.resolvers ?? []),
+      await probe(probedName(domain.id), view.cluster()?.gateway?.spec?.resolvers ?? []),
     )
+  }
+
+  /** Finds the domains whose last gateway a change would take away, by what DNS answers this manager now. */
+  async dependentDomains(change: NodeChange): Promise<DependentDomains> {
+    return dependentDomains(this.modules.acme ?? SYSTEM_DNS, await this.#view(), change)
   }
 
   /** Has a certificate ordered now. @throws notFound; conflict if that is impossible, or risks the CA's rate limits */

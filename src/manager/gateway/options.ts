@@ -56,6 +56,12 @@ export const CHECK_RETRY_MS = 2_000
 /** The interval between checks after a failed order, in ms. The order is retried as soon as one passes. */
 export const RECHECK_MS = MINUTE_MS
 
+/** The interval between lookups of the domains' A and AAAA records, in ms, and how many run at a time. */
+export const LOOKUP_INTERVAL_MS = MINUTE_MS
+export const LOOKUPS_MAX = 16
+/** How many addresses of former gateways are remembered. */
+export const FORMER_ADDRESSES_MAX = 256
+
 /** How many orders use DNS-01 at a time. Some providers replace all TXT records of a name, or the whole zone. */
 export const DNS_ORDERS_MAX = 1
 /** The time between two tests of a DNS provider's secret that does not work, in ms. */

@@ -3,7 +3,7 @@ import { Resolver } from 'node:dns/promises'
 import { get } from 'node:http'
 import { connectionFailure } from '../../common/index.js'
 import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
-import type { Probe, Reachability } from '../objects/index.js'
+import type { Lookup, Probe, Reachability } from '../objects/index.js'
 import { CHECK_TIMEOUT_MS, CHECKED_ADDRESSES_MAX } from './options.js'
 
 const RESPONSE_BYTES_MAX = 1024
@@ -13,17 +13,41 @@ export type { Probe, Reachability }
 /** What a gateway puts into its health responses. Unlike the node's id, it is of no use to the public. */
 export const healthIdOf = (nodeId: string): string => createHash('sha256').update(nodeId).digest('hex').slice(0, 16)
 
-/** Asks DNS itself: a CA does not see /etc/hosts, and getaddrinfo would occupy the threads that write the Raft log. */
+/** Returns the name by which a domain is looked up. Any name that a wildcard matches has its DNS records. */
+export const probedName = (domain: string): string => domain.replace('*', 'shoal-check')
+
+/** Resolves a name, and requests the health endpoint at each of its addresses. */
 export async function probeDomain(name: string, resolvers: readonly string[], port = 80): Promise<Reachability> {
+  const { found, failure } = await resolveName(name, resolvers)
+  if (found.length > 0)
+    return { dnsError: '', addresses: await Promise.all(found.map((address) => askHealth(name, address, port))) }
+  return { dnsError: failure ? `the DNS lookup failed (${failure})` : 'it has no A or AAAA record', addresses: [] }
+}
+
+const lookUpDomain: Lookup = async (name, resolvers) => {
+  const { found, failure } = await resolveName(name, resolvers)
+  return failure ? null : found
+}
+
+/** The requests by which a manager finds out where a name leads. */
+export interface DnsClient {
+  readonly lookup: Lookup
+  readonly probe: Probe
+}
+
+export const SYSTEM_DNS: DnsClient = { lookup: lookUpDomain, probe: probeDomain }
+
+/** Asks DNS itself: a CA does not see /etc/hosts, and getaddrinfo would occupy the threads that write the Raft log. */
+async function resolveName(
+  name: string,
+  resolvers: readonly string[],
+): Promise<{ found: string[]; failure: string | undefined }> {
   const resolver = new Resolver({ timeout: CHECK_TIMEOUT_MS, tries: 1 })
   if (resolvers.length > 0) resolver.setServers(resolvers)
   const answers = await Promise.allSettled([resolver.resolve6(name), resolver.resolve4(name)])
   const found = answers.flatMap((a) => (a.status === 'fulfilled' ? a.value.slice(0, CHECKED_ADDRESSES_MAX) : []))
-  if (found.length > 0)
-    return { dnsError: '', addresses: await Promise.all(found.map((address) => askHealth(name, address, port))) }
   const codes = answers.flatMap((a) => (a.status === 'rejected' ? [(a.reason as NodeJS.ErrnoException).code] : []))
-  const failure = codes.find((code) => code !== 'ENOTFOUND' && code !== 'ENODATA')
-  return { dnsError: failure ? `the DNS lookup failed (${failure})` : 'it has no A or AAAA record', addresses: [] }
+  return { found, failure: codes.find((code) => code !== 'ENOTFOUND' && code !== 'ENODATA') }
 }
 
 function askHealth(name: string, address: string, port: number): Promise<Reachability['addresses'][number]> {

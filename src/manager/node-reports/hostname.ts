@@ -2,6 +2,7 @@ import { type Node, RejectedReport } from '#proto'
 import { equal, isManager } from '../objects/index.js'
 import { parseConstraint } from '../placement/index.js'
 import type { ReadView } from '../store/index.js'
+import { pathBindings } from '../volume-model/index.js'
 
 /** The node label by which an operator confirms a worker's new host name. */
 export const HOSTNAME_LABEL = 'shoal.hostname'
@@ -21,6 +22,8 @@ export function renameObjection(view: ReadView, node: Node, hostname: string): s
     .list('node')
     .find(({ id, description }) => id !== node.id && description && isSameName(description.hostname, hostname))
   if (owner) return `node ${owner.id} has that name`
+  const binding = pathBindings(view).find((other) => other.nodeId !== node.id && isSameName(other.hostname, hostname))
+  if (binding) return `it would then take over the absolute paths of project ${binding.stack}`
 
   const isGained = (text: string): boolean => {
     const constraint = parseConstraint(text)

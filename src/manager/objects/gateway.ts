@@ -29,6 +29,9 @@ export interface Reachability {
 /** Finds out how a CA would reach the name. `resolvers`: the DNS servers to ask; none for the host's. Never rejects. */
 export type Probe = (name: string, resolvers: readonly string[]) => Promise<Reachability>
 
+/** Returns the A and AAAA records of a name, or null if the lookup has failed. Never rejects. */
+export type Lookup = (name: string, resolvers: readonly string[]) => Promise<readonly string[] | null>
+
 /** One of lego's DNS providers, with its settings. */
 export interface DnsProvider {
   readonly name: string

@@ -12,6 +12,7 @@ import {
   type ConditionReason,
   type ServiceCondition,
   stateOfReason,
+  toleratedError,
 } from '../../common/rules/service-condition.js'
 import { awaitsResponse, isStartingUp, isStartupOverdue, startupText } from '../../common/rules/startup.js'
 import { awaitsAddresses, isAddressJob } from './address-job.js'
@@ -222,8 +223,7 @@ class SlotSummary {
     const error = failed ? errorOf(failed) || 'its task has failed' : ''
     const failures = next?.earlierFailures ?? (failed ? failuresInRow(failed) : 0)
     const starting = failures > 0 && excusingService(this.view, this.service, failed ?? next!)
-    this.lastError ||=
-      starting && next ? `${error || 'its task has exited'}; it is restarted while ${starting} is starting` : error
+    this.lastError ||= starting && next ? toleratedError(error || 'its task has exited', starting) : error
     const newest = slot.at(-1)!
     const restart = newest.spec?.restart
     const isLastAttempt =

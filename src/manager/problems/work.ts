@@ -100,6 +100,8 @@ interface Context {
   readonly outages: readonly Operation[]
   /** The projects with data that has to be converted. */
   readonly unconverted: ReadonlySet<string>
+  /** The projects that need a node which has left. */
+  readonly withoutNode: ReadonlySet<string>
   /** Of several nodes with one name, the first. */
   readonly nodesByName: ReadonlyMap<string, Node>
   readonly rebuild: ReturnType<typeof lastRebuild>
@@ -158,6 +160,11 @@ function contextOf(present: ReadonlyMap<string, Present>, view: ReadView, now: T
     deployments: new Map(deployments.sort((a, b) => +isDeploying(a) - +isDeploying(b)).map((d) => [d.stack, d])),
     outages: deploymentParts(view).filter(({ holds, step }) => holds && step),
     unconverted: new Set(unconverted),
+    withoutNode: new Set(
+      [...present.values()].flatMap(({ problem }) =>
+        problem.kind === 'project_node_missing' ? problem.subject.name : [],
+      ),
+    ),
     nodesByName: new Map(
       view
         .list('node')
@@ -322,13 +329,13 @@ function* arming({ is, volumes }: Target, { view }: Context): Iterable<Candidate
 const isRunning = ({ result }: BackupRun): boolean => result === JobResult.RUN_UNDER_WAY
 
 /** Restores from a backup. One that waits for a node is stuck. */
-function* restores(target: Target, { view, now }: Context): Iterable<Candidate> {
+function* restores(target: Target, { view, now, withoutNode }: Context): Iterable<Candidate> {
   const { is, member, problem } = target
   const names = problem.subject.type === 'volume' ? [problem.subject.name] : []
   for (const name of new Set([...names, ...target.volumes.map(volumeName)])) {
     const job = view.get('backupJob', volumeJobId(name))
     const run = job?.runs.findLast(({ restore }) => restore)
-    if (!job || !run) continue
+    if (!job || !run || (run.nodeId === '' && withoutNode.has(projectOfVolume(view, name)))) continue
     const work = {
       kind: millis(run.started) === job.rebuiltMs ? 'rebuild' : 'restore',
       message: `${volumeText(view, name)} ${isRunning(run) ? 'is being' : 'has just been'} restored`,

@@ -13,6 +13,7 @@ import {
   SlotReservations,
   stateOf,
   TaskQueue,
+  taskConstraints,
   writePendingReason,
 } from '../objects/index.js'
 import type { Commit, ReadView, StoreEvent, Transaction } from '../objects/store-contract.js'
@@ -144,7 +145,7 @@ export class Planner {
       const hasEnded = event.old !== null && holdsNode(event.old) && !holdsNode(event.object)
       if (hasEnded && needsResources(event.object) && this.#reservations.add(event.object)) this.#reserve(event.object)
       this.#noteTask(event.object)
-      if (event.old && !equal(event.old.quotaConstraints, event.object.quotaConstraints)) this.#retryUnschedulable()
+      if (event.old && !equal(taskConstraints(event.old), taskConstraints(event.object))) this.#retryUnschedulable()
       if (event.action === 'update' && hasFailedByItself(event.object) && !hasFailedByItself(event.old))
         this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
     } else if (event.kind === 'node') this.#noteNode(event.action, event.object)

@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import { type HistoryRecord, KeptLog, LogLine, type Task, type TimelineEntry } from '#proto'
+import { rehearsedStackOf } from '../../common/api/rehearsal.js'
 import { KeyedMutex, Mutex, ShoalError } from '../../common/index.js'
 import { excerptIndexes, SEARCHED_LINES, withDistinctErrors } from '../../common/log-excerpt.js'
 import { isExcludedFromRetention } from '../../common/rules/log-retention.js'
@@ -10,6 +11,7 @@ import { stackOf } from '../objects/index.js'
 import { namedNode } from './occurrence.js'
 import {
   CLUSTER_LOG_RATE,
+  COPY_LOG_BYTES_MAX,
   DELETED_TASKS_MAX,
   EARLIER_LOGS_MAX,
   FLUSH_MS,
@@ -143,7 +145,7 @@ export class KeptLogs {
         const lines: LogLine[] = []
         for await (const response of tailOf(task, SEARCHED_LINES, request.signal))
           if (lines.push(...response.lines.slice(-SEARCHED_LINES).map(sanitized)) >= SEARCHED_LINES) break
-        if (!request.signal.aborted) return bounded(lines)
+        if (!request.signal.aborted) return bounded(lines, task)
       } catch (e) {
         logger.debug('failed to read the log of a failed task', { taskId: task.id, error: ShoalError.from(e).message })
       } finally {
@@ -192,12 +194,15 @@ function sanitized({ timestamp, stream, data: whole }: LogLine): LogLine {
 }
 
 /** Returns the lines that fit: those with the error, which a long stack trace may follow, and then the last ones. */
-function bounded(lines: readonly LogLine[]): LogLine[] {
+function bounded(lines: readonly LogLine[], task: Task): LogLine[] {
+  const stack = stackOf({ annotations: task.serviceAnnotations })
+  const [linesMax, bytesMax] =
+    stack === rehearsedStackOf(stack) ? [LOG_LINES_MAX, LOG_BYTES_MAX] : [SEARCHED_LINES, COPY_LOG_BYTES_MAX]
   const kept = new Set<number>()
   let bytes = 0
   for (const index of new Set([...excerptIndexes(lines.map(textOf)), ...[...lines.keys()].reverse()])) {
     bytes += lines[index]!.data.length
-    if (bytes > LOG_BYTES_MAX || kept.size === LOG_LINES_MAX) break
+    if (bytes > bytesMax || kept.size === linesMax) break
     kept.add(index)
   }
   return lines.filter((_, index) => kept.has(index))

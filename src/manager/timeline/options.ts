@@ -28,6 +28,8 @@ export const PROGRESS_DELAY_MS = 30_000
 
 export const LOG_LINES_MAX = 50
 export const LOG_BYTES_MAX = 4096
+/** The limit in place of those two for a task of a rehearsal's copy, whose own log is removed with the copy. */
+export const COPY_LOG_BYTES_MAX = 24 * 1024
 export const LOG_LINE_BYTES_MAX = 1024
 /** Of how many tasks before its last one an entry shows the lines. */
 export const EARLIER_LOGS_MAX = 5

@@ -5,6 +5,7 @@ import { discarding, onHost, remedy, step } from '../../common/rules/remedy.js'
 import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { restoreObstacle } from '../problems/missing-nodes.js'
 import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
 import {
   failoverStep,
@@ -48,7 +49,7 @@ function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Probl
     const aliases = index
       .services(name)
       .flatMap(({ service }) => (isToRun(service) ? volumeOutage(service.spec?.annotations?.name ?? '') : []))
-    if (aliases.length === 0) continue
+    if (aliases.length === 0 || restoreObstacle(view, index, name)) continue
     const causedBy = nodeFailure(volume.home)
     const needsOperator = !pending || failoverObstacle(volume) !== ''
     yield {

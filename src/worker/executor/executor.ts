@@ -22,7 +22,7 @@ import { TASK_LABEL } from '../task-label.js'
 import { UsageSampler } from '../usage/index.js'
 import { ContainerController, type RequestContainer } from './controller.js'
 import { removeInitContainer } from './lifecycle-hooks.js'
-import { issuerOf, nodePlatform } from './node-description.js'
+import { issuerOf, nodePlatform, publicInterfaceAddresses } from './node-description.js'
 import { machineResources, type NodeResources } from './node-resources.js'
 import { Pruner, type PrunerModules } from './pruner.js'
 import { gpusOf } from './task-devices.js'
@@ -106,6 +106,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       dataPath: null,
       hostRoutes: await m.engine.networks.hostRoutes(),
       gateway: m.gateway?.status ?? null,
+      interfaceAddresses: m.gateway?.status ? publicInterfaceAddresses() : [],
       volumes: [],
       volumeTransfers: [],
       volumeSizeObstacle: '',

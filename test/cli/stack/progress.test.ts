@@ -9,6 +9,7 @@ import { unfinishedVolumesText } from '../../../src/cli/deploy/new-volumes.js'
 import { Poller } from '../../../src/cli/polling.js'
 import { StepLogs, withNote } from '../../../src/cli/stack/step-logs.js'
 import { followDeployment, waitForStack } from '../../../src/cli/stack/wait.js'
+import { toleratedError } from '../../../src/common/rules/service-condition.js'
 import type { ServiceSpec } from '../../../src/compose/stack/index.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
@@ -145,6 +146,35 @@ test('a failed rehearsal prints the first error, which only the timeline still h
     'A note',
     'For the whole log: shoal timeline --logs --stack s --since 2030-01-02T00:00:00Z',
   ])
+})
+
+test('an exit that has not counted is not shown as the first error', async (t) => {
+  const task = (ID: string, second: number) => ({
+    ID,
+    CreatedAt: `2030-01-02T00:00:0${second}Z`,
+    Status: { State: 'failed', ContainerStatus: {} },
+  })
+  const tasks = [task('early', 1)]
+  const api = {
+    get: async (path: string) => (path === '/tasks' ? [...tasks] : { Entries: [] }),
+    stream: async (_: string, path: string) =>
+      Readable.from([Buffer.from(path.includes('early') ? 'Error: ECONNREFUSED\n' : 'Error: no such table\n')]),
+  } as unknown as Api
+  const deployment = (State: string, LastError: string) =>
+    ({
+      State: 'running',
+      Error: '',
+      CreatedAt: '2030-01-02T00:00:00Z',
+      Services: [{ Name: 's_web', State, Condition: { LastError } }],
+    }) as never
+  const logs = new StepLogs(api, new FakeClock())
+  await logs.update(deployment('applied', toleratedError(EXIT, 's_db')))
+  tasks.push(task('counted', 2))
+  await logs.update(deployment('failed', EXIT))
+  t.regex(
+    logs.failureText('s', deployment('failed', EXIT)),
+    /^\nThe log of s_web:\n +\| Error: no such table\nFor the whole log/,
+  )
 })
 
 test('a long step after the deployment prints a line each minute', async (t) => {

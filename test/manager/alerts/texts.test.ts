@@ -1,20 +1,20 @@
 // What a message says at the time at which it is sent.
 import test from 'ava'
 import { Alert, AlertEvent, AlertFormat, AlertReceiver } from '#proto'
+import { truncated, truncatedToBytes } from '../../../src/common/printable.js'
 import { CLUSTER_NAME_LABEL, withValidClusterName } from '../../../src/common/rules/cluster-name.js'
 import { webhookRequest } from '../../../src/manager/alerts/message.js'
 import { updatedEvent } from '../../../src/manager/alerts/outdated.js'
-import { shortText, shortTextInBytes } from '../../../src/manager/alerts/shorten.js'
 import { timestamp } from '../../../src/manager/objects/index.js'
 
 test('a text is shortened at the end of a word', (t) => {
   const text = 'the volume is too full'
   t.deepEqual(
-    [22, 21, 18, 17, 8].map((length) => shortText(text, length)),
+    [22, 21, 18, 17, 8].map((length) => truncated(text, length)),
     [text, 'the volume is too…', 'the volume is too…', 'the volume is…', 'the…'],
   )
-  t.is(shortTextInBytes(text, 19), 'the volume is…')
-  t.is(shortText(`a ${'x'.repeat(200)}`, 100).length, 100)
+  t.is(truncatedToBytes(text, 19), 'the volume is…')
+  t.is(truncated(`a ${'x'.repeat(200)}`, 100).length, 100)
 })
 
 test('a successful update is not titled as firing', (t) => {

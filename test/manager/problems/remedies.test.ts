@@ -309,6 +309,17 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
   label_ignored: labelled({ 'shoal.domian': 'a.test:80' }),
   gateway_missing: all(domain(), labelled({ 'shoal.domain': 'a.test:80' }), gateway({ enabled: false })),
   gateway_not_serving: all(gateway(), down('m1')),
+  domain_dns_stale: domain({ records: { gatewayAddresses: ['192.0.2.99'] } }),
+  project_node_missing: all(
+    service('web', [mount('/srv/web', {}, { type: proto.MountType.BIND })], {
+      labels: { [STACK_LABEL]: 'shop' },
+      container: { host: proto.HostOptions.create({ compose: proto.ComposeOptions.create() }) },
+      task: { placement: proto.Placement.create({ constraints: ['node.id==gone'] }) },
+    }),
+    fields('projectRecord', proto.ProjectRecord.create({ id: 'shop' }), {
+      hostPaths: [proto.ProjectPath.create({ path: '/srv/web', kind: 'host', nodeId: 'gone', hostname: 'w9' })],
+    }),
+  ),
   old_swarm_running: cluster({
     formerManagers: [proto.FormerManager.create({ hostname: 'm1', address: '192.0.2.1:2377', isRunning: true })],
   }),

@@ -42,6 +42,7 @@ import { ImageUpdater } from '../updates/updater.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
+import { PathReconciler } from './path-reconciler.js'
 import { requestedUpdateSafety } from './pending-safety.js'
 import { type PlannerModules, preparePlan } from './planner.js'
 import { ProjectReconciler } from './project-reconciler.js'
@@ -116,12 +117,13 @@ export class StackHistory {
     }
     const updater = new ImageUpdater({ ...modules, deploy })
     const projects = new ProjectReconciler({ ...modules, deploy })
+    const paths = new PathReconciler(modules)
     this.#loops = loops
     return {
       stop: async () => {
         this.#loops = null
         loops.recorder.stop()
-        await Promise.all([projects.stop(), updater.stop(), loops.runner.stop()])
+        await Promise.all([projects.stop(), paths.stop(), updater.stop(), loops.runner.stop()])
       },
     }
   }

@@ -30,7 +30,7 @@ import type { Transaction } from '../../store/index.js'
 import { discardPartialCopy } from '../projects/copy-record.js'
 import { beginUndo, isFollowUp, isOpen, needsUndo } from '../projects/phases.js'
 import { restoredManifest, updateRecord } from '../projects/record.js'
-import { removalsOf, specsWith } from '../projects/removals.js'
+import { hostnamesOf, removalsOf, specsWith } from '../projects/removals.js'
 import { markVolumes } from '../rehearsals/cutover-state.js'
 import { endedRehearsal } from '../rehearsals/rehearsal-result.js'
 import { recordVerdict } from '../rehearsals/update-method.js'
@@ -117,6 +117,7 @@ function announceRemovals(tx: Transaction, deployment: Deployment, changes: read
     before: specsWith(tx, deployment.stack, changes, 'previousSpec'),
     after,
     imports: deployment.project?.imports,
+    hostnames: hostnamesOf(tx, deployment.stack),
   })
   if (removals.length > 0 && after.length > 0) announcePastProblem(tx, removalProblem(deployment, removals))
 }

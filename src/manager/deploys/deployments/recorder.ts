@@ -6,7 +6,7 @@ import type { Commit, ReadView, Store, StoreEvent } from '../../store/index.js'
 import { historyWarnings, updateWithSpecs } from '../stacks/revision-specs.js'
 import { type NewRevision, record, revisionsOf, snapshotOf, specsOf, unrecordedAuthors } from '../stacks/revisions.js'
 import { runningDeployment } from '../stacks/steps.js'
-import { isRevised } from '../stacks/stored-spec.js'
+import { haveSameDefinitions, isRevised } from '../stacks/stored-spec.js'
 import { recordDeployment } from './end.js'
 
 /** Changes of different services are one revision until the stack has been unchanged for this long, in ms. */
@@ -110,7 +110,7 @@ export class RevisionRecorder {
       for (const stack of revisedStacks(event))
         changed.set(stack, [...(changed.get(stack) ?? []), event.object as Service])
     for (const [stack, services] of changed) {
-      if (runningDeployment(view, stack)) continue
+      if (runningDeployment(view, stack) || this.#isAmended(stack, view)) continue
       const ids = services.map((s) => s.id)
       const authors = services.map((s) => s.author)
       const { serviceIds = new Set<string>(), deployAfter } = this.#unrecorded.get(stack) ?? {}
@@ -133,6 +133,13 @@ export class RevisionRecorder {
       if (!isRemoved) this.#addAuthors(stack, authors)
       this.#postpone(stack, isNewRevision ? ids : [...serviceIds, ...ids])
     }
+  }
+
+  /** Whether the commit has changed the last revision together with its services, as when absolute paths get another node. */
+  #isAmended(stack: string, view: ReadView): boolean {
+    const [old, last] = [this.#before, view].map((at) => revisionsOf(at, stack).at(-1))
+    if (!old || old.id !== last?.id || runningDeployment(this.#before, stack)) return false
+    return !haveSameDefinitions(old.services, last.services) && haveSameDefinitions(last.services, specsOf(view, stack))
   }
 
   #postpone(stack: string, serviceIds: readonly string[], deployAfter?: number): void {

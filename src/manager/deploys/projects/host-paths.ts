@@ -9,7 +9,7 @@ import { quotaConstraintsOf } from '../../quotas/nodes.js'
 import { isRestricted } from '../../stack-policy/index.js'
 import { ownVolumeFilter } from '../../stack-policy/volumes.js'
 import type { ReadView } from '../../store/index.js'
-import { findVolume, VolumeIndex } from '../../volume-model/index.js'
+import { bindingConstraint, findVolume, hasLeft, REPLACES_LABEL, VolumeIndex } from '../../volume-model/index.js'
 import { servicesOf } from '../stacks/steps.js'
 import { type PlanContext, refusal } from './contract.js'
 import { hostPathsOf, nodeNamed, pinnedName } from './record.js'
@@ -45,7 +45,7 @@ export function planHostPaths(
   const choose = `give ${Services[0]} the constraint node.hostname==NAME`
   if (previous && !previous.node && !isChosen)
     throw refusal(
-      `${paths} is on ${previous.name}, which has left the swarm: let it join again, or ${choose} to use the path of another node`,
+      `${paths} is on ${previous.name}, which has left the swarm: let it join again with that path, or to use the path of another node, run "shoal node update --label-add ${REPLACES_LABEL}=${previous.name} NODE"`,
     )
   const hasFiles = takenOver?.Containers.some(({ Mounts }) =>
     Mounts.some(({ Source, IsWritable, IsEmpty }) => IsWritable && !IsEmpty && Paths.some((p) => overlap(p, Source))),
@@ -64,7 +64,7 @@ export function planHostPaths(
   const node =
     byId(previous?.node?.id) ??
     byId(takenOver?.NodeID) ??
-    byId(homes.find((id) => byId(id))) ??
+    byId(homes.find((id) => byId(id) && !byId(id)!.status?.isLostInRebuild)) ??
     byId(checkout.NodeID, available) ??
     available[0] ??
     eligible[0]!
@@ -73,13 +73,7 @@ export function planHostPaths(
       Code: 'takeover_mount_left',
       Message: `the constraints move ${Services.join(', ')} to ${hostnameOf(node)}, and the contents of ${paths} stay on ${takenOver!.Hostname}`,
     })
-  const Hostname = hostnameOf(node)
-  // A host keeps its name, but not its ID, when it joins again or the swarm is rebuilt.
-  const isAmbiguous = view
-    .list('node')
-    .some((other) => other !== node && other.status?.state !== NodeState.NODE_DOWN && hostnameOf(other) === Hostname)
-  const Constraint = isAmbiguous ? `node.id==${node.id}` : `node.hostname==${Hostname}`
-  return { Paths, NodeID: node.id, Hostname, Constraint }
+  return { Paths, NodeID: node.id, Hostname: hostnameOf(node), Constraint: bindingConstraint(node.id) }
 }
 
 /** Returns the volume's home. Without one, as after `compose down`, the only node with its data will become that. */
@@ -109,8 +103,10 @@ export function previousNode(
   const name =
     pinnedName(users.flatMap(({ spec }) => spec?.task?.placement?.constraints ?? [])) ??
     latest?.nodeId ??
-    recorded?.hostname
+    (recorded?.nodeId || recorded?.hostname)
   if (name === undefined) return null
+  const known = [...(record?.hostPaths ?? []), ...(record?.manifest?.paths ?? [])].find(({ nodeId }) => nodeId === name)
+  if (known && hasLeft(view, known)) return { name: known.hostname, node: null }
   const node = nodeNamed(view, name, latest?.nodeId ?? recorded?.nodeId)
   return { name: node ? hostnameOf(node) : name, node }
 }

@@ -32,7 +32,7 @@ import { checkPartialTakeover, checkUnaffected, withOtherServices } from './part
 import { dataGroupName, shortageOf } from './pending-protection.js'
 import { type PhaseNeeds, phaseOrder } from './phase-order.js'
 import { mountsOf } from './record.js'
-import { removalsOf, specsWith } from './removals.js'
+import { hostnamesOf, removalsOf, specsWith } from './removals.js'
 import { planTakeover } from './takeover-plan.js'
 import { checkTestService } from './test-service.js'
 
@@ -191,7 +191,10 @@ function plannedRemovals(
 ): Removal[] {
   const before = servicesOf(view, stack).map(({ spec }) => spec!)
   const recorded = before.length === 0 && !project?.isPartial ? record?.manifest?.paths : []
-  return removalsOf({ before, after: specsWith(view, stack, steps, 'spec'), imports }, recorded)
+  return removalsOf(
+    { before, after: specsWith(view, stack, steps, 'spec'), imports, hostnames: hostnamesOf(view, stack) },
+    recorded,
+  )
 }
 
 function pendingLabelsOf({ view, stack, checkout, warnings }: PlanContext): readonly string[] {

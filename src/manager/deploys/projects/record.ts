@@ -1,9 +1,7 @@
 // Reads and writes the record of a project (docs/internals/projects.md, "The record").
 
-import { resolve } from 'node:path'
 import {
   type Mount,
-  MountType,
   type Node,
   NodeState,
   type ProjectCopy,
@@ -23,7 +21,10 @@ import { labelledVersion } from '../../../common/rules/source-label.js'
 import { GROUP_LABEL, isSharedLabel } from '../../../common/rules/volume-group.js'
 import { equal, hostnameOf, stackOf } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
+import { hostPathsOf } from '../../volume-model/index.js'
 import { nameOf, runningDeployment, servicesOf } from '../stacks/steps.js'
+
+export { hostPathsOf, writtenHostPathsOf } from '../../volume-model/index.js'
 
 const PIN = /^\s*node\.(?:hostname|id)\s*==\s*(\S+)\s*$/
 /** How many absolute paths a record keeps. The oldest are dropped. */
@@ -122,27 +123,6 @@ export function updateRecord(tx: Transaction, stack: string, change: Partial<Pro
   else if (!equal({ ...stored, ...change }, stored)) tx.update('projectRecord', { ...stored, ...change })
 }
 
-/** Returns the paths of its node that a service mounts. A global service has those of all nodes, and does not count. */
-export function hostPathsOf(spec: ServiceSpec | null): string[] {
-  return pathsOnOneNode(spec, mountsOf(spec))
-}
-
-/** Returns those of `hostPathsOf` that the service writes to. */
-export function writtenHostPathsOf(spec: ServiceSpec | null): string[] {
-  return pathsOnOneNode(
-    spec,
-    mountsOf(spec).filter(({ readonly }) => !readonly),
-  )
-}
-
-function pathsOnOneNode(spec: ServiceSpec | null, mounts: readonly Mount[]): string[] {
-  if (spec?.mode?.global || spec?.mode?.globalJob) return []
-  return mounts
-    .map(({ type, source, volumeDriver }) => (type === MountType.BIND ? source : (volumeDriver?.options.device ?? '')))
-    .filter((source) => /^\/[^/]/.test(source))
-    .map((source) => resolve(source))
-}
-
 /** Returns the host name or ID of the one node that the constraints allow. */
 export const pinnedName = (constraints: readonly string[]): string | undefined =>
   constraints.flatMap((text) => PIN.exec(text)?.[1] ?? []).at(-1)
@@ -166,8 +146,15 @@ export function recordHostPaths(tx: Transaction, specs: readonly (ServiceSpec | 
     const paths = isOfProject(spec?.task) ? hostPathsOf(spec).filter((path) => !isSystemPath(path)) : []
     if (stack === '' || name === undefined || paths.length === 0) continue
     const node = nodeNamed(tx, name)
-    const location = { kind: 'host', nodeId: node?.id ?? '', hostname: node ? hostnameOf(node) : name }
-    const others = tx.get('projectRecord', stack)?.hostPaths.filter(({ path }) => !paths.includes(path)) ?? []
+    const recorded = tx.get('projectRecord', stack)?.hostPaths ?? []
+    // Only the record has the last host name of a node that was removed.
+    const former = recorded.find(({ nodeId }) => nodeId === name)
+    const location = {
+      kind: 'host',
+      nodeId: node?.id ?? former?.nodeId ?? '',
+      hostname: node ? hostnameOf(node) : (former?.hostname ?? name),
+    }
+    const others = recorded.filter(({ path }) => !paths.includes(path))
     const hostPaths = [...others, ...paths.map((path) => ProjectPath.create({ path, ...location }))]
     updateRecord(tx, stack, { hostPaths: hostPaths.slice(-HOST_PATHS_MAX) })
   }

@@ -10,7 +10,7 @@ import { isWithin, overlap } from '../../../common/rules/mount-paths.js'
 import { HOST_PATH_LABEL, PATH_LABEL } from '../../../common/rules/project-labels.js'
 import { RESTORE_POINTS_LABEL } from '../../../common/rules/restore-points.js'
 import { labelledGroup } from '../../../common/rules/volume-group.js'
-import { runsOnce, stackOf } from '../../objects/index.js'
+import { hostnameOf, runsOnce, stackOf } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { BACKUP_LABEL, bindDataPaths, decidingMounts } from '../../volume-model/index.js'
 import { nameOf, servicesOf } from '../stacks/steps.js'
@@ -24,6 +24,8 @@ export interface StackChange {
   readonly after: Specs
   /** The absolute paths whose data the change copies into volumes. */
   readonly imports?: readonly { readonly path: string }[] | undefined
+  /** The host names of nodes by their IDs: see `hostnamesOf`. */
+  readonly hostnames?: ReadonlyMap<string, string>
 }
 
 const isSet = (value: string | undefined): boolean => !['', 'none'].includes(value?.trim() ?? '')
@@ -49,6 +51,13 @@ export function specsWith(
     ...changes.flatMap((step) => step[side] ?? []),
   ]
 }
+
+/** Returns the host names of the nodes by their IDs, including removed nodes on which the stack has absolute paths. */
+export const hostnamesOf = (view: ReadView, stack: string): Map<string, string> =>
+  new Map([
+    ...(view.get('projectRecord', stack)?.hostPaths ?? []).map(({ nodeId, hostname }) => [nodeId, hostname] as const),
+    ...view.list('node').map((node) => [node.id, hostnameOf(node)] as const),
+  ])
 
 /** What a change takes from a stack. `recorded` are the paths that it had before `stack rm`. */
 export function removalsOf(change: StackChange, recorded: readonly ProjectPath[] = []): Removal[] {
@@ -183,7 +192,13 @@ function volumeRemovals({ before, after }: StackChange, recorded: readonly Proje
   ]
 }
 
-function hostPathRemovals({ before, after, imports = [] }: StackChange, recorded: readonly ProjectPath[]): Removal[] {
+function hostPathRemovals(
+  { before, after, imports = [], hostnames }: StackChange,
+  recorded: readonly ProjectPath[],
+): Removal[] {
+  const shown = (host: string | undefined): string | undefined => hostnames?.get(host ?? '') ?? host
+  // A constraint has the node's ID, or its host name if an earlier version has added it.
+  const isSame = (a: string | undefined, b: string): boolean => a === b || a === shown(b) || shown(a) === b
   const hostOf = (spec: ServiceSpec): string | undefined => pinnedName(spec.task?.placement?.constraints ?? [])
   const next = after.flatMap((spec) => hostPathsOf(spec).map((path) => ({ path, host: hostOf(spec) })))
   const had = [
@@ -201,10 +216,10 @@ function hostPathRemovals({ before, after, imports = [] }: StackChange, recorded
     if (imports.some((imported) => isWithin(path, imported.path))) return []
     const users = next.filter((other) => overlap(path, other.path))
     const [host] = hosts
-    if (users.some((other) => !host || !other.host || hosts.includes(other.host))) return []
+    if (users.some((other) => !host || !other.host || hosts.some((had) => isSame(had, other.host!)))) return []
     const remedy = users[0]
-      ? `the constraints move its services to ${users[0].host}`
+      ? `the constraints move its services to ${shown(users[0].host)}`
       : 'to keep using it, mount it by its absolute path'
-    return removal('data', path, `the mount of ${path}, whose data stays on ${host ?? 'its node'}: ${remedy}`)
+    return removal('data', path, `the mount of ${path}, whose data stays on ${shown(host) ?? 'its node'}: ${remedy}`)
   })
 }

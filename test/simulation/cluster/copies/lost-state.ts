@@ -1,9 +1,10 @@
 // The manager of a simulated cluster loses its state, while all hosts keep their disks.
-import { StoreSnapshot } from '#proto'
+import { BackupTarget, type NodeDescription, StoreSnapshot } from '#proto'
 import { newObjectId } from '../../../../src/common/index.js'
 import { restoredState } from '../../../../src/manager/backups/swarm-restore.js'
-import { readBackup } from '../../../../src/manager/index.js'
+import { prepareRebuild, readBackup } from '../../../../src/manager/index.js'
 import type { Host } from '../model/host.js'
+import { Checkout } from '../operator/checkout.js'
 import type { Simulation } from '../simulation.js'
 
 const RESTART_MS = 1000
@@ -37,6 +38,37 @@ export async function restoreSwarm(manager: Host, file: AsyncIterable<Uint8Array
   await sim.raft.replaceLog(manager.raftDisk.saved)
   await restarted
   manager.reconnect()
+}
+
+/**
+ * Makes a backup to the target "main", which it adds if necessary, and rebuilds the swarm from it on the only manager. That host then reports `description`.
+ * Returns the volumes without a backup.
+ */
+export async function rebuildSwarm(
+  manager: Host,
+  description: Partial<NodeDescription> = {},
+  backup = 'backup run',
+): Promise<readonly string[]> {
+  const { sim } = manager
+  const url = '/backups'
+  const stored = sim.view().get('backupTarget', 'main')
+  const { key } =
+    stored ?? (await sim.call(({ features }) => features.backups.addTarget(BackupTarget.create({ id: 'main', url }))))
+  await new Checkout(sim, 'rebuild').succeed(backup)
+  const { file, withoutBackup } = await prepareRebuild(sim.repositories.get(`${url}/swarm`)!.at(-1)!.state!, {
+    ...{ access: { url, key, credentials: {} }, atMs: 0, restoresVolumes: true, isReadOnly: false },
+    ...{ nowMs: sim.clock.now(), newId: newObjectId },
+  })
+  manager.description = description
+  await restoreSwarm(manager, file)
+  return withoutBackup
+}
+
+/** The host leaves, and joins as a new node. */
+export async function rejoin(host: Host): Promise<void> {
+  await leave(host)
+  await host.sim.admit(host)
+  await host.killDaemon(RESTART_MS)
 }
 
 async function leave(host: Host): Promise<void> {

@@ -1,14 +1,21 @@
 import type { Dispatcher } from 'undici'
+import { isGatewayNode } from '../../../../src/manager/gateway/gateway-nodes.js'
 import { healthIdOf } from '../../../../src/manager/gateway/reachability.js'
 import type { ManagerIo } from '../../../../src/manager/io.js'
 import { FakeCa } from '../../../manager/gateway/fake-ca.js'
 import { FakeLego } from '../../../manager/gateway/fake-lego.js'
 import type { Daemon } from './daemon.js'
 
-/** The CA behind every ACME URL. Every domain points to the manager that asks. */
+const PROXY_ADDRESS = '198.51.100.1'
+
+/** The CA behind every ACME URL, and DNS. A domain without `records` leads to the manager that asks, as through a proxy. */
 export class AcmeServer {
   /** The names of hosts. */
   readonly withoutLego = new Set<string>()
+  /** The addresses of names. Null: the lookup fails. */
+  readonly records = new Map<string, readonly string[] | null>()
+  /** By address: the host to which a proxy there forwards. */
+  readonly proxies = new Map<string, string>()
   #ca: FakeCa | null = null
 
   get issued(): number {
@@ -43,7 +50,18 @@ export class AcmeServer {
     return {
       solver,
       createAgent: () => agent as unknown as Dispatcher,
-      probe: async () => ({ dnsError: '', addresses: [{ address, healthId: healthIdOf(nodeId), error: '' }] }),
+      lookup: async (name) => (this.records.has(name) ? this.records.get(name)! : [PROXY_ADDRESS]),
+      probe: async (name) => {
+        if (!this.records.has(name))
+          return { dnsError: '', addresses: [{ address, healthId: healthIdOf(nodeId), error: '' }] }
+        const addresses = (this.records.get(name) ?? []).map((found) => {
+          const server = sim.hosts.find((other) => other.address === found || other.name === this.proxies.get(found))
+          const node = server?.daemon ? sim.view().get('node', server.nodeId) : null
+          const healthId = node && isGatewayNode(sim.view(), node) ? healthIdOf(node.id) : ''
+          return { address: found, healthId, error: healthId ? '' : 'connection refused' }
+        })
+        return { dnsError: addresses.length > 0 ? '' : 'it has no A or AAAA record', addresses }
+      },
     }
   }
 }
