@@ -35,7 +35,9 @@ function createLab(): Promise<Lab> {
   )
   const features = { isolated: true, swarm: true, diskBytes: DISK_BYTES, shared: [{ target: BACKUP_DIRECTORY }] }
   const plan = planSpec({ ...flags, ...features, hosts })
-  return Lab.create({ plan, engine: { path: SHOALD, flags: [] } }, clock, () => {}).then(failOnCrash)
+  // The package has this setting, which a lab leaves out for hosts without limits.
+  const engine = { path: SHOALD, flags: ['--system-reserved', 'auto'] }
+  return Lab.create({ plan, engine }, clock, () => {}).then(failOnCrash)
 }
 
 /** Runs the steps of one application in a new lab. @throws if they could not all be run */
