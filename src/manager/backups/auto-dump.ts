@@ -49,7 +49,7 @@ sql() {
 log_in() {
   login=$1
   export MYSQL_PWD="$2"
-  account=$(sql 'SELECT CURRENT_USER()') && [ "\${account%@*}" = "$1" ]
+  account=$(sql 'SELECT CURRENT_USER()') && [ -n "\${account%@*}" ]
 }
 if [ -n "$root" ] && [ -z "$unknown" ]; then
   log_in root "$root" 2>/dev/null || log_in root '' 2>/dev/null || log_in root "$root"
