@@ -450,6 +450,7 @@ const FOR_ADMINS: Rules = {
   'POST /shoal/node/volume-sources/:name/:id/import': { audit: { action: 'volume source import' } },
   'GET /shoal/node/volumes': {},
   'POST /shoal/node/volumes/remove': { audit: { action: 'node volumes remove' } },
+  'GET /shoal/nodes/:id/drain': {},
   'POST /shoal/nodes/:id/prune': { audit: { action: 'node prune', flags: bodyFlags('All', 'Volumes') } },
   'GET /shoal/operations': {},
   'GET /shoal/operations/:id': {},

@@ -11,18 +11,24 @@
 //   POST      /api/actions                 Action, answered by ActionResult
 //   GET       /api/engine/PATH             the engine's own JSON, for the paths of ENGINE_PATHS
 
+import type { DeploymentJson, StepJson } from '../common/api/deployment.js'
+import type { PhaseJson } from '../common/api/project-plan.js'
+import type { ImageUpdateJson } from '../common/api/status.js'
+
 /**
  * What the page may read from the Engine API. None of them returns the value of a secret. Of a revision's services it
- * gets only name, mode, image and `SpecChange`s, and of a network only ID and name.
+ * gets only name, mode, image and `SpecChange`s, of a network only ID and name, and of a status, a deployment or a restore point its view.
  */
 export const ENGINE_PATHS: readonly RegExp[] = [
   /^\/shoal\/services\/[^/]+\/explain$/,
   /^\/networks$/,
   /^\/shoal\/domains$/,
   /^\/shoal\/forecast$/,
-  /^\/shoal\/volumes$/,
+  /^\/shoal\/nodes\/[^/]+\/drain$/,
+  /^\/shoal\/status$/,
+  /^\/shoal\/volumes(\/[^/]+\/restore-points)?$/,
   /^\/shoal\/backups(\/runs)?$/,
-  /^\/shoal\/stacks\/[^/]+\/revisions$/,
+  /^\/shoal\/stacks\/[^/]+\/(revisions|deployments(\/[^/]+)?)$/,
   /^\/shoal\/usage$/,
   /^\/shoal\/audit$/,
   /^\/shoal\/timeline$/,
@@ -71,9 +77,13 @@ export interface ServiceView {
   readonly name: string
   /** "" outside of a stack. */
   readonly stack: string
+  /** Whether `shoal deploy` has made it. */
+  readonly isOfProject: boolean
   /** Without its digest. */
   readonly image: string
   readonly mode: 'replicated' | 'global' | 'replicated-job' | 'global-job'
+  /** Whether it is a job with a schedule. */
+  readonly isScheduled: boolean
   /** How many replicas should run, with autoscaling taken into account. Null unless the mode is replicated. */
   readonly replicas: number | null
   /** Such as "8080:80/tcp". */
@@ -127,6 +137,10 @@ export interface RevisionView {
   readonly Description: string
   /** The users who made it. */
   readonly Authors?: readonly string[]
+  /** As in the Engine API: "pending", "succeeded", "failed" and so on. */
+  readonly Outcome?: string
+  /** The commit of a project's checkout, in the form of `git describe --dirty`; "" without one. */
+  readonly Commit: string
   readonly Services: readonly object[]
   /** Since the revision before. The services of the oldest one that is kept are `present`. */
   readonly Changes: readonly {
@@ -134,6 +148,33 @@ export interface RevisionView {
     readonly kind: 'present' | 'added' | 'changed' | 'removed'
     readonly changes: readonly SpecChange[]
   }[]
+}
+
+/** What the page gets of `GET /shoal/status?stack=NAME`. */
+export interface StackStatusView {
+  /** The problems of the stack's services, volumes and domains, by their `id`. */
+  readonly ProblemIDs: readonly string[]
+  readonly ImageUpdates: readonly ImageUpdateJson[]
+}
+
+/** A deployment of a stack. Its texts are lists of lines. */
+export interface DeploymentView extends Pick<DeploymentJson, 'ID' | 'CreatedAt' | 'Author' | 'State'> {
+  /** Why it has failed, and why its rollback has. */
+  readonly Error: readonly string[]
+  /** The result of its rehearsal; "" without one. */
+  readonly Verdict: string
+  readonly Phases: readonly (Pick<PhaseJson, 'Name' | 'State'> & { readonly Message: readonly string[] })[]
+  /** The services that it changes. Empty in a list of deployments. */
+  readonly Steps: readonly (Pick<StepJson, 'Name' | 'Action' | 'State'> & { readonly Message: readonly string[] })[]
+}
+
+/** A restore point, with the texts of `shoal volume points`. */
+export interface RestorePointView {
+  readonly ID: string
+  readonly CreatedAt: string
+  readonly Reason: string
+  /** The revision whose last data it has. */
+  readonly Revision: number | null
 }
 
 export interface TaskView {
@@ -162,7 +203,10 @@ export interface ProblemView {
   /** `title` is what the page calls a project's data. */
   readonly subject: { readonly type: string; readonly name: string; readonly title?: string }
   readonly cause: string
+  /** The recommended step, with those that have to follow it. */
   readonly remedy: string
+  /** The rest of the remedy: alternatives, and steps with a condition. */
+  readonly otherSteps?: string
   /** Set while an operation is about to end it. The remedy names that. */
   readonly isHandled?: boolean
   readonly sinceMs: number
@@ -230,7 +274,7 @@ export interface ChangeMessage {
   /** Present only if the engine is a host of a lab on this machine. */
   readonly lab?: LabView
   /** Results of ENGINE_PATHS that the page should read again if it shows them. */
-  readonly stale?: readonly ('domains' | 'volumes' | 'backups' | 'usage')[]
+  readonly stale?: readonly ('domains' | 'volumes' | 'backups' | 'stacks' | 'usage')[]
 }
 
 export interface LogLine {

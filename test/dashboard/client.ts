@@ -39,7 +39,7 @@ export class DashboardClient {
   readonly host: string
   readonly token: string
 
-  constructor(link: string) {
+  constructor(readonly link: string) {
     const url = new URL(link)
     this.host = url.host
     this.token = url.hash.replace('#token=', '')

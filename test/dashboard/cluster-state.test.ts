@@ -1,9 +1,11 @@
 import test from 'ava'
 import type { AutoscaleJson } from '../../src/common/api/service.js'
+import { remedy } from '../../src/common/rules/remedy.js'
 import type { ChangeMessage } from '../../src/dashboard/protocol.js'
 import { ClusterState } from '../../src/dashboard/server/cluster-state.js'
 import { LIMITS } from '../../src/dashboard/server/options.js'
 import { Subscriber } from '../../src/dashboard/server/subscriber.js'
+import { problemView } from '../../src/dashboard/server/views.js'
 import { at, node, problem, service, task, updated } from './engine-objects.js'
 
 const NOW = 100_000
@@ -86,4 +88,16 @@ test('a page that falls behind gets no more changes, and the whole state when it
   for (const done of unread.splice(0)) done()
   subscriber.send('next')
   t.deepEqual(sent.slice(3), ['snapshot', 'next'])
+})
+
+test('a problem has one recommended step, with the steps that continue it and the note on who may run it', (t) => {
+  const split = (note: string, ...steps: [string, ...string[]]) => {
+    const json = { ...problem('backup_failed', ''), Remedy: remedy(...steps).remedy + note }
+    const view = problemView({ ...json, RemedySteps: steps.map((Text) => ({ Text })) })
+    return [view.remedy, view.otherSteps]
+  }
+  t.deepEqual(split('', 'fix it', 'then: shoal backup run'), ['fix it, then: shoal backup run', undefined])
+  const note = ' (ask an admin for `shoal node rm`)'
+  t.deepEqual(split(note, 'wait', 'or run `shoal node rm w1`'), ['wait', `or run \`shoal node rm w1\`${note}`])
+  t.deepEqual(split(note, 'run `shoal node rm w1`', 'or wait'), [`run \`shoal node rm w1\`${note}`, `or wait${note}`])
 })

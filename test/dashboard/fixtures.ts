@@ -3,6 +3,7 @@ import type { TimelineEntryJson } from '../../src/common/api/timeline.js'
 import type {
   ChangeMessage,
   Delta,
+  DeploymentView,
   LogLine,
   NodeView,
   ServiceView,
@@ -41,7 +42,9 @@ export const service = (name: string, fields: Partial<ServiceView> = {}): Servic
   name,
   stack: name.includes('_') ? name.split('_')[0]! : '',
   image: `registry.example.com/${name}:2`,
+  isOfProject: false,
   mode: 'replicated',
+  isScheduled: false,
   replicas: 1,
   ports: [],
   labels: {},
@@ -154,12 +157,6 @@ const shopState = (): ChangeMessage => ({
   },
 })
 
-/** An explanation in which this filter decides about all nodes but w1. */
-const placement = (filter: { Filter: string; Fits: boolean; Numbers: string }): object => ({
-  Remarks: [],
-  Tasks: [{ Nodes: HOSTS.map((NodeID) => ({ NodeID, Fits: NodeID === 'w1' || filter.Fits, Filters: [filter] })) }],
-})
-
 export const timelineEntry = (fields: Partial<TimelineEntryJson> = {}): TimelineEntryJson => ({
   ...{ ID: '1', Time: timestamp(20), LastTime: timestamp(10), Count: 3, Stack: 'shop', Author: '', TaskID: 'gone' },
   Kind: 'task',
@@ -167,6 +164,12 @@ export const timelineEntry = (fields: Partial<TimelineEntryJson> = {}): Timeline
   Subject: { Type: 'service', Name: 'shop_mailer' },
   Message: 'a task failed: non-zero exit (1)',
   Nodes: [{ ID: 'w1', Name: 'w1' }],
+  ...fields,
+})
+
+export const deployment = (fields: Partial<DeploymentView> = {}): DeploymentView => ({
+  ...{ ID: 'd1', CreatedAt: timestamp(3000), Author: 'ci', State: 'succeeded' },
+  ...{ Error: [], Verdict: 'The revision has passed on a copy of the data.', Phases: [], Steps: [] },
   ...fields,
 })
 
@@ -216,8 +219,16 @@ const shopEngine = (): Record<string, unknown> => ({
     CreatedAt: timestamp(3000 - i),
     Description: 'deploy',
     Authors: i === 0 ? [] : ['ci'],
+    Outcome: 'succeeded',
+    Commit: `${i}f3a9c1e77b2`,
     Changes: [change],
   })),
+  '/shoal/status': { ProblemIDs: ['mailer'], ImageUpdates: [] },
+  '/shoal/stacks/shop/deployments': [deployment()],
+  '/shoal/volumes/shop_data/restore-points': [
+    { ID: '9c1e774f2a00', CreatedAt: timestamp(3000), Reason: 'before deploy', Revision: 2 },
+    { ID: '51d0b6e3c8aa', CreatedAt: timestamp(20), Reason: 'periodic', Revision: null },
+  ],
   '/shoal/audit': [
     ['ci', '192.0.2.7', 'service update', 'shop_web', 'shop', 'ok'],
     ['ci', '192.0.2.7', 'service create', 'shop_debug', 'shop', 'denied'],
@@ -235,12 +246,10 @@ const shopEngine = (): Record<string, unknown> => ({
     Result,
   })),
   '/networks': [{ Id: 'id-front', Name: 'shop_front' }],
-  '/shoal/services/shop_db/explain': placement({
-    Filter: 'volumes',
-    Fits: false,
-    Numbers: 'volume shop_data is on w1',
-  }),
-  '/shoal/services/shop_web/explain': placement({ Filter: 'availability', Fits: true, Numbers: 'active' }),
+  '/shoal/nodes/w1/drain': [
+    { Name: 'shop_db', Tasks: 1, Outcome: 'restarts', Message: 'it moves to the standby on m1 with volume shop_data' },
+    { Name: 'shop_web', Tasks: 1, Outcome: 'keeps serving', Message: 'it stops here, and then starts on another node' },
+  ],
   '/shoal/forecast': {
     Survives: false,
     Failures: [
@@ -266,6 +275,7 @@ const shopEngine = (): Record<string, unknown> => ({
   '/shoal/domains': [
     {
       ...{ Name: 'shop.example.com', TLS: 'acme', RedirectTo: '', Error: '', ServedBy: ['m1', 'm2'], Gateways: 2 },
+      Services: ['shop_web'],
       Routes: [{ Path: '/', Service: 'shop_web', Port: 80, ReadyTasks: 5 }],
       Certificate: { Issuer: 'Example CA', NotAfter: timestamp(-90_000) },
     },
@@ -274,7 +284,9 @@ const shopEngine = (): Record<string, unknown> => ({
     Volumes: [
       {
         ...{ Name: 'shop_data', Status: 'ready', Services: ['shop_db'], LastBackup: timestamp(300) },
-        ...{ Home: { NodeID: 'w1', Hostname: 'w1' }, Copies: [], Move: null, LastMove: null },
+        ...{ Home: { NodeID: 'w1', Hostname: 'w1' }, Move: null, LastMove: null },
+        Labels: { 'shoal.restore-points': '7d' },
+        Copies: [{ NodeID: 'w2', Hostname: 'w2', State: 'retired' }],
         Standby: { NodeID: 'm1', Hostname: 'm1', State: 'ready', AgeSeconds: 6.2, Armed: true, Error: '' },
         LastFailover: { Time: timestamp(300), From: 'w2', To: 'w1', MaxLossSeconds: 23, Automatic: true },
         Protection: {
@@ -290,6 +302,7 @@ const shopEngine = (): Record<string, unknown> => ({
           Status: 'ready',
           Services: [`tracker_${name === 'database' ? 'postgres' : 'web'}`],
         },
+        Labels: {},
         ...{ Group: 'tracker_data.group', Members: ['tracker_attachments', 'tracker_database'] },
         ...{ Home: { NodeID: 'm1', Hostname: 'm1' }, Move: null, LastMove: null, LastBackup: timestamp(300) },
         Copies: [
@@ -312,6 +325,7 @@ const shopEngine = (): Record<string, unknown> => ({
     {
       ...{ Volume: 'shop_data', Schedule: { Cron: '0 3 * * *', TimeZone: 'UTC' }, Next: timestamp(-1100) },
       Runs: [{ Kind: 'backup', StartedAt: timestamp(300), Result: 'complete' }],
+      Verification: { LastVerified: timestamp(3000), Runs: [] },
     },
   ],
   '/shoal/backups': {

@@ -12,6 +12,7 @@ import { PARAMETERS } from '../../src/dashboard/server/engine-reads.js'
 import { NO_USER } from '../../src/dashboard/server/user.js'
 
 const TOKEN = 'test-token'
+const NO_LEADER = 'the swarm has no leader'
 const TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html',
   '.js': 'text/javascript',
@@ -40,7 +41,9 @@ export class MockServer {
   readonly #sockets = new Map<WebSocket, string>()
   readonly #http = createServer((request, response) => {
     void this.#answer(request)
-      .catch((e: Error) => [400, '.json', JSON.stringify({ message: e.message })] as const)
+      .catch(
+        (e: Error) => [e.message === NO_LEADER ? 503 : 400, '.json', JSON.stringify({ message: e.message })] as const,
+      )
       .then(([status, extension, body]) =>
         response
           .writeHead(status, { ...SECURITY_HEADERS, 'Content-Type': TYPES[extension] ?? 'application/json' })
@@ -128,7 +131,7 @@ export class MockServer {
     for (const name of new URLSearchParams(request.url!.split('?')[1]).keys())
       if (!PARAMETERS.includes(name)) throw new Error(`unknown parameter ${name}`)
     const answer = engine?.[path.slice('/api/engine'.length)]
-    if (answer === undefined) throw new Error('the swarm has no leader')
+    if (answer === undefined) throw new Error(NO_LEADER)
     return answer
   }
 }

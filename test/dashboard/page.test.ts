@@ -6,13 +6,13 @@ import type { Action, UserView } from '../../src/dashboard/protocol.js'
 import { until } from '../support/until.js'
 import { BrowserTab, NARROW, WIDE } from './browser-tab.js'
 import { launchChromium } from './chromium.js'
-import { largeCluster, logLine, node, service, shop, task, timelineEntry, upserts } from './fixtures.js'
+import { deployment, largeCluster, logLine, node, service, shop, task, timelineEntry, upserts } from './fixtures.js'
 import { MockServer, type Script } from './mock-server.js'
 
 /** Each view, with something that only it shows. */
 const VIEWS = {
   services: 'h1 :text-is("Services")',
-  'stacks/shop': '[aria-label="Revisions"]',
+  'stacks/shop': '[aria-label="Restore points of shop_data"]',
   'services/shop_web': 'main:has(.deploys) .plot canvas',
   'services/shop_web/logs': '.line .source',
   'services/search/explain': '.check',
@@ -235,6 +235,8 @@ pageTest(
     t.is(await page.locator(CONTROLS).count(), 0)
     await tab.show('audit', ':text("Only admins")')
     t.deepEqual(server.requests, ['/session'])
+    await tab.show('stacks/shop', '[aria-label="Volumes"]')
+    t.is(await page.getByText('Restore points').count(), 0)
     for (const path of ['', 'services/shop_web', 'nodes'] as const) {
       await tab.show(path, VIEWS[path])
       t.is(await page.locator(CONTROLS).count(), 0, path)
@@ -365,6 +367,12 @@ pageTest(
     server.sendChange({ engine: { isConnected: true, error: '' } })
     await page.getByText('shop_data').waitFor()
     t.is(await outage.count(), 0)
+    // An election ends no connection.
+    server.script.engine = {}
+    await tab.show('what-if', ':text("The swarm has no leader")')
+    server.script.engine = engine
+    await page.locator(VIEWS['what-if']).waitFor()
+    t.is(await page.getByText('The swarm has no leader').count(), 0)
 
     await tab.show('services/shop_web/logs', '.line')
     server.setDown(true)
@@ -424,28 +432,151 @@ pageTest('Roll back and Drain show what would change or stop', shop, async (t, {
   })
   await dialog.getByText('have failed: no such image').waitFor()
   t.regex(await dialog.innerText(), /The image stays typo\.\s+This replaces 1 running task/)
+  const restart = { changes: [{ field: 'ForceUpdate', removed: [], added: [] }], image: 'db', replicas: 1 }
+  server.sendChange({
+    services: upserts(service('shop_db', { isOfProject: true, rollback: { ...restart, replacesTasks: true } })),
+  })
+  await dialog.getByText('The last update was a restart').waitFor()
+  t.regex(await dialog.innerText(), /The next shoal deploy undoes this/)
   await tab.confirm('Cancel')
 
   await tab.show('nodes/w1', 'h1 :text-is("w1")')
   await tab.button('Drain').click()
-  await dialog.getByText('Its other tasks keep running').waitFor()
-  await dialog.getByText('No other node fits (volume shop_data is on w1). The service is unavailable').waitFor()
-  t.deepEqual(await dialog.locator('li strong').allInnerTexts(), ['shop_db', 'exporter', 'shop_web'])
+  t.regex(
+    await dialog.getByRole('list').innerText(),
+    /^shop_db\s+1 task\s+Restarts\s+It moves to the standby on m1.*shop_web\s+1 task\s+Keeps serving/s,
+  )
   t.deepEqual(await tab.accessibilityViolations(), [])
 })
 
-pageTest('a volume shows both copies, and its last failover', shop, async (t, { tab, page }) => {
-  await tab.show('volumes', '[aria-label="Volumes"]')
-  const text = await page.locator('[aria-label="Volumes"]').innerText()
-  t.regex(text, /w1\s+m1\s+Ready\s+7s behind, automatic failover is armed/)
-  t.regex(text, /Failed over from w2 .*: at most 23s of writes were lost/)
-})
+pageTest(
+  'a project has a card, and its page follows a deploy, also on a phone',
+  shop,
+  async (t, { server, tab, page }) => {
+    const engine = server.script.engine!
+    const fact = (title: string) => page.locator(`.stack-summary [data-title="${title}"] dd`)
+    const Newer = { FirstSeen: new Date(Date.now() - 2.5 * 3_600_000).toISOString() }
+    engine['/shoal/status'] = { ProblemIDs: ['dump'], ImageUpdates: [{ Service: 'shop_web', Newer }] }
+    const dump = {
+      id: 'dump',
+      kind: 'backup_failed',
+      subject: { type: 'volume', name: 'shop_data' },
+      sinceMs: 1,
+      taskId: '',
+    }
+    const texts = {
+      cause: `has failed at ${Newer.FirstSeen}`,
+      remedy: 'fix the cause',
+      otherSteps: 'or run `shoal backup run`',
+    }
+    server.sendChange({
+      services: upserts(...['shop_db', 'shop-rehearsal-0a1b_db'].map((name) => service(name, { isOfProject: true }))),
+      problems: [{ ...dump, ...texts }, ...server.script.state.problems!.slice(0, 1)],
+    })
+    await page.locator('.project h3 :text("1 problem")').waitFor()
+    await page.getByText('Loading…').first().waitFor({ state: 'detached' })
+    t.deepEqual(await page.locator('main h2').allInnerTexts(), ['Projects', 'Problems', 'Nodes'])
+    t.deepEqual(await page.locator('.project h3 .name').allInnerTexts(), ['shop'])
+    for (const [title, expected] of Object.entries({
+      Domains: /^shop.example.com\s+Ready$/,
+      Revision: /^3\s+2f3a9c1e77b2\s+2 days ago\s+web\s+\S+shop_web:2\s+Newer image\s+first seen 2 hours ago\s+db\s/,
+      'Last deploy': /^Succeeded\s+2 days ago, by ci\s+The revision has passed on a copy/,
+      'Last backup': /^5 hours ago\s+Verified 2 days ago$/,
+      'If a host fails': /^w1\s+Needs an operator\s+Data stays on the failed host$/,
+    }))
+      t.regex(await fact(title).innerText(), expected)
+    t.deepEqual(await tab.accessibilityViolations(), [])
+
+    await page.locator('.project h3 .name').click()
+    await page.locator(VIEWS['stacks/shop']).waitFor()
+    t.regex(
+      await page.locator('.problems').innerText(),
+      /^Volume shop_data has failed 2 hours ago\s+Recommended: Fix the cause\s+Other steps\s+Warning/,
+    )
+    await page.getByText('Other steps').click()
+    t.true(await page.getByText('shoal backup run').isVisible())
+    t.regex(await page.locator(VIEWS['stacks/shop']).innerText(), /20 minutes ago.*Periodic.*Before deploy/s)
+    const report = (fields: Parameters<typeof deployment>[0]): void => {
+      const next = deployment({ ID: 'd2', Verdict: '', ...fields })
+      Object.assign(engine, { '/shoal/stacks/shop/deployments': [next], '/shoal/stacks/shop/deployments/d2': next })
+      server.sendChange({ stale: ['stacks'] })
+    }
+    report({ State: 'running', Phases: [{ Name: 'rehearse', State: 'running', Message: ['starting the copy'] }] })
+    t.regex(await page.locator('.deployment').innerText(), /^Running\s+Rehearse on a copy\s+starting the copy$/)
+    await page.locator('.page-title :text("Deploying")').waitFor()
+    const Steps = [{ Name: 'shop_web', Action: 'update', State: 'failed', Message: [] }] as const
+    report({ State: 'rolled_back', Error: ['shop_web has failed', 'no such table'], Steps })
+    t.is(await page.locator('.deployment pre').innerText(), 'shop_web has failed\nno such table')
+    t.regex(await fact('Last deploy').innerText(), /^Failed, rolled back.*shop_web has failed$/is)
+    t.deepEqual(await tab.accessibilityViolations(), [])
+
+    await tab.show('timeline', '.entry')
+    t.true((await page.locator('.entry').boundingBox())!.width > 0.75 * NARROW.width)
+    await tab.show('lab', VIEWS.lab)
+    const current = (await page.locator('.sidebar [aria-current]').boundingBox())!
+    t.true(current.x >= 0 && current.x + current.width <= NARROW.width)
+  },
+  { viewport: NARROW },
+)
 
 pageTest(
-  'a group is one row with its usage and its protection, and no name breaks within a word',
+  'dialogs, filters and logs stay true through changes, Back and a reload',
+  shop,
+  async (t, { server, tab, page }) => {
+    const dialog = page.getByRole('dialog')
+    const problem = {
+      id: 'a',
+      kind: 'tasks_missing',
+      subject: { type: 'service', name: 'search' },
+      sinceMs: 1,
+      taskId: '',
+    }
+    server.sendChange({
+      services: upserts(service('billing', { mode: 'replicated-job', replicas: null, isScheduled: true })),
+      tasks: upserts(task('search', 1, 'm1', { state: 'rejected', error: 'no such image' })),
+      problems: [{ ...problem, cause: 'has no task', remedy: '' }],
+    })
+    await page.getByRole('link', { name: 'View task' }).click()
+    await page.locator('.notice', { hasText: 'No such image' }).waitFor()
+
+    await tab.show('services/billing', '.facts')
+    t.is(await tab.button('Restart').count(), 0)
+    await tab.button('Run now').click()
+    t.regex(await dialog.innerText(), /runs at once, in addition to its schedule/)
+    await tab.confirm('Cancel')
+
+    await tab.show('timeline', '.entry')
+    await page.getByLabel('Search the timeline').fill('mailer')
+    await page.locator('.entry .name').click()
+    await tab.button('Scale').click()
+    server.sendChange({ services: upserts(service('shop_mailer', { replicas: 4 })) })
+    await dialog.getByText('has 4 replicas now').waitFor()
+    t.is(await page.getByLabel('Replicas').inputValue(), '4')
+    await page.goBack()
+    await dialog.waitFor({ state: 'detached' })
+    t.is(await page.getByLabel('Search the timeline').inputValue(), 'mailer')
+
+    await tab.show('nodes/w2', 'main:has(h1 :text-is("w2")) .plot canvas')
+    t.deepEqual([...new Set(await page.locator('.legend strong').allInnerTexts())], ['–'])
+
+    await tab.show('tasks/task-shop_mailer.1', '.line')
+    server.script.state = { ...server.script.state, tasks: upserts() }
+    server.script.log = [logLine('of another task'), { ...logLine('its last line'), taskId: 'task-shop_mailer.1' }]
+    await page.reload()
+    await page.getByText('its last line').waitFor()
+    t.deepEqual(await page.locator('.line .text').allInnerTexts(), ['its last line'])
+    t.regex(tab.urls.findLast((url) => url.includes('/api/logs'))!, /service=shop_mailer$/)
+  },
+)
+
+pageTest(
+  'a volume shows its copies and its last failover, a group is one row, and no name breaks within a word',
   shop,
   async (t, { tab, page }) => {
     await tab.show('volumes', '[aria-label="Volumes"]')
+    const table = await page.locator('[aria-label="Volumes"]').innerText()
+    t.regex(table, /w1\s+Retired copy on w2\s+m1\s+Ready\s+7s behind, automatic failover is armed/)
+    t.regex(table, /Failed over from w2 .*: at most 23s of writes were lost/)
     const row = page.locator('tbody tr', { hasText: 'tracker_data.group' })
     const text = await row.innerText()
     t.regex(text, /tracker_attachments\s+tracker_database\s+Manual.*further behind.*92%\s+37 GiB of 40 GiB/s)

@@ -210,6 +210,8 @@ test('environment variables, commands and passwords do not reach the page', asyn
     Backups: [{ Labels: { key: 'hunter2' } }],
     Errors: [`failed to open ${url}`],
   })
+  mock.routes['GET /shoal/status'] = () => ({ Problems: [], Services: [{ Spec }] })
+  mock.routes['GET /shoal/stacks/s/deployments'] = () => [{ Error: `failed:\nno ${url}`, RollbackError: '' }]
   const { client } = await serve(t, { mock })
   const page = await client.follow()
   await until('the service has arrived', () => page.services.length === 1)
@@ -222,7 +224,11 @@ test('environment variables, commands and passwords do not reach the page', asyn
     { service: 'old', kind: 'removed' },
   ])
   t.regex(backups.body, /failed to open/)
-  t.notRegex([...page.socket.messages, revisions.body, backups.body].join(), /hunter2/)
+  const status = await client.request('/api/engine/shoal/status?stack=s')
+  t.deepEqual(JSON.parse(status.body), { ProblemIDs: [], ImageUpdates: [] })
+  const deployments = await client.request('/api/engine/shoal/stacks/s/deployments')
+  t.like(JSON.parse(deployments.body), [{ Error: { 0: 'failed:', length: 2 } }])
+  t.notRegex([...page.socket.messages, revisions.body, backups.body, deployments.body].join(), /hunter2/)
 })
 
 test('after a version conflict an update reads the service again, but a rollback does not undo the other update', async (t) => {
@@ -248,7 +254,7 @@ test('after a version conflict an update reads the service again, but a rollback
   t.is(accepted.length, 1)
 })
 
-test('a rebalance lists its moves, and a drain the volumes that stay', async (t) => {
+test('a rebalance lists its moves', async (t) => {
   const { client, engine } = await serve(t)
   await t.throwsAsync(client.act({ type: 'rebalance', isDryRun: true }), { message: /^404 .*older than this command/ })
   engine.routes['POST /shoal/rebalance'] = (_, __, body) => ({
@@ -260,12 +266,6 @@ test('a rebalance lists its moves, and a drain the volumes that stay', async (t)
     details: ['web.2: w1 to w2', 'db is skipped: it has a volume'],
   })
   t.like(await client.act({ type: 'rebalance', isDryRun: false }), { message: 'No task needs to move.' })
-  engine.routes['GET /nodes/id-w1'] = () => node('w1')
-  engine.routes['POST /nodes/id-w1/update'] = () => null
-  const Volumes = ['w1', 'w2'].map((name) => ({ Name: `on-${name}`, Home: { NodeID: `id-${name}` }, Services: ['db'] }))
-  engine.routes['GET /shoal/volumes'] = () => ({ Volumes })
-  const { details } = await client.act({ type: 'availability', nodeId: 'id-w1', availability: 'drain' })
-  t.regex(details.join('\n'), /^volume on-w1 is on this node: service db is stopped until .*$/)
 })
 
 test('when the stream ends or falls silent, the page is told, and then gets what it has missed', async (t) => {

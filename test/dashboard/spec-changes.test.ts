@@ -1,5 +1,6 @@
 import test from 'ava'
 import type { ServiceSpecJson } from '../../src/common/api/service-spec.js'
+import { projectFilesRepository } from '../../src/common/rules/project-files.js'
 import { serviceView } from '../../src/dashboard/server/views.js'
 import { service } from './engine-objects.js'
 
@@ -67,4 +68,14 @@ test("only the values of Shoal's and Docker's labels are shown, without credenti
     { field: 'Container labels', removed: ['auth=(hidden)'], added: ['auth=(hidden)'] },
   ])
   t.notRegex(JSON.stringify(view), /hunter/)
+})
+
+test('project files have the name of their path, and a new version is a change', (t) => {
+  const mounted = (tag: string) => {
+    const Source = `${projectFilesRepository('shop', 'site-5f1c09aa')}:${tag}@sha256:${'a'.repeat(64)}`
+    return spec(1, { Mounts: [{ Type: 'image', Source, Target: '/www', ReadOnly: true }] })
+  }
+  const { mounts, rollback } = serviceView(service('web', 1, { Spec: mounted('2'), PreviousSpec: mounted('1') }))
+  t.deepEqual(mounts, ['site (project files):/www:ro'])
+  t.deepEqual(rollback?.changes, [{ field: 'Mounts', removed: mounts, added: mounts }])
 })

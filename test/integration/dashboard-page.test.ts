@@ -1,18 +1,21 @@
-// The dashboard's page in Chromium, with `shoal dashboard` and a lab of five hosts.
+// The dashboard's page in Chromium, with `shoal dashboard` and a lab of three hosts.
 import test from 'ava'
-import { BrowserTab } from '../dashboard/browser-tab.js'
+import { BrowserTab, NARROW } from '../dashboard/browser-tab.js'
 import { launchChromium } from '../dashboard/chromium.js'
+import { runDashboard } from '../dashboard/client.js'
 import { spawnDashboard } from '../dashboard/dashboard-process.js'
 import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
+import { ComposeFolder } from './compose-kit.js'
+import { SshLab } from './ssh-lab.js'
 import { lab, nodes, ok, running, swarm, until, webImage } from './support.js'
 
 const WAIT_SECONDS = 180
 
-test('an operator sees tasks, scales, reads a log, types into a terminal, and sees tasks leave a host that is off', async (t) => {
+test('an operator sees tasks, scales, reads a log, types into a terminal, sees tasks leave a host that is off, and follows a project over SSH', async (t) => {
   const browser = await launchChromium()
   t.teardown(() => browser.close())
   // One manager, so that no election on a loaded machine can refuse an action.
-  const cluster = await lab('dashpage', '10.93.135', 1, 4)
+  const cluster = await lab('dashpage', '10.93.135', 1, 2)
   t.teardown(() => cluster.down())
   const m1 = cluster.host('m1')
   const image = await webImage(cluster, m1)
@@ -38,7 +41,7 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
       return isSame && !shown.some((entry) => entry.startsWith(`${without} `)) && shown
     })
   await shownTasks(5)
-  t.deepEqual(await page.locator('.column h3').allInnerTexts(), ['m1', 'w1', 'w2', 'w3', 'w4'])
+  t.deepEqual(await page.locator('.column h3').allInnerTexts(), ['m1', 'w1', 'w2'])
 
   await page.getByRole('link', { name: 'Services' }).click()
   await page.getByRole('table').getByRole('link', { name: 'web', exact: true }).click()
@@ -70,6 +73,11 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
   await page.locator('[data-state="failed"]', { hasText: 'broken.1' }).click()
   await page.locator('.line.stderr', { hasText: 'no config' }).waitFor()
 
+  await tab.show(`nodes/${host}`, '[aria-label="Tasks"]')
+  await tab.button('Drain').click()
+  t.regex(await page.getByRole('dialog').getByRole('list').innerText(), /^web\s+\d tasks\s+Keeps serving/)
+  await tab.confirm('Cancel')
+
   await tab.show('', '.columns')
   await tab.button(`Switch off ${host}`).click()
   await tab.confirm('Switch off')
@@ -99,5 +107,44 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
   await tab.show('services/web/explain', '.explained')
   await tab.button('Compare nodes').first().click()
   await page.locator('.explained tr', { hasText: host }).getByText('Does not fit').waitFor()
+
+  // A project with a password in a label and in a command, over SSH and at a phone's width.
+  const folder = new ComposeFolder(m1, { DOCKER_CONFIG: '/nonexistent', COMPOSE_PROJECT_NAME: 'shop' })
+  t.teardown(() => folder.remove())
+  const labels = { 'widget.key': `\${PASSWORD}` }
+  const deploy = { labels, update_config: { monitor: '100ms' }, restart_policy: { delay: '100ms' } }
+  const release = (password: string, fields: object = {}): void => {
+    folder.write('.env', `PASSWORD=${password}`)
+    const app = { image, stop_signal: 'SIGKILL', labels, deploy, volumes: ['./site:/site:ro'], ...fields }
+    folder.write('compose.yaml', JSON.stringify({ services: { app } }))
+  }
+  folder.write('site', 'a page')
+  release('hunter1')
+  await folder.shoal('deploy')
+  const laptop = new SshLab(cluster)
+  laptop.configure('StrictHostKeyChecking accept-new')
+  await laptop.startSshd(m1)
+  const remote = await runDashboard(t, ['-H', `ssh://root@${m1.address}`, 'dashboard', '--read-only'], laptop.env)
+  const received: Promise<string>[] = []
+  page.on('response', (response) => received.push(response.text().catch(() => '')))
+  page.on('websocket', (socket) =>
+    socket.on('framereceived', ({ payload }) => received.push(Promise.resolve(String(payload)))),
+  )
+  await page.setViewportSize(NARROW)
+  await page.goto(remote.client.link)
+  const card = page.getByRole('article', { name: 'shop' })
+  for (const text of ['Succeeded', image, 'No volumes', 'Needs an operator']) await card.getByText(text).waitFor()
+  await card.getByRole('link', { name: 'shop', exact: true }).click()
+
+  release('hunter2', { command: [`server --password \${PASSWORD}`] })
+  const failing = folder.start('deploy')
+  await page.locator('.deployment pre', { hasText: 'exec: "server ..."' }).waitFor()
+  t.is((await failing.end).status, 1)
+  await page.locator('.stack-summary').getByText('Failed, rolled back').waitFor()
+  await assertAccessible('the page of a project')
+  await tab.show('services/shop_app', '.facts :text("site (project files):/site:ro")')
+  await page.getByText('widget.key=(hidden)').first().waitFor()
+  for (const path of ['timeline', 'events']) await tab.show(path, `main:has(h1 :text("${path}")) :text("server ...")`)
+  t.notRegex((await Promise.all(received)).join(), /hunter[12]/)
   tab.assertClean(t)
 })

@@ -190,7 +190,7 @@ test.serial('in a lab, the dashboard moves to another manager when its own is pa
   const secondPage = await second.client.follow()
   t.like(await second.client.act({ type: 'lab-power', host: 'm3', isOn: false }), { message: 'm3 is powered off.' })
   await follows(m1, 'off')
-  await sees('the second page follows', () => secondPage.nodes.some((node) => node.labels.step === 'off'))
+  await sees('the second page follows', () => secondPage.nodes.some((node) => 'off' in node.labels))
   t.true(secondPage.messages.some((message) => message.engine?.isConnected === false))
   await sees('the first page sees the change of the lab', () => page.latest('lab')?.hosts[2]?.isOn === false)
   await sees('it is a problem', () => secondPage.latest('problems')?.some((problem) => problem.subject.name === 'm3'))

@@ -30,6 +30,10 @@ const LISTS: Partial<Record<Kind, StaleList>> = {
   volume: 'volumes',
   backupTarget: 'backups',
   backupJob: 'backups',
+  deployment: 'stacks',
+  deploymentStep: 'stacks',
+  stackRevision: 'stacks',
+  projectRecord: 'stacks',
 }
 
 /** The nodes, services, tasks and problems of the cluster, and then their changes (docs/api.md). */

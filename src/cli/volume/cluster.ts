@@ -2,6 +2,7 @@ import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/
 import type { NodeNameJson } from '../../common/api/node.js'
 import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
+import { otherCopies } from '../../common/rules/other-copies.js'
 import type { ReleaseFlags, ReleaseOutcomeJson } from '../../common/rules/release-choice.js'
 import { protectionText } from '../../common/rules/volume-protection.js'
 import { standbyIntervalMs, standbyText } from '../../common/rules/volume-standby.js'
@@ -43,29 +44,7 @@ export function sizeOf({ Home, Copies }: ClusterVolumeJson): number {
 }
 
 /** The status, followed by the nodes that have other copies than the home's. */
-export function statusOf({ Status, Home, Copies, FormerCopies, LastFailover }: ClusterVolumeJson): string {
-  const on = (what: string, copies: ClusterVolumeJson['Copies']): string[] =>
-    copies.length === 0 ? [] : [`${what} ${[...new Set(copies.map((c) => c.Hostname))].sort().join(', ')}`]
-  const others = Copies.filter((c) => c.State === 'active' && c.NodeID !== Home?.NodeID)
-  // A home that is down has not retired its copy yet. An older manager does not list former copies.
-  const former = others.filter((c) =>
-    FormerCopies
-      ? FormerCopies.some((f) => f.NodeID === c.NodeID && f.Reason === 'failover' && !f.Retired)
-      : c.Hostname === LastFailover?.From && c.Generation > 0,
-  )
-  return [
-    Status,
-    ...on(
-      Home ? 'same name on' : 'on',
-      others.filter((c) => !former.includes(c)),
-    ),
-    ...on('former home', former),
-    ...on(
-      'retired copy on',
-      Copies.filter((c) => c.State === 'retired'),
-    ),
-  ].join('; ')
-}
+export const statusOf = (volume: ClusterVolumeJson): string => [volume.Status, ...otherCopies(volume)].join('; ')
 
 /** Runs `volume ls --cluster`. */
 export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<void> {

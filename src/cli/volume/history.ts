@@ -1,14 +1,13 @@
 // `shoal volume history`: the backups, restore points and retired copies of a volume, and the flag --from that names one.
 import type { RetiredCopyJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
-import { type RestorePointJson, shortPointId } from '../../common/rules/restore-points.js'
+import { POINT_REASON_TEXTS, type RestorePointJson, shortPointId } from '../../common/rules/restore-points.js'
 import { ApiError } from '../api.js'
 import { type BackupJson, retentionOf, shortBackupId } from '../backup/lists.js'
 import { waitForTarget } from '../backup/waiting.js'
 import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
 import { ago, rfc3339 } from '../format/units.js'
 import { volumePath } from './cluster.js'
-import { REASONS } from './points.js'
 
 /** Returns the volume that an argument means: itself, or the volume of a project's path. */
 export type VolumeNamer = (argument: string) => Promise<string>
@@ -112,7 +111,7 @@ async function pointsOf(cli: Cli, name: string): Promise<Listing> {
     shortId: shortPointId(ID),
     timeMs: Date.parse(CreatedAt),
     location: "the volume's node",
-    details: REASONS[Reason] + (Revision ? `, data of revision ${Revision}` : ''),
+    details: POINT_REASON_TEXTS[Reason] + (Revision ? `, data of revision ${Revision}` : ''),
   })
   return (await cli.api())
     .get<RestorePointJson[]>(`${volumePath(name)}/restore-points`)

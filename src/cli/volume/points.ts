@@ -4,6 +4,7 @@ import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
 import type { ReleaseFlags } from '../../common/rules/release-choice.js'
 import {
+  POINT_REASON_TEXTS,
   type PointRestoreJson,
   type PointRestoreStatusJson,
   type RestorePointJson,
@@ -38,13 +39,6 @@ const COLUMNS = {
   Revision: 'REVISION',
   Members: 'MEMBERS',
 }
-export const REASONS = {
-  periodic: 'periodic',
-  deploy: 'before deploy',
-  restore: 'before restore',
-  copy: 'for a copy',
-  run: 'before run',
-}
 const POLL_MS = 200
 
 export function registerPoints(parent: Command, cli: Cli): void {
@@ -60,7 +54,7 @@ export function registerPoints(parent: Command, cli: Cli): void {
         ID: printable(flags.trunc === false ? point.ID : shortPointId(point.ID)),
         CreatedAt: timeOf(point),
         Created: ago(point.AgeSeconds * 1000),
-        Reason: REASONS[point.Reason],
+        Reason: POINT_REASON_TEXTS[point.Reason],
         Revision: String(point.Revision ?? ''),
         Members: printable(point.Members.join(',')),
       }))

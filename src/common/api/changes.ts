@@ -15,7 +15,7 @@ export interface ChangesJson {
 }
 
 /** A list that the client has to read again. */
-export type StaleList = 'domains' | 'volumes' | 'backups'
+export type StaleList = 'domains' | 'volumes' | 'backups' | 'stacks'
 
 export interface ChangedObjects<T> {
   readonly Updated: readonly T[]

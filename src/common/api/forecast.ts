@@ -119,3 +119,17 @@ export function groupByRemedy(services: readonly Pick<ServiceForecast, 'Name' | 
     }
   return [...groups].map(([remedy, causes]) => ({ remedy, causes }))
 }
+
+/** What a drain does to a service, from the best to the worst. With `blocks the drain`, its tasks stay on the node. */
+export const DRAIN_OUTCOMES = ['keeps serving', 'restarts', 'degraded', 'blocks the drain', 'unavailable'] as const
+export type DrainOutcome = (typeof DRAIN_OUTCOMES)[number]
+
+/** An element of `GET /shoal/nodes/{id}/drain`: a service with tasks on the node. */
+export interface DrainImpact {
+  readonly Name: string
+  /** The number of its tasks on the node. */
+  readonly Tasks: number
+  readonly Outcome: DrainOutcome
+  /** What happens to those tasks, and why. */
+  readonly Message: string
+}

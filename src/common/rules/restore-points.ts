@@ -64,6 +64,15 @@ export const shortPointId = (id: string): string => id.slice(0, 12)
 /** Why a restore point was taken, in the order of the enum RestorePointReason. */
 export const POINT_REASONS = ['periodic', 'deploy', 'restore', 'copy', 'run'] as const
 
+/** The reasons as the command and the dashboard show them. */
+export const POINT_REASON_TEXTS = {
+  periodic: 'periodic',
+  deploy: 'before deploy',
+  restore: 'before restore',
+  copy: 'for a copy',
+  run: 'before run',
+}
+
 export interface RestorePointJson {
   readonly ID: string
   readonly CreatedAt: string

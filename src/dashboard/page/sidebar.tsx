@@ -1,4 +1,5 @@
 import type { VNode } from 'preact'
+import { useLayoutEffect, useRef } from 'preact/hooks'
 import { isAdmin, seesAllStacks } from '../permissions.js'
 import type { UserView } from '../protocol.js'
 import { Button } from './components/controls.js'
@@ -43,6 +44,11 @@ export function Sidebar({
   const otherTheme = useStore(themeStore) === 'dark' ? 'light' : 'dark'
   const current = section === 'stacks' || section === 'tasks' ? 'services' : section
   const problems = incidentsOf(cluster.problems).length
+  const menu = useRef<HTMLElement>(null)
+  // On a narrow screen the menu scrolls sideways.
+  useLayoutEffect(() => {
+    menu.current?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' })
+  }, [current, cluster.isLoaded])
   return (
     <header class="sidebar">
       <button type="button" class="button skip" onClick={onSkip}>
@@ -52,7 +58,7 @@ export function Sidebar({
         <img src="icon.svg" alt="" width={26} height={26} />
         Shoal
       </a>
-      <nav aria-label="Main">
+      <nav ref={menu} aria-label="Main">
         {SECTIONS.filter(([path]) => isShown(path)).map(([path, icon]) => (
           <a key={path} href={href(path)} aria-current={path === current ? 'page' : undefined}>
             <Icon name={icon} />

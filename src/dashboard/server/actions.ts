@@ -1,6 +1,5 @@
 // The page's actions. Each makes the calls of the command with the same name.
 import { isDeepStrictEqual } from 'node:util'
-import type { ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { CallOptions, EngineClient } from '../../common/api/engine-client.js'
 import type { NodeJson } from '../../common/api/node.js'
 import type { ServiceJson } from '../../common/api/service.js'
@@ -29,7 +28,9 @@ export async function runAction(action: Action, engine: EngineClient, lab?: LabC
     case 'restart': {
       const { ID, Spec } = await engine.get<ServiceJson>(`/services/${action.serviceId}`)
       await engine.post(`/shoal/services/${ID}/restart`)
-      return result(`Restarting ${Spec.Name}.`)
+      return result(
+        Spec.Mode?.ReplicatedJob || Spec.Mode?.GlobalJob ? `Running ${Spec.Name}.` : `Restarting ${Spec.Name}.`,
+      )
     }
     case 'availability':
       return setAvailability(engine, action)
@@ -123,20 +124,8 @@ async function setAvailability(engine: EngineClient, action: ActionOf<'availabil
     return found
   })
   const name = node.Spec.Name || node.Description.Hostname
-  if (action.availability !== 'drain')
-    return result(`${name} is ${action.availability === 'pause' ? 'paused' : 'active'}.`)
-  const notes = await volumeNotes(engine, node).catch((e: unknown) => [`failed to list its volumes: ${messageOf(e)}`])
-  return result(`Draining ${name}.`, notes)
-}
-
-/** The volumes that keep tasks from leaving a drained node. */
-async function volumeNotes(engine: EngineClient, node: NodeJson): Promise<string[]> {
-  const { Volumes } = await engine.get<ClusterVolumeListJson>('/shoal/volumes')
-  const effect = node.Spec.DrainOrder === 'start-first' ? 'keeps running' : 'is stopped until the node is active again'
-  return Volumes.filter((v) => v.Home?.NodeID === node.ID && v.Services.length > 0).map(
-    ({ Name, Services }) =>
-      `volume ${Name} is on this node: service ${Services.join(', ')} ${effect}; move it with: shoal volume move ${Name} NODE`,
-  )
+  if (action.availability === 'drain') return result(`Draining ${name}.`)
+  return result(`${name} is ${action.availability === 'pause' ? 'paused' : 'active'}.`)
 }
 
 interface RebalanceJson {

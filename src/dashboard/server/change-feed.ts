@@ -100,7 +100,7 @@ export class ChangeFeed {
     // Domains count ready tasks, and nodes report their gateways and volumes.
     if (line.Services || line.Tasks || line.Nodes) this.#markStale(['domains'])
     if (line.Services || line.Nodes) this.#markStale(['volumes'])
-    this.#markStale(line.Reset ? ['backups'] : (line.Stale ?? []))
+    this.#markStale(line.Reset ? ['backups', 'stacks'] : (line.Stale ?? []))
   }
 
   #markStale(lists: readonly List[]): void {

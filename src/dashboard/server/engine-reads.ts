@@ -1,14 +1,24 @@
+import type { DeploymentJson } from '../../common/api/deployment.js'
 import type { EngineClient } from '../../common/api/engine-client.js'
 import type { ServiceSpecJson } from '../../common/api/service-spec.js'
+import type { StatusJson } from '../../common/api/status.js'
 import { stringifyJson } from '../../common/exact-json.js'
 import { redactSecrets } from '../../common/redact.js'
-import { ENGINE_PATHS, type RevisionView } from '../protocol.js'
+import { POINT_REASON_TEXTS, type RestorePointJson, shortPointId } from '../../common/rules/restore-points.js'
+import {
+  type DeploymentView,
+  ENGINE_PATHS,
+  type RestorePointView,
+  type RevisionView,
+  type StackStatusView,
+} from '../protocol.js'
 import { HttpError } from './engine-calls.js'
 import { visibleLabels } from './labels.js'
 import { specChanges } from './spec-changes.js'
+import { problemView } from './views.js'
 
 export const PARAMETERS: readonly string[] = [
-  ...['service', 'node', 'task', 'volume', 'target', 'size', 'domain'],
+  ...['service', 'node', 'task', 'volume', 'target', 'size', 'domain', 'stack'],
   ...['since', 'until', 'kind', 'severity', 'search', 'limit', 'id', 'logs', 'incidents'],
 ]
 /** No escapes and no dot segments, so that the engine sees the path that was checked. */
@@ -30,28 +40,65 @@ export async function readEngine(engine: EngineClient, path: string, query: URLS
 
 function visiblePart(path: string, answer: unknown): unknown {
   if (path === '/networks') return (answer as { Id: string; Name: string }[]).map(({ Id, Name }) => ({ Id, Name }))
+  const [, , kind, , part, id] = path.split('/')
+  if (kind === 'stacks' && part === 'deployments')
+    return id ? deploymentView(answer as DeploymentJson) : (answer as DeploymentJson[]).map(deploymentView)
+  if (kind === 'volumes' && part) return (answer as RestorePointJson[]).map(pointView)
+  if (path === '/shoal/status') return stackStatusView(answer as StatusJson)
   if (!path.endsWith('/revisions')) return answer
   return (answer as readonly Revision[]).map((revision, i, all) => revisionView(revision, all[i - 1]))
 }
+
+const stackStatusView = ({ Problems, ImageUpdates = [] }: StatusJson): StackStatusView => ({
+  ProblemIDs: Problems.map((problem) => problemView(problem).id),
+  ImageUpdates,
+})
+
+const linesOf = (text: string): string[] => text.split('\n').filter(Boolean)
+
+const deploymentView = (d: DeploymentJson): DeploymentView => ({
+  ID: d.ID,
+  CreatedAt: d.CreatedAt,
+  Author: d.Author,
+  State: d.State,
+  Error: [d.Error, d.RollbackError].flatMap(linesOf),
+  Verdict: d.Rehearsal?.Message ?? '',
+  Phases: (d.Phases ?? []).map(({ Name, State, Message }) => ({ Name, State, Message: linesOf(Message) })),
+  Steps: (d.Services ?? [])
+    .filter(({ Action }) => Action !== 'keep')
+    .map(({ Name, Action, State, Message }) => ({ Name, Action, State, Message: linesOf(Message) })),
+})
+
+const pointView = ({ ID, CreatedAt, Reason, Revision }: RestorePointJson): RestorePointView => ({
+  ID: shortPointId(ID),
+  CreatedAt,
+  Reason: POINT_REASON_TEXTS[Reason],
+  Revision,
+})
 
 interface Revision {
   readonly Revision: number
   readonly CreatedAt: string
   readonly Description: string
-  /** Older daemons have none. */
+  /** Older daemons omit this field and the next three. */
   readonly Authors?: readonly string[]
+  readonly Outcome?: string
+  readonly GitCommit?: string
+  readonly GitDirty?: boolean
   readonly Services: readonly ServiceSpecJson[]
 }
 
 /** A specification can have passwords in its environment, command, health check, mounts and log options. */
 const revisionView = (
-  { Revision, CreatedAt, Description, Authors, Services }: Revision,
+  { Revision, CreatedAt, Description, Authors, Outcome, GitCommit = '', GitDirty, Services }: Revision,
   before?: Revision,
 ): RevisionView => ({
   Revision,
   CreatedAt,
   Description,
   Authors,
+  Outcome,
+  Commit: GitCommit.slice(0, 12) + (GitDirty ? '-dirty' : ''),
   Services: Services.map(({ Name, Mode, TaskTemplate }) => ({
     Name,
     Mode,

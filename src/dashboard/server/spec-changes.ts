@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { MountJson, PortConfigJson, ServiceSpecJson } from '../../common/api/service-spec.js'
 import { redactSecrets } from '../../common/redact.js'
 import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
+import { isProjectFiles } from '../../common/rules/project-files.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import type { SpecChange } from '../protocol.js'
 import { visibleValue } from './labels.js'
@@ -15,7 +16,6 @@ const SHOWN: Readonly<Record<string, (value: never) => readonly string[]>> = {
   Image: (image: string) => [image.replace(/(@sha256:\w{12})\w+/, '$1')],
   Mode: (mode: NonNullable<ServiceSpecJson['Mode']>) =>
     mode.Replicated ? [`replicas=${mode.Replicated.Replicas ?? 0}`] : pairs(mode),
-  Mounts: (mounts: readonly MountJson[]) => mounts.map(mountText),
   Networks: (networks: readonly { Target: string }[]) => networks.map((n) => n.Target),
   Secrets: (secrets: readonly { SecretName: string }[]) => secrets.map((s) => s.SecretName),
   Configs: (configs: readonly { ConfigName: string }[]) => configs.map((c) => c.ConfigName),
@@ -40,6 +40,8 @@ export function specChanges(before: ServiceSpecJson, after: ServiceSpecJson): Sp
     if (field === 'Env') return [envChange(old[field] as string[] | undefined, next[field] as string[] | undefined)]
     if (field === 'Labels' || field === 'Container labels')
       return [{ field, removed: labelsOnlyIn(old[field], next[field]), added: labelsOnlyIn(next[field], old[field]) }]
+    if (field === 'Mounts')
+      return [{ field, removed: mountsOnlyIn(old[field], next[field]), added: mountsOnlyIn(next[field], old[field]) }]
     const [a = [], b = []] = values.map((value) => (isEmpty(value) ? [] : SHOWN[field]?.(value as never)))
     return [{ field, removed: without(a, b).map(redactSecrets), added: without(b, a).map(redactSecrets) }]
   })
@@ -54,7 +56,13 @@ export const portText = (p: PortConfigJson): string =>
   `${p.PublishedPort ? `${p.PublishedPort}:` : ''}${p.TargetPort}/${p.Protocol}`
 
 /** "data:/var/lib/data:ro". The options of a volume's driver are left out. */
-export const mountText = (m: MountJson): string => `${m.Source || `(${m.Type})`}:${m.Target}${m.ReadOnly ? ':ro' : ''}`
+export const mountText = (m: MountJson): string => `${sourceText(m)}:${m.Target}${m.ReadOnly ? ':ro' : ''}`
+
+/** Project files are an image whose name has the words of their path, and a hash. */
+function sourceText({ Type, Source = '' }: MountJson): string {
+  const name = Type === 'image' && isProjectFiles(Source) && /\/([a-z0-9-]+)-[0-9a-f]{8}(?:[:@]|$)/.exec(Source)?.[1]
+  return name ? `${name} (project files)` : Source || `(${Type})`
+}
 
 function fieldsOf({ TaskTemplate, EndpointSpec, Labels, ...service }: ServiceSpecJson): Json {
   const { ContainerSpec, ...task } = TaskTemplate ?? {}
@@ -87,6 +95,13 @@ function labelsOnlyIn(labels: unknown, others: unknown): string[] {
   return Object.entries((labels ?? {}) as Record<string, string>)
     .filter(([key, value]) => (others as Json | undefined)?.[key] !== value)
     .map(([key, value]) => `${key}=${visibleValue(key, value)}`)
+}
+
+/** Returns the mounts that the others lack. They are compared in full, since the versions of project files have one text. */
+function mountsOnlyIn(mounts: unknown, others: unknown): string[] {
+  return ((mounts ?? []) as MountJson[])
+    .filter((mount) => !((others ?? []) as MountJson[]).some((other) => isDeepStrictEqual(mount, other)))
+    .map((mount) => redactSecrets(mountText(mount)))
 }
 
 /** "Limits.MemoryBytes=1024" for each value. */

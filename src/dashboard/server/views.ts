@@ -57,8 +57,10 @@ export function serviceView(s: ServiceJson): ServiceView {
     id: s.ID,
     name: s.Spec.Name,
     stack: Labels?.[STACK_LABEL] ?? '',
+    isOfProject: Boolean(TaskTemplate?.ContainerSpec?.HostConfig?.Compose),
     image: withoutDigest(TaskTemplate?.ContainerSpec?.Image ?? ''),
     mode,
+    isScheduled: Boolean(s.Spec.Schedule),
     replicas: mode === 'replicated' ? (s.Autoscale?.Replicas ?? Mode.Replicated?.Replicas ?? 0) : null,
     ports: (s.Endpoint?.Ports ?? []).map(portText),
     labels: visibleLabels(Labels),
@@ -121,7 +123,7 @@ export const problemView = (p: ProblemJson): ProblemView => ({
   kind: p.Kind,
   subject: { type: p.Subject.Type, name: p.Subject.Name, ...(p.Subject.Title && { title: p.Subject.Title }) },
   cause: redactSecrets(p.Cause),
-  remedy: redactSecrets(p.Remedy),
+  ...splitRemedy(p),
   sinceMs: timeMs(p.Since),
   ...(p.Severity && { severity: p.Severity, incidentKey: p.FollowsIncident ?? p.Incident }),
   ...(p.NeedsOperator && { needsOperator: true }),
@@ -130,3 +132,15 @@ export const problemView = (p: ProblemJson): ProblemView => ({
   ...(p.SilencedUntil && { isSilenced: true }),
   taskId: p.TaskID ?? '',
 })
+
+/** Separates the first step of a remedy, with the steps that continue it, from the others. */
+function splitRemedy({ Remedy, RemedySteps = [] }: ProblemJson): Pick<ProblemView, 'remedy' | 'otherSteps'> {
+  const other = RemedySteps.slice(1).find(({ Text }) => !/^(then|and)\b/.test(Text))
+  const start = other ? Remedy.indexOf(other.Text, RemedySteps[0]!.Text.length) : -1
+  if (start < 0) return { remedy: redactSecrets(Remedy) }
+  const first = Remedy.slice(0, start).replace(/[,;] $/, '')
+  // After the last step, a note may name the commands that need an admin.
+  const note = Remedy.split(RemedySteps.at(-1)!.Text).at(-1)!
+  const needsNote = note.split('`').some((part, i) => i % 2 === 1 && first.includes(part))
+  return { remedy: redactSecrets(needsNote ? first + note : first), otherSteps: redactSecrets(Remedy.slice(start)) }
+}

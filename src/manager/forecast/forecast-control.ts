@@ -10,7 +10,7 @@ import {
   TunnelEndpoint,
   UserRole,
 } from '#proto'
-import type { Forecast } from '../../common/api/forecast.js'
+import type { DrainImpact, Forecast } from '../../common/api/forecast.js'
 import { matchesAnyStack, runInSlices } from '../../common/index.js'
 import { digestIn } from '../../common/rules/backup-images.js'
 import { type DirectoryReports, findDirectories } from '../backups/target-directories.js'
@@ -21,6 +21,7 @@ import { LeaderCalls } from '../leader/index.js'
 import { lookUp, stackOf } from '../objects/index.js'
 import { type MeasuredMemory, readMeasuredMemory } from '../usage/index.js'
 import { type Baseline, isSilent, readBaseline } from './baseline.js'
+import { forecastDrain } from './drain.js'
 import { forecastFailures } from './forecast.js'
 import { type ImageLocations, imageRequests } from './image-reasons.js'
 import { withRegistryErrors } from './registry-checks.js'
@@ -76,6 +77,16 @@ export class ForecastControl {
       Reasons: f.Reasons.filter(({ Kind }) => Kind === 'quorum'),
     }))
     return { ...forecast, Failures }
+  }
+
+  /** Computes what the drain of a node would do. @throws as `get` does */
+  async drain(reference: string, signal?: AbortSignal): Promise<DrainImpact[]> {
+    const { store, clock, link, readBarrier } = this.modules
+    await link.read(readBarrier, () => readBarrier())
+    const view = store.view()
+    const node = lookUp(view, 'node', reference)
+    const baseline = await runInSlices(readBaseline(view, store.now()), { clock, signal })
+    return runInSlices(forecastDrain(baseline, node), { clock, signal })
   }
 
   /** Asks the nodes which directories of backup targets they have. */

@@ -146,7 +146,7 @@ export class RebootImpacts {
 }
 
 /** The data that the task would leave behind; null if it has none. */
-function localDataOf(task: Task, movedVolumes?: readonly string[]): string | null {
+export function localDataOf(task: Task, movedVolumes?: readonly string[]): string | null {
   for (const mount of task.spec?.container?.mounts ?? []) {
     const { type, source, target } = mount
     const use = movedVolumes ? volumeUseOf(mount, task) : null

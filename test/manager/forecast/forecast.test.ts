@@ -5,6 +5,7 @@ import {
   ImageAnswer,
   ManagerStatus,
   MountType,
+  NodeAvailability,
   NodeState,
   NodeStatus,
   Placement,
@@ -20,11 +21,13 @@ import {
   RestartPolicy,
   Schedule,
   TaskState,
+  UpdateOrder,
   VolumeProtection,
 } from '#proto'
 import { impactText } from '../../../src/common/api/forecast.js'
 import { runAtOnce } from '../../../src/common/index.js'
 import { readBaseline } from '../../../src/manager/forecast/baseline.js'
+import { forecastDrain } from '../../../src/manager/forecast/drain.js'
 import { forecastFailures } from '../../../src/manager/forecast/forecast.js'
 import { stackOf } from '../../../src/manager/objects/index.js'
 import type { ServiceOptions } from '../support/service-spec.js'
@@ -49,6 +52,7 @@ import {
   reports,
   service,
   standby,
+  standbyReports,
   stopped,
   target,
   task,
@@ -370,3 +374,36 @@ testTable(
     'it keeps running': [/^shop returns after about 15s/, service('shop_db'), task('shop_db.1', 'w2')],
   },
 )
+
+const draining: Change = (tx) =>
+  runAtOnce(forecastDrain(runAtOnce(readBaseline(tx, tx.now)), tx.get('node', 'w1')!))
+    .map(({ Name, Outcome, Message }) => `${Name} ${Outcome}: ${Message}`)
+    .join('\n')
+const START_FIRST = drained('w1', { availability: NodeAvailability.ACTIVE, drainOrder: UpdateOrder.START_FIRST })
+const DB = onW1('db', [mount('db')])
+
+testTable('the forecast of a drain follows its order, the scheduler and the standbys', [], draining, {
+  'no task': ['', service('web'), task('web.1', 'w2')],
+  'one replica': ['web restarts: it stops here, and then starts on another node', onW1('web')],
+  'two replicas': [/^web keeps serving/, onW1('web', [], { replicas: 2 }), task('web.2', 'w2')],
+  'start-first': [/^web keeps serving: it starts on another node before/, onW1('web'), START_FIRST],
+  'no other node': [/^web unavailable: .*active again: no suitable node/, onW1('web', [], onlyOn('w1'))],
+  'no other node, start-first': [/^web blocks the drain/, onW1('web', [], onlyOn('w1')), START_FIRST],
+  'memory for one of two': [
+    /^\w unavailable: .*insufficient resources.*\n\w restarts/,
+    room('w2', 4),
+    ...['m1', 'w3'].map((id) => room(id, 1)),
+    ...['a', 'b'].map((name) => onW1(name, [], reserves(3))),
+  ],
+  'a minimum': [/^web blocks the drain/, onW1('web', [], { ...onlyOn('w1'), labels: { 'shoal.min-available': '1' } })],
+  'a bind mount': [/^web degraded: .*without its data: it writes to \/srv/, onW1('web', [bind('/srv')])],
+  'a volume': [/^db unavailable: .*shoal volume move db NODE/, home('db', 'w1'), DB],
+  'a volume, start-first': [/^db blocks the drain: it keeps running here/, home('db', 'w1'), DB, START_FIRST],
+  'a standby': [
+    /^db restarts: it moves to the standby on w2/,
+    standby(),
+    copy('w2', 'db', { id: 'standby', volumeId: 'db', state: CopyState.COPY_STANDBY }),
+    DB,
+  ],
+  'a standby without a snapshot': [/^db unavailable/, standby(), standbyReports({ hasSnapshot: false }), DB],
+})

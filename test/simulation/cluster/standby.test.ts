@@ -65,8 +65,11 @@ async function causeOf(sim: Simulation, kind: string): Promise<string> {
 
 test.serial('moves, drains and reboots exchange the roles, with the last write and without a full copy', (t) =>
   onWorkers(async (sim) => {
-    const drain = (drainOrder: UpdateOrder) => (host: Host) =>
-      updateNode(sim, host, { availability: NodeAvailability.DRAIN, drainOrder })
+    const drain = (drainOrder: UpdateOrder) => async (host: Host) => {
+      const [impact] = await sim.call(({ features }, signal) => features.forecast.drain(host.name, signal))
+      t.regex(`${impact?.Outcome}: ${impact?.Message}`, RegExp(`^restarts: .* standby on ${pair(sim)[1].name} `))
+      await updateNode(sim, host, { availability: NodeAvailability.DRAIN, drainOrder })
+    }
     const reboot = async ({ name }: Host) => {
       const request = StartMaintenanceRequest.create({ kind: MaintenanceKind.KIND_REBOOT, nodes: [name] })
       await sim.call(({ features }) => features.maintenance.start(request))

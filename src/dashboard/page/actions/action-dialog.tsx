@@ -8,14 +8,16 @@ import { showToast } from '../components/toasts.js'
 import { capitalized } from '../format.js'
 import { request } from '../state/api.js'
 import { useIsServerConnected, useMayChange, useUserKey } from '../state/connection.js'
+import { routeStore } from '../state/route.js'
 import { Store, useStore } from '../state/store.js'
 
 const dialogStore = new Store<VNode | null>(null)
 
-/** The open dialog. It is outside of the views, so it stays when its button goes away, but not when the user's rights change. */
+/** The open dialog. It is outside of the views, so it stays when its button goes away, but closes with another address or other rights. */
 export function DialogOutlet(): VNode | null {
   const userKey = useUserKey()
-  useLayoutEffect(() => dialogStore.set(null), [userKey])
+  const route = useStore(routeStore)
+  useLayoutEffect(() => dialogStore.set(null), [userKey, route])
   return useStore(dialogStore)
 }
 

@@ -1,12 +1,13 @@
 import type { VNode } from 'preact'
 import type { RollbackView, TaskView } from '../../protocol.js'
-import { Changes } from '../components/changes.js'
+import { Changes, RESTART_FIELD } from '../components/changes.js'
 import { Notice } from '../components/layout.js'
 import { counted } from '../format.js'
 import { clusterStore } from '../state/connection.js'
 import { hasFailed, isRunning } from '../state/status.js'
 import { useStore } from '../state/store.js'
 import { ActionDialog } from './action-dialog.js'
+import { ProjectNotice } from './project-notice.js'
 
 /** Shows what a rollback would change. It follows the service, since each update gives it another target. */
 export function RollbackDialog({ serviceId, name }: { serviceId: string; name: string }): VNode {
@@ -21,6 +22,7 @@ export function RollbackDialog({ serviceId, name }: { serviceId: string; name: s
       action={rollback ? { type: 'rollback', serviceId } : null}
     >
       {rollback ? <Effects rollback={rollback} tasks={tasks} /> : <p>The service has no previous specification.</p>}
+      <ProjectNotice service={cluster.services.get(serviceId)} />
     </ActionDialog>
   )
 }
@@ -36,7 +38,13 @@ function Effects({ rollback, tasks }: { rollback: RollbackView; tasks: readonly 
   const failure = ofTarget.some(isRunning) ? undefined : ofTarget.findLast(hasFailed)
   return (
     <>
-      {changes.length > 0 ? <Changes changes={changes} /> : <p>The previous specification is the same as this one.</p>}
+      {changes.length === 0 ? (
+        <p>The previous specification is the same as this one.</p>
+      ) : changes.every(({ field }) => field === RESTART_FIELD) ? (
+        <p>The last update was a restart. A rollback restarts the tasks again, and undoes no earlier change.</p>
+      ) : (
+        <Changes changes={changes} />
+      )}
       {!changes.some(({ field }) => field === 'Image') && (
         <p>
           The image stays <span class="mono">{image}</span>.

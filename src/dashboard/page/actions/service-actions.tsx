@@ -3,7 +3,10 @@ import { useState } from 'preact/hooks'
 import type { ServiceView } from '../../protocol.js'
 import { Notice } from '../components/layout.js'
 import { counted } from '../format.js'
+import { clusterStore } from '../state/connection.js'
+import { useStore } from '../state/store.js'
 import { ActionButton, ActionDialog } from './action-dialog.js'
+import { ProjectNotice } from './project-notice.js'
 import { RollbackDialog } from './rollback-dialog.js'
 
 interface Props {
@@ -29,15 +32,23 @@ export const ServiceActions = ({ service }: Props): VNode => (
         Roll back
       </ActionButton>
     )}
-    <ActionButton icon="restart" stack={service.stack} does={<RestartDialog service={service} />}>
-      Restart
-    </ActionButton>
+    {service.mode.endsWith('-job') ? (
+      <ActionButton icon="play" stack={service.stack} does={<RunDialog service={service} />}>
+        Run now
+      </ActionButton>
+    ) : (
+      <ActionButton icon="restart" stack={service.stack} does={<RestartDialog service={service} />}>
+        Restart
+      </ActionButton>
+    )}
   </>
 )
 
+/** It follows the service, which others may scale meanwhile. */
 function ScaleDialog({ service }: Props): VNode {
-  const before = service.replicas ?? 0
-  const [text, setText] = useState(String(before))
+  const before = (useStore(clusterStore).services.get(service.id) ?? service).replicas ?? 0
+  const [typed, setText] = useState<string | null>(null)
+  const text = typed ?? String(before)
   const replicas = text === '' ? before : Number(text)
   return (
     <ActionDialog
@@ -80,6 +91,7 @@ function ImageDialog({ service }: Props): VNode {
         />
       </label>
       <p class="muted">Tasks are replaced as the service's update configuration says.</p>
+      <ProjectNotice service={service} />
     </ActionDialog>
   )
 }
@@ -92,5 +104,21 @@ const RestartDialog = ({ service }: Props): VNode => (
     action={{ type: 'restart', serviceId: service.id }}
   >
     <p class="muted">Every task is replaced by a new one. What a task wrote outside of a volume is lost.</p>
+  </ActionDialog>
+)
+
+/** The restart of a job runs it. */
+const RunDialog = ({ service }: Props): VNode => (
+  <ActionDialog
+    title={`Run ${service.name} now?`}
+    verb="Run now"
+    isDestructive
+    action={{ type: 'restart', serviceId: service.id }}
+  >
+    <p class="muted">
+      {service.isScheduled
+        ? 'The job runs at once, in addition to its schedule.'
+        : 'The job runs again from its start.'}
+    </p>
   </ActionDialog>
 )

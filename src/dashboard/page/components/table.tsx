@@ -13,11 +13,13 @@ interface TableProps<T> {
   readonly attributesOf?: (row: T) => Record<`data-${string}`, string>
   /** For tables that are shown one below the other, with the same widths. */
   readonly widths?: readonly string[]
+  /** How many rows are shown at first. */
+  readonly firstRows?: number
 }
 
 /** On a narrow screen each row becomes a list of its cells. */
-export function Table<T>({ label, rows, keyOf, columns, attributesOf, widths }: TableProps<T>): VNode {
-  const [limit, setLimit] = useState(PAGE_ROWS)
+export function Table<T>({ label, rows, keyOf, columns, attributesOf, widths, firstRows }: TableProps<T>): VNode {
+  const [limit, setLimit] = useState(firstRows ?? PAGE_ROWS)
   const entries = Object.entries(columns)
   return (
     <div class="card table">

@@ -40,6 +40,29 @@ export function Time({ at }: { at: number | string | null | undefined }): VNode 
   )
 }
 
+const BACKQUOTED = /(`[^`]+`)/
+/** A time in a message, with the preposition that a relative time does not need. */
+const TIMESTAMP = /(?:\b(?:at|on) (?:about )?)?(\d{4}-\d\d-\d\dT[\d:.]+Z)/
+
+/** A message of the engine as a sentence, with its commands as code and its times relative. */
+export const Prose = ({ text, commands }: { text: string; commands?: RegExp }): VNode => (
+  <Message text={text.startsWith('shoal ') ? text : capitalized(text)} commands={commands} />
+)
+
+const Message = ({ text, commands = BACKQUOTED }: { text: string; commands?: RegExp | undefined }): VNode => (
+  <>
+    {text
+      .split(commands)
+      .map((part, i) =>
+        i % 2 === 1 ? (
+          <code key={i}>{part.replaceAll('`', '')}</code>
+        ) : (
+          part.split(TIMESTAMP).map((words, j) => (j % 2 === 1 ? <Time key={j} at={words} /> : words))
+        ),
+      )}
+  </>
+)
+
 export const Link = ({ to, children }: { to: readonly string[]; children: string }): VNode => (
   <a class="name" href={href(...to)}>
     <bdi>{children}</bdi>
@@ -62,13 +85,13 @@ export const ServiceLinks = ({ names }: { names: readonly string[] }): VNode => 
   </span>
 )
 
-/** A problem or an event: "Node w2 is down". */
-export const Statement = ({ subject, text }: { subject: ProblemView['subject']; text: string }): VNode => (
+/** A problem or an event: "Node w2 is down". @param props.isRelative shows the times in its text relative to now */
+export const Statement = ({ subject, text, isRelative }: { subject: ProblemView['subject']; text: string; isRelative?: boolean }): VNode => (
   <>
     {subject.title ? '' : capitalized(subject.type) + (subject.name && ' ')}
     <SubjectName {...subject} />
     {separatorFor(text)}
-    <bdi>{text}</bdi>
+    <bdi>{isRelative ? <Message text={text} /> : text}</bdi>
   </>
 )
 

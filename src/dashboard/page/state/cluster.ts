@@ -38,7 +38,7 @@ export const EMPTY_CLUSTER: Cluster = {
   problems: [],
   events: [],
   lab: null,
-  versions: { domains: 0, volumes: 0, backups: 0, usage: 0 },
+  versions: { domains: 0, volumes: 0, backups: 0, stacks: 0, usage: 0 },
 }
 
 /** Whether the manager has no leader. Its copy of the cluster's state then no longer changes. */

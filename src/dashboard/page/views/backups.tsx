@@ -3,26 +3,9 @@ import { Empty, Notice, Page, Result, Section } from '../components/layout.js'
 import { Table } from '../components/table.js'
 import { Badge, None, Time } from '../components/values.js'
 import { bytesText, capitalized } from '../format.js'
+import { failedVerification, type Job, lastRun } from '../state/backups.js'
 import type { Cluster } from '../state/cluster.js'
 import { useEngine } from '../state/use-engine.js'
-
-interface Job {
-  /** "" for the swarm's state. */
-  readonly Volume: string
-  readonly Schedule?: { readonly Cron: string; readonly TimeZone: string }
-  readonly Next?: string
-  readonly Error?: string
-  readonly Runs: readonly Run[]
-  readonly Verification?: { readonly Runs: readonly Run[] }
-}
-
-interface Run {
-  readonly Kind: string
-  readonly StartedAt?: string
-  readonly Result: 'running' | 'complete' | 'failed'
-  readonly Error?: string
-  readonly Warning?: string
-}
 
 interface Backup {
   readonly ID: string
@@ -61,15 +44,6 @@ export function BackupsPage({ cluster }: { cluster: Cluster }): VNode {
       </Result>
     </Page>
   )
-}
-
-const lastRun = (job: Job): Run | undefined =>
-  job.Runs.toSorted((a, b) => Date.parse(b.StartedAt ?? '') - Date.parse(a.StartedAt ?? ''))[0]
-
-/** A failed verification stays in view after later backups, which share the same data. */
-function failedVerification(job: Job): Run | undefined {
-  const last = job.Verification?.Runs.findLast((run) => run.Result !== 'running' && run.Error !== 'cancelled')
-  return last?.Result === 'failed' ? last : undefined
 }
 
 const JobTable = ({ jobs }: { jobs: readonly Job[] }): VNode => (

@@ -22,10 +22,12 @@ export function UsageCharts({
   of,
   usage,
   deploys,
+  isOutdated,
 }: {
   of: ChartSubject
   usage: UsageJson
   deploys: readonly TimelineEntryJson[]
+  isOutdated: boolean
 }): VNode {
   const marked = deploys.filter(({ Time }) => Date.parse(Time) >= Date.parse(usage.Samples[0]!.Time))
   const marks = marked.map(({ Time }) => Date.parse(Time) / 1000)
@@ -33,7 +35,7 @@ export function UsageCharts({
     <>
       <div class="charts">
         {METRICS[of].map((metric) => (
-          <Chart key={metric.title} metric={metric} usage={usage} marks={marks} />
+          <Chart key={metric.title} metric={metric} usage={usage} marks={marks} isOutdated={isOutdated} />
         ))}
       </div>
       {marked.length > 0 && (
@@ -51,8 +53,16 @@ export function UsageCharts({
 
 const timeText = (timeMs: number): string => `${shortDayText(timeMs)}, ${clockTime(timeMs)}`
 
-/** @param props.marks the times of deploys, in seconds */
-function Chart({ metric, usage, marks }: { metric: Metric; usage: UsageJson; marks: readonly number[] }): VNode {
+interface ChartProps {
+  readonly metric: Metric
+  readonly usage: UsageJson
+  /** The times of deploys, in seconds. */
+  readonly marks: readonly number[]
+  /** Whether the legend has a value only under the cursor. */
+  readonly isOutdated: boolean
+}
+
+function Chart({ metric, usage, marks, isOutdated }: ChartProps): VNode {
   const currentMarks = useRef(marks)
   currentMarks.current = marks
   const element = useRef<HTMLDivElement>(null)
@@ -79,7 +89,8 @@ function Chart({ metric, usage, marks }: { metric: Metric; usage: UsageJson; mar
   useLayoutEffect(() => plot.current?.setData(columns), [columns, marks.join()])
 
   const index = Math.min(cursor ?? Number.POSITIVE_INFINITY, columns[0].length - 1)
-  const valueText = (value: number | null): string => (value === null ? '–' : metric.format(value))
+  const valueText = (value: number | null): string =>
+    value === null || (isOutdated && cursor === null) ? '–' : metric.format(value)
   const peak = Math.max(...usage.Samples.flatMap((sample) => metric.series.map(([, field]) => sample[field] ?? 0)))
   return (
     <div class="card chart">

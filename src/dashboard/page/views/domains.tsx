@@ -4,8 +4,11 @@ import { Empty, Facts, NotFound, Page, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
 import { Badge, Link, Time } from '../components/values.js'
 import type { Cluster } from '../state/cluster.js'
+import { clusterStore } from '../state/connection.js'
 import { href } from '../state/route.js'
+import { useStore } from '../state/store.js'
 import { useEngine } from '../state/use-engine.js'
+import { Problems, problemsOf } from './problems.js'
 import { Usage } from './usage.js'
 
 export function DomainsPage({ cluster }: { cluster: Cluster }): VNode {
@@ -47,6 +50,7 @@ export function DomainPage({ cluster, name }: { cluster: Cluster; name: string }
   if (domains.value && !domain) return <NotFound what="domain" />
   return (
     <Page title={name} parents={[['Domains', href('domains')]]}>
+      <Problems problems={problemsOf(cluster, 'domain', [name])} />
       <Result of={domains}>
         {() =>
           domain && (
@@ -65,15 +69,19 @@ export function DomainPage({ cluster, name }: { cluster: Cluster; name: string }
   )
 }
 
-function statusCell(domain: DomainJson): VNode {
+export function DomainBadge({ domain }: { domain: DomainJson }): VNode {
   const label = domainStatus(domain, Date.now())
-  return (
-    <>
-      <Badge status={{ tone: label === 'ready' ? 'ok' : label === 'pending' ? 'progress' : 'error', label }} />
-      {domain.Error && <span class="detail muted">{domain.Error}</span>}
-    </>
-  )
+  const hasProblem = problemsOf(useStore(clusterStore), 'domain', [domain.Name]).length > 0
+  if (label === 'ready' && hasProblem) return <Badge status={{ tone: 'warning', label: 'has problems' }} />
+  return <Badge status={{ tone: label === 'ready' ? 'ok' : label === 'pending' ? 'progress' : 'error', label }} />
 }
+
+const statusCell = (domain: DomainJson): VNode => (
+  <>
+    <DomainBadge domain={domain} />
+    {domain.Error && <span class="detail muted">{domain.Error}</span>}
+  </>
+)
 
 const routesCell = ({ RedirectTo, Routes }: DomainJson): string | VNode[] =>
   RedirectTo

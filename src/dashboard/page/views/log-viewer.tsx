@@ -1,5 +1,5 @@
 import { Component, type ComponentChildren, type VNode } from 'preact'
-import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { Button, Filter, ToggleGroup } from '../components/controls.js'
 import { Notice } from '../components/layout.js'
 import { Badge } from '../components/values.js'
@@ -18,9 +18,21 @@ const STREAMS = ['All', 'stdout', 'stderr'] as const
 const WRAP_MODES = ['Wrap', 'No wrap'] as const
 const WRAP_KEY = 'shoal.log-wrap'
 
-export function LogViewer({ cluster, of, id }: { cluster: Cluster; of: 'service' | 'task'; id: string }): VNode {
+interface LogViewerProps {
+  readonly cluster: Cluster
+  readonly serviceId: string
+  /** Limits the log to one task. */
+  readonly taskId?: string
+}
+
+export function LogViewer({ cluster, serviceId, taskId: only }: LogViewerProps): VNode {
   const [attempt, setAttempt] = useState(0)
-  const log = useLog(`${of}=${encodeURIComponent(id)}`, attempt)
+  // The lines of a removed task are only in the log of its service. A log that is open stays as it is.
+  const source = useMemo(
+    () => (only && cluster.tasks.has(only) ? `task=${only}` : `service=${serviceId}`),
+    [serviceId, only, attempt],
+  )
+  const log = useLog(source, attempt)
   const [filter, setFilter] = useState('')
   const [stream, setStream] = useState<(typeof STREAMS)[number]>('All')
   const [wrap, setWrap] = useState(() => WRAP_MODES.find((mode) => mode === readSetting(WRAP_KEY)) ?? 'Wrap')
@@ -29,13 +41,14 @@ export function LogViewer({ cluster, of, id }: { cluster: Cluster; of: 'service'
   const scroller = useRef<HTMLDivElement>(null)
 
   const sourceOf = ({ taskId }: NumberedLine): string => {
-    if (of === 'task') return ''
+    if (only) return ''
     const task = cluster.tasks.get(taskId)
     if (!task) return taskId.slice(0, 12)
     return task.slot ? taskName(cluster, task) : (cluster.nodes.get(task.nodeId)?.hostname ?? '')
   }
   const needle = filter.toLowerCase()
-  const lines = paused ?? log.lines
+  const lines =
+    paused ?? (only && source.startsWith('service=') ? log.lines.filter((line) => line.taskId === only) : log.lines)
   const matching = lines.filter(
     (line) =>
       (stream === 'All' || line.stream === stream) &&
@@ -56,8 +69,8 @@ export function LogViewer({ cluster, of, id }: { cluster: Cluster; of: 'service'
     setWrap(mode)
   }
   const download = (): void => {
-    const task = cluster.tasks.get(id)
-    const name = (task ? taskName(cluster, task) : cluster.services.get(id)?.name) ?? id
+    const task = cluster.tasks.get(only ?? '')
+    const name = (task ? taskName(cluster, task) : cluster.services.get(serviceId)?.name) ?? serviceId
     const fields = matching.map((line) => [new Date(line.timeMs).toISOString(), sourceOf(line), line.text])
     saveFile(
       `${name}.log`,
@@ -65,7 +78,7 @@ export function LogViewer({ cluster, of, id }: { cluster: Cluster; of: 'service'
     )
   }
 
-  const service = cluster.services.get(id)
+  const service = cluster.services.get(serviceId)
   const state = paused && log.state === 'following' ? 'paused' : log.state
   return (
     <div class="section">

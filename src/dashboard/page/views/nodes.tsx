@@ -90,7 +90,7 @@ export function NodePage({ cluster, reference }: { cluster: Cluster; reference: 
       }
     >
       <Problems problems={problemsOf(cluster, 'node', [node.hostname])} />
-      {seesAllStacks(user) && <Usage cluster={cluster} of="node" id={node.id} />}
+      {seesAllStacks(user) && <Usage cluster={cluster} of="node" id={node.id} isOutdated={node.state === 'down'} />}
       <TaskTable cluster={cluster} tasks={[...cluster.tasks.values()].filter((task) => task.nodeId === node.id)} />
       <Section title="Configuration">
         <Facts

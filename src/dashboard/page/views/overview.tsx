@@ -1,6 +1,7 @@
 import type { VNode } from 'preact'
 import { seesAllStacks } from '../../permissions.js'
 import { RebalanceButton } from '../actions/node-actions.js'
+import { Button } from '../components/controls.js'
 import { Notice, Page } from '../components/layout.js'
 import { counted } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
@@ -9,6 +10,7 @@ import { isActive, isRunning } from '../state/status.js'
 import { useStore } from '../state/store.js'
 import { NodeColumns } from './node-columns.js'
 import { Problems } from './problems.js'
+import { Projects, projectNames } from './projects.js'
 
 export function OverviewPage({ cluster }: { cluster: Cluster }): VNode {
   const isLive = useIsLive()
@@ -21,8 +23,20 @@ export function OverviewPage({ cluster }: { cluster: Cluster }): VNode {
   ]
   const unscheduled = [...cluster.tasks.values()].filter((task) => isActive(task) && task.nodeId === '').length
   if (unscheduled > 0) summary.push(`${unscheduled.toLocaleString('en')} unscheduled`)
+  const projects = projectNames(cluster)
+  const actions = (
+    <>
+      {projects.length > 0 && cluster.problems.length > 0 && (
+        <Button icon="alert" onClick={() => document.querySelector('.problems')?.scrollIntoView()}>
+          Go to problems
+        </Button>
+      )}
+      <RebalanceButton />
+    </>
+  )
   return (
-    <Page title="Overview" summary={summary.join(' · ')} actions={<RebalanceButton />}>
+    <Page title="Overview" summary={summary.join(' · ')} actions={actions}>
+      {projects.length > 0 && <Projects cluster={cluster} names={projects} />}
       <Problems problems={cluster.problems} />
       {cluster.problems.length === 0 && isLive && (
         <Notice tone="ok">

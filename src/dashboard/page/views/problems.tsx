@@ -1,15 +1,18 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { PROBLEMS, type ProblemDefinition } from '../../../common/rules/problem-kinds.js'
-import type { ProblemView } from '../../protocol.js'
+import type { ProblemView, TaskView } from '../../protocol.js'
 import { Icon } from '../components/icon.js'
 import { Section } from '../components/layout.js'
 import { ShowMore } from '../components/table.js'
-import { Statement, Time } from '../components/values.js'
+import { Prose, Statement, Time } from '../components/values.js'
 import { capitalized, counted } from '../format.js'
+import type { Cluster } from '../state/cluster.js'
+import { clusterStore } from '../state/connection.js'
 import { type IncidentView, incidentContent, incidentsOf } from '../state/incidents.js'
 import { incidentLogsHref } from '../state/log-search.js'
 import { href } from '../state/route.js'
+import { useStore } from '../state/store.js'
 
 const FIRST_PROBLEMS = 4
 const MORE_PROBLEMS = 50
@@ -49,6 +52,8 @@ function Incident({ incident }: { incident: IncidentView }): VNode {
   const startMs = problems.reduce((earliest, { sinceMs }) => Math.min(earliest, sinceMs), root.sinceMs)
   const isHandled = problems.every((problem) => problem.isHandled)
   const taskId = root.taskId || problems.find((problem) => problem.taskId)?.taskId
+  const cluster = useStore(clusterStore)
+  const rejected = !taskId && root.subject.type === 'service' && rejectedTask(cluster, services)
   return (
     <li data-problem-kind={root.kind} class={severity === 'critical' && !isHandled ? 'error' : 'warning'}>
       <Icon name="alert" />
@@ -88,6 +93,11 @@ function Incident({ incident }: { incident: IncidentView }): VNode {
             View log
           </a>
         )}
+        {rejected && (
+          <a class="button" href={href('tasks', rejected.id)}>
+            View task
+          </a>
+        )}
       </div>
     </li>
   )
@@ -96,14 +106,25 @@ function Incident({ incident }: { incident: IncidentView }): VNode {
 const Problem = ({ problem }: { problem: ProblemView }): VNode => (
   <div title={DEFINITIONS[problem.kind]?.meaning?.replaceAll('`', '')}>
     <p>
-      <Statement subject={problem.subject} text={problem.cause} />
+      <Statement subject={problem.subject} text={problem.cause} isRelative />
     </p>
-    <p class="muted remedy">
-      {problem.remedy
-        .split(COMMAND)
-        .map((part, i) =>
-          i % 2 === 1 ? <code key={part}>{part.replaceAll('`', '')}</code> : i === 0 ? capitalized(part) : part,
-        )}
+    <p class="remedy">
+      <span class="muted">Recommended: </span>
+      <Prose text={problem.remedy} commands={COMMAND} />
     </p>
+    {problem.otherSteps && (
+      <details class="muted remedy">
+        <summary>Other steps</summary>
+        <Prose text={problem.otherSteps} commands={COMMAND} />
+      </details>
+    )}
   </div>
 )
+
+/** Returns the task of these services that was rejected last, as for a missing image. Problems name only tasks with a log. */
+function rejectedTask({ services, tasks }: Cluster, names: readonly string[]): TaskView | undefined {
+  return [...tasks.values()]
+    .filter((task) => task.state === 'rejected' && task.isUpToDate)
+    .filter((task) => names.includes(services.get(task.serviceId)?.name ?? ''))
+    .sort((a, b) => b.sinceMs - a.sinceMs)[0]
+}

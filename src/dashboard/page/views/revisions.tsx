@@ -1,15 +1,28 @@
 import type { VNode } from 'preact'
-import type { RevisionView } from '../../protocol.js'
+import type { RevisionView, ServiceView } from '../../protocol.js'
 import { Changes } from '../components/changes.js'
 import { Empty, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
-import { None, Time } from '../components/values.js'
+import { Badge, None, Time } from '../components/values.js'
 import type { Cluster } from '../state/cluster.js'
-import { useEngine } from '../state/use-engine.js'
+import type { Loaded } from '../state/use-engine.js'
+import { useRevisions } from '../state/use-stack.js'
 
-/** The revisions of a stack with what each has changed; with `service`, those that have changed that one. */
-export function Revisions({ cluster, stack, service }: { cluster: Cluster; stack: string; service?: string }): VNode {
-  const revisions = useEngine<RevisionView[]>(`/shoal/stacks/${encodeURIComponent(stack)}/revisions`, cluster.services)
+const FIRST_REVISIONS = 5
+
+/** The revisions of a stack that have changed one of its services. */
+export const ServiceRevisions = ({ cluster, service }: { cluster: Cluster; service: ServiceView }): VNode => (
+  <RevisionTable revisions={useRevisions(cluster, service.stack)} service={service.name} />
+)
+
+/** The revisions with what each has changed; with `service`, those that have changed that one. */
+export function RevisionTable({
+  revisions,
+  service,
+}: {
+  revisions: Loaded<readonly RevisionView[]>
+  service?: string
+}): VNode {
   const changesOf = (r: RevisionView): RevisionView['Changes'] =>
     r.Changes.filter((change) => service === undefined || change.service === service)
   return (
@@ -22,11 +35,12 @@ export function Revisions({ cluster, stack, service }: { cluster: Cluster; stack
           <Table
             label="Revisions"
             rows={rows.toReversed()}
+            firstRows={FIRST_REVISIONS}
             keyOf={(r) => String(r.Revision)}
             widths={hasAuthors ? ['10%', '16%', '45%', '14%', '15%'] : ['10%', '16%', '59%', '15%']}
             columns={{
               Revision: (r) => <strong>{r.Revision}</strong>,
-              Description: (r) => r.Description || 'update',
+              Description: descriptionCell,
               Changes: (r) => <ServiceChanges all={changesOf(r)} />,
               ...(hasAuthors && { Author: authorsCell }),
               Created: (r) => <Time at={r.CreatedAt} />,
@@ -37,6 +51,16 @@ export function Revisions({ cluster, stack, service }: { cluster: Cluster; stack
     </Result>
   )
 }
+
+const descriptionCell = ({ Description, Outcome, Commit }: RevisionView): VNode => (
+  <>
+    <span class="inline-list">
+      {Description.replace(' (failed)', '') || 'update'}
+      {Outcome === 'failed' && <Badge status={{ tone: 'error', label: Outcome }} />}
+    </span>
+    {Commit && <span class="detail muted mono">{Commit}</span>}
+  </>
+)
 
 const authorsCell = ({ Authors }: RevisionView): VNode => (Authors?.length ? <bdi>{Authors.join(', ')}</bdi> : <None />)
 

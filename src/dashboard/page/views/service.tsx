@@ -12,7 +12,7 @@ import { type ServiceStatus, serviceStatus } from '../state/status.js'
 import { Explain } from './explain.js'
 import { LogViewer } from './log-viewer.js'
 import { Problems, problemsOf } from './problems.js'
-import { Revisions } from './revisions.js'
+import { ServiceRevisions } from './revisions.js'
 import { TaskTable } from './task-table.js'
 import { Usage } from './usage.js'
 
@@ -40,7 +40,7 @@ export function ServicePage({ cluster, reference, tab }: { cluster: Cluster; ref
         ]}
       />
       {current === 'Summary' && <Summary cluster={cluster} service={service} status={status} tasks={tasks} />}
-      {current === 'Logs' && <LogViewer cluster={cluster} of="service" id={service.id} />}
+      {current === 'Logs' && <LogViewer cluster={cluster} serviceId={service.id} />}
       {current === 'Explain' && <Explain serviceId={service.id} tasks={tasks} />}
     </Page>
   )
@@ -103,7 +103,7 @@ function Summary({ cluster, service, status, tasks }: SummaryProps): VNode {
       </Section>
       {service.stack && (
         <Section title="History">
-          <Revisions cluster={cluster} stack={service.stack} service={service.name} />
+          <ServiceRevisions cluster={cluster} service={service} />
         </Section>
       )}
     </>

@@ -1,30 +1,60 @@
 import type { VNode } from 'preact'
+import { mayChange } from '../../permissions.js'
 import { NotFound, Page, Section } from '../components/layout.js'
+import { Badge } from '../components/values.js'
 import { counted } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
+import { userStore } from '../state/connection.js'
 import { href } from '../state/route.js'
-import { Problems, problemsOf } from './problems.js'
-import { Revisions } from './revisions.js'
+import { useStore } from '../state/store.js'
+import { useSharedLists, useStack } from '../state/use-stack.js'
+import { DeploymentProgress, hasDetails } from './deployment.js'
+import { Problems } from './problems.js'
+import { RestorePoints } from './restore-points.js'
+import { RevisionTable } from './revisions.js'
 import { ServiceTable, serviceRows } from './services.js'
+import { StackSummary, stackStatus } from './stack-summary.js'
+import { VolumeTable } from './volumes.js'
 
 export function StackPage({ cluster, name }: { cluster: Cluster; name: string }): VNode {
+  const stack = useStack(cluster, name, useSharedLists(cluster))
+  const user = useStore(userStore)
   const rows = serviceRows(cluster).filter(({ service }) => service.stack === name)
   if (rows.length === 0) return <NotFound what="stack" />
-  const names = rows.map(({ service }) => service.name)
   const running = rows.reduce((sum, { status }) => sum + status.running, 0)
+  const isProject = stack.services.some((service) => service.isOfProject)
+  const deployment = stack.deployments.value?.at(-1)
+  const volumes = stack.volumes.value ?? []
+  // The engine lists restore points only for those who may restore them.
+  const withPoints = mayChange(user, name)
+    ? volumes.filter(({ Labels }) => (Labels['shoal.restore-points'] ?? 'none') !== 'none')
+    : []
   return (
     <Page
       title={name}
-      parents={[['Services', href('services')]]}
-      summary={`Stack · ${counted(rows.length, 'service')} · ${counted(running, 'task')} running`}
+      parents={[isProject ? ['Overview', href()] : ['Services', href('services')]]}
+      badge={<Badge status={stackStatus(cluster, stack)} />}
+      summary={`${isProject ? 'Project' : 'Stack'} · ${counted(rows.length, 'service')} · ${counted(running, 'task')} running`}
     >
-      <Problems problems={problemsOf(cluster, 'service', names)} />
+      <div class="card">
+        <StackSummary stack={stack} />
+      </div>
+      <Problems problems={stack.problems} />
+      {deployment && hasDetails(deployment) && <DeploymentProgress cluster={cluster} stack={name} id={deployment.ID} />}
       <Section title="Services">
         <ServiceTable rows={rows} />
       </Section>
-      <Section title="History">
-        <Revisions cluster={cluster} stack={name} />
+      {volumes.length > 0 && (
+        <Section title="Volumes">
+          <VolumeTable volumes={volumes} />
+        </Section>
+      )}
+      <Section title="Revisions">
+        <RevisionTable revisions={stack.revisions} />
       </Section>
+      {withPoints.map(({ Name }) => (
+        <RestorePoints key={Name} cluster={cluster} volume={Name} />
+      ))}
     </Page>
   )
 }

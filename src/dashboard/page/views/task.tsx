@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { useRef } from 'preact/hooks'
+import { useLayoutEffect } from 'preact/hooks'
 import type { TaskView } from '../../protocol.js'
 import { Tabs } from '../components/controls.js'
 import { Empty, NotFound, Notice, Page } from '../components/layout.js'
@@ -10,6 +10,7 @@ import type { Cluster } from '../state/cluster.js'
 import { useMayChange } from '../state/connection.js'
 import { href } from '../state/route.js'
 import { hasEnded, hasFailed, taskName, taskStatus } from '../state/status.js'
+import { useHistoryState } from '../state/use-history-state.js'
 import { LogViewer } from './log-viewer.js'
 import { serviceParents } from './service.js'
 
@@ -17,10 +18,10 @@ const TaskTerminal = lazy(async () => (await import('./terminal.js')).TaskTermin
 
 export function TaskPage({ cluster, id, tab }: { cluster: Cluster; id: string; tab: string }): VNode {
   const mayChange = useMayChange()
-  // A task of a crash loop soon leaves the task history. Its log stays on the screen.
-  const lastKnown = useRef<TaskView | null>(null)
-  const task = cluster.tasks.get(id) ?? lastKnown.current
-  lastKnown.current = task
+  // A task of a crash loop soon leaves the task history. Its page stays, also after a reload.
+  const [lastKnown, setLastKnown] = useHistoryState<TaskView | null>('task', null)
+  const task = cluster.tasks.get(id) ?? lastKnown
+  useLayoutEffect(() => setLastKnown(task), [task])
   if (!task) return <NotFound what="task" />
   const service = cluster.services.get(task.serviceId)
   const mayOpenTerminal = mayChange(service?.stack ?? '')
@@ -59,7 +60,12 @@ export function TaskPage({ cluster, id, tab }: { cluster: Cluster; id: string; t
         </Empty>
       ) : current === 'Log' ? (
         // A task has no log before it has a container, so the log is opened again then.
-        <LogViewer key={hasEnded(task) || task.state === 'running'} cluster={cluster} of="task" id={id} />
+        <LogViewer
+          key={hasEnded(task) || task.state === 'running'}
+          cluster={cluster}
+          serviceId={task.serviceId}
+          taskId={id}
+        />
       ) : (
         <TaskTerminal taskId={id} />
       )}

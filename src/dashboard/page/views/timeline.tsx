@@ -20,6 +20,7 @@ import { incidentLogsHref } from '../state/log-search.js'
 import { groupBy } from '../state/status.js'
 import { SINCE, TIME_RANGES, type TimeRange } from '../state/time-range.js'
 import { useEngine } from '../state/use-engine.js'
+import { useHistoryState } from '../state/use-history-state.js'
 
 const PAGE_ENTRIES = 200
 const SEVERITIES = { All: 'info', Warnings: 'warning', Critical: 'critical' } as const
@@ -27,10 +28,10 @@ type Level = keyof typeof SEVERITIES
 const TONES = { info: 'neutral', warning: 'warning', critical: 'error', resolved: 'ok' } as const
 
 export function TimelinePage({ cluster }: { cluster: Cluster }): VNode {
-  const [search, setSearch] = useState('')
-  const [kind, setKind] = useState('')
-  const [level, setLevel] = useState<Level>('All')
-  const [range, setRange] = useState<TimeRange>('7 days')
+  const [search, setSearch] = useHistoryState('search', '')
+  const [kind, setKind] = useHistoryState('kind', '')
+  const [level, setLevel] = useHistoryState<Level>('level', 'All')
+  const [range, setRange] = useHistoryState<TimeRange>('range', '7 days')
   const query = new URLSearchParams({
     since: SINCE[range],
     severity: SEVERITIES[level],

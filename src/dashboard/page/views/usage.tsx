@@ -23,9 +23,11 @@ interface UsageProps {
   readonly id: string
   /** The services whose deploys are marked. By default all. */
   readonly services?: readonly string[]
+  /** Whether the last sample says nothing about the present, as on a node that is down. */
+  readonly isOutdated?: boolean
 }
 
-export function Usage({ cluster, of, id, services }: UsageProps): VNode {
+export function Usage({ cluster, of, id, services, isOutdated = false }: UsageProps): VNode {
   const range = useStore(chartRangeStore)
   const since = SINCE[range]
   // Longer ranges have a new sample only once a minute, or less often.
@@ -52,7 +54,7 @@ export function Usage({ cluster, of, id, services }: UsageProps): VNode {
               This range has a sample every {value.IntervalSeconds} seconds.
             </Empty>
           ) : (
-            <UsageCharts of={of} usage={value} deploys={deploys ?? []} />
+            <UsageCharts of={of} usage={value} deploys={deploys ?? []} isOutdated={isOutdated} />
           )
         }
       </Result>

@@ -1,7 +1,8 @@
 import type { VNode } from 'preact'
-import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../../common/api/cluster-volume.js'
+import type { ClusterVolumeJson } from '../../../common/api/cluster-volume.js'
 import type { FileSystemJson } from '../../../common/api/volume.js'
 import { goDuration } from '../../../common/duration.js'
+import { otherCopies } from '../../../common/rules/other-copies.js'
 import { isAutomatic, type ProtectionCondition } from '../../../common/rules/volume-protection.js'
 import type { FailoverJson, StandbyState } from '../../../common/rules/volume-standby.js'
 import { Empty, Page, Result } from '../components/layout.js'
@@ -10,7 +11,7 @@ import { Badge, Link, Meter, None, ServiceLinks, Time } from '../components/valu
 import { bytesText, capitalized } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import type { Tone } from '../state/status.js'
-import { useEngine } from '../state/use-engine.js'
+import { useVolumes, withGroups } from '../state/volumes.js'
 
 const PROTECTION_TONES: Readonly<Record<ProtectionCondition, Tone>> = {
   protected: 'ok',
@@ -29,9 +30,7 @@ const STANDBY_TONES: Readonly<Record<StandbyState, Tone>> = {
 }
 
 export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
-  // The age of a standby changes without an event, so the list is also read as often as the usage.
-  const version = cluster.versions.volumes + cluster.versions.usage
-  const volumes = useEngine<ClusterVolumeListJson>('/shoal/volumes', version)
+  const volumes = useVolumes(cluster)
   return (
     <Page title="Volumes" summary="The volumes of all nodes">
       <Result of={volumes}>
@@ -41,21 +40,7 @@ export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
               A volume appears here when a service mounts it.
             </Empty>
           ) : (
-            <Table
-              label="Volumes"
-              rows={withGroups(Volumes)}
-              keyOf={(volume) => volume.Name}
-              columns={{
-                Name: nameCell,
-                ...(Volumes.some((volume) => volume.Protection) && { Protection: protectionCell }),
-                Status: statusCell,
-                ...(Volumes.some(fileSystemOf) && { Usage: usageCell }),
-                Node: nodesCell,
-                ...(Volumes.some((volume) => volume.Standby) && { Standby: standbyCell }),
-                'Used by': (volume) => <ServiceLinks names={volume.Services} />,
-                'Last backup': (volume) => <Time at={volume.LastBackup} />,
-              }}
-            />
+            <VolumeTable volumes={withGroups(Volumes)} />
           )
         }
       </Result>
@@ -63,19 +48,23 @@ export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
   )
 }
 
-/** One row for each group, in place of those of its members. */
-function withGroups(volumes: readonly ClusterVolumeJson[]): ClusterVolumeJson[] {
-  const rows = new Map<string, ClusterVolumeJson>()
-  for (const volume of volumes) {
-    const Name = volume.Group ?? volume.Name
-    rows.set(Name, {
-      ...volume,
-      Name,
-      Services: [...new Set([...(rows.get(Name)?.Services ?? []), ...volume.Services])],
-    })
-  }
-  return [...rows.values()]
-}
+export const VolumeTable = ({ volumes }: { volumes: readonly ClusterVolumeJson[] }): VNode => (
+  <Table
+    label="Volumes"
+    rows={volumes}
+    keyOf={(volume) => volume.Name}
+    columns={{
+      Name: nameCell,
+      ...(volumes.some((volume) => volume.Protection) && { Protection: protectionCell }),
+      Status: statusCell,
+      ...(volumes.some(fileSystemOf) && { Usage: usageCell }),
+      Node: nodesCell,
+      ...(volumes.some((volume) => volume.Standby) && { Standby: standbyCell }),
+      'Used by': (volume) => <ServiceLinks names={volume.Services} />,
+      'Last backup': (volume) => <Time at={volume.LastBackup} />,
+    }}
+  />
+)
 
 const Name = ({ name }: { name: string }): VNode => <bdi class="volume-name">{name}</bdi>
 
@@ -177,16 +166,26 @@ function standbyCell({ Standby, Protection }: ClusterVolumeJson): VNode {
   )
 }
 
-function nodesCell({ Home, Copies }: ClusterVolumeJson): VNode {
+function nodesCell(volume: ClusterVolumeJson): VNode {
+  const { Home, Copies } = volume
+  // Without a home, the links name the active copies.
+  const others = otherCopies(Home ? volume : { ...volume, Copies: Copies.filter((copy) => copy.State !== 'active') })
   const nodes = Home ? [Home] : Copies.filter((copy) => copy.State === 'active')
   return (
-    <span class="inline-list">
-      {nodes.length === 0 && <None />}
-      {nodes.map(({ NodeID, Hostname }) => (
-        <Link key={NodeID} to={['nodes', NodeID]}>
-          {Hostname}
-        </Link>
+    <>
+      <span class="inline-list">
+        {nodes.length === 0 && <None />}
+        {nodes.map(({ NodeID, Hostname }) => (
+          <Link key={NodeID} to={['nodes', NodeID]}>
+            {Hostname}
+          </Link>
+        ))}
+      </span>
+      {others.map((text) => (
+        <span key={text} class="detail muted">
+          {capitalized(text)}
+        </span>
       ))}
-    </span>
+    </>
   )
 }

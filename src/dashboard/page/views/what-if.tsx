@@ -12,13 +12,13 @@ import {
 import { Button } from '../components/controls.js'
 import { Notice, Page, Result, Section } from '../components/layout.js'
 import { ShowMore, Table } from '../components/table.js'
-import { Badge, Link } from '../components/values.js'
+import { Badge, Link, Prose } from '../components/values.js'
 import { capitalized, counted } from '../format.js'
 import type { Tone } from '../state/status.js'
 import { useEngine } from '../state/use-engine.js'
 
 const PAGE_NODES = 20
-const TONES: Readonly<Record<Outcome, Tone>> = {
+export const OUTCOME_TONES: Readonly<Record<Outcome, Tone>> = {
   'keeps serving': 'ok',
   returns: 'warning',
   'not serving': 'error',
@@ -90,7 +90,7 @@ function Failure({ failure }: { failure: FailureForecast }): VNode {
 
 const outcomeCell = (stack: StackForecast): VNode => (
   <>
-    <Badge status={{ tone: TONES[stack.Outcome], label: stack.Outcome }} />
+    <Badge status={{ tone: OUTCOME_TONES[stack.Outcome], label: stack.Outcome }} />
     <span class="detail muted">{impactText(stack).slice(stack.Outcome.length + 1)}</span>
   </>
 )
@@ -115,8 +115,6 @@ const reasonsCell = ({ Services }: StackForecast): VNode[] =>
 
 const remedyText = (remedy: string): VNode => (
   <span class="detail muted">
-    {capitalized(remedy)
-      .split('`')
-      .map((part, i) => (i % 2 ? <code key={part}>{part}</code> : part))}
+    <Prose text={remedy} />
   </span>
 )
