@@ -1,6 +1,6 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
 import { Duplex, type Readable } from 'node:stream'
-import { atLeast, BASELINE_API_VERSION } from '../common/api/api-version.js'
+import { BASELINE_API_VERSION } from '../common/api/api-version.js'
 import {
   ApiError,
   type CallOptions,
@@ -13,6 +13,7 @@ import {
 import { parseJson, stringifyJson } from '../common/exact-json.js'
 import { printable } from '../common/printable.js'
 import { LOG_DRIVERS } from '../common/rules/log-drivers.js'
+import { atLeast } from '../common/version-order.js'
 import { readOptionalConfig } from './config-file.js'
 import { type Dialer, dialerFor, socketOf } from './dial.js'
 import type { Failover } from './failover.js'

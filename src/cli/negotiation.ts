@@ -1,5 +1,6 @@
-import { atLeast, BASELINE_API_VERSION } from '../common/api/api-version.js'
+import { BASELINE_API_VERSION } from '../common/api/api-version.js'
 import { Exit } from '../common/exit.js'
+import { atLeast } from '../common/version-order.js'
 
 const VERSION = /^\d+\.\d+$/
 

@@ -1,7 +1,9 @@
 // The API version that each option of a request needs, from Docker's API changelog. Daemons ignore what they do not know.
-import { atLeast, BASELINE_API_VERSION } from '../common/api/api-version.js'
+
+import { BASELINE_API_VERSION } from '../common/api/api-version.js'
 import type { CallOptions } from '../common/api/engine-client.js'
 import { Exit } from '../common/exit.js'
+import { atLeast } from '../common/version-order.js'
 import type { Negotiation } from './negotiation.js'
 
 /** In place of a version, for Shoal's extensions. */
@@ -101,10 +103,10 @@ const SERVICE: readonly Option[] = [
 const SWARM_SPEC: readonly Option[] = [
   ['AutoRebalance', SHOAL, '--auto-rebalance'],
   ['DenyEgress', SHOAL, '--deny-egress'],
-  ['HeartbeatScaling', SHOAL, '--heartbeat-scaling'],
   ['LogRetentionBytes', SHOAL, '--log-retention-size'],
   ['LogRetentionSeconds', SHOAL, '--log-retention'],
   ['RebootSchedule', SHOAL, '--reboot-schedule'],
+  ['HeartbeatScaling', SHOAL, '--heartbeat-scaling'],
   ['VolumeHomes', SHOAL, '--volume-homes'],
 ]
 const SWARM: readonly Option[] = [

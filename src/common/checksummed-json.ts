@@ -1,8 +1,10 @@
 // JSON objects on disk, with a last field "crc32c": the checksum of all bytes before it. Without that, a flipped bit in
 // a name or an address would still be valid JSON. Files of earlier versions lack the field, and are read unverified.
+
 import { correctBitByCrc, crc32c } from './crc32c.js'
 import { internal } from './errors.js'
 import { parseJson, stringifyJson } from './exact-json.js'
+import { fileText } from './file-text.js'
 
 const trailerOf = (body: Uint8Array): string => `,"crc32c":"${crc32c(body).toString(16).padStart(8, '0')}"}`
 const TRAILER = /^,"crc32c":"([0-9a-f]{8})"\}$/
@@ -31,7 +33,7 @@ export function parseWithChecksum<T>(content: Buffer | string): T {
 /** The object without its checksum, whether that matches or not; null if the content is not a JSON object. */
 export function parseUnverified(bytes: Buffer): Record<string, unknown> | null {
   try {
-    const value: unknown = parseJson(bytes.toString('utf8').replace(/^\uFEFF/, ''))
+    const value: unknown = parseJson(fileText(bytes))
     if (typeof value !== 'object' || value === null || Array.isArray(value)) return null
     delete (value as Record<string, unknown>).crc32c
     return value as Record<string, unknown>

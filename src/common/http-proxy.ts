@@ -1,5 +1,6 @@
-import { BlockList, isIP } from 'node:net'
+import { isIP } from 'node:net'
 import { domainToASCII } from 'node:url'
+import { inRange } from './ip.js'
 
 /** The proxies for a network without direct connections to the outside, as users write them; "" if there is none. */
 export interface ProxySettings {
@@ -41,32 +42,21 @@ function isDirect(url: URL, none: string): boolean {
     .replace(/^\[|\]$/g, '')
     .replace(/\.$/, '')
   const port = url.port || (url.protocol === 'https:' ? '443' : '80')
-  const family = isIP(host)
-  if (host === 'localhost' || (family !== 0 && inRange(host, family === 6 ? '::1/128' : '127.0.0.0/8'))) return true
+  if (host === 'localhost' || inRange(host, '::1') || inRange(host, '127.0.0.0/8')) return true
   return none.split(/[,\s]+/).some((entry) => entry !== '' && isNamed(entry.toLowerCase(), host, port))
 }
 
 function isNamed(entry: string, host: string, port: string): boolean {
   if (entry === '*') return true
-  if (/^[\da-f.:]+\/\d+$/.test(entry)) return isIP(host) !== 0 && inRange(host, entry)
+  if (/^[\da-f.:]+\/\d+$/.test(entry)) return inRange(host, entry)
   const m = isIP(entry) === 6 ? null : /^\[?(.*?)\]?:(\d+)$/.exec(entry)
   if (m && m[2] !== port) return false
   const name = (m ? m[1]! : entry).replace(/^\[|\]$/g, '')
   // An address can be written in several ways.
-  if (isIP(name) !== 0) return isIP(host) !== 0 && inRange(host, `${name}/${isIP(name) === 6 ? 128 : 32}`)
+  if (isIP(name) !== 0) return inRange(host, name)
   const domain = name.replace(/^\*?\./, '')
   const known = domainToASCII(domain) || domain
   return host.endsWith(`.${known}`) || (domain === name && host === known)
-}
-
-/** Whether an address lies in a range; false if `cidr` is not a range. */
-export function inRange(address: string, cidr: string): boolean {
-  const [base = '', bits = ''] = cidr.split('/')
-  const family = isIP(base)
-  const list = new BlockList()
-  if (family === 0 || Number(bits) > (family === 6 ? 128 : 32)) return false
-  list.addSubnet(base, Number(bits), family === 6 ? 'ipv6' : 'ipv4')
-  return list.check(address, isIP(address) === 6 ? 'ipv6' : 'ipv4')
 }
 
 /** A proxy's address without the password that it may contain, for messages. */

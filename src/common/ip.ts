@@ -26,24 +26,17 @@ function parseIpv4(text: string): bigint | null {
   return BigInt(n)
 }
 
-/**
- * Reads an IPv6 address (RFC 4291, 2.2): eight groups, of which one run of zeros may be "::" and the last two an IPv4
- * address. Zones are not accepted.
- */
+/** Returns an IPv6 address in the form of RFC 5952, as the URL parser writes it. @throws TypeError */
+const normalIpv6 = (text: string): string => new URL(`http://[${text}]`).hostname.slice(1, -1)
+
+/** Reads an IPv6 address (RFC 4291, 2.2). Zones are not accepted. */
 function parseIpv6(text: string): bigint | null {
-  const tail = /^(.*:)(\d+\.[\d.]+)$/.exec(text)
-  if (tail) {
-    const v4 = parseIpv4(tail[2]!)
-    return v4 === null ? null : parseIpv6(`${tail[1]}${(v4 >> 16n).toString(16)}:${(v4 & 0xffffn).toString(16)}`)
-  }
-  const halves = text.split('::')
-  if (halves.length > 2) return null
-  const groups = halves.map((h) => (h === '' ? [] : h.split(':')))
-  if (!groups.flat().every((g) => /^[0-9a-fA-F]{1,4}$/.test(g))) return null
-  const missing = 8 - groups.flat().length
-  if (halves.length === 1 ? missing !== 0 : missing < 1) return null
-  const all = [...groups[0]!, ...Array<string>(missing).fill('0'), ...(groups[1] ?? [])]
-  return all.reduce((n, g) => (n << 16n) | BigInt(`0x${g}`), 0n)
+  if (!/^[\da-f:.]+$/i.test(text) || !URL.canParse(`http://[${text}]`)) return null
+  const [head = [], tail = []] = normalIpv6(text)
+    .split('::')
+    .map((half) => half.split(':').filter(Boolean))
+  const groups = [...head, ...Array<string>(8 - head.length - tail.length).fill('0'), ...tail]
+  return groups.reduce((n, group) => (n << 16n) | BigInt(`0x${group}`), 0n)
 }
 
 /** Reads an address of either family; null if the text is none. */
@@ -66,14 +59,7 @@ export const isIpv4 = (text: string): boolean => parseIp(text)?.bits === 32
 export function formatIp({ bits, value }: Ip): string {
   if (bits === 32) return [24n, 16n, 8n, 0n].map((shift) => (value >> shift) & 255n).join('.')
   const groups = Array.from({ length: 8 }, (_, i) => ((value >> BigInt(112 - 16 * i)) & 0xffffn).toString(16))
-  let best = { at: 0, length: 1 }
-  for (let at = 0; at < 8; at++) {
-    let length = 0
-    while (groups[at + length] === '0') length++
-    if (length > best.length) best = { at, length }
-  }
-  if (best.length === 1) return groups.join(':')
-  return `${groups.slice(0, best.at).join(':')}::${groups.slice(best.at + best.length).join(':')}`
+  return normalIpv6(groups.join(':'))
 }
 
 /** An IP address as the kernel prints it, and an IPv4-mapped one as IPv4. Any other text is returned as it is. */
@@ -117,3 +103,16 @@ export const lastOf = (c: Cidr): bigint => c.base + sizeOf(c) - 1n
 
 /** Whether `outer` has all addresses of `inner`. */
 export const covers = (outer: Cidr, inner: Cidr): boolean => outer.prefix <= inner.prefix && overlaps(outer, inner)
+
+/** Reads a block, or an address as the block that has only it. Null if the text is neither. */
+const parseRange = (text: string): Cidr | null =>
+  parseCidr(text.includes('/') ? text : `${text}/${isV6(text) ? 128 : 32}`)
+
+/**
+ * Whether an address or a block lies in a range, which may be one address too. An IPv4-mapped address counts as IPv4.
+ * False if either text is malformed.
+ */
+export function inRange(text: string, range: string): boolean {
+  const [inner, outer] = [parseRange(canonicalIp(text)), parseRange(canonicalIp(range))]
+  return inner !== null && outer !== null && covers(outer, inner)
+}

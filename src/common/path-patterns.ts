@@ -102,7 +102,6 @@ function matches(tokens: readonly Token[], text: string): boolean {
 /** The patterns of a .dockerignore in their normal form. Exceptions keep their "!". */
 export function readIgnoreFile(text: string): string[] {
   return text
-    .replace(/^\ufeff/, '')
     .split('\n')
     .filter((line) => !line.startsWith('#'))
     .map((line) => line.trim())

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { compareVersions } from '../common/version-order.js'
 import { COMPOSE_VERSION } from './labels.js'
 import { SERVICE_FIELDS, type Service } from './model.js'
 import { type AnySchema, type Fields, jsonText, list, map, struct } from './schema.js'
@@ -28,15 +29,6 @@ export const HASH_VERSIONS: readonly string[] = [
   '5.1.0', // image mounts name their image by ID
   '5.5.0', // and by name again
 ]
-
-/** Negative if `a` is older than `b`. A text that is no version is older than all others. */
-export function compareVersions(a: string, b: string): number {
-  const [x, y] = [a, b].map((v) => (/^v?(\d+)\.(\d+)\.(\d+)/.exec(v) ?? []).slice(1).map(Number)) as [
-    number[],
-    number[],
-  ]
-  return [0, 1, 2].map((i) => (x[i] ?? 0) - (y[i] ?? 0)).find((difference) => difference !== 0) ?? 0
-}
 
 const formatOf = (version: string): string =>
   version === COMPOSE_VERSION

@@ -1,6 +1,7 @@
 // Compares networks and volumes that exist with their definitions in a file. Neither can be changed in place.
-import { BlockList, isIPv6 } from 'node:net'
+
 import type { VolumeJson } from '../common/api/volume.js'
+import { inRange } from '../common/ip.js'
 import type { Network, Volume } from './model.js'
 
 type Options = Readonly<Record<string, string>>
@@ -88,31 +89,16 @@ function poolChanges(wanted: Network, pools: readonly Pool[]): string[] {
   return (wanted.ipam?.config ?? []).flatMap(({ subnet, gateway, ip_range: range, aux_addresses: reserved }) => {
     if (!subnet) return []
     // `network resize` may have enlarged the subnet since it was created.
-    const pool = pools.find((p) => contains(p.Subnet ?? '', subnet))
+    const pool = pools.find((p) => inRange(subnet, p.Subnet ?? ''))
     if (!pool) return change('subnet', pools.map((p) => p.Subnet).join(' ') || undefined, subnet)
     const unlessSame = (key: string, before: string | undefined, after: string | undefined): string[] =>
-      before && after && contains(before, after) && contains(after, before) ? [] : change(key, before, after)
+      before && after && inRange(before, after) && inRange(after, before) ? [] : change(key, before, after)
     return [
       ...(gateway ? unlessSame('gateway', pool.Gateway, gateway) : []),
       ...unlessSame('ip_range', pool.IPRange || undefined, range || undefined),
       ...changedKeys('aux_addresses', pool.AuxiliaryAddresses, reserved),
     ]
   })
-}
-
-/** Whether the subnet or address `inner` lies in `outer`. False if one of them is malformed. */
-function contains(outer: string, inner: string): boolean {
-  const family = isIPv6(outer.split('/')[0]!) ? 'ipv6' : 'ipv4'
-  const whole = family === 'ipv6' ? '128' : '32'
-  const [outerAddress = '', outerBits = whole] = outer.split('/')
-  const [innerAddress = '', innerBits = whole] = inner.split('/')
-  try {
-    const subnets = new BlockList()
-    subnets.addSubnet(outerAddress, Number(outerBits), family)
-    return Number(outerBits) <= Number(innerBits) && subnets.check(innerAddress, family)
-  } catch {
-    return false
-  }
 }
 
 /** How a volume differs from its definition, by the keys of the file. */

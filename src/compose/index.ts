@@ -1,6 +1,6 @@
 export { withApiSocket } from './api-socket.js'
 export { baseServices, contextService, withBaseServices } from './base-services.js'
-export { compareVersions, configHash, HASH_VERSIONS, hasVersionedHash } from './config-hash.js'
+export { configHash, HASH_VERSIONS, hasVersionedHash } from './config-hash.js'
 export { checkForContainers } from './consistency.js'
 export { type ContainerRequest, containerBody } from './container.js'
 export { type InjectedFile, injectedFiles } from './container-mounts.js'

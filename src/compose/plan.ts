@@ -1,4 +1,5 @@
-import { compareVersions, configHash, HASH_VERSIONS } from './config-hash.js'
+import { compareVersions } from '../common/version-order.js'
+import { configHash, HASH_VERSIONS } from './config-hash.js'
 import { hasCurrentMounts, injectedFilesHash } from './container-mounts.js'
 import { imageMountsLabel } from './image-mounts.js'
 import { COMPOSE_VERSION, LABEL } from './labels.js'

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { fileText } from '../common/file-text.js'
 import { invalid, isOutOfSpace, newerFormat } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { readIfPresent, writeDurable } from '../common/state-files.js'
@@ -61,7 +62,7 @@ export async function migrateDataRoot(
 
 function parse(path: string, text: string): FormatFile {
   try {
-    const { format, writtenBy = '', from } = JSON.parse(text.replace(/^\uFEFF/, '')) as FormatFile
+    const { format, writtenBy = '', from } = JSON.parse(fileText(Buffer.from(text))) as FormatFile
     if (Number.isInteger(format) && format > 0) return { format, writtenBy, ...(from === undefined ? {} : { from }) }
   } catch {
     // The error below covers this case too.

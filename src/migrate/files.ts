@@ -2,6 +2,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { parseTime } from '../common/clock.js'
 import { invalid } from '../common/errors.js'
 import { parseJson } from '../common/exact-json.js'
+import { fileText } from '../common/file-text.js'
 import { type Bucket, openBolt } from './bolt.js'
 
 const isMissing = (e: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes((e as NodeJS.ErrnoException).code ?? '')
@@ -22,11 +23,9 @@ export const listIfExists = (path: string): Promise<string[]> =>
 
 /** Parses a JSON document from a program or a person. Editors may add a byte order mark or write UTF-16. */
 export function parseJsonObject(data: Buffer, path: string): Record<string, unknown> {
-  const isUtf16 = data[0] === 0xff && data[1] === 0xfe
-  const text = data.toString(isUtf16 ? 'utf16le' : 'utf8').replace(/^\ufeff/, '')
   let found: unknown
   try {
-    found = parseJson(text)
+    found = parseJson(fileText(data))
   } catch (e) {
     throw invalid('damagedRecord', `${path} is not valid JSON: ${(e as Error).message}`, { path })
   }

@@ -1,5 +1,5 @@
-import { BlockList, isIPv6 } from 'node:net'
 import { isDeepStrictEqual } from 'node:util'
+import { inRange } from '../common/ip.js'
 import type { ImageSource, Inventory, Kind, NetworkSource, Skipped, VolumeSource } from './contract.js'
 import { freeName, nameConflict, RENAME_SUFFIX, renameNote, SWITCH_ORIGIN_PREFIX } from './names.js'
 import { planContainers } from './plan-containers.js'
@@ -127,17 +127,7 @@ function findOverlap(
 }
 
 /** Whether two subnets have an address in common. */
-export function overlaps(a: string, b: string): boolean {
-  const family = (s: string): 'ipv6' | 'ipv4' => (isIPv6(s.split('/')[0]!) ? 'ipv6' : 'ipv4')
-  if (family(a) !== family(b)) return false
-  const holds = (outer: string, inner: string): boolean => {
-    const [address = '', prefix] = outer.split('/')
-    const list = new BlockList()
-    list.addSubnet(address, Number(prefix), family(outer))
-    return list.check(inner.split('/')[0]!, family(inner))
-  }
-  return holds(a, b) || holds(b, a)
-}
+export const overlaps = (a: string, b: string): boolean => inRange(a, b) || inRange(b, a)
 
 // ----------------------------------------------------------------------------------------------------------- volumes
 

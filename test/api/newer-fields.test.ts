@@ -1,11 +1,12 @@
 // Every field of a service, with the API version that added it. The versions are those of Docker's API changelog.
+
 import test from 'ava'
 import { API_VERSION } from '../../src/api/contract.js'
 import { withNewerClusterFields, withNewerServiceFields } from '../../src/api/convert/newer-fields.js'
 import { serviceSpecFrom, serviceSpecJson } from '../../src/api/convert/service.js'
 import { SERVICE_BODY } from '../../src/api/convert/service-shape.js'
 import { clusterSpecFrom } from '../../src/api/convert/swarm.js'
-import { atLeast } from '../../src/common/api/api-version.js'
+import { atLeast } from '../../src/common/version-order.js'
 
 const C = 'TaskTemplate.ContainerSpec'
 const below = (parents: string | string[], names: string): string[] =>

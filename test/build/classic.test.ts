@@ -98,7 +98,7 @@ test('blanks of a variable divide words, quoted ones do not', (t) => {
 })
 
 test('an ignore file leaves out what its last fitting pattern says', (t) => {
-  t.deepEqual(readIgnoreFile('\ufeff# no\n\n a/ \n/b\n!./c\n./d/../e\n*.md\n'), ['a', 'b', '!c', 'e', '*.md'])
+  t.deepEqual(readIgnoreFile('# no\n\n a/ \n/b\n!./c\n./d/../e\n*.md\n'), ['a', 'b', '!c', 'e', '*.md'])
   const cases: [string[], string, boolean][] = [
     [['a'], 'a/b', true],
     [['a/b'], 'a', false],

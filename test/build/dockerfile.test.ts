@@ -21,7 +21,6 @@ test('comments, empty lines and continuations make one line an instruction', (t)
   t.deepEqual(texts('\\\nRUN a'), ['RUN a'])
   t.deepEqual(texts('RUN a \\'), ['RUN a '])
   t.deepEqual(texts('RUN a\r\nRUN b\r\n'), ['RUN a', 'RUN b'])
-  t.deepEqual(texts('\ufeffFROM a'), ['FROM a'])
   t.deepEqual(
     logicalLines('FROM a\nRUN x \\\n y\nRUN z').lines.map((l) => [l.first, l.last]),
     [

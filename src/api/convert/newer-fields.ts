@@ -1,8 +1,9 @@
 // The fields that a client may not know, by the API version that added each (docs/api.md, "Updates by older clients").
 // A client reads an object into the types of its own version and sends those back, so it leaves newer fields out. Pure.
+
 import { posix } from 'node:path'
 import type { ClusterSpec, ServiceSpec } from '#proto'
-import { atLeast } from '../../common/api/api-version.js'
+import { atLeast } from '../../common/version-order.js'
 import { serviceSpecJson } from './service.js'
 import type { ServiceSpecBody } from './service-json.js'
 import { clusterSpecJson } from './swarm.js'

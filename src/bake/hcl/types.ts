@@ -1,3 +1,4 @@
+import { commaFields } from '../../common/comma-fields.js'
 import { type Expression, errorAt, type Value } from './syntax.js'
 import { distinct, toBool, toList, toMap, toNumber, toText, ValueError } from './values.js'
 
@@ -18,16 +19,12 @@ const SIMPLE: Readonly<Record<string, Type>> = {
   any: simple('any', (v) => v),
 }
 
-/** Splits a line of comma-separated values. Quoted ones may contain commas and, doubled, quotes (RFC 4180). */
-export const csvFields = (text: string): string[] =>
-  [...text.matchAll(/(?:^|,)(?:"((?:[^"]|"")*)"|([^,]*))/g)].map((m) => m[1]?.replaceAll('""', '"') ?? m[2] ?? '')
-
 const many = (text: string, each: (i: number) => Type, isSet = false): Type => {
   const convert = (v: Value): Value => {
     const all = toList(v).map((item, i) => each(i).convert(item))
     return isSet ? distinct(all) : all
   }
-  return { text, convert, read: (csv) => convert(csv === '' ? [] : csvFields(csv)) }
+  return { text, convert, read: (csv) => convert(csv === '' ? [] : commaFields(csv)) }
 }
 
 const named = (text: string, each: (name: string) => Type): Type => ({

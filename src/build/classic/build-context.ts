@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { mkdir, readFile, rm, stat } from 'node:fs/promises'
 import { join, posix } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { fileText, invalid, isIgnored, readIgnoreFile, ShoalError } from '../../common/index.js'
 import { resolveInRoot } from '../../engine/index.js'
 import type { LayerTool } from '../../runtime/index.js'
@@ -112,9 +113,7 @@ async function dropIgnored(root: string, dockerfile: string): Promise<void> {
   const path = await resolveInRoot(root, '.dockerignore')
   const found = await statOrNull(path)
   if (!found?.isFile()) return
-  let text = ''
-  for await (const chunk of createReadStream(path, { encoding: 'utf8', end: DOCKERFILE_BYTES_MAX })) text += chunk
-  const patterns = readIgnoreFile(text)
+  const patterns = readIgnoreFile(fileText(await buffer(createReadStream(path, { end: DOCKERFILE_BYTES_MAX }))))
   for (const name of ['.dockerignore', posix.normalize(dockerfile)])
     if (isIgnored(name.replace(/^\//, ''), patterns))
       await rm(await resolveInRoot(root, name), { recursive: true, force: true })

@@ -67,7 +67,7 @@ class Directives {
 
 /** The lines of a text without their ends. The text after the last line end only counts if it is not empty. */
 export function physicalLines(text: string): string[] {
-  const lines = text.replace(/^\ufeff/, '').split('\n')
+  const lines = text.split('\n')
   if (lines.at(-1) === '') lines.pop()
   return lines.map((line) => line.replace(/\r$/, ''))
 }

@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { atLeast } from '../../common/version-order.js'
 import {
   COMPOSE_VERSION,
-  compareVersions,
   configHash,
   HASH_VERSIONS,
   hasVersionedHash,
@@ -46,7 +46,7 @@ export async function dockerComposeVersion(p: Project): Promise<string | undefin
   if (path === undefined) return undefined
   const reported = /"Version":\s*"v?([^"]*)"/.exec(await output(path, ['docker-cli-plugin-metadata']))?.[1]
   if (reported === undefined) return undefined
-  if (compareVersions(reported, '2.27.0') >= 0) return /^[\d.]*\d/.exec(reported)![0]
+  if (atLeast(reported, '2.27.0')) return /^[\d.]*\d/.exec(reported)![0]
   // Some builds report "dev", and builds of 2.26 differ from each other.
   return (await probeVersion(path)) ?? (/^\d/.test(reported) ? COMPOSE_VERSION : HASH_VERSIONS.at(-1))
 }

@@ -1,9 +1,11 @@
 // dockerd or an older shoald stores a label that it does not know, and ignores it. So only the command can refuse that label.
+
 import { ADDRESS_JOB_LABEL } from '../../common/rules/address-job.js'
 import { releaseOf, versionNeededFor } from '../../common/rules/features.js'
 import { addedUses, LABEL_GATES, type ServiceLabels } from '../../common/rules/label-gates.js'
 import type { OptionalLabels } from '../../common/rules/labels.js'
 import { SECRET_ENV_LABEL, usesSecretEnv } from '../../common/rules/secret-env.js'
+import { atLeast } from '../../common/version-order.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 
@@ -47,9 +49,8 @@ export async function checkLabelSupport(api: Pick<Api, 'get'>, changes: readonly
   const { Components } = await api.get<{ Components?: { Name: string; Version: string }[] }>('/version')
   const version = Components?.find(({ Name }) => Name === 'shoald')?.Version
   if (version === undefined && shoalOnly) throw new Exit(1, `this daemon would ignore ${shoalOnly}: it needs shoald`)
-  const { compareVersions } = await import('../../compose/index.js')
   const unsupported = gated.find(({ gate }) =>
-    version === undefined ? gate.isEssential : compareVersions(version, releaseOf(gate.feature)) < 0,
+    version === undefined ? gate.isEssential : !atLeast(version, releaseOf(gate.feature)),
   )
   if (!unsupported) return
   const { gate, use } = unsupported

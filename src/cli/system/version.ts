@@ -1,4 +1,5 @@
-import { atLeast, BASELINE_API_VERSION } from '../../common/api/api-version.js'
+import { BASELINE_API_VERSION } from '../../common/api/api-version.js'
+import { atLeast } from '../../common/version-order.js'
 import type { Cli, Command } from '../command.js'
 import { compile } from '../format/template.js'
 import { contextName } from '../host.js'

@@ -1,5 +1,5 @@
-import { BlockList, isIP } from 'node:net'
 import { virtualIpKey } from '../../common/api/compose-options.js'
+import { inRange, parseIp } from '../../common/ip.js'
 import type { Network, Service } from '../model.js'
 import type { Project } from '../project.js'
 import { hasReplicas, mapServices, mapValues } from './map-services.js'
@@ -61,16 +61,8 @@ function fixedAddresses(p: Project, key: string, subnet: string | undefined): Re
 }
 
 /** Whether an address is in a subnet. False if either is malformed. */
-export function isInSubnet(address: string, subnet = ''): boolean {
-  const [base = '', prefix = ''] = subnet.split('/')
-  const version = isIP(address)
-  if (version === 0 || isIP(base) !== version) return false
-  if (!/^\d+$/.test(prefix) || Number(prefix) > (version === 4 ? 32 : 128)) return false
-  const family = version === 4 ? 'ipv4' : 'ipv6'
-  const list = new BlockList()
-  list.addSubnet(base, Number(prefix), family)
-  return list.check(address, family)
-}
+export const isInSubnet = (address: string, subnet = ''): boolean =>
+  parseIp(address) !== null && inRange(address, subnet)
 
 /** A service's networks, with the name of its container as an alias. */
 function withAliases(p: Project, name: string): Service['networks'] {

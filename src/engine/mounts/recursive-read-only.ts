@@ -4,6 +4,7 @@ import { release } from 'node:os'
 import { posix } from 'node:path'
 import { promisify } from 'node:util'
 import { invalid } from '../../common/index.js'
+import { atLeast } from '../../common/version-order.js'
 import { type RecursiveReadOnly, recursiveReadOnlyOf } from '../container/mount-spec.js'
 import type { ContainerRecord, MountRecord } from '../container/record.js'
 
@@ -34,12 +35,7 @@ export async function isRecursivelyReadOnly(
   )
 }
 
-function hasMountSetattr(): boolean {
-  const [major = 0, minor = 0] = release()
-    .split('.')
-    .map((part) => Number.parseInt(part, 10))
-  return major > 5 || (major === 5 && minor >= 12)
-}
+const hasMountSetattr = (): boolean => atLeast(release(), '5.12')
 
 const known = new Map<string, { readonly mtimeMs: number; readonly options: readonly string[] }>()
 

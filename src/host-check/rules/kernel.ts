@@ -1,3 +1,4 @@
+import { atLeast } from '../../common/version-order.js'
 import { type Finding, findings } from '../finding.js'
 import type { HostReader } from '../host-reader.js'
 
@@ -38,7 +39,7 @@ const KERNEL_FEATURES: readonly Feature[] = [
   { option: 'VLAN_8021Q', module: '8021q', use: 'networks on tagged interfaces (parent=eth0.100)', optional: 'seldom' },
 ]
 
-const OLDEST: readonly [number, number] = [5, 10]
+const OLDEST = '5.10'
 
 export function readKernel(reader: HostReader): KernelFacts {
   const release = (reader.text('/proc/sys/kernel/osrelease') ?? '').trim()
@@ -68,9 +69,8 @@ export function readKernel(reader: HostReader): KernelFacts {
 
 export function checkKernel({ release, hasModules, features }: KernelFacts): Finding[] {
   const { ok, warning, fault } = findings('kernel')
-  const [major = 0, minor = 0] = release.split('.').map(Number)
-  if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1]))
-    return [fault(`Linux ${release} is too old; install ${OLDEST.join('.')} or newer and restart the host`)]
+  if (!atLeast(release, OLDEST))
+    return [fault(`Linux ${release} is too old; install ${OLDEST} or newer and restart the host`)]
   const missing = KERNEL_FEATURES.flatMap((f): Finding[] => {
     const report = f.optional === 'seldom' ? ok : f.optional ? warning : fault
     if (features[f.option] === 'absent')

@@ -1,8 +1,8 @@
-import { BlockList, isIP } from 'node:net'
 import type { Node, Platform, Service, Task } from '#proto'
 import { NodeRole } from '#proto'
 import { normalArch } from '../../common/architecture.js'
 import { hostOf } from '../../common/host-port.js'
+import { inRange } from '../../common/ip.js'
 import { badSpec } from './errors.js'
 
 /** A constraint, taken apart. */
@@ -116,17 +116,7 @@ export function constraintValue(key: string, node: Node): string | null {
 const compare = (a: string, b: string): boolean => a.toLowerCase() === b.toLowerCase()
 
 /** The value is an address or a range; the node's address may have a port or brackets. */
-function isAddressIn(address: string, value: string): boolean {
-  const plain = hostOf(address)
-  const [base = '', prefix] = value.split('/')
-  const family = isIP(base) === 6 ? 'ipv6' : 'ipv4'
-  if (isIP(base) === 0 || isIP(plain) === 0) return false
-  const bits = prefix === undefined ? (family === 'ipv6' ? 128 : 32) : Number(prefix)
-  if (!Number.isInteger(bits) || bits < 0 || bits > (family === 'ipv6' ? 128 : 32)) return false
-  const list = new BlockList()
-  list.addSubnet(base, bits, family)
-  return list.check(plain, isIP(plain) === 6 ? 'ipv6' : 'ipv4')
-}
+const isAddressIn = (address: string, value: string): boolean => inRange(hostOf(address), value)
 
 export { normalArch }
 

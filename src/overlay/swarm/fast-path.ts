@@ -1,4 +1,5 @@
 import type { Logger } from '../../common/index.js'
+import { atLeast } from '../../common/version-order.js'
 import { type FastPathRequest, hasErrno, isNativeError, type LinkState, type NetNative } from '../native.js'
 
 /** A subnet of an overlay network, by its devices in the network's namespace. */
@@ -14,8 +15,7 @@ export interface FastPathSubnet {
  */
 export function whyNoFastPath(setting: boolean, kernelRelease: string): string | null {
   if (!setting) return 'overlay-fast-path=false'
-  const [major = 0, minor = 0] = kernelRelease.split('.').map((part) => Number.parseInt(part, 10))
-  return major > 6 || (major === 6 && minor >= 7) ? null : 'requires Linux 6.7 or later'
+  return atLeast(kernelRelease, '6.7') ? null : 'requires Linux 6.7 or later'
 }
 
 /**

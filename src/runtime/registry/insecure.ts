@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { hostOf, parseHostPort } from '../../common/host-port.js'
-import { inRange } from '../../common/index.js'
+import { inRange } from '../../common/ip.js'
 
 const LOOPBACK = ['127.0.0.0/8', '::1/128']
 

@@ -113,7 +113,7 @@ test('files of any editor are read alike', async (t) => {
   t.is(fileText(utf16.subarray(2)), text)
   t.is(fileText(Buffer.from(`\ufeff${text}`)), text)
   t.is(fileText(Buffer.alloc(0)), '')
-  const { steps } = await planOf([`\ufeff${text.replaceAll('\n', '\r\n')}`])
+  const { steps } = await planOf([text.replaceAll('\n', '\r\n')])
   t.deepEqual(steps, plain.steps)
 })
 

@@ -1,11 +1,11 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { homedir } from 'node:os'
 import { posix } from 'node:path'
+import { commaFields } from '../../../common/comma-fields.js'
 import { findJsonProblem } from '../../../common/json-file.js'
 import type { HclFunction } from '../evaluate.js'
 import { checkSize, ELEMENT_BYTES } from '../limits.js'
 import type { Value } from '../syntax.js'
-import { csvFields } from '../types.js'
 import { distinct, toBool, toInteger, toList, toNumber, toStrings, toText, ValueError } from '../values.js'
 
 /** Wraps a function whose first argument is a string. */
@@ -172,7 +172,7 @@ export const TEXT: Readonly<Record<string, HclFunction>> = {
     const [head = [], ...rows] = text
       .split(/\r?\n/)
       .filter((line) => line !== '')
-      .map((line) => csvFields(line))
+      .map((line) => commaFields(line))
     return rows.map((row) => Object.fromEntries(head.map((name, i) => [name, row[i] ?? ''])))
   }),
   compact: (all = []) => toList(all).filter((v) => v !== '' && v !== null),

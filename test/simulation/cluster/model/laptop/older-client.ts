@@ -1,5 +1,5 @@
 // A Docker client reads a service into the structs of its own version, and sends those back. Other fields are lost.
-import { atLeast } from '../../../../../src/common/api/api-version.js'
+import { atLeast } from '../../../../../src/common/version-order.js'
 
 /** For each field: `true` if API 1.41 has it, the version that has added it, or the fields of its objects. */
 interface Fields {
