@@ -1,5 +1,5 @@
-// npm run bench -- backup-growth [--backups 50,500] [--files 1000] [--prune-daily]: one backup of one changed file, to a directory
-// that has so many earlier backups. One of those expires. --prune-daily stands for the label shoal.backup.prune=daily.
+// npm run bench -- backup-growth [--backups 50,500] [--files 1000]: one backup of one changed file, to a directory
+// that has so many earlier backups. One of those expires.
 // The key is cheap to derive: with a real one, each call of restic takes about 0.5 s more.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -18,7 +18,6 @@ const { values } = parseArgs({
   options: {
     backups: { type: 'string', default: '50,500' },
     files: { type: 'string', default: '1000' },
-    'prune-daily': { type: 'boolean', default: false },
   },
 })
 const TICK_MS = 10
@@ -47,7 +46,6 @@ async function measure(dir, count) {
     keep: { last: count },
     nodeId: 'n1',
     maxShrinkPercent: 50,
-    defersPrune: values['prune-daily'],
   })
   const backUp = async (keep = retention.keep) => {
     writeFileSync(join(data, 'file0'), randomBytes(1000))

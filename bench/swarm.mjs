@@ -55,12 +55,6 @@ async function measure(lab, work) {
 const cpuText = ({ managers, workers }) =>
   `CPU time: managers ${managers.map((s) => s.toFixed(1)).join(' + ')} s, workers ${workers.toFixed(1)} s`
 
-/** As docs/reference/sizes.md advises for large clusters. */
-async function scaleHeartbeats({ socket }) {
-  const { Version, Spec } = await call(socket, 'GET', '/swarm')
-  await call(socket, 'POST', `/swarm/update?version=${Version.Index}`, { body: { ...Spec, HeartbeatScaling: true } })
-}
-
 /** A few writes at a time, with retries. `doneStatus` is the answer if an attempt that got no answer has had its effect. */
 async function writeEach(services, doneStatus, write) {
   const attempt = async (service) => {
@@ -200,7 +194,6 @@ function run(workers, then) {
   console.log(`${workers} workers`)
   const options = { name: 'bswarm', subnet: '10.89.7', managers: 3, simulated: 1, engine: SHOALD }
   return withLab(options, async (lab) => {
-    await scaleHeartbeats(await leaderOf(lab))
     const joins = await measure(lab, () => lab.simulate(workers))
     print('workers joined', `${joins.seconds.toFixed(1)} s; ${cpuText(joins)}`)
     checkWorkers(lab, null)

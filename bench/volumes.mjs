@@ -54,7 +54,7 @@ async function seconds(fn) {
 
 header('volume moves')
 await withLab(
-  { name: 'bvol', subnet: '10.93.12', managers: 1, workers: 2, engine: SHOALD, engineFlags: ['--volume-homes'] },
+  { name: 'bvol', subnet: '10.93.12', managers: 1, workers: 2, engine: SHOALD, engineFlags: [] },
   async (lab) => {
     const [m1, w1, w2] = lab.plan.hosts
     await swarm(lab)

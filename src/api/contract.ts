@@ -224,8 +224,6 @@ export interface SystemInfo {
 
 /** The other parts of the daemon that the API calls. */
 export interface ApiModules {
-  /** The default of `swarm init --log-retention`; 0 for none. */
-  readonly defaultLogRetentionSeconds?: number
   /** Compiles the pattern of a search in logs. @throws invalid `badPattern` */
   readonly checkLogPattern?: (pattern: string) => Promise<void>
   /** The plugins that every request needs the permission of, in this order. */
@@ -244,8 +242,6 @@ export interface ApiModules {
   readonly isStoppedForBackup?: (containerId: string) => boolean
   /** This node's volumes that have a home in its swarm. */
   readonly volumeHomes?: {
-    /** Whether a swarm that is initialized on this host has volume homes, unless the request says otherwise. */
-    readonly isDefault: boolean
     hasHome(name: string): boolean
     /** Whether the volume has a home here, or may have one in a swarm that this host has left. A prune keeps it. */
     isProtected(name: string): boolean

@@ -106,7 +106,6 @@ const SWARM_SPEC: readonly Option[] = [
   ['LogRetentionBytes', SHOAL, '--log-retention-size'],
   ['LogRetentionSeconds', SHOAL, '--log-retention'],
   ['RebootSchedule', SHOAL, '--reboot-schedule'],
-  ['HeartbeatScaling', SHOAL, '--heartbeat-scaling'],
   ['VolumeHomes', SHOAL, '--volume-homes'],
 ]
 const SWARM: readonly Option[] = [

@@ -1,7 +1,6 @@
 import { Command, Option } from 'commander'
 import { invalid, type ProxySettings, stringifyJson } from '../common/index.js'
 import type { LogLevel } from '../common/log.js'
-import { parseLogRetention } from '../common/rules/log-retention.js'
 import { type BuildCacheLimits, systemdRoot } from '../runtime/index.js'
 import { type BuilderSetting, buildCacheLimits } from './build-cache.js'
 import { type CgroupPlan, planCgroups } from './cgroups.js'
@@ -47,12 +46,8 @@ export interface DaemonOptions {
   imageGcThreshold: number
   /** From which usage the disk is reported as nearly full, in percent; 0: only when it is full. */
   diskWarningThreshold: number
-  /** The default of `swarm init --log-retention`; 0 for none. */
-  logRetentionSeconds: number
   /** "on", "off", "auto" or a size (system-reserved.ts). */
   systemReserved: string
-  /** The default of `swarm init --volume-homes`. */
-  volumeHomes: boolean
   buildCache: BuildCacheLimits
   /**
    * Switches by dockerd's names. Only `containerd-snapshotter` has an effect: clients may then ask for what dockerd's
@@ -299,9 +294,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
     maxDownloadAttempts: number('max-download-attempts'),
     imageGcThreshold: number('image-gc-threshold'),
     diskWarningThreshold: number('disk-warning-threshold'),
-    logRetentionSeconds: parseLogRetention(text('log-retention') || 'off'),
     systemReserved: text('system-reserved'),
-    volumeHomes: is('volume-homes'),
     buildCache: buildCacheLimits(),
     features: {},
     cdiSpecDirs: (values.get('cdi-spec-dirs') as string[] | undefined) ?? ['/etc/cdi', '/var/run/cdi'],

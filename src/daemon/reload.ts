@@ -39,7 +39,6 @@ const FILE_KEYS: Partial<Record<keyof DaemonOptions, string>> = {
   execOptions: 'exec-opts',
   selinux: 'selinux-enabled',
   logOptions: 'log-opts',
-  logRetentionSeconds: 'log-retention',
   publishAddress: 'ip',
   ipMasquerade: 'ip-masq',
   dnsOptions: 'dns-opts',

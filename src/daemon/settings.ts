@@ -241,7 +241,7 @@ export const SETTINGS: readonly Setting[] = [
   setting('max-download-attempts', integer('n', 5), 'maximum attempts for a transfer that makes no progress'),
   setting(
     'image-gc-threshold',
-    integer('percent'),
+    integer('percent', 80),
     'remove unused images while disk usage is above this percentage; 0: never',
   ),
   setting(
@@ -249,8 +249,6 @@ export const SETTINGS: readonly Setting[] = [
     integer('percent', 85),
     'report the disk as nearly full from this percentage of its space or inodes; 0: only when it is full',
   ),
-  setting('log-retention', string('duration'), 'how long to keep logs in a swarm that is initialized on this host'),
-  setting('volume-homes', boolean(), 'turn on volume homes in a swarm that is initialized on this host'),
   setting('storage-driver', string('name', 'overlay2'), 'storage driver (overlay2)', { short: 's' }),
 
   setting('cdi-spec-dir', list('path'), 'directory of CDI spec files (repeatable; default /etc/cdi and /var/run/cdi)', {
@@ -260,7 +258,7 @@ export const SETTINGS: readonly Setting[] = [
   setting('default-runtime', string('name', 'shoal'), 'default OCI runtime for containers'),
   setting(
     'system-reserved',
-    string('mode', 'off'),
+    string('mode', 'auto'),
     'keep memory, process IDs and CPU time from containers for the system: on, off, a size of memory, or auto (on for a new data root)',
   ),
   setting('cgroup-parent', string('path'), 'parent cgroup of all containers: PATH, or X.slice of systemd'),
@@ -335,6 +333,9 @@ export const SETTINGS: readonly Setting[] = [
   ignored('allow-nondistributable-artifacts', list('host'), 'layers are pushed whatever their kind'),
   ignored('cpu-rt-period', integer('us'), 'the parent cgroup has no real-time share'),
   ignored('cpu-rt-runtime', integer('us'), 'the parent cgroup has no real-time share'),
+  // The packages of 0.7.0 have these two in their daemon.json.
+  ignored('log-retention', string('duration'), 'a new swarm keeps logs for 7d; see shoal swarm update --log-retention'),
+  ignored('volume-homes', boolean(), 'a new swarm has volume homes; see shoal swarm update --volume-homes'),
 ]
 
 const TEXT = { type: 'string' }

@@ -22,10 +22,8 @@ export function createDaemonApi({ o, top, logger, clock, rng, facts }: Host, par
     isStoppedForBackup: (id) => backups.suspensions.isStopped(id),
     findDockerdProject,
     packageUploads,
-    defaultLogRetentionSeconds: o.logRetentionSeconds,
     checkLogPattern: (pattern) => logs.checkPattern(pattern),
     volumeHomes: {
-      isDefault: o.volumeHomes,
       hasHome: (name) => volumeAgent.hasHome(name),
       isProtected: (name) => volumeAgent.isProtected(name),
       removeHome: (name) => removeVolumeHome(cluster.place(), name),

@@ -45,8 +45,8 @@ export function systemReservedError(setting: string, cgroupParent: string, memor
 }
 
 /**
- * Returns the setting with `auto` replaced: by `on` if the data root was created with it, otherwise by `off`. A package
- * upgrade replaces an unedited daemon.json, and must not limit running containers. Call it before the engine's first start.
+ * Returns the setting with `auto` replaced: by `on` if the data root was created with it, otherwise by `off`, since an
+ * upgrade must not limit running containers. Call it before the engine's first start.
  */
 export async function resolveSystemReserved(setting: string, dataRoot: string): Promise<string> {
   if (setting !== 'auto') return setting

@@ -511,7 +511,7 @@ export class Lab {
   }
 
   async #spawnDaemon(host: LabHost): Promise<number> {
-    await writeSettings(this.plan, host, this.#engineOf(host))
+    await writeSettings(this.plan, host, this.#engineOf(host), this.#record.engine.flags)
     await setLinkUp(this.plan, host, true)
     const daemon = processId(spawnDaemon(this.#record, host))
     await this.update(({ pids, poweredOff, frozen }) => ({

@@ -348,9 +348,18 @@ test('a mistake in the file is reported with its line, or with its key and the t
   t.regex(parse({ builder: { gc: { enable: true } } }).warnings.join(), /builder.gc.enable is accepted without effect/)
 })
 
-test("with the packages' settings, images are collected before the disk is reported as nearly full", (t) => {
-  const options = parse(readFileSync(new URL('../../../packaging/daemon.json', import.meta.url), 'utf8'))
-  t.like(options, { imageGcThreshold: 80, diskWarningThreshold: 85 })
+test("the defaults protect disk and memory, and the packages' file does not repeat them", (t) => {
+  const packaged = readFileSync(new URL('../../../packaging/daemon.json', import.meta.url), 'utf8')
+  for (const file of ['{}', packaged])
+    t.like(parse(file), { imageGcThreshold: 80, diskWarningThreshold: 85, systemReserved: 'auto', warnings: [] })
+})
+
+test('the daemon.json of 0.7.0 stays valid, and a warning names the flag that replaces each setting', (t) => {
+  const { warnings } = parse({ 'volume-homes': true, 'log-retention': '30d', 'image-gc-threshold': 80 })
+  t.deepEqual(
+    warnings.map((warning) => warning.replace(/ is accepted without effect: .*; see/, ':')),
+    ['log-retention: shoal swarm update --log-retention', 'volume-homes: shoal swarm update --volume-homes'],
+  )
 })
 
 test('numbers in default-ulimits may be quoted', (t) => {

@@ -82,8 +82,7 @@ test('a deployer builds, sends, backs up, migrates and deploys, and a broken rel
   const first = await runWorkflow(1)
   t.is(first.status, 0, first.output)
   await app.shell('m3', 'shoal context import prod ci.dockercontext')
-  t.regex(await ci('stack history --commit shop'), new RegExp(`COMMIT.* ${firstCommit.slice(0, 12)} `, 's'))
-  t.notRegex(await ci('stack history shop'), /COMMIT/)
+  t.regex(await ci('stack history shop'), new RegExp(`COMMIT.* ${firstCommit.slice(0, 12)} `, 's'))
   t.regex(await ci('service logs shop_migrate'), /migrated to v1/)
   await ci(`exec shop_db.1 sh -c 'echo 42 >${ORDERS}'`)
 

@@ -12,7 +12,7 @@ for (const [path, generate] of Object.entries(REFERENCES))
 test('each label is in a table of the reference', (t) => {
   const page = labelsPage()
   t.deepEqual(
-    Object.keys(LABELS).filter((name) => !page.includes(`\n| \`${name}\` |`)),
+    Object.keys(LABELS).filter((name) => !LABELS[name]!.isObsolete && !page.includes(`\n| \`${name}\` |`)),
     [],
   )
 })

@@ -120,24 +120,30 @@ export function handlesSignal(host: LabHost, container: string, signal: NodeJS.S
   })
 }
 
+/** The settings of a swarm that behaves as Docker's does. A test passes `{}` for Shoal's defaults. */
+const DOCKER_SETTINGS: object = { VolumeHomes: false, LogRetentionSeconds: 0 }
+
 /** Creates a swarm on one of the hosts. `others` may join it later. */
 export async function initSwarm(
   first: LabHost,
   others: readonly LabHost[] = [],
   timeouts = TEST_TIMEOUTS,
+  settings = DOCKER_SETTINGS,
 ): Promise<void> {
   for (const h of [first, ...others])
     if (h.role === 'manager') await presetElectionTimeout(join(h.dataRoot, 'swarm'), timeouts)
-  const heartbeat = `${timeouts.dispatcherHeartbeatPeriod}ns`
-  await ok(first, 'swarm', 'init', '--advertise-addr', first.address, '--dispatcher-heartbeat', heartbeat)
+  const Spec = { ...settings, Dispatcher: { HeartbeatPeriod: timeouts.dispatcherHeartbeatPeriod } }
+  const body = { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: first.address, Spec }
+  await call(first.socket, 'POST', '/swarm/init', { body, timeoutMs: 120_000 })
 }
 
 export async function swarm(
   l: { readonly plan: { readonly hosts: readonly LabHost[] } },
   timeouts = TEST_TIMEOUTS,
+  settings = DOCKER_SETTINGS,
 ): Promise<void> {
   const [first, ...others] = l.plan.hosts as readonly [LabHost, ...LabHost[]]
-  await initSwarm(first, others, timeouts)
+  await initSwarm(first, others, timeouts, settings)
   for (const h of others) {
     const token = await ok(first, 'swarm', 'join-token', '-q', h.role)
     await ok(h, 'swarm', 'join', '--advertise-addr', h.address, '--token', token, `${first.address}:2377`)

@@ -9,7 +9,7 @@ import { call, type LabHost, lab, nodes, ok, swarm, tasks, until, webImage } fro
 import { shoal } from './updates.js'
 import { Writer } from './volume-writer.js'
 
-const l = await lab('svol', '10.93.11', 3, 2, ['--volume-homes'])
+const l = await lab('svol', '10.93.11', 3, 2)
 const [m1, , , w1, w2] = l.plan.hosts as [LabHost, LabHost, LabHost, LabHost, LabHost]
 const managers = l.plan.hosts.filter((h) => h.role === 'manager')
 const writer = new Writer(l)
@@ -80,7 +80,7 @@ steps.set('the target has too little space', async (home) => {
 })
 
 try {
-  await swarm(l)
+  await swarm(l, undefined, {})
   await writer.create(m1, await webImage(l, m1), '--constraint', 'node.role==worker')
   writeFileSync(join(writer.dataOn(await writer.home(m1)), 'table'), randomBytes(40_000_000))
   const wanted = process.argv.slice(2)

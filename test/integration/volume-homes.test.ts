@@ -18,7 +18,7 @@ import { Writer } from './volume-writer.js'
 
 test.serial('a writer loses no number through updates, drains and moves', async (t) => {
   t.timeout(400_000)
-  const l = await lab('ivol', '10.93.10', 1, 2, ['--volume-homes'])
+  const l = await lab('ivol', '10.93.10', 1, 2)
   t.teardown(() => l.down())
   const [m1, w1, w2] = l.plan.hosts as [LabHost, LabHost, LabHost]
   t.teardown(() => {
@@ -41,7 +41,7 @@ test.serial('a writer loses no number through updates, drains and moves', async 
       if (!pattern.test(stdout)) throw new Error(stdout + stderr)
       return true
     })
-  await swarm(l)
+  await swarm(l, undefined, {})
   // The daemon's setting was taken over, and a client that does not know it leaves it on.
   await ok(m1, 'swarm', 'update', '--task-history-limit', '0')
   t.regex(await succeeds('info'), /Volume Homes: true/)

@@ -14,7 +14,7 @@ worker='dd if=/dev/zero of=/dev/null bs=160M'
 io_weight=$([ ! -e /sys/fs/cgroup/io.cost.qos ] || echo $slice/io.weight)
 
 limits() { echo $(cat $group/{memory.max,pids.max,cpu.weight} $slice/cpu.weight $io_weight); }
-configure() { sed -i "s/\(\"system-reserved\": \)\"[a-z]*\"/\1\"$1\"/" /etc/shoal/daemon.json; systemctl restart shoald; }
+configure() { sed -i -e /system-reserved/d -e "1a \"system-reserved\": \"$1\"," /etc/shoal/daemon.json; systemctl restart shoald; }
 stalled_ms() { awk -F= '/^some/ { print int($NF / 1000) }' /sys/fs/cgroup/system.slice/shoald.service/memory.pressure; }
 # watch_host: sets the least available memory and the most threads, until 20 s after memory has run out. It starts no process.
 watch_host() {

@@ -28,11 +28,11 @@ export function upgradeSteps(context: ReadmeContext): Step[] {
 /** Runs an upgrade or a rollback. No request may fail, no container may restart, and edited settings must remain. */
 async function changeVersion(context: ReadmeContext, command: string, version: string): Promise<void> {
   const onHosts = (script: string): Promise<string[]> => Promise.all(context.machines.map((m) => m.ok(script)))
-  await onHosts(`sed -i 's/"7d"/"8d"/' /etc/shoal/daemon.json`)
+  await onHosts(`sed -i 's/"20m"/"21m"/' /etc/shoal/daemon.json`)
   await withoutInterruption(context, () => context.laptop.run(command))
   for (const installed of await onHosts(`dpkg-query -W -f '\${Version} \${db:Status-Status}' shoal`))
     assert.equal(installed, `${version.replace('-', '~')} installed`)
   for (const headers of await onHosts(`${API}/_ping --include`))
     assert.ok(headers.includes(`Shoal/${version} `), headers)
-  await onHosts(`grep '"8d"' /etc/shoal/daemon.json`)
+  await onHosts(`grep '"21m"' /etc/shoal/daemon.json`)
 }

@@ -79,7 +79,6 @@ export interface ClusterSpecJson {
   /** The address ranges that tasks cannot connect to. Absent in an update: as before. */
   DenyEgress?: readonly string[] | null
   /** The same. */
-  HeartbeatScaling?: boolean | null
 }
 
 /** The types of a cluster's specification. */
@@ -110,7 +109,6 @@ export const CLUSTER_SPEC_BODY: ShapeOf<ClusterSpecJson> = {
   LogRetentionSeconds: 'uint32',
   LogRetentionBytes: 'uint64',
   DenyEgress: 'string[]',
-  HeartbeatScaling: 'boolean',
 }
 
 const pem = (v: string | undefined): Uint8Array => Buffer.from(v ?? '', 'utf8')
@@ -151,9 +149,9 @@ export function clusterSpecFrom(s: ClusterSpecJson): ClusterSpec {
     rebootSchedule: s.RebootSchedule ?? null,
     deniedEgress: s.DenyEgress ? { ranges: [...s.DenyEgress] } : null,
     autoRebalance: s.AutoRebalance ?? null,
+    heartbeatScaling: null,
     logRetentionSeconds: s.LogRetentionSeconds ?? null,
     logRetentionBytes: (s.LogRetentionBytes ?? null) === null ? null : Number(s.LogRetentionBytes),
-    heartbeatScaling: s.HeartbeatScaling ?? null,
   }
 }
 
@@ -193,7 +191,6 @@ export function clusterSpecJson(s: ClusterSpec): ClusterSpecJson {
     ...(s.autoRebalance ? { AutoRebalance: true } : {}),
     ...(s.logRetentionSeconds ? { LogRetentionSeconds: s.logRetentionSeconds } : {}),
     ...(s.logRetentionBytes ? { LogRetentionBytes: s.logRetentionBytes } : {}),
-    ...(s.heartbeatScaling ? { HeartbeatScaling: true } : {}),
   }
 }
 

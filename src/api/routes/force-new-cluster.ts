@@ -14,7 +14,6 @@ const NULLABLE = [
   'AutoRebalance',
   'LogRetentionSeconds',
   'LogRetentionBytes',
-  'HeartbeatScaling',
 ]
 
 type Json = Readonly<Record<string, unknown>>

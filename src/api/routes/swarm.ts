@@ -5,6 +5,7 @@ import type { DataPathJson } from '../../common/api/node.js'
 import { invalid, unavailable } from '../../common/index.js'
 import { someOf } from '../../common/list-of.js'
 import { isPublicAddress } from '../../common/rules/data-path.js'
+import { LOG_RETENTION_SECONDS } from '../../common/rules/log-retention.js'
 import { warnOfForeignAddress } from '../address-warning.js'
 import { object, type ShapeOf } from '../body.js'
 import { update } from '../cluster-objects.js'
@@ -103,8 +104,8 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       availability,
       spec: {
         ...spec,
-        logRetentionSeconds: (spec.logRetentionSeconds ?? m.defaultLogRetentionSeconds) || null,
-        volumeHomes: spec.volumeHomes ?? (m.volumeHomes?.isDefault || null),
+        logRetentionSeconds: (spec.logRetentionSeconds ?? LOG_RETENTION_SECONDS) || null,
+        volumeHomes: spec.volumeHomes ?? true,
         autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false),
       },
     })

@@ -62,12 +62,8 @@ export async function fetchRevisions(api: Api, stack: string): Promise<Revision[
 export const hasServices = async (api: Api, stack: string): Promise<boolean> =>
   (await api.get<ServiceJson[]>('/services', { filters: stackFilter(stack) })).length > 0
 
-export interface HistoryFlags extends ListFlags {
-  readonly commit?: boolean
-}
-
 /** Prints the revisions of a stack, each with what it has changed. */
-export async function printHistory(cli: Cli, stack: string, f: HistoryFlags): Promise<void> {
+export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promise<void> {
   const revisions = await fetchRevisions(await cli.api(), stack)
   const isShortened = f.trunc !== false && !f.format
   const rows = revisions.map((r, i) => {
@@ -84,7 +80,7 @@ export async function printHistory(cli: Cli, stack: string, f: HistoryFlags): Pr
     }
   })
   const hasAuthors = revisions.some((r) => r.Authors?.length)
-  const hidden = ['Outcome', !hasAuthors && 'Author', !f.commit && 'Commit']
+  const hidden = ['Outcome', !hasAuthors && 'Author', !revisions.some((r) => r.GitCommit) && 'Commit']
   const shown = Object.keys(COLUMNS).filter((column) => !hidden.includes(column))
   printList(cli, rows, { columns: COLUMNS, shown, id: 'Revision' }, f)
 }

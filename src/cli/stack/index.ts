@@ -24,7 +24,7 @@ import { cancelStack } from './cancel.js'
 import { type DeployFlags, deploy } from './deploy.js'
 import { checkDeployFlags, deployFlags, type ProgressFlags } from './deploy-flags.js'
 import { registerGrants } from './grants.js'
-import { type HistoryFlags, printHistory } from './history.js'
+import { printHistory } from './history.js'
 import { type LogFlags, printStackLogs } from './logs.js'
 import { requireVisible } from './permissions.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
@@ -173,11 +173,10 @@ function registerOperations(parent: Command, cli: Cli): void {
     .command('history')
     .description('List the revisions of a stack')
     .argument('<stack>')
-    .option('--commit', 'show the git commit that "shoal deploy" has deployed')
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .option('--no-trunc', 'do not truncate output')
     .option('-q, --quiet', 'only display revision numbers')
-    .action((stack: string, f: HistoryFlags) => printHistory(cli, named(stack), f))
+    .action((stack: string, f: ListFlags) => printHistory(cli, named(stack), f))
   parent
     .command('rollback')
     .description('Roll back all services of a stack to the last revision that worked, or to the given one')

@@ -51,7 +51,6 @@ function specFlags(c: Command): Command {
     )
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration64)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
-    .option('--heartbeat-scaling', 'above 200 nodes, send fewer heartbeats and notice a failed host later')
     .option('--log-retention <duration>', 'how long to keep the logs of services and gateways, such as 7d, or "off"')
     .option('--log-retention-size <bytes>', 'disk space for kept logs on each node (default 1GiB)')
     .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', uint64)
@@ -69,7 +68,6 @@ interface SpecFlags {
   denyEgress?: string[]
   dispatcherHeartbeat?: Int64
   externalCa?: string[]
-  heartbeatScaling?: boolean
   logRetention?: string
   logRetentionSize?: string
   maxSnapshots?: Int64
@@ -110,7 +108,6 @@ function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
     ...(f.autolock !== undefined ? { EncryptionConfig: { AutoLockManagers: f.autolock } } : {}),
     ...(f.denyEgress !== undefined ? { DenyEgress: deniedRanges(f) } : {}),
     ...(f.autoRebalance !== undefined ? { AutoRebalance: f.autoRebalance } : {}),
-    ...(f.heartbeatScaling !== undefined ? { HeartbeatScaling: f.heartbeatScaling } : {}),
     ...logRetentionSpec(f),
     ...(f.rebootSchedule !== undefined ? { RebootSchedule: f.rebootSchedule === 'off' ? '' : f.rebootSchedule } : {}),
     ...(f.volumeHomes !== undefined ? { VolumeHomes: f.volumeHomes } : {}),

@@ -67,8 +67,7 @@ export const INFO = `Server:
   Volume Homes: true{{end}}{{if .Swarm.Cluster.Spec.RebootSchedule}}
   Reboot Schedule: {{.Swarm.Cluster.Spec.RebootSchedule}}{{end}}{{if .Swarm.Cluster.Spec.AutoRebalance}}
   Auto Rebalance: true{{end}}{{if .Swarm.Cluster.Spec.DenyEgress}}
-  Deny Egress:{{range .Swarm.Cluster.Spec.DenyEgress}} {{.}}{{end}}{{end}}{{if .Swarm.Cluster.Spec.HeartbeatScaling}}
-  Heartbeat Scaling: true{{end}}{{if .Swarm.Cluster.Spec.LogRetentionSeconds}}
+  Deny Egress:{{range .Swarm.Cluster.Spec.DenyEgress}} {{.}}{{end}}{{end}}{{if .Swarm.Cluster.Spec.LogRetentionSeconds}}
   Log Retention: {{.Swarm.Cluster.Spec.LogRetentionSeconds}} seconds{{end}}
   Root Rotation In Progress: {{.Swarm.Cluster.RootRotationInProgress}}{{end}}
   Node Address: {{.Swarm.NodeAddr}}{{if .Swarm.DataPath}}

@@ -85,6 +85,7 @@ export const labelsToValidate = (labels: Labels | null | undefined): Record<stri
   Object.fromEntries(Object.entries(labels ?? {}).filter((entry) => matchesSyntax(entry) !== false))
 
 function checkLabel(key: string, value: string, place: LabelPlace): Pick<IgnoredLabel, 'remedy' | 'isMistake'> | null {
+  if (findLabel(key)?.isObsolete) return { remedy: 'it is obsolete, so you can remove it', isMistake: false }
   const meant = meantLabel(key)
   if (meant === null)
     return key.startsWith(`${PREFIX}.`) ? { remedy: 'Shoal has no such label', isMistake: false } : null

@@ -26,6 +26,8 @@ export interface LabelDefinition {
   readonly isShared?: true
   /** What it configures, if that needs further hosts. A project's deploy leaves it out until the swarm has those. */
   readonly needs?: 'standby' | 'failover'
+  /** It has no effect, and the manual does not list it. Volumes and files of an earlier version may have it. */
+  readonly isObsolete?: true
   /** An alternative name of the label. */
   readonly alias?: string
 }
@@ -115,9 +117,9 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.backup.prune': {
     places: ['volume'],
     role: 'deployer',
-    meaning: 'When the space of expired backups is [freed](backups.md#checks): `always` or `daily`',
-    usage: { default: '`always`', example: 'daily' },
+    meaning: 'When 0.7.0 has freed the space of expired backups',
     isShared: true,
+    isObsolete: true,
   },
   'shoal.backup.command': {
     places: ['volume'],

@@ -8,7 +8,8 @@ export const LOG_RETENTION = 'log-retention'
 /** The label with which a service opts out. */
 export const KEEP_LOGS_LABEL = 'shoal.logs.keep'
 
-/** The range of `--log-retention`, in seconds. */
+/** The default and the range of `--log-retention`, in seconds. */
+export const LOG_RETENTION_SECONDS = 7 * 86_400
 export const LOG_RETENTION_SECONDS_MIN = 60
 export const LOG_RETENTION_SECONDS_MAX = 365 * 86_400
 

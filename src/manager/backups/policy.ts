@@ -2,7 +2,7 @@ import { Schedule, type ServiceSpec } from '#proto'
 import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { DUMP_LABEL, parseCommand } from '../../common/rules/dumps.js'
-import { labelGroup } from '../../common/rules/label-table.js'
+import { findLabel, labelGroup } from '../../common/rules/label-table.js'
 import type { Labels } from '../../common/rules/labels.js'
 import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { BACKUP_REPLICAS_LABEL, checkSchedule } from '../objects/index.js'
@@ -21,8 +21,6 @@ export interface Policy {
   readonly mode: Mode
   /** How many backups to keep for each period, and how many `manual` ones; empty keeps all. */
   readonly keep: Readonly<Record<string, number>>
-  /** Whether the data of expired backups may stay until the next periodic full check. */
-  readonly defersPrune?: true
   readonly command: readonly string[]
   readonly restoreCommand: readonly string[]
   readonly verifySchedule: Schedule | null
@@ -33,7 +31,9 @@ export interface Policy {
 }
 
 const LABEL = 'shoal.backup'
-const SUFFIXES = labelGroup(LABEL).flatMap((name) => name.slice(LABEL.length + 1) || [])
+const SUFFIXES = labelGroup(LABEL).flatMap(
+  (name) => (!findLabel(name)!.isObsolete && name.slice(LABEL.length + 1)) || [],
+)
 const PERIODS = ['last', 'hourly', 'daily', 'weekly', 'monthly', 'yearly', 'manual']
 const KEEP_MAX = 100_000
 const NANOS_PER_MS = 1e6
@@ -49,7 +49,7 @@ export function parsePolicy(labels: Labels, nowMs: number): Policy {
   }
   for (const name of Object.keys(labels)) {
     const suffix = name.slice(LABEL.length + 1)
-    if (name !== LABEL && !SUFFIXES.includes(suffix))
+    if (!labelGroup(LABEL).includes(name))
       throw bad(suffix, `unknown label; after "${LABEL}." comes one of ${SUFFIXES.join(', ')}`)
   }
 
@@ -89,9 +89,6 @@ export function parsePolicy(labels: Labels, nowMs: number): Policy {
   const keep = parseKeep(get('keep'))
   if (!keep) throw bad('keep', `give counts such as daily=7,weekly=4; the periods are ${PERIODS.join(', ')}`)
 
-  const prune = get('prune').toLowerCase() || 'always'
-  if (prune !== 'always' && prune !== 'daily') throw bad('prune', 'use always or daily')
-
   const maxShrinkPercent = Number(/^(\d+) ?%$/.exec(get('max-shrink') || `${SHRINK_DEFAULT_PERCENT}%`)?.[1] ?? 0)
   if (maxShrinkPercent < 1 || maxShrinkPercent > 100)
     throw bad('max-shrink', 'give a percentage such as 80%, or 100% for no check')
@@ -100,7 +97,6 @@ export function parsePolicy(labels: Labels, nowMs: number): Policy {
     target: get('target'),
     mode,
     keep,
-    ...(prune === 'daily' && { defersPrune: true }),
     command,
     restoreCommand,
     verifySchedule,

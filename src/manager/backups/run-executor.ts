@@ -57,7 +57,7 @@ import {
 } from './jobs.js'
 import { callNode, type NodeAccess } from './node-client.js'
 import { STATE_KEEP, SWITCH_TIMEOUT_MS, TASK_START_TIMEOUT_MS } from './options.js'
-import { type Policy, widestKeep } from './policy.js'
+import { widestKeep } from './policy.js'
 import { runRepair } from './repair-run.js'
 import { requireRestoreCommand } from './requests.js'
 import { listAndRecord } from './restorable.js'
@@ -175,14 +175,7 @@ export class RunExecutor {
     // An older leader may have begun the run.
     requireComplete(view, volume)
     const catalog = new VolumeCatalog(view)
-    const {
-      mode,
-      keep,
-      command,
-      suspendMaxMs,
-      maxShrinkPercent,
-      defersPrune = false,
-    } = catalog.policy(volume, clock.now())
+    const { mode, keep, command, suspendMaxMs, maxShrinkPercent } = catalog.policy(volume, clock.now())
     const hasHome = findVolume(view, volume) !== null
     const job = view.get('backupJob', this.jobId)
     const verifiedId = verifiedBackupId(job)
@@ -199,7 +192,6 @@ export class RunExecutor {
       nodeId,
       hasHome,
       maxShrinkPercent,
-      defersPrune,
       verifiedId,
       isForRepair,
       volumeSizeBytes: catalog.sizeBytes(volume),
@@ -245,8 +237,7 @@ export class RunExecutor {
     const volumes = jobs.flatMap((job) => volumeOfJob(job.id) ?? [])
     // The state is kept as long as any scheduled backup that may need it. Other backups of volumes stay without end.
     const scheduled = jobs.flatMap((job) => (job.schedule && volumeOfJob(job.id)) || [])
-    const policies = scheduled.map((name): Policy => catalog.policy(name, clock.now()))
-    const keeps = policies.map((policy) => policy.keep)
+    const keeps = scheduled.map((name) => catalog.policy(name, clock.now()).keep)
     const keep = scheduled.length === 0 && volumes.length > 0 ? {} : widestKeep([STATE_KEEP, ...keeps])
     const causes = jobs.flatMap((job) =>
       volumeOfJob(job.id) && isAfter(job.lastBackup!, this.run) ? job.lastBackup! : [],
@@ -259,7 +250,6 @@ export class RunExecutor {
       isManual,
       nodeId: this.run.nodeId,
       maxShrinkPercent: 100,
-      defersPrune: policies.length > 0 && policies.every((policy) => policy.defersPrune),
     })
     this.#step('Looking up the images')
     const images = await locateImages(view, this.modules.lookUpImage)

@@ -143,7 +143,6 @@ export class ClusterControl {
       const autoRebalance = spec.autoRebalance ?? cluster.spec?.autoRebalance ?? null
       const logRetentionSeconds = spec.logRetentionSeconds ?? cluster.spec?.logRetentionSeconds ?? null
       const logRetentionBytes = spec.logRetentionBytes ?? cluster.spec?.logRetentionBytes ?? null
-      const heartbeatScaling = spec.heartbeatScaling ?? cluster.spec?.heartbeatScaling ?? null
       for (const admission of this.admissions) admission.requireManagers?.(tx, request.spec!)
       const root = { ...cluster.rootCa, ...rootUpdate }
       const token = (): string => newJoinToken(root.cert)
@@ -157,7 +156,7 @@ export class ClusterControl {
           autoRebalance,
           logRetentionSeconds,
           logRetentionBytes,
-          heartbeatScaling,
+          heartbeatScaling: cluster.spec?.heartbeatScaling ?? null,
         },
         rootCa: {
           ...root,

@@ -45,15 +45,9 @@ export function extraPingTimeoutMs(cluster: Cluster | null, periodMs: number): n
 /** When it has missed a heartbeat: the period, and the delay of its manager's report. */
 export const missedHeartbeatMs = (periodMs: number): number => periodMs + 1_000
 
-/**
- * The period that managers grant. Without `--heartbeat-scaling` it is only as long as the times of
- * `--dispatcher-heartbeat` allow.
- */
-export function grantedPeriodMs(view: Pick<ReadView, 'list' | 'cluster'>): number {
-  const cluster = view.cluster()
-  let periodMs = heartbeatPeriodMs(view.list('node').length)
-  if (!cluster?.spec?.heartbeatScaling)
-    while (unresponsiveMs(cluster, periodMs) > unresponsiveMs(cluster)) periodMs -= 1000
+/** Returns the period that managers grant, which follows the number of nodes. */
+export function grantedPeriodMs(view: Pick<ReadView, 'list'>): number {
+  const periodMs = heartbeatPeriodMs(view.list('node').length)
   return extraPeriodMs(periodMs) > 0 ? periodMs : HEARTBEAT_PERIOD_MIN_MS
 }
 

@@ -94,7 +94,7 @@ export class Repository {
 
   #isListingComplete = true
   /**
-   * Whether to prune after this backup. It is false between two periodic full checks if the retention defers the prune,
+   * Whether to prune after this backup. It is false between two periodic full checks,
    * since a prune reads the trees of all snapshots too.
    */
   #isPruneDue = true
@@ -230,21 +230,19 @@ export class Repository {
     return saved
   }
 
-  /**
-   * Checks and repairs the repository between `save` and `commit`. With many snapshots the check is incremental, if the
-   * retention keeps all backups or defers the prune.
-   */
-  async checkAfterSave({ keep, defersPrune }: BackupRetention): Promise<void> {
+  /** Checks and repairs the repository between `save` and `commit`. With many snapshots the check is incremental. */
+  async checkAfterSave({ keep }: BackupRetention): Promise<void> {
     this.#isPruneDue = true
     this.#hasDeferredPrune = false
-    const prunesAlways = Object.keys(keep).length > 0 && !defersPrune
-    if (prunesAlways || this.#listed.length <= FULL_CHECK_SNAPSHOTS_MAX) {
+    if (this.#listed.length <= FULL_CHECK_SNAPSHOTS_MAX) {
       await this.integrity.checkAndRepair()
       return
     }
     const { isPruneDue } = await this.#incrementalCheck.run()
-    if (defersPrune) this.#isPruneDue = isPruneDue
-    this.#hasDeferredPrune = defersPrune && isPruneDue
+    // Without a retention there is no periodic prune, so the data of failed backups is removed at once.
+    if (Object.keys(keep).length === 0) return
+    this.#isPruneDue = isPruneDue
+    this.#hasDeferredPrune = isPruneDue
   }
 
   /** Makes a saved snapshot a backup. Returns it with its new id. */

@@ -1,7 +1,7 @@
 import { LABELS, type LabelPlace } from '../../../src/common/rules/label-table.js'
 import { code, page, table } from './markdown.js'
 
-const labels = Object.entries(LABELS)
+const labels = Object.entries(LABELS).filter(([, { isObsolete }]) => !isObsolete)
 
 /** The labels that users set in exactly these places. */
 const labelTable = (...wanted: LabelPlace[]): string =>

@@ -59,7 +59,7 @@ export class Site {
       await lab.start(host)
     }
     await Promise.all(lab.plan.hosts.map(reinstall))
-    await swarm(lab)
+    await swarm(lab, undefined, {})
     const ca = await GatewayLab.on(lab, teardowns)
     const site = new Site(lab, ca, await startWebhook(teardowns, lab))
     site.#repository = await pushImages(lab, lab.host('m1'))

@@ -55,7 +55,6 @@ test('a wrong label is refused with its value and the remedy', (t) => {
     [{ 'shoal.backup': '@daily', 'shoal.backup.timezone': 'Mars' }, /time zone "Mars"/],
     [{ 'shoal.backup.timezone': 'UTC' }, /needs a schedule/],
     [{ 'shoal.backup.kepp': '3' }, /shoal.backup.kepp=3: unknown label/],
-    [{ 'shoal.backup.prune': 'weekly' }, /prune=weekly: use always or daily/],
     [{ 'shoal.backup.keep': '7' }, /keep=7: give counts/],
     [{ 'shoal.backup.keep': 'daily=0' }, /give counts/],
     [{ 'shoal.backup.keep': 'daily=1,daily=2' }, /give counts/],

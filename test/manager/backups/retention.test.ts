@@ -54,17 +54,12 @@ testBackups("a deployer's backup waits silently for the state, unless that waits
   t.deepEqual(alone, { isDone: true, names: new Set(['db']) })
 })
 
-for (const [labels, defersPrune] of [
-  [{}, false],
-  [{ 'shoal.backup.prune': 'Daily' }, true],
-] as const)
-  testBackups(`the prune of a volume and the state is deferred only by the label: ${defersPrune}`, async (t, c) => {
-    await c.addTarget()
-    await c.deploy({ ...HOURLY, ...labels })
-    await c.backUp()
-    t.like(c.last('backupVolume').operation.backupVolume?.retention, { defersPrune })
-    t.like(c.last('backupState').operation.backupState?.retention, { defersPrune })
-  })
+testBackups('a volume with the label shoal.backup.prune of 0.7.0 is backed up', async (t, c) => {
+  await c.addTarget()
+  await c.deploy({ ...HOURLY, 'shoal.backup.prune': 'always' })
+  await c.backUp()
+  t.truthy(c.last('backupVolume').operation.backupVolume)
+})
 
 testBackups(
   'a backup that has shrunk is in the output, and a problem until the operator decides or the size returns',

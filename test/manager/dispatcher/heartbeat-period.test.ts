@@ -1,16 +1,13 @@
 // The period that a manager grants, and when the leader then counts a node as unresponsive and as down.
 import test from 'ava'
-import { AnySpec, ClusterSpec, LogChunk, NodeState, RootCA, UpdateRequest } from '#proto'
-import { ClusterControl } from '../../../src/manager/control/clusters.js'
-import { grantedPeriodMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
+import { ClusterSpec, LogChunk, NodeState } from '#proto'
 import { managerDialer } from '../../../src/manager/manager-dialer.js'
 import { DispatcherFixture, type FakeCall, nodeId, times } from './fixture.js'
 
 const CURRENT = { acceptsBeatAcks: true }
-const withSetting = (seconds: number, heartbeatScaling: boolean) => ({
-  spec: ClusterSpec.create({ dispatcherHeartbeatPeriod: seconds * 1e9, heartbeatScaling }),
+const withSetting = (seconds: number) => ({
+  spec: ClusterSpec.create({ dispatcherHeartbeatPeriod: seconds * 1e9 }),
 })
-const SCALING = withSetting(5, true)
 const grants = async (call: FakeCall): Promise<number[]> =>
   (await call.take()).flatMap((m) => m.beatAck?.periodMs ?? [])
 
@@ -27,38 +24,35 @@ async function detectionSeconds(d: DispatcherFixture): Promise<number[]> {
   return seconds
 }
 
-for (const [nodes, setting, scaling, periodMs, detection] of [
-  [3, 5, true, 1000, [3, 10]],
-  [200, 5, true, 1000, [3, 10]],
-  [201, 5, true, 2000, [5, 13]],
-  [1000, 5, true, 5000, [11, 22]],
-  [2000, 5, true, 10_000, [21, 37]],
-  [1000, 15, true, 5000, [11, 30]],
-  [3, 5, false, 1000, [3, 10]],
-  [2000, 5, false, 1000, [3, 10]],
-  [3, 10, false, 1000, [6, 20]],
-  [1000, 2, false, 1000, [3, 4]],
-  [1000, 10, false, 2000, [6, 20]],
-  [1000, 30, false, 5000, [18, 60]],
+for (const [nodes, setting, periodMs, detection] of [
+  [3, 5, 1000, [3, 10]],
+  [200, 5, 1000, [3, 10]],
+  [201, 5, 2000, [5, 13]],
+  [1000, 5, 5000, [11, 22]],
+  [2000, 5, 10_000, [21, 37]],
+  [1000, 15, 5000, [11, 30]],
+  [3, 10, 1000, [6, 20]],
+  [3, 2, 1000, [3, 4]],
+  [1000, 2, 5000, [11, 22]],
+  [1000, 30, 5000, [18, 60]],
 ] as const)
-  test(`${nodes} nodes with --dispatcher-heartbeat ${setting}s --heartbeat-scaling=${scaling} send every ${periodMs} ms`, async (t) => {
-    const d = await DispatcherFixture.create(nodes, withSetting(setting, scaling))
+  test(`${nodes} nodes with --dispatcher-heartbeat ${setting}s send every ${periodMs} ms`, async (t) => {
+    const d = await DispatcherFixture.create(nodes, withSetting(setting))
     const call = d.connect(0, CURRENT)
     t.deepEqual(await detectionSeconds(d), [...detection])
     t.like((await call.take())[0], { beatAck: { periodMs } })
   })
 
-for (const [nodes, setting, scaling, extraPingTimeoutMs] of [
-  [3, 1, false, 0],
-  [3, 5, false, 0],
-  [3, 10, false, 2500],
-  [3, 3600, false, 14_000],
-  [1000, 5, false, 0],
-  [1000, 5, true, 4000],
+for (const [nodes, setting, extraPingTimeoutMs] of [
+  [3, 1, 0],
+  [3, 5, 0],
+  [3, 10, 2500],
+  [3, 3600, 14_000],
+  [1000, 5, 4000],
 ] as const)
-  test(`${nodes} nodes with --dispatcher-heartbeat ${setting}s --heartbeat-scaling=${scaling} wait ${extraPingTimeoutMs} ms longer for a ping`, async (t) => {
+  test(`${nodes} nodes with --dispatcher-heartbeat ${setting}s wait ${extraPingTimeoutMs} ms longer for a ping`, async (t) => {
     t.plan(2)
-    const d = await DispatcherFixture.create(nodes, withSetting(setting, scaling))
+    const d = await DispatcherFixture.create(nodes, withSetting(setting))
     const dial = managerDialer(
       (options) => t.is((options.extraPingTimeoutMs as () => number)(), extraPingTimeoutMs) as never,
       d.store,
@@ -70,7 +64,7 @@ for (const [nodes, setting, scaling, extraPingTimeoutMs] of [
   })
 
 test('an older agent in a large cluster gets no acknowledgements, and is down as early as in a small one', async (t) => {
-  const d = await DispatcherFixture.create(1000, SCALING)
+  const d = await DispatcherFixture.create(1000)
   const call = d.connect(0)
   await d.settle()
   call.send({ beat: { periodMs: 0, clockMs: 0 } })
@@ -98,21 +92,4 @@ test('log lines are acknowledged once a second, since a heartbeat may wait behin
     await d.clock.advance(100)
   }
   t.deepEqual(await grants(call), [1000, 1000, 1000])
-})
-
-test('--heartbeat-scaling stays on through an update by a client that does not know it', async (t) => {
-  const d = await DispatcherFixture.create(1000)
-  const update = async (heartbeatScaling: boolean | null): Promise<void> => {
-    const { id, meta } = d.store.view().cluster()!
-    const spec = AnySpec.create({ cluster: ClusterSpec.create({ heartbeatScaling }) })
-    const request = UpdateRequest.create({ id, version: meta!.version, spec })
-    await Promise.all([new ClusterControl(d.store, d.clock, null, []).update(request), d.settle()])
-  }
-  await d.write([(tx) => tx.update('cluster', { ...tx.cluster()!, rootCa: RootCA.create() })])
-  const periods: number[] = []
-  for (const value of [null, true, null, false]) {
-    await update(value)
-    periods.push(grantedPeriodMs(d.store.view()))
-  }
-  t.deepEqual(periods, [1000, 5000, 5000, 1000])
 })

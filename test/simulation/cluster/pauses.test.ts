@@ -55,8 +55,7 @@ const RUNS = SIZES.flatMap((size) =>
 for (const { name, managers, paused, keepsSessions, periodS, absentNodes, pausesMs } of RUNS)
   test.serial(`pauses of ${name} take no worker down and replace no task, with a period of ${periodS} s`, async (t) => {
     const log: string[] = []
-    const cluster = { heartbeatScaling: periodS > 1 }
-    await simulate({ hosts: [...managers, ...WORKERS], cluster, trace: (line) => void log.push(line) }, async (sim) => {
+    await simulate({ hosts: [...managers, ...WORKERS], trace: (line) => void log.push(line) }, async (sim) => {
       await addAbsentNodes(sim, absentNodes)
       t.is(grantedPeriodMs(sim.view()), periodS * 1000)
       // Until each agent is with its preferred manager.

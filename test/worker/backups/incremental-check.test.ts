@@ -37,13 +37,7 @@ async function setUp(t: ExecutionContext) {
   const filesIn = (type: string): string[] => repositoryFileList(join(location.url, type))
 
   /** `scans` of the result has the steps that have read all snapshots' trees. */
-  const backUp = async ({
-    nowMs = 0,
-    keep = BACKUPS,
-    bytes = 10,
-    defersPrune = true,
-    afterSave = (): void => {},
-  } = {}) => {
+  const backUp = async ({ nowMs = 0, keep = BACKUPS, bytes = 10, afterSave = (): void => {} } = {}) => {
     writeFileSync(log, '')
     writeFileSync(join(dir, '_data/changed'), randomBytes(bytes))
     const clock = { now: () => nowMs, after: systemClock.after.bind(systemClock) } as Clock
@@ -56,7 +50,7 @@ async function setUp(t: ExecutionContext) {
         () => {},
       )
       hooks.pop()?.()
-      const retention = BackupRetention.create({ keep: keep ? { last: keep } : {}, maxShrinkPercent: 100, defersPrune })
+      const retention = BackupRetention.create({ keep: keep ? { last: keep } : {}, maxShrinkPercent: 100 })
       return { saved, mode: 'live', retention }
     })
     const scans =
@@ -72,13 +66,12 @@ async function setUp(t: ExecutionContext) {
   return { dir, content, filesIn, backUp }
 }
 
-test('by default, a backup that removes another checks in full and prunes, and one that keeps all does neither', async (t) => {
+test('a backup that keeps all others neither checks in full nor prunes', async (t) => {
   const { backUp } = await setUp(t)
-  t.like(await backUp({ defersPrune: false, keep: 0 }), { scans: '', count: BACKUPS + 1 })
-  t.like(await backUp({ defersPrune: false }), { scans: 'check,prune', warning: '', count: BACKUPS })
+  t.like(await backUp({ keep: 0 }), { scans: '', count: BACKUPS + 1 })
 })
 
-test('with a deferred prune, a backup reads the earlier ones only once a day, after growth, or to free space', async (t) => {
+test('a backup reads the earlier ones only once a day, after growth, or to free space', async (t) => {
   const { dir, backUp } = await setUp(t)
   t.like(await backUp(), { scans: '', warning: '', count: BACKUPS })
   t.is((await backUp({ nowMs: FULL_CHECK_INTERVAL_MS - 1 })).scans, '')

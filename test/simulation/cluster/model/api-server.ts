@@ -50,7 +50,6 @@ export function createApiOf(daemon: Daemon): Promise<Api> {
         references: () => listServiceImages(daemon.swarm()),
       }),
     volumeHomes: {
-      isDefault: true,
       hasHome: (name) => volumes.hasHome(name),
       isProtected: (name) => volumes.isProtected(name),
       removeHome: (name) => removeVolumeHome(daemon.swarm(), name),
