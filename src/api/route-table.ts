@@ -441,6 +441,7 @@ const FOR_ADMINS: Rules = {
   'HEAD /shoal/node/volume-files/:name/archive': {},
   'GET /shoal/node/volume-files/:name/files': { audit: { action: 'volume files' } },
   'GET /shoal/node/tag-digest/:name': {},
+  'POST /shoal/node/stack-images/:name': { audit: { action: 'node images' } },
   'GET /shoal/node/host-path': {},
   'GET /shoal/node/host-path/archive': { audit: { action: 'node host-path read' } },
   'GET /shoal/node/volume-sources/:name': {},

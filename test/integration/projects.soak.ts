@@ -1,7 +1,7 @@
 // npm run soak -- projects [--first-deploy] [NAME...]: deploys the Compose projects of the reference data four times each, with stand-in
 // programs, and compares every mount with what it would contain on one host. Then each gets a standby, and the forecast has
 // to promise that it survives any host. One project may be refused; none may be wrong. Last, each gets `protect --rehearse` and a
-// release that fails only in production, which has to end as that command has said. Twelve have to be undone with their data.
+// release that fails only in production, which has to end as that command has said. Fourteen have to be undone with their data.
 // With --first-deploy, each is only deployed once.
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
@@ -21,7 +21,7 @@ import { call, lab, ok, type Result, SHOALD, swarm, tasks, until } from './suppo
 
 const REFUSED_MAX = 1
 /** How many projects may lack the undo with their data, each for a reason that `protect` has named. */
-const NOT_UNDONE_MAX = 3
+const NOT_UNDONE_MAX = 1
 /** The rows of `shoal check` whose results each project's line has. */
 const REPORTED_CHECKS: readonly string[] = ['failover', 'updates']
 const BAD_TAG = '2'
@@ -170,14 +170,18 @@ function resultOfBadRelease(
   assert.equal(status, 1, 'the bad release has not failed')
   const [, headline, reason = ''] = /^Updates (can.*)(?:\n {2}(.*))?/m.exec(assessment) ?? []
   assert.ok(headline, 'protect has not said what protects the updates')
-  if (headline.startsWith('cannot')) {
+  const lacksCopy = headline.startsWith('cannot be rehearsed on a copy')
+  if (headline.startsWith('cannot') && !lacksCopy) {
     expect(`not rehearsed: ${reason}`)
     return { result: `not rehearsed, since ${reason}`, keepsData: true }
   }
-  expect('has passed on the copy')
+  expect(lacksCopy ? 'Update production without a rehearsal on a copy' : 'has passed on the copy')
   const [, obstacle] = /rolls back only the services, since (.*)/.exec(assessment) ?? []
   expect(obstacle ? `The data was not restored, since ${obstacle}` : 'The data is as before the deploy')
-  return { result: obstacle ? `not undone, since ${obstacle}` : UNDONE, keepsData: !obstacle }
+  return {
+    result: obstacle ? `not undone, since ${obstacle}` : `${lacksCopy ? 'without a copy, ' : ''}${UNDONE}`,
+    keepsData: !obstacle,
+  }
 }
 
 /** Pushes an image with only busybox, which fills no volume. The manager has to read it from the registry. */

@@ -17,9 +17,10 @@ const FOR_NODES =
 const FOR_VOLUME_FILES = /^\/shoal\/node\/volume-files\/[^/?]+\/(archive|files)(\?|$)/
 /**
  * The paths that managers may call on a node for deploys. `shoal deploy` fills the swarm's volumes, imports absolute
- * paths, and takes over the Compose project of a stack's name. The leader checks tags, and looks for tunnels.
+ * paths, and takes over the Compose project of a stack's name. The leader checks tags, pulls images, and looks for tunnels.
  */
-const FOR_DEPLOYS = /^\/shoal\/node\/(tag-digest\/|volume-sources\/|compose\/|connections\/|host-path(\/archive)?\?)/
+const FOR_DEPLOYS =
+  /^\/shoal\/node\/(tag-digest\/|stack-images\/|volume-sources\/|compose\/|connections\/|host-path(\/archive)?\?)/
 /** The path by which `shoal swarm upgrade --package` copies a package to each node. */
 const FOR_UPGRADES = /^\/shoal\/node\/packages\/[^/?]+$/
 

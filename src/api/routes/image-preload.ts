@@ -4,6 +4,7 @@ import type { ApiModules } from '../contract.js'
 import { copyImage } from '../copy-image.js'
 import { progress } from '../progress.js'
 import { list, type Query, text } from '../query.js'
+import { withStackLogin } from './distribution.js'
 
 /**
  * Preloads images on nodes (docs/api.md). The manager authorizes the nodes to fetch the image, and has each fetch it
@@ -16,6 +17,13 @@ export function registerImagePreload(app: FastifyInstance, m: ApiModules): void 
     return progress(request, reply, (onProgress, signal) =>
       m.cluster.fetchImage(reference, { digest: text(q, 'digest'), onProgress, signal }),
     )
+  })
+
+  app.post<{ Params: { name: string } }>('/shoal/node/stack-images/:name', async (request, reply) => {
+    const reference = text(request.query as Query, 'reference')
+    return progress(request, reply, async (_, signal) => {
+      await withStackLogin(m, request, reference, (auth) => m.engine.images.pull(reference, { auth, signal }))
+    })
   })
 
   app.post('/shoal/images/distribute', async (request, reply) => {

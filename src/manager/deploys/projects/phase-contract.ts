@@ -23,7 +23,7 @@ export type ImageModules = Pick<
   'store' | 'clock' | 'connectToNode' | 'lookUpImage' | 'permitImage' | 'queryNodesForImage'
 >
 
-export interface ProjectModules extends DeploymentModules, ImageModules {
+export interface ProjectModules extends DeploymentModules, ImageModules, Pick<ApiModules, 'selfId'> {
   /** Starts a deployment of the leader's own. @throws unavailable `stackChanged` if it would undo a change since `basis` */
   readonly deploy: (request: DeployRequest, basis: ReadView) => Promise<unknown>
 }

@@ -16,8 +16,8 @@ import { observeServices } from './port-probes.js'
 const FETCH_TIMEOUT_MS = 10 * 60_000
 
 /**
- * Has the nodes that may run the new tasks fetch their images from the copy's node. After a failure the task pulls its
- * image itself, and reports the error.
+ * Has the nodes that may run the new tasks fetch their images from the copy's node, or else from the leader. After a
+ * failure the task pulls its image itself, and reports the error.
  */
 export async function fetchImages(
   modules: ProjectModules,
@@ -32,8 +32,22 @@ export async function fetchImages(
   for (const [reference, nodeIds] of wanted) {
     const nodes = [...nodeIds].flatMap((id) => view.get('node', id) ?? []).filter((node) => !isLostNode(node))
     const lacking = await nodesWithout(modules, reference, nodes)
-    const digest = lacking.length > 0 ? (await modules.lookUpImage(reference)).digest : ''
+    if (lacking.length === 0) continue
+    if ((await modules.lookUpImage(reference)).digest === '') {
+      await onProgress(`Pulling image ${reference.split('@')[0]}`)
+      // A worker gets the registry's login only for the image of one of its tasks.
+      const path = `/shoal/node/stack-images/${encodeURIComponent(deployment.stack)}?${new URLSearchParams({ reference })}`
+      await Promise.allSettled([
+        askNode(modules, { nodeId: modules.selfId(), path, body: {}, timeoutMs: FETCH_TIMEOUT_MS, signal }),
+      ])
+      signal.throwIfAborted()
+    }
+    const { digest } = await modules.lookUpImage(reference)
     if (digest === '') continue
+    await modules.permitImage(
+      reference,
+      lacking.map(({ id }) => id),
+    )
     await onProgress(`Copying image ${reference.split('@')[0]} to ${lacking.map(hostnameOf).join(', ')}`)
     const request = { path: imageRoute(reference, digest), body: {}, timeoutMs: FETCH_TIMEOUT_MS, signal }
     await Promise.allSettled(lacking.map(({ id }) => askNode(modules, { ...request, nodeId: id })))

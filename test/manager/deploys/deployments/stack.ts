@@ -55,6 +55,7 @@ export class TestStack extends TestCluster {
       connectToNode: unused,
       lookUpImage: unused,
       permitImage: unused,
+      selfId: () => 'm1',
       queryNodesForImage: unused,
       deploy: unused,
     }

@@ -1,6 +1,7 @@
 // Updates that no copy can rehearse: which of them the cutover deploys alone, and what `protect`, the plan and `check` say about that.
 import test from 'ava'
 import type { CheckJson, ChecklistJson } from '../../../../src/common/api/checklist.js'
+import { activeCutover } from '../../../../src/manager/objects/index.js'
 import type { Behaviour, Container } from '../model/container.js'
 import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
@@ -100,6 +101,21 @@ test.serial('a project that cannot be sealed is updated without a copy, and each
       t.is(shop.state(), '2 on 2')
     }
     t.is(shop.copiedTaskCount, 0)
+  }),
+)
+
+test.serial("without a copy, the data's home has the new image before a task stops", (t) =>
+  simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    await shop.succeed('node update --availability pause m1')
+    shop.define(PRIVILEGED)
+    await shop.create()
+    const digest = sim.registry.publish(`${REPOSITORY}:2`, { files: { '/RELEASE': '2' } })
+    const { ended } = shop.start('deploy --pull')
+    const isClosing = (): boolean => sim.view().list('deployment').some(activeCutover)
+    await sim.until('the routes close', isClosing, 300_000)
+    t.true(sim.host('w1')!.imageDisk.blobs.has(digest))
+    t.is((await ended).status, 0)
   }),
 )
 
