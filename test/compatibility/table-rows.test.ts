@@ -2,7 +2,8 @@ import test from 'ava'
 import { changedRows } from './table-rows.js'
 
 test('changed and removed rows are listed, and moved or added ones are not', (t) => {
-  const before = '| flag | does |\n|---|---|\n| `a` | one |\n| `b` | two |\n| `c` | [three](x.md) |\n| `d` | four |\ntext'
+  const before =
+    '| flag | does |\n|---|---|\n| `a` | one |\n| `b` | two |\n| `c` | [three](x.md) |\n| `d` | four |\ntext'
   const after = new Map([
     ['flags.md', '| flag | does |\n|---|:--|\n| `a` | uno |\n| `e` | five |\n| `c` | [three](y.md) |\nother text'],
     ['more.md', '| `d` | four |'],
