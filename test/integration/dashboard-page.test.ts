@@ -133,7 +133,9 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, sees t
   await page.setViewportSize(NARROW)
   await page.goto(remote.client.link)
   const card = page.getByRole('article', { name: 'shop' })
-  for (const text of ['Succeeded', image, 'No volumes', 'Needs an operator']) await card.getByText(text).waitFor()
+  for (const text of ['Succeeded', image, 'No volumes']) await card.getByText(text).waitFor()
+  // The outcome for each host depends on where the task runs.
+  await card.locator('[data-title="If a host fails"] .badge').first().waitFor()
   await card.getByRole('link', { name: 'shop', exact: true }).click()
 
   release('hunter2', { command: [`server --password \${PASSWORD}`] })
