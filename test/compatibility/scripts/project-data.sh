@@ -9,5 +9,6 @@ in_task app sh -c 'echo cluster >/data/ann/report'
 text not-overwritten 'echo edited >data/ann/report && V=2 deploy && report'
 text after-stack-rm 'shoal stack rm data >&2 && deploy && report'
 text replace 'deploy --replace ./data && report'
-text rm-volumes 'shoal stack rm --volumes data >&2 && shoal volume ls --cluster -q --filter name=data_'
+# The list follows the node's next report.
+status rm-volumes 'shoal stack rm --volumes data && wait_for_output "" "shoal volume ls --cluster -q --filter name=data_"'
 text empty 'deploy --data empty && in_task app ls -A /data'
