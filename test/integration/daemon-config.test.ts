@@ -71,6 +71,7 @@ test.serial(
         'live-restore': true,
         'shutdown-timeout': 3,
         'registry-mirrors': ['http://10.92.25.254:5000'],
+        'system-reserved': 'off',
         mtu: 1400,
       }),
     )
