@@ -154,6 +154,12 @@ const EXPLAINED: readonly Explanation[] = [
     why: "Shoal's own fields, in a swarm that was created with --data-path wireguard or --data-path-mtu",
   },
   {
+    operation: /^GET \/(info|swarm) 200$/,
+    pointer: /\/Spec\/(VolumeHomes|LogRetentionSeconds)$/,
+    message: UNKNOWN,
+    why: "Shoal's own settings, which a new swarm has",
+  },
+  {
     operation: /^GET \/nodes(\/\{id\})? 200$/,
     pointer: /\/Description\/Disk$/,
     message: UNKNOWN,

@@ -13,7 +13,9 @@ import { IMAGE } from './fields.js'
 export async function prepareForRequests({ lab }: Engine): Promise<RunSequence> {
   const host = lab.host('m1')
   const { socket } = host
-  const body = { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: host.address }
+  // dockerd has neither setting, and ignores both.
+  const Spec = { VolumeHomes: false, LogRetentionSeconds: 0 }
+  const body = { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: host.address, Spec }
   const $NODE = await call<string>(socket, 'POST', '/swarm/init', { body })
   await call(socket, 'POST', `/images/base/tag?repo=${IMAGE}`)
   const $DIR = join(hostDir(host), 'binds')
