@@ -44,11 +44,13 @@ function writeProject(): void {
     },
     db: { ...common, image: c.image, volumes: ['./data/db:/db'] },
     migrate: { image: c.image, command: ['sh', '-c', 'echo migrated >>/db/migrations'], volumes: ['./data/db:/db'] },
-    reports: { ...common, image: c.image, volumes: [`${c.file('reports')}:/reports`] },
+    // Backups would lack a writable absolute path, so 0.8.0 needs a setting for one, which the old command does not know.
+    reports: { ...common, image: c.image, volumes: [`${c.file('reports')}:/reports:ro`] },
   }
   write('compose.yaml', JSON.stringify({ services }))
   write('web/Dockerfile', `FROM ${c.image}\nCOPY release /release`)
   write('data/db/rows', 'row of the checkout')
+  write('../reports/report', 'saved')
 }
 
 /** Changes the built image, the read-only path, the writable configuration path and `.env`. */
@@ -164,7 +166,6 @@ try {
   await succeed(OLD, 'deploy')
   await waitUntilArmed()
   writeFileSync(c.file('root.pem'), await c.shoal('domain ca'))
-  await c.shoal(['exec', 'shop_reports.1', 'sh', '-c', 'echo saved >/reports/report'])
   await addRow()
   await c.shoal('backup run')
   const rowsInBackup = rows.join('\n')
