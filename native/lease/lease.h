@@ -45,6 +45,7 @@ struct lease {
 
 extern struct lease *leases;
 extern int64_t lease_ms, renew_ms;
+extern const char *renewals_dir;  // NULL if renewals are not written
 
 // control.c
 void control_open(int fd, const char *version);

@@ -1,6 +1,6 @@
 // shoal-lease: requests and grants the leases of volumes with automatic failover, and renews the fences of their
 // containers (docs/internals/failover.md). It outlives the daemon.
-//   shoal-lease PATH VERSION PORT LEASE_MS RENEW_MS
+//   shoal-lease PATH VERSION PORT LEASE_MS RENEW_MS [RENEWALS_DIR]
 // Descriptor 3 is the control socket at PATH. It exits on request, or when PATH is removed.
 #include <errno.h>
 #include <fcntl.h>
@@ -16,6 +16,7 @@ enum { CONTROL_FD = 3 };
 
 struct lease *leases;
 int64_t lease_ms, renew_ms;
+const char *renewals_dir;
 
 // An earlier process that hangs must not continue later, and grant what this one refuses.
 static void replace_predecessor(const char *socket_path) {
@@ -30,12 +31,13 @@ static void replace_predecessor(const char *socket_path) {
 }
 
 int main(int argc, char **argv) {
-  if (argc == 6) {
+  if (argc == 6 || argc == 7) {
     lease_ms = atoll(argv[4]);
     renew_ms = atoll(argv[5]);
+    renewals_dir = argv[6];
   }
-  if (argc != 6 || renew_ms < 10 || lease_ms <= renew_ms) {
-    fputs("usage: shoal-lease PATH VERSION PORT LEASE_MS RENEW_MS\n", stderr);
+  if (renew_ms < 10 || lease_ms <= renew_ms) {
+    fputs("usage: shoal-lease PATH VERSION PORT LEASE_MS RENEW_MS [RENEWALS_DIR]\n", stderr);
     return 2;
   }
   signal_setup();

@@ -2,12 +2,16 @@
 // request has the standby's challenge, which changes with each grant.
 #include <endian.h>
 #include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
 #include <nettle/hmac.h>
 #include <nettle/memops.h>
 #include <nettle/version.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -83,6 +87,21 @@ static void handle_request(struct lease *lease, struct datagram d, const union a
   send_datagram(lease, d, from);
 }
 
+// Writes the time of the last renewal for this host's gateway, which needs it while the daemon does not run
+// (docs/internals/barriers.md). The directory is on a tmpfs, and is missing without a gateway.
+static void write_renewal(const struct lease *lease) {
+  int dir = renewals_dir ? open(renewals_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+  if (dir < 0) return;
+  char name[sizeof "lease-" + ID_SIZE];
+  snprintf(name, sizeof name, "lease-%.*s", (int)ID_SIZE, lease->id);
+  int fd = openat(dir, "lease.tmp", O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
+  if (fd >= 0) {
+    if (fchmod(fd, 0644) == 0 && dprintf(fd, "%" PRId64, lease->granted_at) > 0) (void)renameat(dir, "lease.tmp", dir, name);
+    close(fd);
+  }
+  close(dir);
+}
+
 static void handle_response(struct lease *lease, const struct datagram *d) {
   if (lease->nonce == 0 || d->nonce != lease->nonce || be64toh(d->epoch) != lease->epoch) return;
   bool is_new_challenge = d->challenge != lease->challenge;
@@ -93,6 +112,7 @@ static void handle_response(struct lease *lease, const struct datagram *d) {
     lease->granted_at = lease->requested_at;  // so a late grant extends nothing
     lease->next_send_at = lease->requested_at + renew_ms;
     update_fences(lease);
+    write_renewal(lease);
   } else if (is_new_challenge) {
     send_request(lease);
   }

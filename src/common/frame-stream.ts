@@ -1,4 +1,4 @@
-// The framing of moves, standbys, backups, logs and `service run` (docs/internals/frames.md).
+// The framing of moves, standbys, barriers, backups, logs and `service run` (docs/internals/frames.md).
 import { addAbortListener, once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import type { Clock, Timer } from './clock.js'
@@ -23,6 +23,7 @@ const SIDES = {
   target: { timeoutMs: 15_000, bytesMax: 4 * MIB },
   home: { timeoutMs: 15_000, bytesMax: 4 * MIB },
   standby: { timeoutMs: 15_000, bytesMax: 4 * MIB },
+  barriers: { timeoutMs: 6_000, bytesMax: 4096 },
   backupManager: { timeoutMs: 30_000, bytesMax: 64 * MIB, heartbeats: 'expect' },
   backupNode: { timeoutMs: 30_000, bytesMax: 2048 * MIB, heartbeats: 'send' },
   logManager: { timeoutMs: 180_000, bytesMax: 32 * MIB },

@@ -1,7 +1,7 @@
-import { Counter, Gauge, type Registry } from 'prom-client'
+import { Counter, Gauge, Histogram, type Registry } from 'prom-client'
 import type { GatewaySupervisor, RouteStats } from '../worker/index.js'
 
-export type GatewayStats = Pick<GatewaySupervisor, 'stats'>
+export type GatewayStats = Pick<GatewaySupervisor, 'stats'> & Partial<Pick<GatewaySupervisor, 'onBarrierEnded'>>
 
 /** Registers the metrics of this node's gateway. They are read from HAProxy at each scrape. */
 export function registerGatewayMetrics(registry: Registry, gateway: GatewayStats): void {
@@ -51,6 +51,14 @@ export function registerGatewayMetrics(registry: Registry, gateway: GatewayStats
     (r) => r.responseMs / 1000,
   )
   gauge('shoal_gateway_ready_tasks', 'Tasks that get the requests of a route', (r) => r.readyServers)
+  const waits = new Histogram({
+    name: 'shoal_gateway_barrier_wait_seconds',
+    help: "How long responses to writes have waited for a volume's standby, by how the wait has ended",
+    labelNames: ['volume', 'result'],
+    buckets: [0.05, 0.1, 0.2, 0.3, 0.5, 1, 2, 5],
+    registers,
+  })
+  gateway.onBarrierEnded?.(({ name, result, waitedMs }) => waits.observe({ volume: name, result }, waitedMs / 1000))
 }
 
 const labelsOf = ({ domain, path }: RouteStats) => ({ domain, path: path || '/' })

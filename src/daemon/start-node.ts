@@ -24,6 +24,7 @@ import {
   managerSecretFetcher,
   NodeBackups,
   NodeLogs,
+  PeerBarrierTransport,
   PressureMonitor,
   readFileSystems,
   type VolumeAgent,
@@ -132,14 +133,17 @@ export async function createNode(host: Host, parts: EngineParts & { readonly bui
   return { ...agents, cluster, executorOptions, disk, diskOptions, protectedImages }
 }
 
-async function startAgents(host: Host, { engine, images, volumeState }: EngineParts, cluster: () => ClusterNode) {
+async function startAgents(host: Host, parts: EngineParts, cluster: () => ClusterNode) {
+  const { engine, images, volumeState, failover } = parts
   const { o, top, clock, modules, nativeDir, facts, execRoot } = host
   const nodeImages = new ImageDistribution({ ...modules('images'), images, swarm: () => cluster().place() })
+  const transport = new PeerBarrierTransport({ clock, server: nodeImages, swarm: () => cluster().place() })
   const gateway = createGateway(
     { dir: join(execRoot, 'gateway'), path: process.env.PATH ?? '', memoryBytes: facts.resources!.memoryBytes },
     {
       ...modules('gateway'),
       engine,
+      transport,
       mounts: native(),
       hasManager: (): boolean => cluster().state().localNodeState === 'active' && !cluster().state().isDisconnected,
     },
@@ -153,6 +157,7 @@ async function startAgents(host: Host, { engine, images, volumeState }: EnginePa
     nodeId: () => cluster().membership()?.nodeId ?? '',
     swarm: () => cluster().place(),
   })
+  failover.barriers.serve(transport, volumeAgent.snapshotRequests())
   const backups = new NodeBackups(
     {
       cacheDir: join(o.dataRoot, 'backup-cache'),

@@ -1,5 +1,6 @@
 export { type AgentStream, createAgent, type Dial, rankManagers } from './agent/index.js'
 export { NodeBackups } from './backups/index.js'
+export { PeerBarrierTransport } from './barriers/index.js'
 export { ContainerMonitor, withFailingContainers } from './container-monitor.js'
 export * from './contract.js'
 export { expandContainerSpec, managerSecretFetcher, payloadFor, taskName } from './dependencies/index.js'

@@ -25,6 +25,7 @@ import {
   type ClusterVolume,
   type FeatureApis,
   listVolumes,
+  losslessObstacle,
   type NodeProxy,
   ownCopyFilter,
   protectionContext,
@@ -41,7 +42,7 @@ import { bool, list, type Query, text } from '../query.js'
 import type { NodeCopiesJson } from './volume-copies.js'
 
 type P = { Params: { name: string } }
-type Listed = ClusterVolume & { readonly protection: VolumeProtection | null }
+type Listed = ClusterVolume & { readonly protection: VolumeProtection | null; readonly losslessError?: string | null }
 
 /** How long a node may take to measure its volumes, and to remove some, in ms. */
 const MEASURE_TIMEOUT_MS = 20_000
@@ -88,7 +89,11 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
   }
   const listAll = async (): Promise<Listed[]> => {
     const context = protectionContext(await volumes().read())
-    return listVolumes(context.view).map((v) => ({ ...v, protection: v.volume && protectionOf(context, v.volume) }))
+    return listVolumes(context.view).map((v) => ({
+      ...v,
+      protection: v.volume && protectionOf(context, v.volume),
+      losslessError: v.volume && losslessObstacle(context.view, v.volume),
+    }))
   }
   const find = async (name: string): Promise<Listed> => {
     const found = (await listAll()).find((v) => v.name === name)
@@ -314,6 +319,7 @@ function clusterVolumeJson(
   hostname: (id: string) => string,
 ): Required<ClusterVolumeJson> {
   const { name, labels, volume, group, services, status, moveBlocked, lastBackupMs, standby, protection } = listed
+  const { losslessError } = listed
   const { queuedMove: queued, lastMove } = volume ?? {}
   const move = queued ? VolumeMove.create({ id: queued.id, target: queued.target, attempt: 1 }) : volume?.move
   const { nodeId = '', copyId } = volume?.standby ?? {}
@@ -325,6 +331,7 @@ function clusterVolumeJson(
     AgeSeconds: ageMs === undefined ? null : ageMs / 1000,
     Armed: volume!.isArmed,
     Error: standby.error,
+    ...(typeof losslessError === 'string' && { Lossless: losslessError === '', LosslessError: losslessError }),
   }
   return {
     Name: name,
@@ -380,10 +387,18 @@ function retiredAt(id: string): string | null {
   return ms === null ? null : rfc3339(ms)
 }
 
-const failoverJson = ({ time, fromHostname, toHostname, maxLossMs, isAutomatic }: VolumeFailover): FailoverJson => ({
+const failoverJson = ({
+  time,
+  fromHostname,
+  toHostname,
+  maxLossMs,
+  isAutomatic,
+  isLossless,
+}: VolumeFailover): FailoverJson => ({
   Time: rfc3339((time?.seconds ?? 0) * 1000),
   From: fromHostname,
   To: toHostname,
   MaxLossSeconds: maxLossMs === null ? null : maxLossMs / 1000,
   Automatic: isAutomatic,
+  ...(isLossless && { Lossless: true }),
 })

@@ -43,6 +43,8 @@ export interface Impact {
   readonly DowntimeSeconds: number | null
   /** For how long before the failure writes may be lost. Null if data stays on a failed host. */
   readonly MaxLossSeconds: number | null
+  /** Set if those do not include the writes that were acknowledged through a domain. */
+  readonly Lossless?: true
 }
 
 export interface ServiceForecast extends Impact {
@@ -89,9 +91,10 @@ export interface Forecast {
 }
 
 /** "returns after about 1m15s; up to 2m0s of writes are lost" */
-export function impactText({ Outcome, DowntimeSeconds, MaxLossSeconds }: Impact): string {
+export function impactText({ Outcome, DowntimeSeconds, MaxLossSeconds, Lossless }: Impact): string {
   const outcome = Outcome === 'returns' ? `returns after about ${goDuration(DowntimeSeconds! * 1e9)}` : Outcome
   if (MaxLossSeconds === null) return `${outcome}; data stays on the failed host`
+  if (Lossless) return `${outcome}; no write that was acknowledged through a domain is lost`
   if (MaxLossSeconds > 0) return `${outcome}; up to ${goDuration(MaxLossSeconds * 1e9)} of writes are lost`
   return Outcome === 'returns' ? `${outcome}; no data is lost` : outcome
 }

@@ -10,6 +10,7 @@ const SINCE_0_8_0 = [
   'safe-defaults', // the handover of a project's ports to the gateway
   'data-releases', // the release that belongs to a volume's data
   'cutover-without-copy', // the undo of an update that was not rehearsed on a copy
+  'barriers', // responses to writes that wait for a volume's standby
   'raft-format-4', // format 4 of the Raft log
 ] as const
 

@@ -263,6 +263,18 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     isShared: true,
     needs: 'failover',
   },
+  'shoal.failover.lossless': {
+    places: ['volume'],
+    role: 'deployer',
+    appliesLive: true,
+    isRemovable: true,
+    meaning:
+      "With `true`, the responses to its stack's writes [wait for its standby](failover.md#lossless-failover). It needs `shoal.failover.max-loss`",
+    usage: { default: "`true` for a project's data, otherwise `false`", example: 'true' },
+    syntax: { matches: (value) => value === 'true' || value === 'false', remedy: 'use the value true or false' },
+    isShared: true,
+    needs: 'failover',
+  },
   'shoal.failover.max-loss': {
     places: ['volume'],
     role: 'deployer',

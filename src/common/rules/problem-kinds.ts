@@ -760,6 +760,13 @@ const DEFINITIONS = {
     meaning: 'It has `shoal.failover.max-loss`, but would not fail over now',
     remedy: 'Correct [the cause](failover.md#when-a-volume-is-armed) that the message names',
   },
+  failover_not_lossless: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning:
+      'A failover could lose acknowledged writes: for a minute, its standby has been too slow for [writes to wait](failover.md#lossless-failover), or has not heard a gateway',
+    remedy: 'Correct the cause that the message names. It ends ten minutes after the standby was last too slow',
+  },
   failover_refused: {
     subjects: ['volume'],
     severity: 'critical',

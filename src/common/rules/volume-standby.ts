@@ -14,6 +14,8 @@ export const MAX_INTERVAL_LABEL = 'shoal.standby.max-interval'
 export const MAX_LOSS_LABEL = 'shoal.failover.max-loss'
 /** The label that shortens the wait before an automatic failover. */
 export const FAILOVER_AFTER_LABEL = 'shoal.failover.after'
+/** The label that makes the responses to writes wait for the standby. */
+export const LOSSLESS_LABEL = 'shoal.failover.lossless'
 
 const DURATIONS = {
   [STANDBY_LABEL]: { minMs: 1000, maxMs: 3_600_000, hint: 'an interval such as 10s, from 1s to 1h' },
@@ -48,6 +50,12 @@ export const failoverMaxLossMs = (labels: OptionalLabels): number =>
 export const failoverAfterMs = (labels: OptionalLabels): number =>
   failoverMaxLossMs(labels) && (durationMs(labels, FAILOVER_AFTER_LABEL) ?? 0)
 
+/** Returns the value of shoal.failover.lossless, or null without a valid one. */
+export function losslessLabel(labels: OptionalLabels): boolean | null {
+  const text = labels?.[LOSSLESS_LABEL]?.trim().toLowerCase()
+  return text === 'true' || text === 'false' ? text === 'true' : null
+}
+
 /** Returns the age of its newest snapshot beyond which a standby is behind. */
 export const standbyAgeMaxMs = (labels: OptionalLabels): number =>
   Math.max(60_000, 3 * standbyIntervalMs(labels), 3 * standbyMaxIntervalMs(labels))
@@ -71,6 +79,8 @@ export function checkStandbyLabels(labels: OptionalLabels): void {
   if (intervalMs && !labelledSizeBytes(labels)) throw refuse(STANDBY_LABEL, `add a size, such as ${SIZE_LABEL}=40G`)
   if (!maxLossMs && durationMs(labels, FAILOVER_AFTER_LABEL))
     throw refuse(FAILOVER_AFTER_LABEL, `allow an automatic failover, such as with ${MAX_LOSS_LABEL}=2m`)
+  if (!maxLossMs && losslessLabel(labels))
+    throw refuse(LOSSLESS_LABEL, `allow an automatic failover, such as with ${MAX_LOSS_LABEL}=2m`)
   checkMaxIntervalLabel(labels)
   if (!maxLossMs) return
   if (!intervalMs) throw refuse(MAX_LOSS_LABEL, `add a standby, such as ${STANDBY_LABEL}=10s`)
@@ -127,6 +137,9 @@ export interface StandbyJson {
    */
   readonly AgeSeconds: number | null
   readonly Armed: boolean
+  /** Set if the volume asks for write barriers: whether a failover would lose no acknowledged write now, and else why. */
+  readonly Lossless?: boolean
+  readonly LosslessError?: string
   /** Why it receives no snapshots, or could not run the tasks; otherwise "". */
   readonly Error: string
 }
@@ -140,11 +153,14 @@ export interface FailoverJson {
   /** The most that the failover has lost, or null if no bound is known. */
   readonly MaxLossSeconds: number | null
   readonly Automatic: boolean
+  /** Set if it has lost no write that was acknowledged through a gateway. */
+  readonly Lossless?: true
 }
 
 /** Describes a standby, as in "w2, 7s behind, armed". */
 export function standbyText(standby: StandbyJson, protection?: ProtectionJson | null): string {
-  const { Hostname, State, AgeSeconds, Armed } = standby
+  const { Hostname, State, AgeSeconds, Armed, Lossless } = standby
   const age = AgeSeconds === null ? State : `${secondsText(AgeSeconds * 1000)} behind`
-  return `${Hostname}, ${age}${isAutomatic(standby, protection) ? ', armed' : Armed ? ', no automatic failover' : ''}`
+  const armed = `, armed${Lossless === undefined ? '' : Lossless ? ', lossless' : ', not lossless'}`
+  return `${Hostname}, ${age}${isAutomatic(standby, protection) ? armed : Armed ? ', no automatic failover' : ''}`
 }

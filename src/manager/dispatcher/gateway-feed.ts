@@ -1,4 +1,6 @@
 import { type Domain, GatewayAssignment, GatewayUpdate, ManagerMessage, ServedDomain } from '#proto'
+import { barrierTargets } from '../failover/barriers.js'
+import { wantsFailover } from '../failover/obstacles.js'
 import { isGatewayNode } from '../gateway/gateway-nodes.js'
 import { gatewayAttachment } from '../gateway/network.js'
 import { DOMAINS_PER_MESSAGE } from '../gateway/options.js'
@@ -23,6 +25,8 @@ export class GatewayFeed {
   readonly #changedDomains = new Set<string>()
   readonly #changedNodes = new Set<string>()
   #haveSettingsChanged = false
+  /** Whether an assignment has had barriers. */
+  #hasBarriers = false
 
   /** Returns whether the event has to be sent to nodes. */
   handleEvent(event: StoreEvent): boolean {
@@ -30,9 +34,17 @@ export class GatewayFeed {
     else if (event.kind === 'cluster' && event.object.gateway) this.#haveSettingsChanged = true
     else if (event.kind === 'task' && isGatewayAttachment(event.object)) this.#changedNodes.add(event.object.nodeId)
     else if (event.kind === 'node' && event.object.description?.gateway) this.#changedNodes.add(event.object.id)
+    else if (this.#affectsBarriers(event)) for (const nodeId of this.#gatewayNodes) this.#changedNodes.add(nodeId)
     else return false
     for (const nodeId of this.#comparedNodes) this.#changedNodes.add(nodeId)
     return true
+  }
+
+  #affectsBarriers({ kind, object, old }: StoreEvent): boolean {
+    if (this.#gatewayNodes.size === 0) return false
+    if (kind === 'volume') return wantsFailover(object) || (old !== null && wantsFailover(old))
+    if (kind === 'projectRecord') return object.hasBarriers !== old?.hasBarriers
+    return kind === 'service' && this.#hasBarriers
   }
 
   /** Sends the whole state, at the start of a session and after a snapshot. */
@@ -66,6 +78,7 @@ export class GatewayFeed {
     const before = this.#sent.get(session)
     const assignment = mayBeReassigned ? assignmentOf(view, session.nodeId) : (before ?? null)
     this.#sent.set(session, assignment)
+    this.#hasBarriers ||= Boolean(assignment?.barriers.length)
     if (assignment) this.#gatewayNodes.add(session.nodeId)
     else this.#gatewayNodes.delete(session.nodeId)
     if (unreachableRoutes(view.get('node', session.nodeId)) > 0) this.#comparedNodes.add(session.nodeId)
@@ -107,6 +120,7 @@ function assignmentOf(view: ReadView, nodeId: string): GatewayAssignment | null 
     healthId: healthIdOf(nodeId),
     isDraining: isDraining(node),
     reachesFewerRoutes: reachesFewerRoutes(view, node),
+    barriers: barrierTargets(view, nodeId),
   })
 }
 

@@ -1,11 +1,12 @@
 import { type Feature, forComponent, started } from '../feature/index.js'
 import { admission } from './admission.js'
+import { barrierProblems } from './barriers.js'
 import { failoverProblems } from './problems.js'
 import { FailoverReconciler } from './reconciler.js'
 
 /** Automatic failover of volumes to their standbys (docs/internals/failover.md). */
 export const failover: Feature = {
   admission,
-  problems: [failoverProblems],
+  problems: [failoverProblems, barrierProblems],
   startLoops: (modules) => started(new FailoverReconciler(forComponent(modules, 'failover'))),
 }

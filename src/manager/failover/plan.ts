@@ -4,13 +4,14 @@ import { FailoverRequest, type GrantReport, type Volume, type VolumeFailover, Vo
 import { dataPathAddressOf, equal, hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { standbyObstacle, standbyStatus, VolumeIndex } from '../volume-model/index.js'
+import { barrierGatewayIds } from './barriers.js'
 import { armingObstacle, wantsFailover } from './obstacles.js'
 import { fenceReport, grantReport, reportedText } from './reports.js'
 
 export type FailoverStep =
   | { readonly action: 'update' | 'arm'; readonly volume: Volume }
   | { readonly action: 'disarm'; readonly volume: Volume; readonly reason: string }
-  | { readonly action: 'promote'; readonly loss: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic'> }
+  | { readonly action: 'promote'; readonly loss: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic' | 'isLossless'> }
 
 /** How far a node's epoch may be ahead after `swarm restore`. A false report must not exhaust the integers. */
 const EPOCH_LEAD_MAX = 1_000_000
@@ -33,8 +34,12 @@ export function planFailover(
   const expired = expiredGrant(view, volume)
   const refusal = expired ? refusalOf(view, volume, expired) : ''
   const isManual = lease?.request === FailoverRequest.FAILOVER_MANUAL
-  if (expired && !refusal && expired.claimedEpoch === expired.expiredEpoch)
-    return { action: 'promote', loss: { maxLossMs: expired.maxLossMs, isAutomatic: !isManual } }
+  const gatewayIds = barrierGatewayIds(view, volume)
+  if (expired && !refusal && expired.claimedEpoch === expired.expiredEpoch) {
+    // The standby's evidence covers only the gateways that it was told of.
+    const isLossless = expired.isLossless && gatewayIds.length > 0 && equal(gatewayIds, lease?.gatewayIds)
+    return { action: 'promote', loss: { maxLossMs: expired.maxLossMs, isAutomatic: !isManual, isLossless } }
+  }
 
   const automatic = expired && !expired.refusal ? FailoverRequest.FAILOVER_AUTOMATIC : FailoverRequest.FAILOVER_NONE
   const next = VolumeLease.create({
@@ -43,6 +48,7 @@ export function planFailover(
     obstacle: armingObstacle(view, volume),
     request: isManual ? FailoverRequest.FAILOVER_MANUAL : automatic,
     refusal,
+    gatewayIds,
   })
   const fence = fenceReport(view, volume)
   if (!isArmed && !next.obstacle && fence?.isReady && fence.leaseId === next.id && fence.epoch === failoverEpoch + 1)

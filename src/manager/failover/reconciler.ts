@@ -2,13 +2,15 @@ import { randomBytes } from 'node:crypto'
 import type { Volume } from '#proto'
 import type { LoopModules } from '../feature/index.js'
 import { isWanted, WorkLoop } from '../objects/index.js'
-import type { Commit, ReadView } from '../objects/store-contract.js'
+import type { Commit, ReadView, StoreEvent } from '../objects/store-contract.js'
 import { orphanTask, volumeName } from '../volume-model/index.js'
 import { promoteStandby } from '../volumes/index.js'
 import { fencedTasks } from './fenced-tasks.js'
 import { type FailoverStep, planFailover } from './plan.js'
 
 const KEY_BYTES = 32
+/** Barriers depend on the domains, and on a project's default. */
+const KINDS: readonly StoreEvent['kind'][] = ['volume', 'node', 'cluster', 'domain', 'projectRecord']
 
 /** Arms, disarms and fails over volumes on the leader. */
 export class FailoverReconciler {
@@ -25,8 +27,7 @@ export class FailoverReconciler {
       this.modules.store,
       () => this.#loop.kick(),
       ({ events }: Commit) => {
-        if (this.#followsTasks || events.some(({ kind }) => kind === 'volume' || kind === 'node' || kind === 'cluster'))
-          this.#loop.kick()
+        if (this.#followsTasks || events.some(({ kind }) => KINDS.includes(kind))) this.#loop.kick()
       },
     )
   }

@@ -10,6 +10,7 @@ import {
 } from '../../common/api/forecast.js'
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
 import { isOfProject } from '../../common/rules/listening.js'
+import { losslessObstacle } from '../failover/barriers.js'
 import { commitObstacle } from '../failover/quorum.js'
 import {
   hasSameContainer,
@@ -79,10 +80,12 @@ export const worstFirst = (a: Impact, b: Impact): number => OUTCOMES.indexOf(b.O
 
 export function worstImpact(impacts: readonly Impact[]): Impact {
   const max = (a: number | null, b: number | null): number | null => (a === null || b === null ? null : Math.max(a, b))
+  const withLoss = impacts.filter((impact) => impact.MaxLossSeconds !== 0)
   return {
     Outcome: impacts.toSorted(worstFirst)[0]?.Outcome ?? 'keeps serving',
     DowntimeSeconds: impacts.map((impact) => impact.DowntimeSeconds).reduce(max, 0),
     MaxLossSeconds: impacts.map((impact) => impact.MaxLossSeconds).reduce(max, 0),
+    ...(withLoss.length > 0 && withLoss.every((impact) => impact.Lossless) && { Lossless: true }),
   }
 }
 
@@ -112,13 +115,18 @@ function* impactOfRun(context: Context, state: ServiceState, run: DryRun | null)
     ...failedOver.map((volume) => failoverReason(context, volume)),
   ]
   const lossMs = Math.max(0, ...failedOver.map(({ spec }) => failoverMaxLossMs(spec?.annotations?.labels)))
+  const isDataLeft = leftBehind.length + fileServers.length > 0
+  // The standby has to hear all gateways but the home's after the failure.
+  const isLossless = (volume: Volume): boolean =>
+    losslessObstacle(view, volume) === '' && !volume.lease?.gatewayIds.some((id) => id !== volume.home && lost.has(id))
   return {
     Name: serviceName(service),
     Outcome: outcome,
     DowntimeSeconds: survives(outcome)
       ? Math.ceil((verdict.downtimeMs ?? 0) / 1000 / DOWNTIME_STEP_S) * DOWNTIME_STEP_S
       : null,
-    MaxLossSeconds: leftBehind.length + fileServers.length > 0 ? null : Math.ceil(lossMs / 1000),
+    MaxLossSeconds: isDataLeft ? null : Math.ceil(lossMs / 1000),
+    ...(!isDataLeft && lossMs > 0 && failedOver.every(isLossless) && { Lossless: true }),
     Reasons: [...new Map(reasons.map((found) => [found.Cause, found])).values()].slice(0, REASONS_MAX),
   }
 }

@@ -3,7 +3,7 @@ import type { DomainRoute, Node } from '#proto'
 import { isNoHold } from '../../common/rules/request-hold.js'
 import { closingDeployment, equal, holdLabelOf, plannedHoldMs, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { gatewayError, nodeName, selectedNodes } from './gateway-nodes.js'
+import { gatewayError, nodeName, possibleGateways } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
 
 /** Returns the route with a closure if its stack is in a cutover, and otherwise without one. */
@@ -22,11 +22,6 @@ export function closeRoutes(tx: Transaction): void {
     if (!equal(routes, domain.routes)) tx.update('domain', { ...domain, routes })
   }
 }
-
-/** The nodes that may pass requests on. One that is no longer selected does so until it learns of that. */
-const possibleGateways = (view: ReadView): Node[] => [
-  ...new Set([...selectedNodes(view), ...view.list('node').filter(({ description }) => description?.gateway)]),
-]
 
 /** Says why a gateway could not confirm a closure, with the remedy; "" if all could. */
 export function closureObstacle(view: ReadView): string {

@@ -11,6 +11,11 @@ export function selectedNodes(view: ReadView): readonly Node[] {
     : []
 }
 
+/** The nodes that may pass requests on. One that is no longer selected does so until it learns of that. */
+export const possibleGateways = (view: ReadView): Node[] => [
+  ...new Set([...selectedNodes(view), ...view.list('node').filter(({ description }) => description?.gateway)]),
+]
+
 /** Whether the node runs the gateway, and so gets the certificates' keys. */
 export function isGatewayNode(view: ReadView, node: Node): boolean {
   const gateway = view.cluster()?.gateway

@@ -22,6 +22,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     what: "the releases of projects' data",
     isInUse: (view) => view.list('projectRecord').some(({ data }) => data !== null),
   },
+  {
+    feature: 'barriers',
+    what: 'the lossless failover of volumes',
+    isInUse: (view) => view.list('volume').some(({ lease }) => lease?.gatewayIds.length),
+  },
 ]
 
 /**

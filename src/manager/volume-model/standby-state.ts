@@ -29,8 +29,12 @@ export const withoutStandby = (volume: Volume): Volume =>
     : volume
 
 /** Follows "volume NAME". */
-export function failoverText({ fromHostname, toHostname, maxLossMs, isAutomatic }: VolumeFailover): string {
+export function failoverText(failover: VolumeFailover): string {
+  const { fromHostname, toHostname, maxLossMs, isAutomatic, isLossless } = failover
   const lost =
     maxLossMs === null ? "the writes after the standby's last snapshot" : `up to ${secondsText(maxLossMs)} of writes`
-  return `has failed over ${isAutomatic ? 'automatically ' : ''}from ${fromHostname} to ${toHostname}: ${lost} were lost`
+  const loss = isLossless
+    ? `no write that was acknowledged through a domain was lost, but ${maxLossMs === null ? 'other writes' : `up to ${secondsText(maxLossMs)} of other writes`} may be missing`
+    : `${lost} were lost`
+  return `has failed over ${isAutomatic ? 'automatically ' : ''}from ${fromHostname} to ${toHostname}: ${loss}`
 }

@@ -35,7 +35,11 @@ const EARLIER_FAILOVERS_MAX = 30
 export function promoteStandby(
   tx: Transaction,
   volume: Volume,
-  { maxLossMs, isAutomatic }: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic'>,
+  {
+    maxLossMs,
+    isAutomatic,
+    isLossless = false,
+  }: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic'> & { isLossless?: boolean },
 ): Volume {
   const node = requireStandby(tx, volume)
   for (const other of volume.move ? tx.list('volume') : [])
@@ -47,6 +51,8 @@ export function promoteStandby(
     toHostname: hostnameOf(node),
     maxLossMs: maxLossMs === null ? null : Math.ceil(maxLossMs),
     isAutomatic,
+    isLossless,
+    generation: volume.generation,
     copyId: volume.standby!.copyId,
   })
   restartUsers(tx, volume)

@@ -41,6 +41,7 @@ export function createFailoverAgent(
         leaseMs: LEASE_MS,
         renewMs: RENEW_MS,
         timeoutMs: PROGRAM_TIMEOUT_MS,
+        renewalsDir: join(dirs.execRoot, 'gateway', 'config'),
       },
       { ...modules, native: native() as unknown as LeaseNative },
     ),

@@ -1,4 +1,4 @@
-import type { NodeDescription } from '#proto'
+import type { NodeDescription, Volume } from '#proto'
 import {
   conflict,
   Emitter,
@@ -10,10 +10,12 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { LEASE_PORT } from '../../common/rules/volume-failover.js'
+import { BarrierServer, type Renewal } from '../barriers/index.js'
 import type { Executor } from '../contract.js'
 import type { FencedContainer, FenceRecord, LeaseProgram, LeaseStatuses } from './contract.js'
 import { HomeLeases, type HomeModules } from './home.js'
-import { POLL_MS } from './options.js'
+import { LATE_GRANT_MS, LATE_POLL_MS, POLL_MS } from './options.js'
+import { isGrantOf } from './rules.js'
 import { StandbyLeases, type StandbyModules } from './standby.js'
 
 export type FailoverAgentModules = HomeModules & StandbyModules & { readonly program: LeaseProgram }
@@ -24,6 +26,7 @@ type Report = Pick<NodeDescription, 'volumeFences' | 'volumeGrants'>
 export class FailoverAgent {
   report: Report = { volumeFences: [], volumeGrants: [] }
   readonly reportChanged = new Emitter<void>()
+  readonly barriers: BarrierServer
   readonly #home: HomeLeases
   readonly #standby: StandbyLeases
   readonly #mutex = new Mutex()
@@ -31,10 +34,17 @@ export class FailoverAgent {
   #timer: Timer | null = null
   #isQueued = false
   #error = ''
+  /** The last answer of shoal-lease, and when it was asked. */
+  #lastRead: { readonly statuses: LeaseStatuses; readonly readMs: number } | null = null
 
   constructor(private readonly modules: FailoverAgentModules) {
     this.#home = new HomeLeases(modules)
-    this.#standby = new StandbyLeases(modules)
+    this.barriers = new BarrierServer({
+      ...modules,
+      renewalOf: (leaseId, epoch) => this.#renewalOf(leaseId, epoch),
+      refreshLeases: () => this.#kick(),
+    })
+    this.#standby = new StandbyLeases(modules, this.barriers)
   }
 
   /** Call it before any container starts. */
@@ -127,6 +137,23 @@ export class FailoverAgent {
     }
   }
 
+  #renewalOf(leaseId: string, epoch: number): Renewal | null {
+    const { statuses, readMs = 0 } = this.#lastRead ?? {}
+    const status = statuses?.requests.get(leaseId) ?? statuses?.grants.get(leaseId)
+    return status && isGrantOf(epoch, status) ? { renewedMs: readMs - status.sinceGrantMs, readMs } : null
+  }
+
+  /** Writes wait until the home has asked to disarm, so it reads a lease that is late more often. */
+  #pollMs(): number {
+    const { clock, state } = this.modules
+    const isLate = ({ home, isArmed, lease, failoverEpoch }: Volume): boolean => {
+      const renewal =
+        isArmed && home === state.nodeId() && lease?.gatewayIds.length && this.#renewalOf(lease.id, failoverEpoch)
+      return !!renewal && clock.monotonic() - renewal.renewedMs > LATE_GRANT_MS
+    }
+    return [...state.volumes.values()].some(isLate) ? LATE_POLL_MS : POLL_MS
+  }
+
   #written(): Promise<unknown> {
     return Promise.all([this.#home.records.idle(), this.#standby.records.idle()])
   }
@@ -145,13 +172,15 @@ export class FailoverAgent {
       this.#isQueued = false
       if (this.#unsubscribe) await this.#reconcile()
       this.#timer?.cancel()
-      if (this.#unsubscribe && this.#hasWork()) this.#timer = this.modules.clock.after(POLL_MS, () => this.#kick())
+      if (this.#unsubscribe && this.#hasWork())
+        this.#timer = this.modules.clock.after(this.#pollMs(), () => this.#kick())
     })
   }
 
   /** Null if shoal-lease has failed. */
   async #reconcile(hasNewNamespace = false): Promise<LeaseStatuses | null> {
-    const { program, logger } = this.modules
+    const { clock, program, logger } = this.modules
+    const readMs = clock.monotonic()
     const [homes, grants] = [this.#home.plan(), this.#standby.plan()]
     let statuses: LeaseStatuses | null = null
     let error: string
@@ -163,6 +192,8 @@ export class FailoverAgent {
     }
     if (error && error !== this.#error) logger.error('failed to renew the leases of volumes', { error })
     this.#error = error
+    this.#lastRead = statuses && { statuses, readMs }
+    this.barriers.settleAll()
     const report: Report = {
       volumeFences: homes.map(({ request, evaluate }) => evaluate(statuses?.requests.get(request.leaseId), error)),
       volumeGrants: grants.map((grant) => this.#standby.evaluate(grant, statuses?.grants.get(grant.leaseId), error)),

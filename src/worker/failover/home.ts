@@ -6,7 +6,7 @@ import { LEASE_PORT } from '../../common/rules/volume-failover.js'
 import type { VolumeCopies } from '../../runtime/index.js'
 import { nameOf, type VolumeState } from '../volumes/volume-state.js'
 import type { FencedContainer, FenceRecord, LeaseRequest, LeaseStatus, RecordStore } from './contract.js'
-import { ARM_AFTER_MS, DISARM_AFTER_MS, DISK_CHECK_MS } from './options.js'
+import { ARM_AFTER_MS, DISARM_AFTER_MS, DISARM_WITH_BARRIERS_MS, DISK_CHECK_MS } from './options.js'
 import { Records } from './records.js'
 import { isGrantOf, mayRemoveFence } from './rules.js'
 
@@ -169,7 +169,9 @@ export class HomeLeases {
     const hasGrant = status !== undefined && isGrantOf(fence.epoch, status)
     const grantedMs = hasGrant ? Math.max(last.grantedMs, nowMs - status.sinceGrantMs) : last.grantedMs
     const timeout = `the standby does not answer at ${joinHostPort({ host: fence.standbyAddress, port: LEASE_PORT })}/udp`
-    const obstacle = found || (nowMs - grantedMs >= DISARM_AFTER_MS ? timeout : '')
+    const hasBarriers = this.modules.state.volumes.get(fence.volumeId)?.lease?.gatewayIds.length
+    const obstacle =
+      found || (nowMs - grantedMs >= (hasBarriers ? DISARM_WITH_BARRIERS_MS : DISARM_AFTER_MS) ? timeout : '')
     const isReady = hasGrant && obstacle === ''
     const readyMs = isReady ? last.readyMs : nowMs
     this.#progress.set(keyOf(fence), { grantedMs, readyMs })

@@ -12,6 +12,8 @@ export interface LeaseProcessOptions {
   readonly leaseMs: number
   readonly renewMs: number
   readonly timeoutMs: number
+  /** Where it writes the time of each renewal, if that directory exists. */
+  readonly renewalsDir?: string
 }
 
 /** The addon's calls. They use no streams, so the program's exit only rejects a call. */
@@ -81,10 +83,10 @@ export class LeaseProcess implements LeaseProgram {
 
   async #launch(): Promise<void> {
     const { native } = this.modules
-    const { program, socket, port, leaseMs, renewMs } = this.options
+    const { program, socket, port, leaseMs, renewMs, renewalsDir } = this.options
     const listener = await native.localListen(socket)
     try {
-      const args = [socket, this.#version, port, leaseMs, renewMs].map(String)
+      const args = [socket, this.#version, port, leaseMs, renewMs, ...(renewalsDir ? [renewalsDir] : [])].map(String)
       const { pid, stdinFd } = await native.netRelay(program, args, [listener])
       closeSync(stdinFd)
       // This only reaps it. The next call finds that it has exited.

@@ -2,6 +2,7 @@ import { GrantReport, type Volume } from '#proto'
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { VolumeCopies } from '../../runtime/index.js'
+import type { BarrierServer } from '../barriers/index.js'
 import type { VolumeState } from '../volumes/volume-state.js'
 import type { GrantRecord, LeaseStatus, RecordStore } from './contract.js'
 import { Records } from './records.js'
@@ -20,7 +21,10 @@ export class StandbyLeases {
   readonly records: Records<GrantRecord>
   readonly #decisions = new WeakMap<GrantRecord, ClaimDecision>()
 
-  constructor(private readonly modules: StandbyModules) {
+  constructor(
+    private readonly modules: StandbyModules,
+    private readonly barriers: BarrierServer,
+  ) {
     this.records = new Records(modules.grantStore, modules.logger)
   }
 
@@ -51,7 +55,8 @@ export class StandbyLeases {
   evaluate(grant: GrantRecord, status: LeaseStatus | undefined, error: string): GrantReport {
     const { volumeId, leaseId, claimedEpoch } = grant
     const volume = this.modules.state.volumes.get(volumeId)
-    const report = GrantReport.create({ volumeId, leaseId, claimedEpoch, error })
+    const barriers = volume?.lease?.id === leaseId ? this.barriers.report(volume) : null
+    const report = GrantReport.create({ volumeId, leaseId, claimedEpoch, error, barriers })
     if (!status || volume?.lease?.id !== leaseId) return report
     const epoch = volume.failoverEpoch
     const decision = this.#stable(grant, decideClaim(volume, status, this.#snapshotAgeMs(volume)))
@@ -62,6 +67,9 @@ export class StandbyLeases {
       ...report,
       expiredEpoch: epoch,
       maxLossMs: decision.lossMs,
+      isLossless:
+        decision.lossMs !== null &&
+        this.barriers.isLossless(volume, this.modules.clock.monotonic() - status.sinceGrantMs),
       refusal: decision.refusal,
       error: failure && `failed to record its claim: ${failure}`,
     }

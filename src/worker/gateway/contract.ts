@@ -1,4 +1,4 @@
-import type { GatewayStatus, TaskResponses } from '#proto'
+import type { BarrierTarget, GatewayStatus, TaskResponses } from '#proto'
 import type { RoutePaths } from '../../common/api/rehearsal.js'
 import type { BackendStats } from './haproxy-socket.js'
 import type { DesiredState, Server } from './proxy-state.js'
@@ -58,6 +58,8 @@ export interface GatewayProxy {
   /** Stops the proxy, and removes its files and keys. Idempotent. */
   remove(): Promise<void>
   readonly isRunning: boolean
+  /** The volumes of the state that it serves. */
+  readonly barrierTargets?: readonly BarrierTarget[]
   waitForExit(signal: AbortSignal): Promise<void>
   stats(): Promise<RouteStats[]>
   /** Reads how many requests each task has answered since the last call. Never rejects. */

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
 import { ACCESS_RULES, accessSections, clientAddressRules, DOT_DOT, NORMALIZED_PATH_RULES } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
+import { BARRIER_FILE, BARRIER_RULES, barrierScript } from './haproxy-barrier.js'
 import { FRONTEND_DEFAULTS, HOLD_RULES, holdSections } from './haproxy-hold.js'
 import { HOLD_FILE, holdScript } from './haproxy-hold-script.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
@@ -67,6 +68,7 @@ export function renderFiles(
     [HEALTH_MAP, 'health ok\n'],
     [APR1_FILE, APR1_SCRIPT],
     [HOLD_FILE, holdScript(memoryBytes)],
+    [BARRIER_FILE, barrierScript(SOCKETS_DIR)],
     [
       CONFIG_FILE,
       text([
@@ -111,6 +113,7 @@ global
 .if feature(LUA)
   lua-load ${APR1_FILE}
   lua-load ${HOLD_FILE}
+  lua-load ${BARRIER_FILE}
 .endif
 
 defaults base
@@ -212,7 +215,11 @@ function backendSections({ backendCount, backends, files = [] }: ProxyState): st
         `  server s${slot} ${s.address}:${s.port ?? backend.port} ${serverOptions(backend)}${s.isReady ? '' : ' disabled'}`,
     )
     const defaults = backend?.errorPageId ? `page-${backend.errorPageId}` : 'base'
-    return [`backend ${backendName(index)} from ${defaults}`, ...(lines ?? [])].join('\n')
+    return [
+      `backend ${backendName(index)} from ${defaults}`,
+      ...BARRIER_RULES.map((rule) => `  ${rule}`),
+      ...(lines ?? []),
+    ].join('\n')
   })
   const pages = files.filter((f) => f.page).map((f) => `defaults page-${f.id} from base\n${errorPage(f.page)}`)
   return [`backend ${CLOSED_BACKEND} from base`, ...pages, ...sections]

@@ -10,13 +10,15 @@ export const ROUTES_MAP = 'routes.map'
 export const GUARDED_MAP = 'guarded.map'
 /** A backend that never has servers. */
 export const CLOSED_BACKEND = 'closed'
+/** The tickets of a route whose responses never wait. */
+export const NO_BARRIER = 'none'
 
 /** The fields of a value in the routes' map, separated by colons. One lookup gives all, so that they change together. */
-const ROUTE_FIELDS = ['backend', 'service', 'rules', 'hold', 'scope', 'wait'] as const
+const ROUTE_FIELDS = ['backend', 'service', 'rules', 'hold', 'scope', 'wait', 'tickets'] as const
 
 /** The sample expression for a field of the request's route. */
-export const routeField = (name: (typeof ROUTE_FIELDS)[number]): string =>
-  `var(txn.route),field(${ROUTE_FIELDS.indexOf(name) + 1},:)`
+export const routeField = (name: (typeof ROUTE_FIELDS)[number], route = 'var(txn.route)'): string =>
+  `${route},field(${ROUTE_FIELDS.indexOf(name) + 1},:)`
 
 export const backendName = (index: number): string => `b${index}`
 
@@ -71,6 +73,7 @@ function routeEntry(route: Backend, backend: string): [string, string] {
     scope: route.path === '' ? 'root' : 'prefix',
     // How long each request may wait, in ms.
     wait: route.holdLimitMs ?? 0,
+    tickets: route.tickets ?? NO_BARRIER,
   }
   return [`${route.domain}${route.path}/`, ROUTE_FIELDS.map((name) => fields[name]).join(':')]
 }

@@ -1,4 +1,4 @@
-import { GatewayAssignment, type ServedDomain, type TaskResponses } from '#proto'
+import { type BarrierTarget, GatewayAssignment, type ServedDomain, type TaskResponses } from '#proto'
 import type { RoutePaths } from '../../common/api/rehearsal.js'
 import { type Clock, Mutex, ShoalError, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -126,6 +126,10 @@ export class Haproxy implements GatewayProxy {
 
   get isRunning(): boolean {
     return this.modules.container.isRunning
+  }
+
+  get barrierTargets(): readonly BarrierTarget[] {
+    return this.#record ? assignmentOf(this.#record).barriers : []
   }
 
   waitForExit(signal: AbortSignal): Promise<void> {

@@ -55,5 +55,9 @@ export const HELD_REQUEST_BYTES = 4 * BUFFER_BYTES
 export const HELD_BODY_BYTES = 8 * BUFFER_BYTES
 /** How often a waiting request checks its hold, and the daemon counts the running requests of a held route, in ms. */
 export const HOLD_POLL_MS = 100
+/** How long a response waits for the end of its body before its barrier begins, in ms. */
+export const BODY_END_WAIT_MS = 500
+/** How often the daemon tells HAProxy that a response still has to wait, in ms. HAProxy gives up after twice as long. */
+export const BARRIER_PROGRESS_MS = 500
 /** The interval between two requests that a route's hold releases, in ms. */
 export const RELEASE_INTERVAL_MS = 5

@@ -13,6 +13,7 @@ import {
 } from '#proto'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
 import { isPortOpen } from '../../common/rules/listening.js'
+import { ticketsText } from './haproxy-barrier.js'
 import { SPARE_BACKENDS } from './options.js'
 
 /** What the managers want served. */
@@ -62,6 +63,8 @@ export interface Route {
   readonly holdId?: string
   /** Set while the route is closed. It then has no ready server. */
   readonly closureId?: string
+  /** The volumes for whose standbys its responses to writes wait, as of `ticketsText`. */
+  readonly tickets?: string
 }
 
 /** The backend of one route. */
@@ -150,9 +153,13 @@ export function backendsWithOldRules(state: ProxyState, desired: DesiredState): 
 const routeKey = (r: Route): string =>
   `${r.domain}${r.path} ${r.serviceId}:${r.port} ${r.isH2cOnly ? 'h2c-only' : r.isH2c ? 'h2c' : 'http'}`
 
-function routesOf({ domains, files = [] }: DesiredState): Route[] {
+function routesOf({ assignment, domains, files = [] }: DesiredState): Route[] {
   const fileIds = new Set(files.map((file) => file.id))
-  return domains.flatMap(({ name, routes }) => routes.map((route) => toRoute(name, route, fileIds)))
+  const withTickets = (route: Route): Route => {
+    const tickets = ticketsText(assignment.barriers, route.serviceId)
+    return tickets ? { ...route, tickets } : route
+  }
+  return domains.flatMap(({ name, routes }) => routes.map((route) => withTickets(toRoute(name, route, fileIds))))
 }
 
 function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string>): Route {

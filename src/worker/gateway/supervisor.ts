@@ -13,6 +13,8 @@ import type { RoutePaths } from '../../common/api/rehearsal.js'
 import { type Clock, Mutex, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { printable } from '../../common/printable.js'
+import type { GatewayBarriers } from '../barriers/index.js'
+import type { BarrierSocket } from './barrier-socket.js'
 import type { GatewayHealth, GatewayProxy, RouteStats } from './contract.js'
 import { FailingRouteMonitor } from './failing-routes.js'
 import { HealthTracker, type RouteCounts } from './health.js'
@@ -29,6 +31,7 @@ export interface SupervisorModules {
   readonly ping?: Ping
   /** Whether the agent has a session. */
   readonly hasManager?: () => boolean
+  readonly barrierSocket?: BarrierSocket
 }
 
 /**
@@ -93,6 +96,8 @@ export class GatewaySupervisor {
     this.#failing.stop()
     this.#holds.stop()
     await this.#mutex.idle()
+    this.modules.barrierSocket?.barriers.stop()
+    await this.modules.barrierSocket?.close()
     this.#streams.stop()
     this.#timer?.cancel()
     this.#reportTimer?.cancel()
@@ -105,6 +110,7 @@ export class GatewaySupervisor {
     this.#domains = new Map()
     this.#files = new Map()
     this.#assignment = null
+    this.modules.barrierSocket?.barriers.update([])
     await this.#mutex.run(() => this.#reconcile())
   }
 
@@ -122,6 +128,11 @@ export class GatewaySupervisor {
 
   get isRunning(): boolean {
     return this.proxy.isRunning
+  }
+
+  /** Calls the listener for each response that has waited for a standby. */
+  onBarrierEnded(listener: Parameters<GatewayBarriers['ended']['on']>[0]): void {
+    this.modules.barrierSocket?.barriers.ended.on(listener)
   }
 
   stats(): Promise<RouteStats[]> {
@@ -149,6 +160,8 @@ export class GatewaySupervisor {
     this.#incoming = update.more ? domains : null
     if (update.more) return
     this.#assignment = update.assignment
+    // The responses of a proxy that is being removed go on waiting.
+    if (update.assignment) this.modules.barrierSocket?.barriers.update(update.assignment.barriers)
     this.#domains = update.assignment ? domains : new Map()
     const routes = [...this.#domains.values()].flatMap((d) => d.routes)
     const used = new Set(routes.flatMap((r) => [r.access?.usersId, r.errorPageId]))
@@ -229,7 +242,22 @@ export class GatewaySupervisor {
       if (error !== this.#status?.error) this.modules.logger.error('gateway failed, retrying', { error })
       this.#setStatus(GatewayStatus.create({ revision, error }))
       this.#queueAfter(Math.min(RETRY.maxMs, RETRY.minMs * 2 ** this.#failures++))
+    } finally {
+      if (!signal.aborted) await this.#serveBarriers()
     }
+  }
+
+  /** Until a manager answers, the volumes are those that the proxy got from an earlier daemon. It never rejects. */
+  async #serveBarriers(): Promise<void> {
+    const socket = this.modules.barrierSocket
+    const applied = this.proxy.barrierTargets ?? []
+    socket?.barriers.setApplied(applied)
+    if (!this.#assignment) socket?.barriers.update(applied)
+    await (this.proxy.isRunning ? socket?.listen() : socket?.close())?.catch((error: unknown) =>
+      this.modules.logger.error('failed to listen for HAProxy, so writes wait for no standby', {
+        error: String(error),
+      }),
+    )
   }
 
   #watch(): void {

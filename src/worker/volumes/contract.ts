@@ -38,6 +38,14 @@ export interface NodeVolumes {
   stage(name: string, copyId: string, sizeBytes?: number, dataBytes?: number): Promise<StagedCopy>
 }
 
+/** The snapshots of the standbys on this node, for write barriers. */
+export interface SnapshotRequests {
+  /** Requests a snapshot after `delayMs()`. It does nothing while one is under way, or after one has failed. */
+  request(volume: Volume, delayMs: () => number): void
+  /** Calls the listener whenever a request has succeeded. */
+  onStored(listener: (volumeId: string) => void): void
+}
+
 /** A copy that is being filled. */
 export interface StagedCopy {
   /** Becomes the volume's root directory, with its owner and mode. It may be replaced by a rename. */

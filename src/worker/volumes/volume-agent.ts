@@ -8,7 +8,7 @@ import { groupOf, isGroup } from '../../common/rules/volume-kind.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import type { ImagePrefetcherModules } from '../images/index.js'
 import { AllocationReporter } from './allocation-reporter.js'
-import type { NodeVolumes, StagedCopy } from './contract.js'
+import type { NodeVolumes, SnapshotRequests, StagedCopy } from './contract.js'
 import { dataExists, existingData, isAbandoned } from './existing-data.js'
 import { formerMemberIdentity } from './former-members.js'
 import { MEASURE_INTERVAL_MS, REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
@@ -217,6 +217,7 @@ export class VolumeAgent implements NodeVolumes {
     return [...copies.inactive()].filter(({ id }) => !this.#isReferenced(id))
   }
 
+  snapshotRequests = (): SnapshotRequests => this.#standbys
   transfers = (): readonly (TransferProgress & { readonly name: string })[] => this.#transfers.progress()
   standbyAges = (): readonly StandbyAge[] => this.#standbys.ages()
   volumes = (): readonly Volume[] => [...this.#state.volumes.values()]

@@ -159,6 +159,27 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     file: 'manager/failover/plan.js',
     replace: ['volume.isArmed && grant.expiredEpoch === volume.failoverEpoch', 'BUG || $&'],
   },
+  earlyRelease: {
+    bug: 'a standby releases a response with a snapshot that it requested before the write',
+    check: 'lossless',
+    steps: ['turn barriers off and on', 'home power-off'],
+    file: 'worker/barriers/rules.js',
+    replace: ['snapshotMs > receivedMs', 'snapshotMs > receivedMs - (BUG ? 2000 : 0)'],
+  },
+  isolatedRelease: {
+    bug: 'a gateway releases responses without a renewal when the standby is silent',
+    check: 'lossless',
+    steps: ['turn barriers off and on', 'home isolation'],
+    file: 'worker/barriers/rules.js',
+    replace: ['renewedMs > heardMs + SILENCE_MS', '(BUG ? nowMs : renewedMs) > heardMs + SILENCE_MS'],
+  },
+  silentGateway: {
+    bug: 'a failover is called lossless although a gateway was silent',
+    check: 'lossless',
+    steps: ['turn barriers off and on', 'home loss after gateway cut off from standby'],
+    file: 'worker/barriers/ledger.js',
+    replace: ['this.gatewayIds.every(isHeard)', '(BUG || $&)'],
+  },
   earlyStaging: {
     bug: "a group's copy is staged before the joining volumes have arrived",
     check: 'data',

@@ -95,7 +95,12 @@ export class ProxyKit {
     const files = new ProxyFiles<ProxyRecord>(this.dir, null as never)
     const write = files.write.bind(files)
     files.write = (all) =>
-      write([...all].map(([name, text]) => [name, name === CONFIG_FILE ? this.#local(text) : text]))
+      write(
+        [...all].map(([name, text]) => [
+          name,
+          name === CONFIG_FILE ? this.#local(text) : text.replaceAll(SOCKETS_DIR, join(this.dir, 'sockets')),
+        ]),
+      )
     const isRunning = (): boolean => this.#child?.exitCode === null && this.#child.signalCode === null
     const container: HaproxyModules['container'] = {
       get isRunning() {

@@ -16,6 +16,8 @@ export interface ReceiverModules {
   readonly snapshotTransport: SnapshotTransport
   /** Called when what the node reports may have changed. */
   readonly onStatus: () => void
+  /** Called after each request that has succeeded. */
+  readonly onStored: (volumeId: string) => void
 }
 
 /** The standby's part for one volume: it requests one snapshot after the other. */
@@ -31,6 +33,8 @@ export class SnapshotReceiver {
   #transfer: SnapshotTransfer | null = null
   #failures = 0
   #storeFailures = 0
+  /** Whether a request is running, or has been brought forward. */
+  #isBusy = false
 
   constructor(
     private volume: Volume,
@@ -56,12 +60,20 @@ export class SnapshotReceiver {
     await this.#mutex.idle()
   }
 
+  /** Brings the next request forward, unless one is under way or has failed. `delayMs` is called only then. */
+  requestSoon(delayMs: () => number): void {
+    if (this.#isBusy || this.error) return
+    this.#isBusy = true
+    this.#schedule(delayMs())
+  }
+
   /** Gets a snapshot that is taken after this call. `sealedBy` is as in the request. */
   sync(sealedBy = ''): Promise<void> {
-    const { clock, logger, onStatus } = this.modules
+    const { clock, logger, onStatus, onStored } = this.modules
     return this.#mutex.run(async () => {
       this.#abort.signal.throwIfAborted()
       this.#timer?.cancel()
+      this.#isBusy = true
       const beganMs = clock.monotonic()
       try {
         this.#transfer = null
@@ -78,8 +90,10 @@ export class SnapshotReceiver {
         if (!this.#abort.signal.aborted) this.#retryAfter(ShoalError.from(caught))
         throw caught
       } finally {
+        this.#isBusy = false
         onStatus()
       }
+      onStored(this.volume.id)
     })
   }
 

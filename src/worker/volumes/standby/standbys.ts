@@ -1,5 +1,6 @@
 import { VolumeState as CreationState, StandbyStatus, type Volume } from '#proto'
 import {
+  Emitter,
   failoverMaxLossMs,
   standbyAgeMaxMs,
   standbyIntervalMs,
@@ -8,6 +9,7 @@ import {
 } from '../../../common/index.js'
 import { expectedRefusal } from '../../../common/rules/failover-loss.js'
 import { ImagePrefetcher, type ImagePrefetcherModules } from '../../images/index.js'
+import type { SnapshotRequests } from '../contract.js'
 import { IMAGE_CHECKS } from '../options.js'
 import { nameOf } from '../volume-state.js'
 import { type ReceiverModules, SnapshotReceiver } from './receiver.js'
@@ -26,7 +28,8 @@ export interface StandbyAge {
 }
 
 /** This node's part in standbys, as the home or as the standby (docs/internals/standby.md). */
-export class Standbys {
+export class Standbys implements SnapshotRequests {
+  readonly #stored = new Emitter<string>()
   readonly #sender: SnapshotSender
   /** The images that tasks need after a failover. The home may be the only other node that has them. */
   readonly #images: ImagePrefetcher
@@ -34,7 +37,7 @@ export class Standbys {
   readonly #receivers = new Map<string, SnapshotReceiver>()
   #ageCheck: Timer | null = null
 
-  constructor(private readonly modules: SenderModules & ReceiverModules & ImagePrefetcherModules) {
+  constructor(private readonly modules: SenderModules & Omit<ReceiverModules, 'onStored'> & ImagePrefetcherModules) {
     this.#sender = new SnapshotSender(modules)
     this.#images = new ImagePrefetcher(IMAGE_CHECKS, modules)
     modules.snapshotTransport.serve((call, signal) => this.#sender.serve(call, signal))
@@ -64,7 +67,10 @@ export class Standbys {
     known?.update(volume)
     // A former home's copy is first retired, or becomes the standby copy.
     if (!known && copies.get(nameOf(volume))?.cluster?.volumeId !== volume.id)
-      this.#receivers.set(standby.copyId, new SnapshotReceiver(volume, this.modules))
+      this.#receivers.set(
+        standby.copyId,
+        new SnapshotReceiver(volume, { ...this.modules, onStored: (id) => this.#stored.emit(id) }),
+      )
     this.#ageCheck ??= this.#checkAges()
   }
 
@@ -80,6 +86,14 @@ export class Standbys {
     await receiver?.sync(sealedBy)
     if (!receiver || (sealedBy !== '' && this.modules.copies.snapshots.newest(standby!.copyId)?.sealedBy !== sealedBy))
       throw unavailable('standbyUnavailable', 'the standby has not received the last changes')
+  }
+
+  request({ standby }: Volume, delayMs: () => number): void {
+    this.#receivers.get(standby?.copyId ?? '')?.requestSoon(delayMs)
+  }
+
+  onStored(listener: (volumeId: string) => void): void {
+    this.#stored.on(listener)
   }
 
   ages(): StandbyAge[] {
@@ -139,9 +153,14 @@ export class Standbys {
     })
   }
 
-  /** Already before a standby is chosen, or its first copy could go through the managers. */
-  #listenFor({ home, spec }: Volume): void {
-    if (home === this.modules.state.nodeId() && standbyIntervalMs(spec?.annotations?.labels))
+  /** A home listens already before a standby is chosen, or its first copy could go through the managers. A standby listens for gateways. */
+  #listenFor({ home, spec, standby, lease }: Volume): void {
+    const nodeId = this.modules.state.nodeId()
+    if (
+      home === nodeId
+        ? standbyIntervalMs(spec?.annotations?.labels)
+        : standby?.nodeId === nodeId && lease?.gatewayIds.length
+    )
       this.modules.snapshotTransport.listen()
   }
 }

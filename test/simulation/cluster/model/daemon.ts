@@ -29,6 +29,7 @@ import {
 } from '../../../../src/worker/index.js'
 import { LazyApi } from './api.js'
 import { BackupNode } from './backup-node.js'
+import { barrierTransportOf } from './barriers.js'
 import { FIRST_ROOT, firstIdentity } from './certificates.js'
 import { SimulatedEngine } from './engine/engine.js'
 import { createExecutor } from './executor.js'
@@ -62,6 +63,10 @@ export class Daemon {
   readonly volumes: VolumeAgent
   readonly api = new LazyApi(this)
   agent: Agent | null = null
+  /** Gives the host's gateway its volumes. */
+  applyBarriers: ReturnType<Host['proxy']['attach']> = (targets) => {
+    void this.started.then(() => this.applyBarriers(targets))
+  }
   #engine: SimulatedEngine | undefined
   #hasStarted = false
   /** The last one that has started. */
@@ -106,6 +111,8 @@ export class Daemon {
           : { name: container.name, taskId: null, isWriter }
       },
     })
+    const barrierTransport = barrierTransportOf(host, clock)
+    this.failover.barriers.serve(barrierTransport, this.volumes.snapshotRequests())
     this.#maintenance = new MaintenanceAgent(
       { dir: `${sim.directory}/${host.name}/maintenance`, version: host.version },
       {
@@ -175,6 +182,7 @@ export class Daemon {
       await this.#maintenance.start()
       if ([...host.containers.values()].some(({ isTask }) => !isTask)) await this.engine.start()
       await this.node.start()
+      this.applyBarriers = host.proxy.attach(clock, barrierTransport)
       this.#hasStarted = true
       keepManagerImages({ clock, logger, cluster: this.node })
     })

@@ -56,6 +56,7 @@ export function createExecutor(daemon: Daemon): Executor {
     applyGatewayUpdate(update, onChange) {
       const { assignment, domains } = update
       holds.apply(update, onChange)
+      daemon.applyBarriers(assignment?.barriers ?? null)
       const domainsVersion = Math.max(gateway?.domainsVersion ?? 0, ...domains.map((d) => d.version))
       gateway = assignment && GatewayStatus.create({ revision: assignment.revision, domainsVersion })
       onChange()

@@ -6,6 +6,7 @@ import type { NodeState } from '../../../../src/node/node-state-store.js'
 import type { NetworkRecord } from '../../../../src/overlay/index.js'
 import type { JobStatus, MaintenanceHost, PackageJob } from '../../../../src/worker/maintenance/contract.js'
 import type { Simulation } from '../simulation.js'
+import { BarrierProxy } from './barriers.js'
 import type { Container } from './container.js'
 import { Daemon } from './daemon.js'
 import { Disk } from './disk.js'
@@ -41,6 +42,7 @@ export class Host implements MaintenanceHost {
   /** Set if it is a manager of a second swarm, which has split from the simulation's. */
   raftGroup: RaftGroup | null = null
   readonly disk: Disk
+  readonly proxy = new BarrierProxy(this)
   readonly leases: Leases = new Leases(this)
   /** By id. That of a task's container is the task's, which is also the key of `records`. */
   readonly containers = new Map<string, Container>()
@@ -154,6 +156,7 @@ export class Host implements MaintenanceHost {
     const off = Promise.all([this.isolate(duration), this.killDaemon(duration)])
     this.boots++
     this.leases.kill()
+    this.proxy.kill()
     this.disk.powerOff()
     this.rebootRequiredSinceMs = 0
     this.#installing = null

@@ -44,6 +44,12 @@ export class Leases {
     return [...this.#fences.values()].some((fence) => fence.isOverridden)
   }
 
+  /** When the lease was last granted, in the simulation's time. */
+  renewedMs(leaseId: string): number {
+    const grant = this.#grants.get(leaseId)
+    return grant && grant.epoch !== null ? grant.atMs : Number.NEGATIVE_INFINITY
+  }
+
   kill(): void {
     this.process?.kill()
     this.process = null

@@ -4,10 +4,10 @@ import type { Inode } from './file-system.js'
 const FILE = 'writes'
 
 /** Returns false if there is no such directory, or no space. */
-export function appendWrite(directory: Inode | null | undefined, id: number): boolean {
+export function appendWrite(directory: Inode | null | undefined, id: number, name = FILE): boolean {
   if (!directory) return false
   try {
-    const file = directory.entries!.get(FILE) ?? directory.create(FILE, 'file')
+    const file = directory.entries!.get(name) ?? directory.create(name, 'file')
     file.write(Buffer.concat([file.data, Buffer.from(`${id}\n`)]))
     return true
   } catch (error) {
@@ -16,5 +16,7 @@ export function appendWrite(directory: Inode | null | undefined, id: number): bo
   }
 }
 
-export const writesIn = (directory: Inode | null | undefined): number[] =>
-  directory?.entries?.get(FILE)?.data.toString().split('\n').slice(0, -1).map(Number) ?? []
+export const writesIn = (directory: Inode | null | undefined): number[] => writesInFile(directory, FILE)
+
+export const writesInFile = (directory: Inode | null | undefined, name: string): number[] =>
+  directory?.entries?.get(name)?.data.toString().split('\n').slice(0, -1).map(Number) ?? []

@@ -3,6 +3,7 @@ import { access } from './access.js'
 import { alerts } from './alerts.js'
 import { application } from './application.js'
 import { backups } from './backups.js'
+import { barriers } from './barriers.js'
 import { certificates, nodeFacts } from './certificates.js'
 import { changingStack } from './changing-stack.js'
 import { dumps } from './dumps.js'
@@ -54,6 +55,7 @@ export const WORKLOADS: readonly Workload[] = [
   access,
   autoscaling,
   backups,
+  barriers,
   certificates,
   changingStack,
   dumps,

@@ -1,0 +1,201 @@
+import type { BarrierTarget } from '#proto'
+import { type Clock, Emitter, newObjectId, type Timer } from '../../common/index.js'
+import type { BarrierCall, BarrierReply, BarrierResult, BarrierTicket, BarrierTransport } from './contract.js'
+import { CLOCK_MARGIN_MS, HEARTBEAT_MS, SILENCE_MS, TICK_MS } from './options.js'
+import { decideResponse, isOutdated } from './rules.js'
+
+export interface GatewayBarriersModules {
+  readonly clock: Clock
+  readonly transport: Pick<BarrierTransport, 'call'>
+  /**
+   * Tells the proxy that this daemon decides about the responses of these volumes now. Returns false if that has failed.
+   * Without a call for `SILENCE_MS`, the proxy may release responses on its own.
+   */
+  readonly announce: (targets: readonly BarrierTarget[]) => boolean
+}
+
+/** A volume in one epoch. The fields for decisions are those of `TargetState`. */
+interface State {
+  target: BarrierTarget
+  heardMs: number
+  renewedMs: number
+  isDisarmed: boolean
+  term: string
+  echo: string
+  heartbeatMs: number
+  /** The heartbeat and the question to the home, while they are unanswered. */
+  readonly calls: Set<BarrierCall['type']>
+}
+
+interface Response extends BarrierTicket {
+  readonly beganMs: number
+  readonly end: (result: BarrierResult) => void
+  /** The state for which the standby has been asked, until it answers. */
+  askedFor: State | null
+}
+
+const NEVER = Number.NEGATIVE_INFINITY
+
+/** A gateway's part in barriers: it asks the standbys, sends them heartbeats, and decides when they do not answer. */
+export class GatewayBarriers {
+  /** Emitted for each response that has waited for an armed volume. */
+  readonly ended = new Emitter<{ readonly name: string; readonly result: BarrierResult; readonly waitedMs: number }>()
+  /** By volume id. */
+  readonly #states = new Map<string, State>()
+  readonly #responses = new Set<Response>()
+  #wanted: readonly BarrierTarget[] = []
+  #applied: readonly BarrierTarget[] = []
+  #announcedMs = NEVER
+  #timer: Timer | null = null
+  #isStopped = false
+
+  constructor(private readonly modules: GatewayBarriersModules) {}
+
+  /** Sets the volumes that the managers have sent. */
+  update(targets: readonly BarrierTarget[]): void {
+    this.#wanted = targets
+    this.#tick()
+  }
+
+  /** Sets the volumes that the proxy asks about. Only for these may the standby rely on this gateway. */
+  setApplied(targets: readonly BarrierTarget[]): void {
+    this.#applied = targets
+  }
+
+  /** The responses that wait get no answer. */
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+  }
+
+  /** Resolves with whether the response to a write may be sent. `waitedMs`: how long it has waited already. */
+  async wait(tickets: readonly BarrierTicket[], waitedMs = 0): Promise<boolean> {
+    const beganMs = this.modules.clock.monotonic() - waitedMs
+    const waitFor = (ticket: BarrierTicket): Promise<BarrierResult> =>
+      new Promise((end) => {
+        const response = { ...ticket, beganMs, end, askedFor: null }
+        this.#responses.add(response)
+        this.#advance(response)
+      })
+    return !(await Promise.all(tickets.map(waitFor))).includes('failed')
+  }
+
+  #tick(): void {
+    const { clock } = this.modules
+    this.#timer?.cancel()
+    if (this.#isStopped) return
+    this.#updateStates()
+    const armed = [...this.#states.values()].filter(({ target, isDisarmed }) => target.isArmed && !isDisarmed)
+    const isAnnounced = this.#announce(armed)
+    for (const state of armed) {
+      if (isAnnounced) this.#sendHeartbeat(state)
+      if (clock.monotonic() - state.heardMs > SILENCE_MS) this.#askHome(state)
+    }
+    this.#advanceAll()
+    if ([...this.#states.values()].some(({ target }) => target.isArmed))
+      this.#timer = clock.after(TICK_MS, () => this.#tick())
+  }
+
+  #updateStates(): void {
+    const nowMs = this.modules.clock.monotonic()
+    for (const id of this.#states.keys()) if (!this.#wanted.some((t) => t.volumeId === id)) this.#states.delete(id)
+    for (const target of this.#wanted) {
+      const known = this.#states.get(target.volumeId)
+      if (known && isOutdated(target, known, nowMs)) continue
+      if (known?.target.epoch === target.epoch && known.target.isArmed === target.isArmed) known.target = target
+      else {
+        const times = { heardMs: nowMs, renewedMs: NEVER, heartbeatMs: NEVER }
+        const state = { target, ...times, isDisarmed: false, term: newObjectId(), echo: '', calls: new Set<never>() }
+        this.#states.set(target.volumeId, state)
+      }
+    }
+  }
+
+  #announce(armed: readonly State[]): boolean {
+    const { clock, announce } = this.modules
+    const beganMs = clock.monotonic()
+    if (!announce(armed.map(({ target }) => target))) return false
+    if (clock.monotonic() - this.#announcedMs > SILENCE_MS - CLOCK_MARGIN_MS)
+      for (const state of armed) state.term = newObjectId()
+    this.#announcedMs = beganMs
+    return true
+  }
+
+  #sendHeartbeat(state: State): void {
+    const { clock } = this.modules
+    const { target, term, echo } = state
+    const applied = this.#applied.find(({ volumeId }) => volumeId === target.volumeId)
+    // The proxy may not keep the responses of a new service yet.
+    const isApplied = applied !== undefined && target.serviceIds.every((id) => applied.serviceIds.includes(id))
+    if (state.calls.has('heartbeat') || clock.monotonic() - state.heartbeatMs < HEARTBEAT_MS - TICK_MS / 2) return
+    state.heartbeatMs = clock.monotonic()
+    const promise = isApplied ? { term, echo } : { term: newObjectId(), echo: '' }
+    void this.#call(state, { ...epochOf(target), type: 'heartbeat', ...promise }).then((reply) => {
+      if (reply.type !== 'heartbeat') return
+      state.heardMs = clock.monotonic()
+      state.echo = reply.stamp
+    })
+  }
+
+  #askHome(state: State): void {
+    const { target, calls, heardMs, renewedMs } = state
+    if (calls.has('renewal') || renewedMs > heardMs + SILENCE_MS) return
+    const sentMs = this.modules.clock.monotonic()
+    void this.#call(state, { ...epochOf(target), type: 'renewal', leaseId: target.leaseId }).then((reply) => {
+      if (reply.type !== 'renewal') return
+      state.renewedMs = sentMs - reply.ageMs
+      if (state.renewedMs > state.heardMs + SILENCE_MS) this.#advanceAll()
+    })
+  }
+
+  /** Never rejects. */
+  async #call(state: State, call: BarrierCall): Promise<BarrierReply> {
+    const { homeId, homeAddress, standbyId, standbyAddress } = state.target
+    const peer =
+      call.type === 'renewal'
+        ? { nodeId: homeId, address: homeAddress }
+        : { nodeId: standbyId, address: standbyAddress }
+    state.calls.add(call.type)
+    const reply = await this.modules.transport.call(peer, call).catch((): BarrierReply => ({ type: 'unknown' }))
+    state.calls.delete(call.type)
+    if (reply.type === 'disarmed' && !state.isDisarmed) {
+      state.isDisarmed = true
+      this.#advanceAll()
+    }
+    return reply
+  }
+
+  #advanceAll(): void {
+    for (const response of this.#responses) this.#advance(response)
+  }
+
+  /** Ends the response's wait, or else makes sure that the standby has been asked. */
+  #advance(response: Response): void {
+    if (this.#isStopped) return
+    const [state, nowMs] = [this.#states.get(response.volumeId), this.modules.clock.monotonic()]
+    const result = decideResponse(response, state, nowMs)
+    if (result) this.#end(response, result)
+    if (result || !state || response.askedFor === state) return
+    response.askedFor = state
+    const call = { ...epochOf(state.target), type: 'barrier', waitedMs: nowMs - response.beganMs } as const
+    void this.#call(state, call).then(({ type }) => {
+      if (response.askedFor !== state) return
+      // The next tick asks again.
+      response.askedFor = null
+      if (type === 'stored' || type === 'waived') this.#end(response, type)
+    })
+  }
+
+  #end(response: Response, result: BarrierResult): void {
+    if (!this.#responses.delete(response)) return
+    const state = this.#states.get(response.volumeId)
+    if (state && result === 'unreachable') state.term = newObjectId()
+    if (state && (state.target.isArmed || response.askedFor)) {
+      const waitedMs = this.modules.clock.monotonic() - response.beganMs
+      this.ended.emit({ name: state.target.name, result, waitedMs })
+    }
+    response.end(result)
+  }
+}
+
+const epochOf = ({ volumeId, epoch, generation }: BarrierTarget) => ({ volumeId, epoch, generation })

@@ -1,0 +1,58 @@
+// What gateways and standbys decide. The numbers are those of docs/internals/barriers.md, "Rules". Pure.
+import type { BarrierTarget } from '#proto'
+import type { BarrierResult, BarrierTicket } from './contract.js'
+import { GIVE_UP_MS, SILENCE_MS, SNAPSHOT_BURST, SNAPSHOT_SPACING_MS, WAIT_MAX_MS, WAIVE_AFTER_MS } from './options.js'
+
+/** What a gateway knows of a volume. The times are of its monotonic clock. */
+export interface TargetState {
+  readonly target: BarrierTarget
+  /** When the standby last answered a heartbeat, or else when the gateway learnt of this epoch. */
+  readonly heardMs: number
+  /** The last renewal of the lease that the home has reported. */
+  readonly renewedMs: number
+  /** Whether the home or the standby has said that this epoch ended without a failover. */
+  readonly isDisarmed: boolean
+}
+
+/** Rules 4 and 5: how a response's wait ends without the standby's reply, or null if it goes on. */
+export function decideResponse(
+  { generation, beganMs }: BarrierTicket & { readonly beganMs: number },
+  state: TargetState | undefined,
+  nowMs: number,
+): BarrierResult | null {
+  if (!state) return 'disarmed'
+  const { target, heardMs, renewedMs, isDisarmed } = state
+  if (target.failedGeneration >= generation) return 'failed'
+  if (!target.isArmed || isDisarmed) return 'disarmed'
+  if (renewedMs > heardMs + SILENCE_MS || beganMs > heardMs + GIVE_UP_MS) return 'unreachable'
+  return nowMs > heardMs + GIVE_UP_MS || nowMs > beganMs + WAIT_MAX_MS ? 'failed' : null
+}
+
+/** Whether a gateway ignores a manager that is behind. The standby may still rely on its last heartbeat. */
+export const isOutdated = (next: BarrierTarget, { target, heardMs }: TargetState, nowMs: number): boolean =>
+  target.isArmed && next.epoch < target.epoch && nowMs <= heardMs + GIVE_UP_MS
+
+/** A barrier on the standby. The times are of its monotonic clock. */
+export interface Barrier {
+  readonly receivedMs: number
+  /** When the response began to wait. */
+  readonly beganMs: number
+}
+
+/** Rule 2. `snapshotMs`: when the standby requested its newest snapshot. */
+export const isStored = ({ receivedMs }: Barrier, snapshotMs: number): boolean => snapshotMs > receivedMs
+
+/** Rule 3. A home that has failed renews nothing, so its last responses are never released. */
+export const mayWaive = ({ beganMs }: Barrier, renewedMs: number): boolean => renewedMs >= beganMs + WAIVE_AFTER_MS
+
+/** Limits the rate of snapshots, as a token bucket. */
+export class SnapshotSpacing {
+  /** When the bucket is full again. */
+  #fullMs = Number.NEGATIVE_INFINITY
+
+  /** Takes a token, and returns how long the snapshot has to wait for it, in ms. */
+  take(nowMs: number): number {
+    this.#fullMs = Math.max(this.#fullMs, nowMs) + SNAPSHOT_SPACING_MS
+    return Math.max(0, this.#fullMs - nowMs - SNAPSHOT_BURST * SNAPSHOT_SPACING_MS)
+  }
+}
