@@ -10,6 +10,7 @@ import {
   checkStandbyLabels,
   FAILOVER_AFTER_LABEL,
   failoverMaxLossMs,
+  LOSSLESS_LABEL,
   MAX_INTERVAL_LABEL,
   MAX_LOSS_LABEL,
   STANDBY_LABEL,
@@ -39,6 +40,7 @@ export interface ProtectFlags {
   readonly standby?: boolean
   readonly standbyMaxInterval?: string
   readonly failoverAfter?: string
+  readonly lossless?: boolean
   readonly size?: string
   readonly restorePoints?: string
   readonly replaceUnhealthy?: readonly string[]
@@ -90,9 +92,15 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
     delete labels[MAX_LOSS_LABEL]
     delete labels[FAILOVER_AFTER_LABEL]
     delete labels[MAX_INTERVAL_LABEL]
+    delete labels[LOSSLESS_LABEL]
   }
   if (flags.standbyMaxInterval !== undefined) setMaxInterval(labels, flags.standbyMaxInterval)
   if (flags.failoverAfter !== undefined) setFailoverAfter(labels, flags.failoverAfter)
+  if (flags.lossless !== undefined) {
+    if (!failoverMaxLossMs(labels))
+      throw new Exit(1, `--${flags.lossless ? '' : 'no-'}lossless needs a standby that takes over by itself: use it with --standby`)
+    labels[LOSSLESS_LABEL] = String(flags.lossless)
+  }
   if (flags.restorePoints !== undefined) {
     labels[RESTORE_POINTS_LABEL] = flags.restorePoints.trim()
     if (pointRetentionMs(labels) === null)

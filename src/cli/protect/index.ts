@@ -89,6 +89,8 @@ export function registerProtect(parent: Command, cli: Cli): void {
       '--failover-after <duration>',
       'how long the standby waits for a silent host, from 20s to 1m, or "none" (default 1m)',
     )
+    .option('--lossless', 'answer a write through a domain only when the standby has it (default)')
+    .option('--no-lossless', 'answer writes at once, and lose the last ones in a failover')
     .option(
       '--standby-max-interval <duration>',
       'under heavy writes, lengthen the interval of snapshots up to this, or "none"',

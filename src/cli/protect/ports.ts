@@ -205,7 +205,7 @@ function portValue(port: Port): string | Port {
 export function portOutcome(
   declared: Project,
   routes: Protection['routes'],
-): { readonly lines: string[]; readonly warnings: string[] } {
+): { readonly project: Project; readonly lines: string[]; readonly warnings: string[] } {
   const routed = mapServices(declared, (service, name) => {
     const labels = { ...service.deploy?.labels, [DOMAIN_LABEL]: (routes.get(name) ?? []).join() }
     return { ...service, deploy: { ...service.deploy, labels } }
@@ -214,5 +214,5 @@ export function portOutcome(
   const conflicts = ([...routes.values()].flat().length > 0 ? gatewayPortsOf(project) : []).map(
     (entry) => `the gateway needs the published port ${entry}: to close it, run "shoal protect --close-port ${entry}"`,
   )
-  return { lines: restrictedPortLines(restricted), warnings: conflicts }
+  return { project, lines: restrictedPortLines(restricted), warnings: conflicts }
 }

@@ -49,7 +49,7 @@ import {
 } from './rehearse.js'
 import { allServices } from './services.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
-import { costLines, type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
+import { costLines, losslessWarnings, type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
 import { assessUpdates, canUndo, noUndoLines } from './update-safety.js'
 import { updateChanges } from './updates.js'
 
@@ -147,6 +147,7 @@ export async function protectProject(context: Context, given: ProtectFlags): Pro
     ...domainPortWarnings(withPorts, routes, flags.domain),
     ...closedPortWarnings(ports, routes),
     ...projectWarnings(classified, protection),
+    ...losslessWarnings(published.project, classified, protection),
     ...paths.warnings,
     ...health.warnings,
     ...(labels[BACKUP_LABEL] ? dumps.warnings : []),
@@ -166,7 +167,7 @@ export async function protectProject(context: Context, given: ProtectFlags): Pro
 const SETTING_FLAGS: readonly (keyof ProtectFlags)[] = [
   ...(['domain', 'hold', 'checkPath', 'maxErrorRate', 'closePort', 'openPort', 'localPort'] as const),
   ...(['backup', 'verify', 'dump', 'follow', 'keep', 'import', 'exclude'] as const),
-  ...(['size', 'restorePoints', 'standby', 'standbyMaxInterval', 'failoverAfter'] as const),
+  ...(['size', 'restorePoints', 'standby', 'standbyMaxInterval', 'failoverAfter', 'lossless'] as const),
   ...(['updates', 'minAge', 'rehearse', 'test', 'limitMemory', 'replaceUnhealthy', 'keepUnhealthy'] as const),
 ]
 

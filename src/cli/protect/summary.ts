@@ -3,13 +3,16 @@
 import { isExcluded } from '../../common/rules/backup-exclusions.js'
 import { parseRoute } from '../../common/rules/domain-route.js'
 import type { Labels } from '../../common/rules/labels.js'
+import { isLoopback } from '../../common/rules/open-ports.js'
 import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
+import { unprotectedWrites } from '../../common/rules/unprotected-writes.js'
 import { fenceObstacle } from '../../common/rules/volume-failover.js'
 import { labelledSizeBytes } from '../../common/rules/volume-size.js'
 import {
   FAILOVER_AFTER_LABEL,
   failoverAfterMs,
   failoverMaxLossMs,
+  losslessLabel,
   MAX_INTERVAL_LABEL,
   MAX_LOSS_LABEL,
   STANDBY_LABEL,
@@ -35,7 +38,7 @@ export interface Protection {
 /** The lines that explain what a standby costs. Their facts are those of docs/manual/storage.md. */
 export const STANDBY_COSTS: readonly string[] = [
   'A standby is a copy of the data on a second host, which takes over after a minute. It costs:',
-  '  - the last seconds of writes, in a failover;',
+  '  - the last seconds of writes, in a failover, except those that were acknowledged through a domain;',
   '  - write speed: PostgreSQL keeps 20 to 35 % of its highest rate, or 250 to 450 transactions a second on two cores.',
   '    --standby-max-interval 1m raises that, but a failover under heavy writes can then lose over a minute;',
   '  - the whole size, reserved on both hosts. They need btrfs-progs, and 7946/udp between them.',
@@ -108,7 +111,30 @@ export function summaryLines(
       ? [`Rollback: restore points for ${labels[RESTORE_POINTS_LABEL]}, for \`shoal stack rollback --with-data\``]
       : []),
     `Standby:  ${standbyIntervalMs(labels) ? `a snapshot every ${labels[STANDBY_LABEL]}${longer}; ${failover}` : 'none'}`,
+    ...(hasBarriers({ labels, routes })
+      ? ['Lossless: a write through a domain is answered when the standby has it, which takes longer (off: --no-lossless)']
+      : []),
   ]
+}
+
+const hasBarriers = ({ labels, routes }: Protection): boolean =>
+  failoverMaxLossMs(labels) > 0 && losslessLabel(labels) !== false && [...routes.values()].flat().length > 0
+
+/** Names the writes that a lossless failover does not cover. `project` has the ports that stay published. */
+export function losslessWarnings(project: Project, classified: Classification, protection: Protection): string[] {
+  if (!hasBarriers(protection)) return []
+  const { services, volumes } = classified.project
+  return Object.entries(project.services)
+    .flatMap(([name, { image = '', entrypoint, command, ports = [] }]) =>
+      unprotectedWrites({
+        name,
+        image,
+        words: [entrypoint ?? [], command ?? []].flat(),
+        publishedPorts: ports.flatMap(({ host_ip = '', published, target }) => (isLoopback(host_ip) ? [] : published || (target ?? []))),
+        mountsData: services[name]?.volumes?.some(({ source = '' }) => isProjectData(volumes[source] ?? {})) ?? false,
+      }),
+    )
+    .map((writes) => `a failover can still lose ${writes}`)
 }
 
 /** Warns of what in the project's files limits its protection. */

@@ -1,10 +1,13 @@
 // The checks of the volumes that the services write to.
 import { ProtectionState, type Volume } from '#proto'
 import type { CheckFinding } from '../../common/api/checklist.js'
+import { isLoopback } from '../../common/rules/open-ports.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
+import { unprotectedWrites } from '../../common/rules/unprotected-writes.js'
 import { currentDumpFailures, dumpFailureText, dumpRemedy } from '../backups/dumps.js'
 import { replicaVolumes } from '../backups/replicas.js'
 import { lastVerification } from '../backups/verifications.js'
+import { losslessObstacle, writingServices } from '../failover/barriers.js'
 import { wantsFailover } from '../failover/obstacles.js'
 import { failoverRemedy } from '../failover/remedy.js'
 import { lastBackupMs, volumeJobId } from '../objects/index.js'
@@ -12,7 +15,7 @@ import { serviceName } from '../placement/placement-labels.js'
 import { inProject, isProjectData, projectOf, volumeText } from '../problems/projects.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
 import type { ReadView } from '../store/index.js'
-import { BACKUP_LABEL, HOME_LABEL, listVolumes, VolumeIndex, wantsStandby } from '../volume-model/index.js'
+import { BACKUP_LABEL, HOME_LABEL, listVolumes, memberNames, VolumeIndex, wantsStandby } from '../volume-model/index.js'
 import { exclusionsOf, hostPathFindings } from './backup-coverage.js'
 import { type Check, type ChecklistFacts, failed, unknown } from './contract.js'
 
@@ -44,12 +47,37 @@ export const failover = ofVolumes((facts, name, volume) => {
   const advice = failoverRemedy(facts.view, name, volume)
   if (!volume) return failed(`${subject} has no home, so its data stays on a host that fails`, advice)
   const { state, reason } = protectionOf(protectionContext(facts), volume)
-  if (state === ProtectionState.PROTECTION_PROTECTED) return null
+  if (state === ProtectionState.PROTECTION_PROTECTED) return losslessFinding(facts, subject, volume)
   const cause = `${subject} would not fail over automatically: ${reason}`
   if (wantsStandby(volume) && wantsFailover(volume))
     return failed(cause, remedy('correct that', step`see when it is protected with shoal volume ls --cluster`))
   return failed(cause, advice)
 })
+
+/** Names the writes that a volume with barriers can still lose. Only the operator knows whether they matter. */
+function losslessFinding({ view, services }: ChecklistFacts, subject: string, volume: Volume): CheckFinding | null {
+  if (!volume.lease?.gatewayIds.length) return null
+  const obstacle = losslessObstacle(view, volume)
+  if (obstacle)
+    return unknown(
+      `a failover of ${subject} could lose acknowledged writes now: ${obstacle}`,
+      remedy(step`see when it is lossless with shoal volume ls --cluster`),
+    )
+  const users = view.servicesUsingVolumes(memberNames(view, volume))
+  const visible = writingServices(view, volume).filter(({ id }) => services.some((service) => service.id === id))
+  const writes = visible.flatMap((service) => {
+    const { image = '', command = [], args = [] } = service.spec?.task?.container ?? {}
+    return unprotectedWrites({
+      name: serviceName(service),
+      image,
+      words: [...command, ...args],
+      publishedPorts: (service.endpoint?.ports ?? []).flatMap(({ hostIp, publishedPort }) => (isLoopback(hostIp) ? [] : publishedPort)),
+      mountsData: users.some(({ id }) => id === service.id),
+    })
+  })
+  if (writes.length === 0) return null
+  return unknown(`a failover of ${subject} can still lose ${writes.join('; ')}`, remedy('change that if these writes matter'))
+}
 
 export const backups: Check = (facts) => {
   const [ofPaths, ofData] = [hostPathFindings(facts), volumeBackups(facts)]

@@ -15,6 +15,9 @@ import { hostnames, listHomed, memberNames, standbyStatus, volumeName } from '..
 import { wantsFailover } from './obstacles.js'
 import { grantReport, reportedText } from './reports.js'
 
+/** The obstacle to a lossless failover that ends with the next heartbeats and snapshot. */
+export const CATCHING_UP = 'its standby is catching up'
+
 /** Whether the volume's label, or else the default of its project, asks for barriers. */
 export function wantsBarriers(view: ReadView, volume: Volume): boolean {
   if (!wantsFailover(volume)) return false
@@ -84,7 +87,9 @@ export function losslessObstacle(view: ReadView, volume: Volume): string | null 
   if (report?.isWaived) return `writes do not wait for its standby: ${waiverCause(view, volume)}`
   const silent = silentGateways(view, volume)
   if (silent.length > 0) return `its standby does not hear the gateway on ${hostnames(silent)}`
-  return report?.isReady ? '' : 'its standby is catching up'
+  if (report?.isReady) return ''
+  const error = standbyStatus(view, volume)?.error
+  return error ? `its standby receives no snapshots: ${reportedText(error)}` : CATCHING_UP
 }
 
 const silentGateways = (view: ReadView, volume: Volume): Node[] =>

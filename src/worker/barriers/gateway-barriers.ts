@@ -129,7 +129,7 @@ export class GatewayBarriers {
     const isApplied = applied !== undefined && target.serviceIds.every((id) => applied.serviceIds.includes(id))
     if (state.calls.has('heartbeat') || clock.monotonic() - state.heartbeatMs < HEARTBEAT_MS - TICK_MS / 2) return
     state.heartbeatMs = clock.monotonic()
-    const promise = isApplied ? { term, echo } : { term: newObjectId(), echo: '' }
+    const promise = isApplied ? { term, echo } : { term: '', echo: '' }
     void this.#call(state, { ...epochOf(target), type: 'heartbeat', ...promise }).then((reply) => {
       if (reply.type !== 'heartbeat') return
       state.heardMs = clock.monotonic()

@@ -55,6 +55,7 @@ end
 function count_memory(request, bytes)
   remove(request)
   if bytes == 0 then return end
+  purge(now_ms())
   poll_times[request] = now_ms()
   reserved_bytes = reserved_bytes + bytes
   request.bytes = bytes

@@ -201,24 +201,22 @@ async function deployBrokenReleases(installation: Installation, step: StepContex
   if ((await tasks()) !== before) step.failures.push("production's tasks were replaced")
 }
 
-/** Cuts the power of the host with the data. The outcome has to be within the forecast. */
+/** Cuts the power of the host with the data. The outcome has to be within the forecast, which promises no loss. */
 async function failOver({ application, lab, checkout, workload }: Installation, step: StepContext): Promise<void> {
-  const { hostname, downtimeSeconds, lossSeconds } = await until('the forecast promises a failover', 120, async () => {
+  const { hostname, downtimeSeconds } = await until('the forecast promises a lossless failover', 120, async () => {
     const { Failures } = JSON.parse((await checkout.run(['node', 'what-if', '--json'])).stdout) as Forecast
     for (const { Nodes, Stacks } of Failures) {
-      const { Outcome, DowntimeSeconds, MaxLossSeconds } = Stacks.find(({ Name }) => Name === application.name) ?? {}
-      if (Outcome === 'returns' && MaxLossSeconds)
-        return { hostname: Nodes[0]!.Hostname, downtimeSeconds: DowntimeSeconds!, lossSeconds: MaxLossSeconds }
+      const { Outcome, DowntimeSeconds, Lossless } = Stacks.find(({ Name }) => Name === application.name) ?? {}
+      if (Outcome === 'returns' && Lossless)
+        return { hostname: Nodes[0]!.Hostname, downtimeSeconds: DowntimeSeconds! }
     }
     return null
   })
-  step.notes.push(`forecast for ${hostname}: back after ${downtimeSeconds} s, with a loss of up to ${lossSeconds} s`)
+  step.notes.push(`forecast for ${hostname}: back after ${downtimeSeconds} s, without a loss`)
   const home = lab.host(hostname)
   checkout.host = lab.host(ADDED_HOSTS.find((name) => name !== hostname)!)
-  const startMs = clock.monotonic()
   await lab.kill(home)
   const offMs = clock.monotonic()
-  step.allowedLoss = { fromMs: startMs - lossSeconds * 1000, toMs: offMs }
   workload.client.disconnect(home.address)
   try {
     step.durationMs = (await workload.untilWorking(downtimeSeconds + 300, offMs)) - offMs

@@ -141,7 +141,8 @@ const statusCell = ({ Status, Move, LastMove, LastFailover }: ClusterVolumeJson)
 
 const secondsText = (seconds: number): string => goDuration(Math.ceil(seconds) * 1e9)
 
-const lossText = ({ MaxLossSeconds }: FailoverJson): string =>
+const lossText = ({ MaxLossSeconds, Lossless }: FailoverJson): string =>
+  Lossless ? 'no write that was acknowledged through a domain was lost' :
   MaxLossSeconds === null
     ? 'no bound on the loss is known'
     : `at most ${secondsText(MaxLossSeconds)} of writes were lost`
@@ -159,6 +160,9 @@ function standbyCell({ Standby, Protection }: ClusterVolumeJson): VNode {
         {AgeSeconds !== null && `${secondsText(AgeSeconds)} behind, `}
         {isAutomatic(Standby, Protection) ? 'automatic failover is armed' : 'no automatic failover'}
       </span>
+      {Standby.Lossless !== undefined && (
+        <span class="detail muted">{Standby.Lossless ? 'lossless' : `not lossless: ${Standby.LosslessError}`}</span>
+      )}
       {Standby.Error && !Protection?.Reason.includes(Standby.Error) && (
         <span class="detail muted">{capitalized(Standby.Error)}</span>
       )}

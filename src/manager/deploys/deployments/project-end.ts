@@ -19,7 +19,6 @@ import {
   clusterMs,
   hasSucceeded,
   hasUnreleasedCutover,
-  managersSupport,
   millis,
   phaseNamed,
   phaseRule,
@@ -103,7 +102,7 @@ function recordManifest(
   } else if (project?.manifest) {
     const isUndone = phaseNamed(deployment, 'undo') !== undefined
     if ((hasChanged && !isUndone) || state === DeploymentState.DEPLOYMENT_SUCCEEDED)
-      updateRecord(tx, stack, { manifest: project.manifest, author, hasBarriers: managersSupport(tx, 'barriers') })
+      updateRecord(tx, stack, { manifest: project.manifest, author })
   } else if (hasChanged) {
     const target = revisions.find(({ number }) => number === options?.rollbackTo)
     updateRecord(tx, stack, { manifest: restoredManifest(tx, stack, target?.manifest), author })

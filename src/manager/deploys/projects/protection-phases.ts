@@ -3,6 +3,7 @@ import { ImageQuery, type Node, NodeState, PhaseState, ProtectionState, type Vol
 import { failoverMaxLossMs, runInSlices, standbyIntervalMs } from '../../../common/index.js'
 import { digestIn } from '../../../common/rules/backup-images.js'
 import { imagesOfTask } from '../../../common/rules/task-images.js'
+import { CATCHING_UP, losslessObstacle } from '../../failover/barriers.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../../images/options.js'
 import { planSpareImages } from '../../images/spare-plan.js'
 import { clusterMs, hostnameOf, phaseNamed } from '../../objects/index.js'
@@ -36,14 +37,19 @@ export function advanceStandby({ tx, deployment }: PhaseContext): PhaseStep {
   const { startedAt } = phaseNamed(deployment, 'standby')!
   for (const [volume, labels] of protectedVolumes(tx, deployment.stack)) {
     const { state, reason, since, lostSince } = protectionOf(context, volume)
-    if (state === ProtectionState.PROTECTION_PROTECTED) continue
-    if (state === ProtectionState.PROTECTION_MANUAL && !failoverMaxLossMs(labels)) continue
     const name = volumeName(volume)
+    const waitedMs = clusterMs(tx.now) - Math.max(clusterMs(startedAt), clusterMs(since))
+    const waiting = { state: PhaseState.PHASE_RUNNING, message: `Waiting for the standby of ${name}` }
+    if (state === ProtectionState.PROTECTION_PROTECTED) {
+      // The forecast that follows the deploy says whether a failover is lossless.
+      if (waitedMs < OBSTACLE_TIMEOUT_MS && losslessObstacle(tx, volume) === CATCHING_UP) return waiting
+      continue
+    }
+    if (state === ProtectionState.PROTECTION_MANUAL && !failoverMaxLossMs(labels)) continue
     const status = standbyStatus(tx, volume)
     const isCopying = status && !status.hasSnapshot && status.error === '' && !volume.standby?.failingSince
-    const waitedMs = clusterMs(tx.now) - Math.max(clusterMs(startedAt), clusterMs(since))
     if (isCopying || waitedMs < (lostSince ? OBSTACLE_TIMEOUT_MS : ARMING_TIMEOUT_MS))
-      return { state: PhaseState.PHASE_RUNNING, message: `Waiting for the standby of ${name}` }
+      return waiting
     const message = lostSince
       ? `${name} is not protected: ${reason}`
       : `${name} is not protected yet, since ${reason}. That goes on by itself`
