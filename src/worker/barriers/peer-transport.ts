@@ -2,7 +2,7 @@ import { type FrameStream, FrameType } from '../../common/frame-stream.js'
 import { type Clock, unavailable } from '../../common/index.js'
 import type { ImageDistribution, SwarmContext } from '../images/index.js'
 import { PEER_PORT } from '../images/options.js'
-import { acceptPeer, connectToPeer, peerAddress } from '../volumes/peer-connection.js'
+import { acceptPeer, BARRIER_PROTOCOL, connectToPeer, peerAddress } from '../volumes/peer-connection.js'
 import type { BarrierCall, BarrierPeer, BarrierReply, BarrierTransport } from './contract.js'
 
 export interface PeerBarrierTransportModules {
@@ -11,7 +11,6 @@ export interface PeerBarrierTransportModules {
   readonly swarm: () => SwarmContext | null
 }
 
-const PROTOCOL = 'shoal-barrier/1'
 /** A connection without calls is closed after this long, in ms. */
 const IDLE_MS = 30_000
 
@@ -33,7 +32,7 @@ export class PeerBarrierTransport implements BarrierTransport {
   serve(handler: Parameters<BarrierTransport['serve']>[0]): void {
     const { clock, server } = this.modules
     server.onUpgrade((message, connection, callerId) => {
-      if (message.headers.upgrade !== PROTOCOL) return
+      if (message.headers.upgrade !== BARRIER_PROTOCOL) return
       const frames = acceptPeer(message, connection, { clock, side: 'barriers', peer: 'the gateway' })
       void readMessages<BarrierCall>(frames, (number, call) => {
         handler(call, callerId).then(
@@ -73,7 +72,7 @@ export class PeerBarrierTransport implements BarrierTransport {
     if (swarm === null) throw unavailable('notInSwarm', 'this node is not part of a swarm')
     const remote = { nodeId, address: peerAddress(address, PEER_PORT), peer: `node ${nodeId}`, path: '/barriers' }
     const { signal } = new AbortController()
-    return connectToPeer({ ...remote, protocol: PROTOCOL, swarm, clock, side: 'barriers', signal })
+    return connectToPeer({ ...remote, protocol: BARRIER_PROTOCOL, swarm, clock, side: 'barriers', signal })
   }
 
   /** Resolves when the connection has failed or ended. */

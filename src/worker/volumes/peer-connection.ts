@@ -1,4 +1,4 @@
-// What the connections of moves and of standbys have in common.
+// What the connections of moves, standbys and barriers have in common.
 import { type IncomingMessage, request } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { FrameStream, type FrameStreamOptions } from '../../common/frame-stream.js'
@@ -8,6 +8,7 @@ import { dialPeer, type SwarmContext } from '../images/index.js'
 
 export const MOVE_PROTOCOL = 'shoal-volume/1'
 export const SNAPSHOT_PROTOCOL = 'shoal-snapshot/1'
+export const BARRIER_PROTOCOL = 'shoal-barrier/1'
 /** The header with which both sides name their framing. A node of 0.7.0 needs it. */
 const FRAMES_HEADER = 'shoal-frames'
 const CONNECT_TIMEOUT_MS = 15_000

@@ -16,7 +16,7 @@ import {
 } from '../../runtime/index.js'
 import type { ImageDistribution, SwarmContext } from '../images/index.js'
 import { FREE_BYTES_MIN, LIVE_PASSES_MAX, PASS_INTERVAL_MS, SHORT_PASS_MS } from './options.js'
-import { acceptPeer, connectToPeer, MOVE_PROTOCOL, peerAddress, SNAPSHOT_PROTOCOL } from './peer-connection.js'
+import { acceptPeer, BARRIER_PROTOCOL, connectToPeer, MOVE_PROTOCOL, peerAddress, SNAPSHOT_PROTOCOL } from './peer-connection.js'
 import type { ReceiveJob, SendJob, VolumeTransport } from './transport.js'
 import { wantedSizeBytes } from './volume-state.js'
 
@@ -53,7 +53,7 @@ export class PeerVolumeTransport implements VolumeTransport {
 
   constructor(private readonly modules: PeerVolumeTransportModules) {
     modules.server.onUpgrade((message, connection, callerId) => {
-      if (message.headers.upgrade === SNAPSHOT_PROTOCOL) return
+      if ([SNAPSHOT_PROTOCOL, BARRIER_PROTOCOL].includes(message.headers.upgrade ?? '')) return
       const accept =
         message.headers.upgrade === MOVE_PROTOCOL ? this.#waiting.get(`${message.url} ${callerId}`) : undefined
       if (accept) accept(message, connection)
