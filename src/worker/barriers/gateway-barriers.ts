@@ -20,6 +20,7 @@ interface State {
   heardMs: number
   renewedMs: number
   isDisarmed: boolean
+  isReliedOn: boolean
   term: string
   echo: string
   heartbeatMs: number
@@ -105,7 +106,9 @@ export class GatewayBarriers {
       if (known?.target.epoch === target.epoch && known.target.isArmed === target.isArmed) known.target = target
       else {
         const times = { heardMs: nowMs, renewedMs: NEVER, heartbeatMs: NEVER }
-        const state = { target, ...times, isDisarmed: false, term: newObjectId(), echo: '', calls: new Set<never>() }
+        // An earlier daemon may have sent heartbeats for a volume that is armed from the start.
+        const flags = { isDisarmed: false, isReliedOn: known === undefined || known.target.epoch >= target.epoch }
+        const state = { target, ...times, ...flags, term: newObjectId(), echo: '', calls: new Set<never>() }
         this.#states.set(target.volumeId, state)
       }
     }
@@ -134,6 +137,7 @@ export class GatewayBarriers {
       if (reply.type !== 'heartbeat') return
       state.heardMs = clock.monotonic()
       state.echo = reply.stamp
+      state.isReliedOn = true
     })
   }
 

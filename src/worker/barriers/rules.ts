@@ -12,6 +12,8 @@ export interface TargetState {
   readonly renewedMs: number
   /** Whether the home or the standby has said that this epoch ended without a failover. */
   readonly isDisarmed: boolean
+  /** Whether the standby may rely on a heartbeat of this daemon or an earlier one. */
+  readonly isReliedOn: boolean
 }
 
 /** Rules 4 and 5: how a response's wait ends without the standby's reply, or null if it goes on. */
@@ -21,10 +23,12 @@ export function decideResponse(
   nowMs: number,
 ): BarrierResult | null {
   if (!state) return 'disarmed'
-  const { target, heardMs, renewedMs, isDisarmed } = state
+  const { target, heardMs, renewedMs, isDisarmed, isReliedOn } = state
   if (target.failedGeneration >= generation) return 'failed'
   if (!target.isArmed || isDisarmed) return 'disarmed'
   if (renewedMs > heardMs + SILENCE_MS || beganMs > heardMs + GIVE_UP_MS) return 'unreachable'
+  // A gateway that cannot connect to either node must not fail writes.
+  if (!isReliedOn && nowMs > heardMs + SILENCE_MS + WAIVE_AFTER_MS) return 'unreachable'
   return nowMs > heardMs + GIVE_UP_MS || nowMs > beganMs + WAIT_MAX_MS ? 'failed' : null
 }
 

@@ -7,7 +7,7 @@ import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { BARRIER_FAULTS, barriers, Requests, untilLossless } from './workloads/barriers.js'
-import { CARTS, carts, failover, pairOf, setLabel } from './workloads/failover.js'
+import { CARTS, carts, failover, pairOf, setLabel, untilArmed } from './workloads/failover.js'
 import { gateway } from './workloads/gateway.js'
 
 const MANAGERS = ['m1', 'm2', 'm3']
@@ -99,6 +99,14 @@ scenario('with a live home, no write fails or waits for more than 5 s', async (t
   }
 })
 
+scenario('a gateway that reaches neither node after an arming fails no write', async (t, sim) => {
+  for (const host of sim.hosts) for (const { nodeId } of sim.hosts) host.proxy.unreachableIds.add(nodeId)
+  await pairOf(sim).standby.powerOff(10_000)
+  const requests = await during(sim, () => untilArmed(sim).then(() => sim.clock.sleep(50_000)))
+  t.true(requests.every(({ isAcknowledged, waitedMs }) => isAcknowledged && waitedMs! <= 5000))
+  t.regex(problems(sim)[0]!.cause, /does not hear the gateway on m1, m2 and m3/)
+})
+
 scenario('a waiver that lasts is a problem with its cause, and one that comes and goes stays one', async (t, sim) => {
   const { usage } = sim.state(Snapshots)
   usage.set(CARTS, 92)
@@ -131,4 +139,5 @@ for (const [name, fault] of Object.entries(BARRIER_FAULTS))
       t.log(`after ${ms} ms: ${lost} lost, ${isLossless ? '' : 'not '}called lossless`)
       t.false(isLossless && lost > 0)
     }
-  })
+    // Three managers without one would disarm the volume.
+  }, name.includes('gateway daemon') ? [...MANAGERS, 'm4', 'm5'] : MANAGERS)

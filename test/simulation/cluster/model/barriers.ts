@@ -16,7 +16,7 @@ class Servers {
   readonly byNodeId = new Map<string, { process: Process; handler: Parameters<BarrierTransport['serve']>[0] }>()
 }
 
-export function barrierTransportOf({ sim, nodeId }: Host, process: Process): BarrierTransport {
+export function barrierTransportOf({ sim, nodeId, proxy }: Host, process: Process): BarrierTransport {
   const { byNodeId } = sim.state(Servers)
   return {
     serve: (handler) => void byNodeId.set(nodeId, { process, handler }),
@@ -24,7 +24,7 @@ export function barrierTransportOf({ sim, nodeId }: Host, process: Process): Bar
       new Promise((resolve, reject) => {
         const server = byNodeId.get(peer.nodeId)
         const lose = (): void => reject(unavailable('connectionLost', 'lost the connection'))
-        if (!server?.process.isAlive) return void process.after(5, lose)
+        if (!server?.process.isAlive || proxy.unreachableIds.has(peer.nodeId)) return void process.after(5, lose)
         const check = process.every(CONNECTION_TIMEOUT_MS, () => {
           if (sim.network.answers(process, server.process)) return
           check.cancel()
@@ -46,6 +46,8 @@ export class BarrierProxy {
   /** Null unless it runs. */
   process: Process | null = null
   targets: readonly BarrierTarget[] = []
+  /** The nodes that its daemon's calls do not reach, although other connections do. */
+  readonly unreachableIds = new Set<string>()
   #daemon: { readonly process: Process; readonly barriers: GatewayBarriers } | null = null
   #announcement: { readonly targets: readonly BarrierTarget[]; readonly atMs: number } = { targets: [], atMs: 0 }
 

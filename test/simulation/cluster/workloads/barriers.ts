@@ -81,18 +81,19 @@ const lossless: Check = {
   },
 }
 
-const cutBetween = (sim: Simulation, a: Host, b: Host): (() => void) =>
-  sim.network.cut((...ends) => a !== b && ends.includes(a.name) && ends.includes(b.name))
-
 const otherGateway = ({ sim, home, standby }: Pair): Host =>
   sim.hosts.find((host) => host.proxy.process && host !== home && host !== standby) ?? home
 
-/** Each begins some time before the home fails, and lasts until the failover. */
+/** Each begins some time before the home fails. */
 const BEFORE_HOME_LOSS: Record<string, (pair: Pair, ms: number) => Promise<unknown>> = {
   waiver: ({ home }, ms) => home.killDaemon(ms),
   'standby restart': ({ standby }) => standby.restartDaemon(),
-  'gateway cut off from standby': (pair, ms) =>
-    pair.sim.clock.sleep(ms).then(cutBetween(pair.sim, otherGateway(pair), pair.standby)),
+  async 'gateway cut off from standby'(pair, ms) {
+    const { unreachableIds } = otherGateway(pair).proxy
+    unreachableIds.add(pair.standby.nodeId)
+    await pair.sim.clock.sleep(ms)
+    unreachableIds.delete(pair.standby.nodeId)
+  },
   'gateway daemon crash': (pair) => otherGateway(pair).killDaemon(8000),
 }
 
