@@ -98,7 +98,10 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
   if (flags.failoverAfter !== undefined) setFailoverAfter(labels, flags.failoverAfter)
   if (flags.lossless !== undefined) {
     if (!failoverMaxLossMs(labels))
-      throw new Exit(1, `--${flags.lossless ? '' : 'no-'}lossless needs a standby that takes over by itself: use it with --standby`)
+      throw new Exit(
+        1,
+        `--${flags.lossless ? '' : 'no-'}lossless needs a standby that takes over by itself: use it with --standby`,
+      )
     labels[LOSSLESS_LABEL] = String(flags.lossless)
   }
   if (flags.restorePoints !== undefined) {

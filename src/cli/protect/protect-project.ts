@@ -49,7 +49,14 @@ import {
 } from './rehearse.js'
 import { allServices } from './services.js'
 import { editLabels, type LabelEdit } from './shoal-file.js'
-import { costLines, losslessWarnings, type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
+import {
+  costLines,
+  losslessWarnings,
+  type Protection,
+  projectWarnings,
+  STANDBY_COSTS,
+  summaryLines,
+} from './summary.js'
 import { assessUpdates, canUndo, noUndoLines } from './update-safety.js'
 import { updateChanges } from './updates.js'
 

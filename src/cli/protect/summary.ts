@@ -112,7 +112,9 @@ export function summaryLines(
       : []),
     `Standby:  ${standbyIntervalMs(labels) ? `a snapshot every ${labels[STANDBY_LABEL]}${longer}; ${failover}` : 'none'}`,
     ...(hasBarriers({ labels, routes })
-      ? ['Lossless: a write through a domain is answered when the standby has it, which takes longer (off: --no-lossless)']
+      ? [
+          'Lossless: a write through a domain is answered when the standby has it, which takes longer (off: --no-lossless)',
+        ]
       : []),
   ]
 }
@@ -130,7 +132,9 @@ export function losslessWarnings(project: Project, classified: Classification, p
         name,
         image,
         words: [entrypoint ?? [], command ?? []].flat(),
-        publishedPorts: ports.flatMap(({ host_ip = '', published, target }) => (isLoopback(host_ip) ? [] : published || (target ?? []))),
+        publishedPorts: ports.flatMap(({ host_ip = '', published, target }) =>
+          isLoopback(host_ip) ? [] : published || (target ?? []),
+        ),
         mountsData: services[name]?.volumes?.some(({ source = '' }) => isProjectData(volumes[source] ?? {})) ?? false,
       }),
     )

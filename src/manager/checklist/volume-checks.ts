@@ -71,12 +71,17 @@ function losslessFinding({ view, services }: ChecklistFacts, subject: string, vo
       name: serviceName(service),
       image,
       words: [...command, ...args],
-      publishedPorts: (service.endpoint?.ports ?? []).flatMap(({ hostIp, publishedPort }) => (isLoopback(hostIp) ? [] : publishedPort)),
+      publishedPorts: (service.endpoint?.ports ?? []).flatMap(({ hostIp, publishedPort }) =>
+        isLoopback(hostIp) ? [] : publishedPort,
+      ),
       mountsData: users.some(({ id }) => id === service.id),
     })
   })
   if (writes.length === 0) return null
-  return unknown(`a failover of ${subject} can still lose ${writes.join('; ')}`, remedy('change that if these writes matter'))
+  return unknown(
+    `a failover of ${subject} can still lose ${writes.join('; ')}`,
+    remedy('change that if these writes matter'),
+  )
 }
 
 export const backups: Check = (facts) => {

@@ -16,7 +16,14 @@ import {
 } from '../../runtime/index.js'
 import type { ImageDistribution, SwarmContext } from '../images/index.js'
 import { FREE_BYTES_MIN, LIVE_PASSES_MAX, PASS_INTERVAL_MS, SHORT_PASS_MS } from './options.js'
-import { acceptPeer, BARRIER_PROTOCOL, connectToPeer, MOVE_PROTOCOL, peerAddress, SNAPSHOT_PROTOCOL } from './peer-connection.js'
+import {
+  acceptPeer,
+  BARRIER_PROTOCOL,
+  connectToPeer,
+  MOVE_PROTOCOL,
+  peerAddress,
+  SNAPSHOT_PROTOCOL,
+} from './peer-connection.js'
 import type { ReceiveJob, SendJob, VolumeTransport } from './transport.js'
 import { wantedSizeBytes } from './volume-state.js'
 

@@ -207,8 +207,7 @@ async function failOver({ application, lab, checkout, workload }: Installation, 
     const { Failures } = JSON.parse((await checkout.run(['node', 'what-if', '--json'])).stdout) as Forecast
     for (const { Nodes, Stacks } of Failures) {
       const { Outcome, DowntimeSeconds, Lossless } = Stacks.find(({ Name }) => Name === application.name) ?? {}
-      if (Outcome === 'returns' && Lossless)
-        return { hostname: Nodes[0]!.Hostname, downtimeSeconds: DowntimeSeconds! }
+      if (Outcome === 'returns' && Lossless) return { hostname: Nodes[0]!.Hostname, downtimeSeconds: DowntimeSeconds! }
     }
     return null
   })

@@ -131,13 +131,17 @@ scenario('beside a node of the previous release, nothing waits', async (t, sim) 
 })
 
 for (const [name, fault] of Object.entries(BARRIER_FAULTS))
-  scenario(`${name}: a failover that has lost a write is not called lossless`, async (t, sim) => {
-    for (const ms of [300, 7000]) {
-      await untilLossless(sim)
-      await sim.clock.sleep(5000)
-      const { isLossless, lost } = await failsOver(sim, () => fault(pairOf(sim), ms))
-      t.log(`after ${ms} ms: ${lost} lost, ${isLossless ? '' : 'not '}called lossless`)
-      t.false(isLossless && lost > 0)
-    }
-    // Three managers without one would disarm the volume.
-  }, name.includes('gateway daemon') ? [...MANAGERS, 'm4', 'm5'] : MANAGERS)
+  scenario(
+    `${name}: a failover that has lost a write is not called lossless`,
+    async (t, sim) => {
+      for (const ms of [300, 7000]) {
+        await untilLossless(sim)
+        await sim.clock.sleep(5000)
+        const { isLossless, lost } = await failsOver(sim, () => fault(pairOf(sim), ms))
+        t.log(`after ${ms} ms: ${lost} lost, ${isLossless ? '' : 'not '}called lossless`)
+        t.false(isLossless && lost > 0)
+      }
+      // Three managers without one would disarm the volume.
+    },
+    name.includes('gateway daemon') ? [...MANAGERS, 'm4', 'm5'] : MANAGERS,
+  )

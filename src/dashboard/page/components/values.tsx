@@ -86,7 +86,15 @@ export const ServiceLinks = ({ names }: { names: readonly string[] }): VNode => 
 )
 
 /** A problem or an event: "Node w2 is down". @param props.isRelative shows the times in its text relative to now */
-export const Statement = ({ subject, text, isRelative }: { subject: ProblemView['subject']; text: string; isRelative?: boolean }): VNode => (
+export const Statement = ({
+  subject,
+  text,
+  isRelative,
+}: {
+  subject: ProblemView['subject']
+  text: string
+  isRelative?: boolean
+}): VNode => (
   <>
     {subject.title ? '' : capitalized(subject.type) + (subject.name && ' ')}
     <SubjectName {...subject} />

@@ -142,10 +142,11 @@ const statusCell = ({ Status, Move, LastMove, LastFailover }: ClusterVolumeJson)
 const secondsText = (seconds: number): string => goDuration(Math.ceil(seconds) * 1e9)
 
 const lossText = ({ MaxLossSeconds, Lossless }: FailoverJson): string =>
-  Lossless ? 'no write that was acknowledged through a domain was lost' :
-  MaxLossSeconds === null
-    ? 'no bound on the loss is known'
-    : `at most ${secondsText(MaxLossSeconds)} of writes were lost`
+  Lossless
+    ? 'no write that was acknowledged through a domain was lost'
+    : MaxLossSeconds === null
+      ? 'no bound on the loss is known'
+      : `at most ${secondsText(MaxLossSeconds)} of writes were lost`
 
 function standbyCell({ Standby, Protection }: ClusterVolumeJson): VNode {
   if (!Standby) return <None />

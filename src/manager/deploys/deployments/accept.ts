@@ -21,7 +21,16 @@ import {
 } from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
 import { isOfProject } from '../../../common/rules/listening.js'
-import { checkNewLabels, equal, managersSupport, phaseNamed, requireManagers, runsOnce, stackOf, withPayloadIds } from '../../objects/index.js'
+import {
+  checkNewLabels,
+  equal,
+  managersSupport,
+  phaseNamed,
+  requireManagers,
+  runsOnce,
+  stackOf,
+  withPayloadIds,
+} from '../../objects/index.js'
 import { checkQuotas } from '../../quotas/index.js'
 import { isRestricted, requireStack } from '../../stack-policy/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
@@ -118,7 +127,8 @@ export async function acceptDeployment(
     requireNoTakeover(tx, stack)
     requireNoCutover(tx, stack)
     if (plan?.takeover) updateRecord(tx, stack, { takeover: plan.takeover })
-    if (phaseNamed(deployment, 'standby') && managersSupport(tx, 'barriers')) updateRecord(tx, stack, { hasBarriers: true })
+    if (phaseNamed(deployment, 'standby') && managersSupport(tx, 'barriers'))
+      updateRecord(tx, stack, { hasBarriers: true })
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
     const baseRevision =
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)

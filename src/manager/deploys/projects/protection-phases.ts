@@ -48,8 +48,7 @@ export function advanceStandby({ tx, deployment }: PhaseContext): PhaseStep {
     if (state === ProtectionState.PROTECTION_MANUAL && !failoverMaxLossMs(labels)) continue
     const status = standbyStatus(tx, volume)
     const isCopying = status && !status.hasSnapshot && status.error === '' && !volume.standby?.failingSince
-    if (isCopying || waitedMs < (lostSince ? OBSTACLE_TIMEOUT_MS : ARMING_TIMEOUT_MS))
-      return waiting
+    if (isCopying || waitedMs < (lostSince ? OBSTACLE_TIMEOUT_MS : ARMING_TIMEOUT_MS)) return waiting
     const message = lostSince
       ? `${name} is not protected: ${reason}`
       : `${name} is not protected yet, since ${reason}. That goes on by itself`
