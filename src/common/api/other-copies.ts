@@ -1,5 +1,5 @@
 // The copies of a volume that its tasks do not use, as the command and the dashboard list them. Pure.
-import type { ClusterVolumeJson } from '../api/cluster-volume.js'
+import type { ClusterVolumeJson } from './cluster-volume.js'
 
 /** Names the nodes that have other copies than the home's, as in "retired copy on w1". */
 export function otherCopies({ Home, Copies, FormerCopies, LastFailover }: ClusterVolumeJson): string[] {
