@@ -11,7 +11,11 @@ export async function renamedProjectWarnings(api: Pick<Api, 'get'>, p: Project):
   if (p.name !== projectName(basename(p.directory)) || Object.keys(p.volumes).length === 0) return []
   const services = await api.get<Service[]>('/services', { filters: { label: [STACK.namespace] } })
   const images = new Map(services.map(({ Spec }) => [Spec.Name, Spec.Labels[STACK.image]]))
+  const countOf = (stack: string): number =>
+    services.filter(({ Spec }) => Spec.Labels[STACK.namespace] === stack).length
+  // A project that has only the database in common with a stack is another one.
   const isAlike = (stack: string): boolean =>
+    2 * Object.keys({ ...p.disabled, ...p.services }).length > countOf(stack) &&
     Object.entries(p.services).every(([key, { image, build }]) =>
       build ? images.has(`${stack}_${key}`) : images.get(`${stack}_${key}`) === image,
     )

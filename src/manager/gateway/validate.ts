@@ -39,11 +39,14 @@ export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: 
   const gateway = tx.cluster()?.gateway
   const held = ingressGatewayPorts(tx.get('service', id))
   const port = ingressGatewayPorts({ spec }).find((other) => !held.includes(other))
-  if (port && gateway?.enabled && !isHandoverUndone(tx, spec))
-    throw badSpec(
-      `port '${port}' is already in use by the gateway: give the service a domain instead (label ${DOMAIN_LABEL}), or run: shoal gateway disable`,
-    )
   const labels = parseDomainLabels(spec)
+  if (port && gateway?.enabled && !isHandoverUndone(tx, spec)) {
+    const target = spec.endpoint?.ports.find(({ publishedPort }) => publishedPort === port)?.targetPort
+    const remedy = labels
+      ? `stop publishing it, and let the service's domain lead to port ${target} if that is for HTTP`
+      : `give the service a domain instead (label ${DOMAIN_LABEL}), or run: shoal gateway disable`
+    throw badSpec(`port '${port}' is already in use by the gateway: ${remedy}`)
+  }
   if (!labels) return
   if (spec.mode?.replicatedJob || spec.mode?.globalJob)
     throw badSpec(`label ${DOMAIN_LABEL}: a job cannot have a domain`)

@@ -2,6 +2,7 @@
 import type { ServiceSpec } from '#proto'
 import { printable } from '../../../common/printable.js'
 import { databaseHosts } from '../../../common/rules/database-hosts.js'
+import { didYouMean } from '../../../common/suggest.js'
 import { networksOf } from '../../objects/index.js'
 import { nameOf } from '../stacks/steps.js'
 
@@ -18,7 +19,11 @@ export function externalDatabases(specs: readonly ServiceSpec[]): string[] {
   return specs.flatMap((spec) =>
     databaseHosts(spec.task?.container?.env ?? []).flatMap(({ key, host }) => {
       if (own.has(host) || LOOPBACK.test(host)) return []
-      return printable(`${key} of ${nameOf(spec)} names the database host ${host}, which is outside the stack`, 300)
+      const hint = didYouMean(host, own)
+      return printable(
+        `${key} of ${nameOf(spec)} names the database host ${host}${hint}, which is outside the stack`,
+        300,
+      )
     }),
   )
 }

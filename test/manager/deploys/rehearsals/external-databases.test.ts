@@ -38,3 +38,7 @@ test('services of the stack, sockets, loopback and other variables are no extern
   ]
   t.deepEqual([...entries, ...urls].filter(hostOf), [])
 })
+
+test('a misspelt name of a service gets a suggestion', (t) => {
+  t.regex(externalDatabases([spec('web', ['DB_HOST=dbb']), spec('db', [])])[0]!, /dbb \(did you mean db\?\)/)
+})
