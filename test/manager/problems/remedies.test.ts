@@ -477,6 +477,15 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     down('w2'),
   ),
   failover_unarmed: lease({ obstacle: 'no answer' }),
+  failover_not_lossless: all(
+    lease({ gatewayIds: ['m1'] }),
+    s.volume('db', { isArmed: true }),
+    reports('w2', {
+      volumeGrants: [
+        proto.GrantReport.create({ volumeId: 'db', barriers: proto.BarrierReport.create({ isWaiverLasting: true }) }),
+      ],
+    }),
+  ),
   failover_refused: lease({ refusal: 'too far behind' }),
   backup_failed: all(DB, job('db', { runs: [s.endedRun({ error: 'EIO' })] })),
   backup_overdue: all(DB, job('db', { next: minutesAgo(60) })),
