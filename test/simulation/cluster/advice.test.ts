@@ -89,7 +89,7 @@ scenario(
     t.regex(messages[0]!, new RegExp(`service forge_server is down because node ${home.name} is not responding`))
     t.regex(
       messages[1]!,
-      /^\[FIRING:1.*\ndata of forge \(\.\/gitea\) has failed over .*: up to \d+s of writes were lost\n +check the application's data.*--copy-of forge.*\nOutage over: /,
+      /^\[FIRING:1.*\ndata of forge \(\.\/gitea\) has failed over .*: no write that was acknowledged through a domain was lost, but up to \d+s of other writes may be missing\n +check the application's data.*--copy-of forge.*\nOutage over: /,
     )
     t.notRegex(messages.join(), /action needed[ :]\(?[^y]/i)
   },
