@@ -69,7 +69,7 @@ async function reports(sim: Simulation): Promise<Record<'status' | 'dashboard' |
     .flatMap(({ headline, advice, shown, collapsed }) => [
       headline,
       advice,
-      ...[...shown, ...collapsed].flatMap(({ cause, remedy }) => [cause, remedy]),
+      ...[...shown, ...collapsed].flatMap(({ cause, remedy, otherSteps = '' }) => [cause, remedy, otherSteps]),
     ])
   return { status: statusText(report), dashboard: dashboard.join('\n'), chat: chatMessages(sim).at(-1)! }
 }
