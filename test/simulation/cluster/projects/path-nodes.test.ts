@@ -201,6 +201,9 @@ testOn('m1', 'a rebuild names the volume without a backup that keeps a project d
   await shopWith(sim).succeed('volume create other')
   await sim.clock.sleep(10_000)
   const withoutBackup = await rebuildSwarm(sim.host('m1')!, { hostname: 'new1' }, 'backup run other')
+  // The new host lacks the data. With the same disk, it would become the volume's home again.
+  sim.host('m1')!.disk.active.get('shop_data.group')!.directory.remove()
+  await sim.host('m1')!.restartDaemon()
   await sim.clock.sleep(15_000)
   t.regex(
     projectsLeftDown(sim.view(), withoutBackup).join(),
