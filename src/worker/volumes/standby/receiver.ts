@@ -35,6 +35,8 @@ export class SnapshotReceiver {
   #storeFailures = 0
   /** Whether a request is running, or has been brought forward. */
   #isBusy = false
+  /** Whether the home has ever begun to send to this receiver. */
+  #hasBegun = false
 
   constructor(
     private volume: Volume,
@@ -116,6 +118,12 @@ export class SnapshotReceiver {
     const received = { isIncremental: false, bytes: 0, spareBytes: 0 }
     let cutoverId = ''
     const store: SnapshotSink = ({ id, labels, createdMs, ...header }, stream) => {
+      // A standby can ask before the home knows of it. That error must not last as long as the first copy does.
+      if (this.error && !newest && !this.#hasBegun) {
+        this.error = null
+        this.modules.onStatus()
+      }
+      this.#hasBegun = true
       received.isIncremental = header.isIncremental && parentId !== ''
       cutoverId = String(header.cutoverId ?? '')
       received.spareBytes = Number(header.spareBytes) || 0
