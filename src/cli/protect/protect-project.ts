@@ -149,9 +149,10 @@ export async function protectProject(context: Context, given: ProtectFlags): Pro
     }),
     ...(flags.standby ? ['', ...STANDBY_COSTS] : []),
   ])
+  const wrongPorts = domainPortWarnings(withPorts, routes, flags.domain)
   const warnings = [
-    ...published.warnings,
-    ...domainPortWarnings(withPorts, routes, flags.domain),
+    // With the right port, the domain may replace the one that the gateway needs.
+    ...(wrongPorts.length > 0 ? wrongPorts : published.warnings),
     ...closedPortWarnings(ports, routes),
     ...projectWarnings(classified, protection),
     ...losslessWarnings(published.project, classified, protection),

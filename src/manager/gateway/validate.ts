@@ -3,6 +3,7 @@
 import { DeploymentState, type Secret, type Service, type ServiceSpec } from '#proto'
 import { invalid, ShoalError } from '../../common/index.js'
 import { ALLOW_LABEL, AUTH_LABEL, DOMAIN_LABEL, hasRouteOptions, TLS_LABEL } from '../../common/rules/domain-labels.js'
+import { isOfProject } from '../../common/rules/listening.js'
 import {
   badSpec,
   equal,
@@ -44,7 +45,7 @@ export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: 
     const target = spec.endpoint?.ports.find(({ publishedPort }) => publishedPort === port)?.targetPort
     const remedy = labels
       ? `stop publishing it, and let the service's domain lead to port ${target} if that is for HTTP`
-      : `give the service a domain instead (label ${DOMAIN_LABEL}), or run: shoal gateway disable`
+      : `give the service a domain instead (${isOfProject(spec.task) ? 'shoal protect --domain SERVICE=NAME' : `label ${DOMAIN_LABEL}`}), or run: shoal gateway disable`
     throw badSpec(`port '${port}' is already in use by the gateway: ${remedy}`)
   }
   if (!labels) return
