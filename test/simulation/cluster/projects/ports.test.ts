@@ -92,3 +92,18 @@ testWith(
     t.deepEqual(ports(sim, 'web'), [])
   },
 )
+
+testWith(
+  { web: { more: { ports: ['80:8080'] } } },
+  "each mistake about the gateway's port gets the remedy that helps",
+  async (t, _, project) => {
+    await project.succeed('gateway enable')
+    t.regex((await project.run('deploy')).stderr, /in use by the gateway: .*shoal protect --domain SERVICE=NAME/)
+    const { stderr } = await project.run('protect --domain web=shop.internal:3000')
+    t.regex(stderr, /does not seem to have port 3000.* use 8080/)
+    t.notRegex(stderr, /--close-port/)
+    t.regex((await project.run('deploy')).stderr, /let the service's domain lead to port 8080/)
+    await project.succeed('protect --domain web=shop.internal')
+    await project.succeed('deploy')
+  },
+)
