@@ -1,6 +1,8 @@
 note() { shoal exec notes.1 cat /data/note; }
 
 shoal volume create notes-data
+# The service gets this volume only if the managers know of it.
+wait_for 'volume_column notes-data Status | grep m1'
 status create 'create_service notes --mount src=notes-data,dst=/data'
 shoal exec notes.1 sh -c 'echo first >/data/note; chown 7:8 /data/note; chmod 640 /data/note'
 wait_for_output ready 'volume_column notes-data Status'
