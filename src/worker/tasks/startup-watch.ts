@@ -8,6 +8,7 @@ import {
   isPageStatus,
   isStartingStatus,
   NO_RESPONSE,
+  RESPONSE_WAIT_MS,
   type StartupRequests,
   startupRequests,
   startupWait,
@@ -86,11 +87,13 @@ export class StartupWatch {
     const listeningSinceMs = before.listeningSinceMs || (ports.length > 0 ? Math.floor(clock.now()) : 0)
     const requests = startupRequests(task)
     const isWaiting = before.wait !== StartupWait.STARTUP_DONE
+    // A first 404 may be a starting page too. The task's successor is awaited only if a page has followed it.
+    const mayStillStart = before.rootStatus === 404 && this.#requestingMs() < RESPONSE_WAIT_MS
     const needsRequest =
       this.#hasPorts &&
       !seen.hasHealthCheck &&
       closedPort(task) === undefined &&
-      (isWaiting || before.rootStatus === null || isStartingStatus(before.rootStatus))
+      (isWaiting || mayStillStart || before.rootStatus === null || isStartingStatus(before.rootStatus))
     const { rootStatus, passesCheck } =
       signal && requests && needsRequest
         ? await this.#request(requests, before.rootStatus, signal)
@@ -103,7 +106,7 @@ export class StartupWatch {
       passesCheck,
       runningMs,
       listeningMs: clock.now() - listeningSinceMs,
-      requestingMs: clock.monotonic() - (this.#requestingSinceMs ?? clock.monotonic()),
+      requestingMs: this.#requestingMs(),
     }
     const wait = isWaiting ? startupWait(facts, task.startupProbe) : before.wait
     const isDone = wait === StartupWait.STARTUP_DONE
@@ -117,6 +120,11 @@ export class StartupWatch {
       answeringSinceMs:
         isWaiting && isDone && before.rootStatus !== null ? Math.floor(clock.now()) : before.answeringSinceMs,
     }
+  }
+
+  #requestingMs(): number {
+    const nowMs = this.modules.clock.monotonic()
+    return nowMs - (this.#requestingSinceMs ?? nowMs)
   }
 
   async #request(

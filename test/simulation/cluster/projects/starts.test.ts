@@ -205,3 +205,13 @@ test.serial('a cutover is undone if production does not do what the copy did', (
     )
   }),
 )
+
+test.serial('an application that begins each start with 404 is awaited from its second deploy on', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const behave = (_key: string, _version: string, container: Container) => startingPage(container, 404, 40_000)
+    const { run } = await deployShop(sim, { web: { env: true } }, behave, WITH_DOMAIN)
+    await sim.clock.sleep(60_000)
+    t.is((await run('deploy', '2')).status, 0)
+    t.is(sim.containers('shop_web').at(-1)!.behaviour.checkStatus, 200)
+  }),
+)
