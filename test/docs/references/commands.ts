@@ -4,7 +4,12 @@ import { Command, optionRows } from '../../../src/cli/flags.js'
 import { globalFlags } from '../../../src/cli/global-flags.js'
 import { code, escaped, page, table } from './markdown.js'
 
-const link = ({ path }: Command): string => `[${path}](#${path.replaceAll(' ', '-')})`
+type OptionRow = ReturnType<typeof optionRows>[number]
+
+/** From how many equal options on a command refers to a related one, instead of repeating their descriptions. */
+const SHARED_OPTIONS_MIN = 12
+
+const link = ({ path }: Command, text = path): string => `[${text}](#${path.replaceAll(' ', '-')})`
 const byName = (a: Command, b: Command): number => (a.name() < b.name() ? -1 : 1)
 const subcommands = (parent: Command): Command[] =>
   (parent.commands as Command[]).filter((c) => !c.isHidden).sort(byName)
@@ -16,10 +21,10 @@ const commandTable = (commands: readonly Command[]): string =>
     commands.map((c) => [link(c), escaped(c.description())]),
   )
 
-const optionTable = (command: Command): string =>
+const optionTable = (rows: readonly OptionRow[]): string =>
   table(
     ['option', 'description'],
-    optionRows(command).map(([flags, text]) => [code(flags.trim()), escaped(text)]),
+    rows.map(([flags, text]) => [code(flags.trim()), escaped(text)]),
   )
 
 async function topLevelCommands(): Promise<Command[]> {
@@ -35,22 +40,41 @@ async function topLevelCommands(): Promise<Command[]> {
   return commands.sort(byName)
 }
 
-/** A shortcut such as `shoal run` links to the options of the command that it stands for. */
+const keyOf = ([flags, text]: OptionRow): string => `${flags.trim()} ${text}`
+
+/**
+ * Returns the paragraphs with a command's options. A shortcut such as `shoal run` links to the command that it stands for.
+ * One such as `service update` only names the options that it shares with an earlier command of its noun.
+ */
+function optionParagraphs(command: Command, all: readonly Command[]): string[] {
+  const rows = optionRows(command)
+  const options = optionTable(rows)
+  const first = all.find((c) => c.description() === command.description() && optionTable(optionRows(c)) === options)!
+  if (options && first !== command) return [`The options are those of ${link(first)}.`]
+  for (const other of all.slice(0, all.indexOf(command)).filter(({ parent }) => parent === command.parent)) {
+    const keys = new Set(optionRows(other).map(keyOf))
+    const shared = rows.filter((row) => keys.has(keyOf(row)))
+    if (shared.length < SHARED_OPTIONS_MIN) continue
+    const names = shared.map(([flags]) => code(/--[\w-]+/.exec(flags)![0])).join(', ')
+    return [optionTable(rows.filter((row) => !shared.includes(row))), `As for ${link(other)}: ${names}.`]
+  }
+  return [options]
+}
+
 function section(command: Command, all: readonly Command[]): string[] {
-  const options = optionTable(command)
-  const first = all.find((c) => c.description() === command.description() && optionTable(c) === options)!
+  const children = subcommands(command).map((c) => link(c, c.name()))
   const described = command.registeredArguments.filter((a) => a.description)
   const aliases = command.aliases().map(code).join(', ')
   return [
     `${'#'.repeat(command.path.split(' ').length)} ${command.path}`,
     escaped(command.description()),
     code(command.usageLine) + (aliases && ` (also ${aliases})`),
-    commandTable(subcommands(command)),
+    children.length > 0 ? `Commands: ${children.join(', ')}.` : '',
     table(
       ['argument', 'description'],
       described.map((a) => [code(a.name().toUpperCase()), escaped(a.description)]),
     ),
-    options && first !== command ? `The options are those of ${link(first)}.` : options,
+    ...optionParagraphs(command, all),
   ]
 }
 
@@ -61,7 +85,7 @@ export async function commandsPage(): Promise<string> {
     '`shoal COMMAND --help` prints the same options. [The `shoal` command](../cli.md) has exit statuses, contexts and output formats.',
     commandTable(topLevel),
     '## Global options',
-    optionTable(globalFlags(new Command('shoal'))),
+    optionTable(optionRows(globalFlags(new Command('shoal')))),
     ...all.flatMap((command) => section(command, all)),
   ])
 }

@@ -43,7 +43,7 @@ export const labelsPage = (): string =>
     '## Validation',
     `A label of a service, its containers or a volume is refused if it is misplaced or misspelt, or has a wrong value. So is a duration such as \`1M\`,
 which can mean a minute or a month. A label that is unlike any of Shoal's, or is on a network, secret or config, only causes a warning.`,
-    'Such a label that an earlier release has stored keeps its effect, or its lack of one. `shoal status` reports [label_ignored](problems.md#label_ignored) until it is corrected.',
+    'Such a label that an earlier version has stored keeps its effect, or its lack of one. `shoal status` reports [label_ignored](problems.md#label_ignored) until it is corrected.',
     `An update is validated for what it changes. A service with a stored value that is now refused can still be scaled and updated,
 with a warning. The labels of a group, such as \`shoal.domain\` and \`shoal.domain.tls\`, are validated together.`,
   ])
