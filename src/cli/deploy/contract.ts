@@ -1,4 +1,4 @@
-// The interfaces between the steps of `shoal deploy`, which translates a Compose project into an ordinary stack.
+// The interfaces between the parts of `shoal deploy`, which translates a Compose project into an ordinary stack.
 import type { Api } from '../api.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
@@ -38,7 +38,7 @@ export interface DataFlags extends CopyFlags {
   readonly detach?: boolean
 }
 
-/** The context that all steps of one deploy share. */
+/** The context that all parts of one deploy share. */
 export interface DeployContext {
   readonly context: Context
   readonly api: Api

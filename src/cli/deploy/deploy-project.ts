@@ -1,4 +1,4 @@
-// The steps of `shoal deploy`, in their order. The leader makes the plan, and carries it out (docs/internals/projects.md).
+// What `shoal deploy` does, in its order. The leader makes the plan, and carries it out (docs/internals/projects.md).
 
 import { relative } from 'node:path'
 import type { ProjectRecordJson } from '../../common/api/project.js'

@@ -21,7 +21,7 @@ import { unfinishedVolumesText } from './new-volumes.js'
 
 type Print = (line: string) => void
 
-/** How long the command waits for the services that start after the release, in ms. */
+/** How long the command waits for the services that start when the stack opens, in ms. */
 const DEFERRED_TIMEOUT_MS = 60_000
 
 /** Waits until a deployment and all its phases have ended. Returns the deployment. */

@@ -1,4 +1,4 @@
-// The step of a deploy that decides which of the project's ports are published.
+// Decides which of the project's ports are published.
 import { type Project, selectServices } from '../../compose/index.js'
 import type { ServiceSpec } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'

@@ -54,7 +54,7 @@ export class ProjectBuilds {
     return null
   }
 
-  /** Gives a recorded image its name back on the manager, if `isForeign` holds for the project whose build has taken it. */
+  /** Gives a recorded image its name back on the manager, if `isForeign` is true for the project whose build has taken it. */
   async restoreTag(image: ProjectImageJson, isForeign: (builtFor: string) => boolean): Promise<void> {
     const local = await findImage(this.run.api, image.Name).catch(ifRefused(null))
     const builtFor = local?.Config?.Labels?.[LABEL.project]

@@ -6,7 +6,7 @@ export function otherCopies({ Home, Copies, FormerCopies, LastFailover }: Cluste
   const on = (what: string, copies: ClusterVolumeJson['Copies']): string[] =>
     copies.length === 0 ? [] : [`${what} ${[...new Set(copies.map((c) => c.Hostname))].sort().join(', ')}`]
   const others = Copies.filter((c) => c.State === 'active' && c.NodeID !== Home?.NodeID)
-  // A home that is down has not retired its copy yet. An older manager does not list former copies.
+  // A home that is down has not retired its copy yet. An older manager reports no `FormerCopies`.
   const former = others.filter((c) =>
     FormerCopies
       ? FormerCopies.some((f) => f.NodeID === c.NodeID && f.Reason === 'failover' && !f.Retired)

@@ -1,4 +1,4 @@
-// The protection and the former copies of a volume, as the API has them. The dashboard's page imports this too.
+// The protection and the retired copies of a volume, as the API has them. The dashboard's page imports this too.
 
 /** What happens to the data if its home fails now, or what is happening because it has. */
 export type ProtectionCondition =

@@ -9,7 +9,7 @@ export function activeCutover(deployment: Deployment | null | undefined): Cutove
   return cutover && isDeploying(deployment) && cutover.state !== CutoverState.CUTOVER_RELEASED ? cutover : null
 }
 
-/** Whether the deployment has closed its stack, and has not released it to the new revision. It stays true after its end. */
+/** Whether the deployment has closed its stack, and has not opened it with the new revision. It stays true after its end. */
 export function hasUnreleasedCutover({ project }: Deployment): boolean {
   const cutover = project?.rehearsal?.cutover
   return !!cutover && cutover.state !== CutoverState.CUTOVER_RELEASED

@@ -1,4 +1,4 @@
-// The steps of deployments, with their time limits (docs/internals/operations.md, "Deadlines"). Pure.
+// The stages of deployments, with their time limits (docs/internals/operations.md, "Deadlines"). Pure.
 
 import { type Cutover, CutoverState, type Deployment, type Timestamp } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
@@ -12,7 +12,7 @@ import { stopGraceMs } from './task.js'
 
 type View = Pick<ReadView, 'get' | 'list' | 'byName'>
 
-/** The limit of a step that neither transfers data nor has been rehearsed, in ms. */
+/** The limit of a stage that neither transfers data nor has been rehearsed, in ms. */
 const STEP_LIMIT_MS = 10 * 60_000
 /** How many times as long as on the copy the services may take in production. */
 const REHEARSED_TIME_FACTOR = 3
@@ -30,7 +30,7 @@ export function readyLimitMs(deployment: Deployment): number {
   return Math.max(READY_LIMIT_MIN_MS, REHEARSED_TIME_FACTOR * startMs, deployment.options?.timeoutMs ?? 0)
 }
 
-/** Returns a step that may take as long as a transfer of these volumes. */
+/** Returns a stage that may take as long as a transfer of these volumes. */
 export function outageStep(
   view: View,
   begun: Pick<OperationStep, 'name' | 'since'>,
@@ -41,7 +41,7 @@ export function outageStep(
   return { ...begun, limitMs: transferLimitMs(volumes.reduce((sum, name) => sum + sizeOf(name), 0)) }
 }
 
-/** Returns the step of a rehearsal. Each of its steps changes the deployment's message, and so its time of update. */
+/** Returns the stage of a rehearsal. Each of its stages changes the deployment's message, and so its time of update. */
 export function rehearsalStep(view: View, { id, stack, options, meta }: Deployment): OperationStep {
   const copy = view
     .list('deployment')
@@ -64,7 +64,7 @@ export function rehearsalStep(view: View, { id, stack, options, meta }: Deployme
   }
 }
 
-/** Returns the step of a scheduled update that has no cutover. Its data cannot be restored, so only an operator ends it. */
+/** Returns the stage of a scheduled update that has no cutover. Its data cannot be restored, so only an operator ends it. */
 export function scheduledRolloutStep(deployment: Deployment): OperationStep {
   const { stack, meta } = deployment
   return {
@@ -78,7 +78,7 @@ export function scheduledRolloutStep(deployment: Deployment): OperationStep {
   }
 }
 
-/** Returns the step in which a cutover waits for jobs, or for the workers with these ids to use their grace periods. */
+/** Returns the stage in which a cutover waits for jobs, or for the background services with these ids to use their grace periods. */
 export function preparationStep(
   view: View,
   {
@@ -99,7 +99,7 @@ export function preparationStep(
   }
 }
 
-/** Returns the step of a cutover. */
+/** Returns the stage of a cutover. */
 export function cutoverStep(view: View, deployment: Deployment, cutover: Cutover): OperationStep {
   const { stack } = deployment
   const { state, since, volumes, isRepeated } = cutover

@@ -99,7 +99,7 @@ export function isOutdatedTask(view: Pick<View, 'get'>, task: Task): boolean {
   return service !== null && isDirty(task, service, view.get('node', task.nodeId))
 }
 
-/** Holds the tasks of the chosen steps' services, until these have their new specifications. */
+/** Keeps the tasks of the chosen steps' services pending, until these have their new specifications. */
 function holdUntilUpdated(
   view: View,
   deployment: Deployment,
@@ -145,7 +145,7 @@ function clientStops(view: View, deployment: Deployment): Pick<Operation, 'stops
   }
 }
 
-/** Declares what a cutover holds and stops while the stack is still open: new runs, and then the workers. */
+/** Declares what a cutover delays and stops while the stack is still open: new runs, and then the background services. */
 function preparation(view: View, { stack, project }: Deployment): Partial<Operation> | null {
   const { state, since = null } = project?.rehearsal?.preparation ?? {}
   if (state === undefined || state === PreparationState.PREPARATION_WAITING) return null

@@ -34,7 +34,7 @@ export interface Operation {
   readonly state: 'running' | 'paused' | 'completed' | 'failed' | 'cancelled'
   /** A message that says what the operation does, or why it has not completed. */
   readonly message: string
-  /** The objects that the operation reads or changes. The claims hold while it is running. */
+  /** The objects that the operation reads or changes. The claims apply while it is running. */
   readonly claims: readonly OperationClaim[]
   /** The tasks that have to stop now, in their project's order. With `isOutdatedOnly`, only those that lack their service's present specification. */
   readonly stops?: TaskScope & { readonly isOutdatedOnly?: boolean }
@@ -62,23 +62,23 @@ export interface TaskHold extends TaskScope {
   readonly mayStart?: (task: Task) => boolean
 }
 
-/** The present step of an operation. */
+/** The present stage of an operation. */
 export interface OperationStep {
-  /** The step's name in a message, where it follows the words "has been". An example is "restoring the data". */
+  /** The stage's name in a message, where it follows the words "has been". An example is "restoring the data". */
   readonly name: string
   readonly since: Timestamp | null
   /**
-   * The time after which the step is overdue, in ms. Until then, the outage of the tasks that it holds is no problem.
+   * The time after which the stage is overdue, in ms. Until then, the outage of the tasks that it keeps pending is no problem.
    */
   readonly limitMs: number
-  /** How to end the step. With a remedy, an overdue step is the problem `operation_overdue`. */
+  /** How to end the stage. With a remedy, an overdue stage is the problem `operation_overdue`. */
   readonly remedy?: Remedy
 }
 
-/** The leader ends some steps at their limit. This is the time that it has for that, in ms. */
+/** The leader ends some stages at their limit. This is the time that it has for that, in ms. */
 const GRACE_MS = 15_000
 
-/** Returns from when a step, and the outage that it causes, are problems, in ms of cluster time. */
+/** Returns from when a stage, and the outage that it causes, are problems, in ms of cluster time. */
 export const overdueMs = ({ since, limitMs }: OperationStep): number => clusterMs(since) + limitMs + GRACE_MS
 
 /** The kinds that change which release a stack's data belongs to. A backup that overlaps with one is repeated. */

@@ -68,7 +68,7 @@ export function claimText({ kind, subject, message }: Operation): string {
 }
 
 /**
- * Checks that no other operation holds one of the wanted claims. @throws conflict `volumeMoving`, `operationInProgress`
+ * Checks that no other operation has one of the wanted claims. @throws conflict `volumeMoving`, `operationInProgress`
  */
 export function requireUnclaimed(view: View, kind: OperationKind, wanted: readonly OperationClaim[]): void {
   const [holder] = claimHolders(view, kind, wanted)

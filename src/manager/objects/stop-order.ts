@@ -40,7 +40,7 @@ export function runningOrder(view: View, stack: string): ProjectOrder {
 const dependencyNames = (manifest: ProjectManifest | null, name: string): string[] =>
   manifest?.services.find(({ service }) => service === name)?.dependsOn.map(({ service }) => service) ?? []
 
-/** Whether the service is a worker of a project. Jobs count as workers. */
+/** Whether the service is a background service of a project, such as a queue worker. Jobs count as such. */
 export const isWorker = (view: View, { spec }: Service): boolean =>
   runningOrder(view, stackOf(spec)).get(spec?.annotations?.name ?? '')?.isWorker ?? false
 
@@ -57,7 +57,7 @@ export function canReportEnd(view: Pick<View, 'get'>, { nodeId }: Task): boolean
 }
 
 /**
- * Returns those of an operation's tasks whose stop is due. In a project, the workers and one-off tasks stop first, and
+ * Returns those of an operation's tasks whose stop is due. In a project, background services and one-off tasks stop first, and
  * then each service after those that use it. A task on a node that does not answer delays no other.
  *
  * @param tasks all tasks that the operation stops, and that have not ended

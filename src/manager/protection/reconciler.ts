@@ -10,7 +10,7 @@ import { protectionContext, protectionToStore } from './condition.js'
 const POLL_MS = 2000
 const KINDS: readonly StoreEvent['kind'][] = ['volume', 'node', 'cluster', 'backupJob']
 
-/** Stores the condition of each volume on the leader, and drops the former copies that are gone. */
+/** Stores the condition of each volume on the leader, and drops the retired copies that are gone. */
 export class ProtectionReconciler {
   readonly #loop: WorkLoop
   #timer: Timer | null = null

@@ -1,4 +1,5 @@
-// Whether the responses of a release show that it fails (docs/reference/release-errors.md). Pure.
+// Whether the responses of an update show that it fails (docs/reference/release-errors.md). Pure.
+// As in the problem `release_failing`, a release here is the tasks of one update, and not a version of the application.
 import type { ResponseCounts } from '#proto'
 import {
   type Counts,

@@ -1,4 +1,4 @@
-// Outages that explain errors, so that those say nothing about a release. Pure.
+// Outages that explain errors, so that those say nothing about an update. Pure.
 import { type Service, type Task, TaskState } from '#proto'
 import {
   clusterMs,

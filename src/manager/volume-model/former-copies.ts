@@ -24,7 +24,7 @@ export interface Replacement {
   readonly time: Timestamp
 }
 
-/** A former copy as its node reports it. */
+/** A retired copy as its node reports it. */
 export interface ReportedFormerCopy extends NodeCopy {
   readonly former: FormerCopy
 }
@@ -48,7 +48,7 @@ export function withFormerCopy(
   return { ...volume, formerCopies: [...volume.formerCopies, former].slice(-FORMER_COPIES_MAX) }
 }
 
-/** Adds a member's directory in its group's current copy to its former copies. The group's home retires that directory. */
+/** Adds a member's directory in its group's current copy to its retired copies. The group's home retires that directory. */
 export function withFormerMembership(
   index: VolumeIndex,
   member: Volume,
@@ -72,7 +72,7 @@ function failureTime({ view }: VolumeIndex, { home, protection }: Volume, now: T
     .reduce((a, b) => (clusterMs(b) < clusterMs(a) ? b : a), now)
 }
 
-/** The stored former copies without those that their nodes no longer have, or whose nodes were removed. */
+/** The stored retired copies without those that their nodes no longer have, or whose nodes were removed. */
 export const remainingFormerCopies = ({ view }: VolumeIndex, volume: Volume): FormerCopy[] =>
   volume.formerCopies.filter(({ nodeId, generation, copyId }) => {
     const node = view.get('node', nodeId)
@@ -88,7 +88,7 @@ const isFormer = (volume: Volume, { volumeId, generation, state }: VolumeCopy): 
   (generation < volume.generation || isMember(volume)) &&
   (state === CopyState.COPY_ACTIVE || state === CopyState.COPY_RETIRED)
 
-/** The former copies that nodes report, the latest first. */
+/** The retired copies that nodes report, the latest first. */
 export const formerCopies = (index: VolumeIndex, volume: Volume): ReportedFormerCopy[] =>
   (index.allCopies.get(volumeName(volume)) ?? [])
     .filter(({ copy }) => isFormer(volume, copy))

@@ -55,7 +55,7 @@ export function withNewCopy(
     state: VolumeState.VOLUME_PENDING,
     move: null,
     isFromBackup: false,
-    // The former copy may have handled them, and then let the deploy's tasks start.
+    // The replaced copy may have handled them, and then let the deploy's tasks start.
     pointRequests: [],
   }
 }

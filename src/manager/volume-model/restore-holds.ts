@@ -18,12 +18,12 @@ export const appliedRestores = (view: ReadView, stack: string): RequestedRestore
     return volume !== null && hasDataOf(volume, restore)
   })
 
-/** Identifies a service in its present version, so that an update ends its hold. */
+/** Identifies a service in its present version, so that an update lets it start. */
 export const heldServiceKey = ({ id, specVersion }: Pick<Service, 'id' | 'specVersion'>): string =>
   `${id}/${specVersion?.index ?? 0}`
 
 /**
- * Returns the tasks of held services that still run from before the restore. One that does not mount the volume would reach
+ * Returns the tasks of the waiting services that still run from before the restore. One that does not mount the volume would reach
  * its data over the network. A task on a lost node cannot report its end, and is left out.
  */
 export const tasksBeforeRestore = (view: ReadView, stack: string): Task[] =>

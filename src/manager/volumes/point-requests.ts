@@ -65,7 +65,7 @@ export function requestPoints(tx: Transaction, { specs, ...change }: StackChange
 
 /**
  * Requests a point of each of a project's volumes before a one-off container starts. They are due at once, since the container
- * can also change data over the network. An older home is not asked: it would count the point as a deploy's.
+ * can also change data over the network.
  */
 export function requestPointsForRun(tx: Transaction, { id, stack }: Pick<RestorePointRequest, 'id' | 'stack'>): void {
   if (!mayNeedPoints(tx, [])) return
@@ -84,7 +84,7 @@ export function requestPointsForRun(tx: Transaction, { id, stack }: Pick<Restore
 
 /**
  * Makes the stack's requests due unless all these services start their tasks on its one volume. Other tasks, such as a
- * migration job, can change the data over the network, so the scheduler holds them until the point exists.
+ * migration job, can change the data over the network, so they stay pending until the point exists.
  */
 export function requirePointsBefore(tx: Transaction, stack: string, specs: readonly ServiceSpec[]): void {
   const volumes = tx

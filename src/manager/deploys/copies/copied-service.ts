@@ -66,7 +66,7 @@ export const driverKindOf = ({ volumeDriver }: Mount): string =>
   volumeDriver ? volumeDriverKind(volumeDriver.name, volumeDriver.options) : ''
 
 /**
- * Whether a mount holds data of the project that tasks write. An anonymous volume does not, since each task gets a new
+ * Whether a mount has data of the project that tasks write. An anonymous volume does not, since each task gets a new
  * one.
  */
 function isWrittenData(mount: Mount): boolean {

@@ -14,7 +14,7 @@ import { specsOf } from '../stacks/revisions.js'
 import { nameOf, runningDeployment, writeEach } from '../stacks/steps.js'
 import { interrupt } from './end.js'
 
-/** The pause between two steps, in which nodes report what they have done, in ms. */
+/** The pause between two removals, in which nodes report what they have done, in ms. */
 const STEP_INTERVAL_MS = 250
 /** How long a node may take to delete a volume, in ms. */
 const DELETE_TIMEOUT_MS = 10 * 60_000
@@ -22,7 +22,7 @@ const ERROR_LENGTH_MAX = 500
 
 type Modules = DeploymentModules & NodeModules
 
-/** Does the next step for a copy that is being cleared or removed. What keeps it from going on is stored, and thrown. */
+/** Removes the next part of a copy that is being cleared or removed. What keeps it from going on is stored, and thrown. */
 export async function advanceRemoval(modules: Modules, stack: string, signal: AbortSignal): Promise<void> {
   const { store, clock } = modules
   const storeError = async (error: string): Promise<void> => {

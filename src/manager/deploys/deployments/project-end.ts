@@ -83,7 +83,7 @@ const revertedImportLine = ({ path, hostname, volume }: PlannedImport): string =
   `\n${path} on ${hostname} is as it was before the deploy. What the new tasks have written is in volume ${volume}`
 
 /**
- * Stores the project's manifest when a deployment ends. A deploy without a manifest, as by an earlier release or by
+ * Stores the project's manifest when a deployment ends. A deploy without a manifest, as by an earlier version or by
  * `stack deploy`, leaves none: the last one would be wrong.
  */
 function recordManifest(

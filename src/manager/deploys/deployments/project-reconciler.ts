@@ -29,7 +29,7 @@ export class ProjectReconciler {
   readonly #loop: WorkLoop
   readonly #jobs: BackgroundJobs
   #timer: Timer | null = null
-  /** Whether the state may have revisions of earlier releases: after an election, and after it was replaced. */
+  /** Whether the state may have revisions from earlier versions: after an election, and after it was replaced. */
   #needsMigration = true
 
   constructor(private readonly modules: ProjectModules) {

@@ -44,7 +44,7 @@ export async function check(modules: ProjectModules, deployment: Deployment, sig
   }))
 }
 
-/** Runs the first step of the phase "stop", in which production is not changed. */
+/** Runs the first part of the phase "stop", in which production is not changed. */
 export async function prepareStop(modules: ProjectModules, deployment: Deployment, signal: AbortSignal): Promise<void> {
   const { id, stack } = deployment
   const state = PhaseState.PHASE_RUNNING

@@ -31,7 +31,7 @@ export const updateIfUnchanged = (
     if (isUnchanged(tx, deployment)) write(tx)
   })
 
-/** Stores one step of a phase, unless the phase has ended. */
+/** Stores the progress of a phase, unless the phase has ended. */
 export function updatePhase(
   modules: DeploymentModules,
   id: string,

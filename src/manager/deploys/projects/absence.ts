@@ -132,7 +132,7 @@ function missingFiles(
 ): { readonly path: string; readonly cause: string }[] {
   const last = record!.manifest!
   const missing = (path: string, cause = `the last deploy has read ${path}, and this one has not`) => ({ path, cause })
-  // Only the record of an earlier release has no files. Its settings of a group can only be from x-shoal.
+  // Only the record of an earlier version has no files. Its settings of a group can only be from x-shoal.
   if (last.files.length === 0)
     return manifest.shoalFile === '' &&
       manifest.settings === '' &&

@@ -45,7 +45,7 @@ export function authorizeConversions(view: ReadView, caller: Caller | null, all:
   }
 }
 
-/** Begins all conversions, and waits for them. The scheduler holds the tasks that they stop. */
+/** Begins all conversions, and waits for them. The tasks that they stop stay pending. */
 export function advanceConversions({ tx, deployment, caller, newId }: PhaseContext): PhaseStep {
   const conversions = deployment.project!.conversions.map((conversion) =>
     conversion.moveId ? conversion : begin(tx, conversion, { caller, newId, deployment }),

@@ -25,7 +25,7 @@ interface Attempt {
 }
 
 /**
- * Stops the tasks that mount the paths, and copies the paths. The scheduler holds the new tasks.
+ * Stops the tasks that mount the paths, and copies the paths. The new tasks stay pending.
  *
  * @throws conflict if the phase has failed; any other error if it should be repeated
  */

@@ -38,7 +38,7 @@ export function planFiles(context: PlanContext, local: CheckoutFiles): PlannedPa
   const mount = mounted.find(({ source }) => source === last?.version) ?? mounted[0]
   const deployed = mount?.source ?? StoredVersions.find((version) => version === last?.version) ?? ''
   const same = SameVersions.find((version) => version === deployed) ?? SameVersions[0] ?? ''
-  // The record of an earlier release has no sizes.
+  // The record of an earlier version has no sizes.
   const sent = last?.version === deployed && last.digest ? last : ProjectPath.create({ fileCount: 1 })
   const isOwn = isSender(checkout, Path, sent)
   const absence =
@@ -132,7 +132,7 @@ const localDigest = ({ Digest, Fingerprint, Permissions, SizeBytes }: CheckoutSo
 
 /**
  * Plans a writable path whose home is unavailable. A path that has not changed since the last deploy is kept, so that
- * it does not hold up the other services. @throws `error` for any other path
+ * it does not delay the other services. @throws `error` for any other path
  */
 function withoutHome(context: PlanContext, { local, steps }: SourceRequest, error: ShoalError): SourcePlan {
   const last = lastPath(context, local.Volume)

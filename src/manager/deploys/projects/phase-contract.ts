@@ -13,7 +13,7 @@ export interface PhaseContext {
   readonly newId: () => string
 }
 
-/** The state of a phase after one step. */
+/** The state of a phase after one call of its function. */
 export interface PhaseStep extends Pick<DeploymentPhase, 'state' | 'message'> {
   readonly project?: Partial<ProjectDeployment>
 }

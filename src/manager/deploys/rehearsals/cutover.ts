@@ -243,7 +243,10 @@ function awaitStandbys(tx: Transaction, deployment: Deployment, elapsedMs: numbe
   return withState(tx, next, CutoverState.CUTOVER_RELEASED)
 }
 
-/** The former standby has the data from before the update or from after it. The revision has just started on the first, and run on the second. */
+/**
+ * Begins the update again after a failover. The new home may have the data from before the update or from after it, and the
+ * new revision has already started on both.
+ */
 function repeat(tx: Transaction, deployment: Deployment, id: string): Deployment {
   if (stepsToRepeat(tx, deployment).length > 0) return deployment
   const message = "The stack's data has failed over, so the update runs again"

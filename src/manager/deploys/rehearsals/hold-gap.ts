@@ -7,7 +7,7 @@ import { holdLabelOf, usesGateway } from '../../objects/index.js'
 
 /** A proposed hold is this multiple of the start, since production also has to stop and to take a restore point. */
 const PROPOSAL_FACTOR = 1.5
-/** A proposed hold is a whole number of these steps, in ms. */
+/** A proposed hold is a multiple of this, in ms. */
 const PROPOSAL_STEP_MS = 10_000
 
 /** Returns a gap if a start of `startMs` is longer than the shortest hold of the services. A hold that is turned off does not count. */

@@ -112,7 +112,7 @@ function* networkPeers(view: ReadView, stack: string, ids: readonly string[]): I
     }
 }
 
-/** The services of other stacks that use the volumes. A cutover never stops them, but it holds the next run of a job. */
+/** The services of other stacks that use the volumes. A cutover never stops them, but a job's next run stays pending. */
 function* volumePeers(view: ReadView, stack: string, volumes: readonly Volume[]): Iterable<string> {
   const index = new VolumeIndex(view)
   for (const volume of volumes) {

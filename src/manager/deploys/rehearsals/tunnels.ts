@@ -27,7 +27,7 @@ export interface TunnelInput {
 
 type TunnelPlan = Pick<Rehearsal, 'deferredServices' | 'outboundServices'> & { readonly warnings: PlanWarning[] }
 
-/** Returns the services that start only at the release, and those through which clients may still write, with a warning. */
+/** Returns the services that start only when the stack opens, and those through which clients may still write, with a warning. */
 export function planTunnels(input: TunnelInput): TunnelPlan {
   const { connections, specs, hasSetting } = input
   const connected = specs.filter((spec) => [...connections.outbound, ...connections.unknown].includes(nameOf(spec)))

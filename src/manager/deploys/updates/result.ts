@@ -19,7 +19,7 @@ export const withoutTurn = (state: ImageUpdates, nowMs: number): ImageUpdates =>
 
 /**
  * Stores and announces the result of a deployment that has ended. Returns false if it is no scheduled update. `dataAdvice` returns
- * the step that restores the data from before it, if there is one.
+ * the remedy that restores the data from before it, if there is one.
  */
 export function endImageUpdate(tx: Transaction, deployment: Deployment, dataAdvice: () => RemedyStep | null): boolean {
   const { id, stack, error, rollbackError, project, meta } = deployment
