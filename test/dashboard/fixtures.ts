@@ -287,7 +287,15 @@ const shopEngine = (): Record<string, unknown> => ({
         ...{ Home: { NodeID: 'w1', Hostname: 'w1' }, Move: null, LastMove: null },
         Labels: { 'shoal.restore-points': '7d' },
         Copies: [{ NodeID: 'w2', Hostname: 'w2', State: 'retired' }],
-        Standby: { NodeID: 'm1', Hostname: 'm1', State: 'ready', AgeSeconds: 6.2, Armed: true, Error: '' },
+        Standby: {
+          NodeID: 'm1',
+          Hostname: 'm1',
+          State: 'ready',
+          AgeSeconds: 6.2,
+          Armed: true,
+          Error: '',
+          Lossless: true,
+        },
         LastFailover: { Time: timestamp(300), From: 'w2', To: 'w1', MaxLossSeconds: 23, Automatic: true },
         Protection: {
           Condition: 'protected',
@@ -312,7 +320,16 @@ const shopEngine = (): Record<string, unknown> => ({
             FileSystem: { Size: 40 * 2 ** 30, Used: 37 * 2 ** 30, Available: 3 * 2 ** 30 },
           },
         ],
-        Standby: { NodeID: 'w1', Hostname: 'w1', State: 'behind', AgeSeconds: 148, Armed: true, Error: '' },
+        Standby: {
+          NodeID: 'w1',
+          Hostname: 'w1',
+          State: 'behind',
+          AgeSeconds: 148,
+          Armed: true,
+          Error: '',
+          Lossless: false,
+          LosslessError: 'writes do not wait for it',
+        },
         Protection: {
           ...{ Condition: 'manual', Since: timestamp(100), Lost: true },
           Reason:

@@ -575,12 +575,15 @@ pageTest(
   async (t, { tab, page }) => {
     await tab.show('volumes', '[aria-label="Volumes"]')
     const table = await page.locator('[aria-label="Volumes"]').innerText()
-    t.regex(table, /w1\s+Retired copy on w2\s+m1\s+Ready\s+7s behind, automatic failover is armed/)
+    t.regex(table, /w1\s+Retired copy on w2\s+m1\s+Ready\s+7s behind, automatic failover is armed\s+lossless/)
     t.regex(table, /Failed over from w2 .*: at most 23s of writes were lost/)
     const row = page.locator('tbody tr', { hasText: 'tracker_data.group' })
     const text = await row.innerText()
     t.regex(text, /tracker_attachments\s+tracker_database\s+Manual.*further behind.*92%\s+37 GiB of 40 GiB/s)
-    t.regex(text, /2m28s behind, no automatic failover\s+tracker_postgres\s+tracker_web/)
+    t.regex(
+      text,
+      /2m28s behind, no automatic failover\s+not lossless: writes do not wait for it\s+tracker_postgres\s+tracker_web/,
+    )
     for (const name of await page.locator('[aria-label="Volumes"] :is(.name, .volume-name)').all())
       t.true((await name.boundingBox())!.height < 30, await name.innerText())
   },
