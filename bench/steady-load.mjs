@@ -1,7 +1,7 @@
-// npm run bench -- steady-load [--gb 11] [--rate 100] [--interval 10] [--seconds 240] [--grow GIB] [--dir DIR] [prepare|measure]: pgbench at a fixed
-// rate on a volume of three times its data, which is aged as by a week of that rate, with a standby and restore points.
+// npm run bench -- steady-load [--gb 11] [--rate 100] [--barriers] [--seconds 240] [--grow GIB] [--skip-baseline] [--dir DIR] [prepare|measure]:
+// pgbench at a fixed rate on a volume of three times its data, which is aged as by a week of that rate, with a standby and restore points.
 // The baseline is the same load on a copy in a plain directory. Each slow period is listed with its causes. With
-// --interval 0, each snapshot follows the last at once. `prepare` needs no idle machine, and leaves the images in --dir for `measure`,
+// --barriers, each commit requests a snapshot, as a write through a gateway does. `prepare` needs no idle machine, and leaves the images in --dir for `measure`,
 // which may have another --rate, and first adds --grow to the size. Needs Debian's postgresql, and 8 times the data in free space.
 import { existsSync, statfsSync } from 'node:fs'
 import { loadavg } from 'node:os'
@@ -12,6 +12,8 @@ import { pointIntervalMs } from '../build/src/common/rules/restore-points.js'
 import { fail } from '../scripts/options.mjs'
 import { percentile } from './lib.mjs'
 import { Aging, dataBytesOf, describeSpace, HOUR_MS } from './volume/aging.mjs'
+import { Barriers } from './volume/barriers.mjs'
+import { diskWritesOf } from './volume/disk-writes.mjs'
 import { Postgres } from './volume/postgres.mjs'
 import { PostgresVolume } from './volume/postgres-volume.mjs'
 import { Protection, RETENTION_MS } from './volume/protection.mjs'
@@ -23,13 +25,14 @@ const { values, positionals } = parseArgs({
   options: {
     gb: number(11),
     rate: number(100),
-    interval: number(10),
+    barriers: { type: 'boolean' },
+    'skip-baseline': { type: 'boolean' },
     seconds: number(240),
     grow: number(0),
     dir: { type: 'string' },
   },
 })
-const [gb, rate, interval, seconds] = [values.gb, values.rate, values.interval, values.seconds].map(Number)
+const [gb, rate, seconds] = [values.gb, values.rate, values.seconds].map(Number)
 const [step] = positionals
 if (step && !['prepare', 'measure'].includes(step)) fail(`no step "${step}": prepare, measure`)
 if (Boolean(step) !== Boolean(values.dir)) fail('give both a step and --dir, or neither')
@@ -42,6 +45,8 @@ const POINTS_MS = 3 * HOUR_MS
 const WARM_UP_SECONDS = Math.ceil(seconds / 8)
 /** As in the daemon. */
 const BALANCE_CHECK_MS = 5000
+/** The standby's interval that `shoal protect` sets. */
+const INTERVAL_MS = 10_000
 const SAMPLE_MS = 100
 
 const volume = step ? new PostgresVolume(values.dir) : PostgresVolume.temporary('/var/tmp')
@@ -99,6 +104,7 @@ async function runLoad() {
   const { signal } = abort
   const warmMs = Date.now() + WARM_UP_SECONDS * 1000
   const snapshots = []
+  const barriers = new Barriers()
   const timeline = new Timeline()
   protection.traceIn(timeline)
   let parentMs = Date.now()
@@ -106,7 +112,8 @@ async function runLoad() {
   const sendSnapshot = async () => {
     const requestedMs = Date.now()
     const storedMs = await protection.sendSnapshot()
-    if (requestedMs + storedMs >= warmMs) snapshots.push({ storedMs, ageMs: requestedMs + storedMs - parentMs })
+    if (requestedMs + storedMs >= warmMs)
+      snapshots.push({ requestedMs, storedMs, ageMs: requestedMs + storedMs - parentMs })
     parentMs = requestedMs
   }
   const checkSpace = async () => {
@@ -118,10 +125,12 @@ async function runLoad() {
     protection.skipTo((protection.points().at(-1)?.createdMs ?? 0) + pointIntervalMs(RETENTION_MS))
     await repeat(pointIntervalMs(RETENTION_MS), signal, () => protection.takePoint())
   }
+  const diskWrites = () => [volume.home, volume.standby].map(diskWritesOf)
+  const writesWhenWarm = sleep(1000 * WARM_UP_SECONDS).then(diskWrites)
   const results = await Promise.allSettled(
     [
-      volume.server.latencies(rate, WARM_UP_SECONDS + seconds),
-      repeat(interval * 1000, signal, sendSnapshot),
+      volume.server.latencies(rate, WARM_UP_SECONDS + seconds, barriers.onCommit),
+      values.barriers ? barriers.run(sendSnapshot, signal) : repeat(INTERVAL_MS, signal, sendSnapshot),
       repeat(BALANCE_CHECK_MS, signal, () => protection.balance()),
       repeat(1000, signal, checkSpace),
       repeat(SAMPLE_MS, signal, () => timeline.sampleWaits(volume.cgroup)),
@@ -130,7 +139,20 @@ async function runLoad() {
   )
   for (const { reason } of results) if (reason) throw reason
   const transactions = results[0].value.filter(({ endMs }) => endMs >= warmMs)
-  return { transactions, slowPeriods: timeline.describe(transactions, warmMs), snapshots, usedPercentMax }
+  const waitsMs = barriers.waits.filter(({ committedMs }) => committedMs >= warmMs).map(({ waitMs }) => waitMs)
+  const before = await writesWhenWarm
+  const writes = diskWrites().map(({ bytes, commits }, i) => ({
+    bytes: bytes - before[i].bytes,
+    commits: commits - before[i].commits,
+  }))
+  const slowPeriods = timeline.describe(transactions, warmMs)
+  for (const { requestedMs, storedMs } of snapshots.filter(({ storedMs }) => values.barriers && storedMs > 1000)) {
+    const work = timeline.describeWork(requestedMs, requestedMs + storedMs)
+    slowPeriods.push(
+      `${((requestedMs - warmMs) / 1000).toFixed(1)} s: a snapshot of ${Math.round(storedMs)} ms; ${work}`,
+    )
+  }
+  return { transactions, slowPeriods, snapshots, waitsMs, writes, usedPercentMax, work: timeline.totals(warmMs) }
 }
 
 function describeTimes(valuesMs) {
@@ -157,7 +179,7 @@ async function measure() {
   // With the default of 5 minutes, the run would have no checkpoint.
   await volume.sh(`echo checkpoint_timeout=2min >>${volume.server.data}/postgresql.conf`)
   log(`${rate} transactions a second for ${seconds} s, after a warm-up of ${WARM_UP_SECONDS} s`)
-  log(`plain directory: ${describeTransactions(await runBaseline())}`)
+  if (!values['skip-baseline']) log(`plain directory: ${describeTransactions(await runBaseline())}`)
   if (values.grow > 0)
     for (const image of [volume.home, volume.standby])
       await image.grow((await image.fileBytes()) + values.grow * 2 ** 30)
@@ -167,11 +189,20 @@ async function measure() {
   await volume.server.start()
   await protection.sendSnapshot()
   Object.assign(protection, { deletions: 0, timeFactor: 1 })
-  const { transactions, slowPeriods, snapshots, usedPercentMax } = await runLoad()
+  const { transactions, slowPeriods, snapshots, waitsMs, writes, usedPercentMax, work } = await runLoad()
   for (const line of slowPeriods) console.log(`        slow at ${line}`)
   log(`protected volume: ${describeTransactions(transactions)}`)
   log(`the home's metadata: ${await describeMetadata(volume.home)}`)
   log(`from asking for a snapshot until it is stored: ${describeTimes(snapshots.map(({ storedMs }) => storedMs))}`)
+  const perSnapshot = (amount) => (amount / snapshots.length).toFixed(1)
+  log(`ms for each snapshot: ${work.map(([name, ms]) => `${name} ${perSnapshot(ms)}`).join(', ')}`)
+  if (values.barriers) log(`the wait for the standby: ${describeTimes(waitsMs)}`)
+  for (const [i, { bytes, commits }] of writes.entries()) {
+    const megabytes = (bytes / 1e6 / seconds).toFixed(2)
+    log(
+      `written on the ${['home', 'standby'][i]}: ${megabytes} MB/s, in ${perSnapshot(commits)} commits for each snapshot`,
+    )
+  }
   log(`the standby's greatest age: ${(Math.max(...snapshots.map(({ ageMs }) => ageMs)) / 1000).toFixed(1)} s`)
   log(`home: ${await describeSpace(protection)}`)
   log(`at most ${Math.round(usedPercentMax)} % were used; ${protection.deletions} deletions for space`)

@@ -1,6 +1,7 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 
 const PROGRAMS = `/usr/lib/postgresql/${readdirSync('/usr/lib/postgresql').at(-1)}/bin`
@@ -53,8 +54,18 @@ export class Postgres {
   }
 
   /** Runs four clients at a fixed rate. Returns each transaction's end, and its latency from the time when it was due. */
-  async latencies(rate, seconds) {
-    await this.pgbench(`-n -c 4 -R ${rate} -T ${seconds} --log --log-prefix latencies`)
+  async latencies(rate, seconds, onCommit = () => {}) {
+    const script = await shell(this.root, `${PROGRAMS}/pgbench --show-script tpcb-like 2>&1`)
+    writeFileSync(`${this.root}/script.sql`, `${script}DO $$BEGIN RAISE NOTICE 'committed'; END$$;\n`)
+    const scale = (await this.sql('select count(*) from pgbench_branches')).trim()
+    const flags = `-n -c 4 -f script.sql -s ${scale} -R ${rate} -T ${seconds} --log --log-prefix latencies`
+    const command = `exec ${this.#client(`pgbench ${flags}`)}`
+    const clients = spawn('sh', ['-c', command], { cwd: this.root, stdio: ['ignore', 'ignore', 'pipe'] })
+    createInterface(clients.stderr).on('line', (line) =>
+      line.endsWith(' committed') ? onCommit() : console.error(line),
+    )
+    const [status] = await once(clients, 'close')
+    if (status !== 0) throw new Error(`pgbench has exited with status ${status}`)
     const log = `${this.root}/${readdirSync(this.root).find((name) => name.startsWith('latencies'))}`
     const lines = readFileSync(log, 'utf8').trim().split('\n')
     rmSync(log)

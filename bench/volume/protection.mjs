@@ -27,6 +27,8 @@ export class Protection {
   #locks = new KeyedMutex()
   #balancer = new Balancer()
   #statuses = new Map()
+  #takenMs = -Infinity
+  #pruned = Promise.resolve()
   #reclaimed = Promise.resolve()
   #points
   #monitor
@@ -42,6 +44,8 @@ export class Protection {
     const writersOf = () => withWriters
     const [locks, operations] = [this.#locks, new FileOperations(() => [])]
     const points = new LocalVolumePoints({ clock, root, tool: home.tool, locks, records, operations, writersOf })
+    // The ages of points follow the skipped time, and not `timeFactor`.
+    points.now = () => Math.floor(this.nowMs())
     const reclaim = points.reclaim.bind(points)
     points.reclaim = (name) => (this.#reclaimed = reclaim(name))
     this.#points = points
@@ -57,6 +61,8 @@ export class Protection {
     timeline.trace(home, 'flush', 'flush')
     timeline.trace(this.volume, 'freeze', 'freeze')
     timeline.trace(this.standby, 'receive', 'transfer')
+    timeline.trace(standby, 'flush', "the standby's flush")
+    timeline.trace(this.standby, 'mark', "the standby's mark")
     timeline.trace(this.#points, 'take', 'new restore point')
     timeline.trace(this.#points, 'remove', 'deletion of restore points')
     timeline.trace(this.#points, 'reclaim', 'deletion of restore points')
@@ -150,18 +156,25 @@ export class Protection {
     const requestedMs = performance.now()
     const id = newObjectId()
     const { id: parentId } = await this.standby.readMark()
-    await this.#locks.run(this.#name, () => this.home.take(id, this.volume.withWriters))
+    await this.#pruned
+    await this.#locks.run(this.#name, () =>
+      this.home.take(id, this.volume.withWriters, performance.now() - this.#takenMs),
+    )
+    this.#takenMs = performance.now()
     // The daemon begins a send between two relocations.
     await this.#balancer.exclusively(this.volume.home, async () => {})
     const stream = isUnchanged ? this.#sendWithoutData(id, parentId) : this.home.send({ id, parentId })
     await this.standby.receive({ id, sealedBy: '' }, stream)
     const storedMs = performance.now() - requestedMs
-    await Promise.all([this.standby.prune(id), this.home.prune(id)])
+    await this.standby.prune(id)
+    // The home does this after the standby's acknowledgement.
+    this.#pruned = this.home.prune(id).then(() => this.volume.home.beginDeletions())
     return storedMs
   }
 
   async stop() {
     this.#monitor.stop()
+    await this.#pruned
     await this.#points.load(this.#name)
     await this.#reclaimed
     await this.#points.reclaim(this.#name)

@@ -47,14 +47,23 @@ export class Timeline {
     for (const name of found) if (name) this.#waits.push({ name, timeMs: Date.now() })
   }
 
+  /** Returns the time that each kind of event has taken since `startMs`. */
+  totals(startMs) {
+    return sums(this.#events, ({ beginMs, endMs }) => Math.min(endMs, Date.now()) - Math.max(beginMs, startMs))
+  }
+
+  describeWork(beginMs, endMs) {
+    const events = sums(this.#events, (e) => Math.min(endMs, e.endMs) - Math.max(beginMs, e.beginMs))
+    return `during ${events.map(([name, ms]) => `${name} (${Math.round(ms)} ms)`).join(', ') || "none of the daemon's work"}`
+  }
+
   /** Returns one line for each slow period, with its time since `startMs`. */
   describe(transactions, startMs) {
     return slowPeriods(transactions).map(({ beginMs, endMs, count, slowestMs }) => {
-      const events = sums(this.#events, (e) => Math.min(endMs, e.endMs) - Math.max(beginMs, e.beginMs))
       const waits = sums(this.#waits, ({ timeMs }) => Number(timeMs >= beginMs && timeMs <= endMs))
       return [
         `${((beginMs - startMs) / 1000).toFixed(1)} s: ${count} transactions, up to ${Math.round(slowestMs)} ms`,
-        `during ${events.map(([name, ms]) => `${name} (${Math.round(ms)} ms)`).join(', ') || "none of the daemon's work"}`,
+        this.describeWork(beginMs, endMs),
         ...(waits.length > 0 ? [`blocked on ${waits.map(([name, n]) => `${name} (${n} samples)`).join(', ')}`] : []),
       ].join('; ')
     })
