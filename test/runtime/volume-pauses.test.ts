@@ -1,8 +1,15 @@
 import test from 'ava'
 import { PauseHistory } from '../../src/runtime/volume/pause-history.js'
-import { needsAnotherFlush } from '../../src/runtime/volume/volume-image.js'
+import { needsAnotherFlush, needsFlush } from '../../src/runtime/volume/volume-image.js'
 
 const MINUTE_MS = 60_000
+
+test('a flush is left out only soon after a snapshot, with little to write and to free', (t) => {
+  const small = { sinceSnapshotMs: 300, deletionMs: 20, unwrittenBytes: 100_000 }
+  t.false(needsFlush(small))
+  for (const large of [{ sinceSnapshotMs: Infinity }, { deletionMs: 500 }, { unwrittenBytes: 50_000_000 }])
+    t.true(needsFlush({ ...small, ...large }), JSON.stringify(large))
+})
 
 test('a flush is repeated while it is long and gets shorter, within a limit of time and of repetitions', (t) => {
   const cases: [number[], boolean][] = [

@@ -2,13 +2,16 @@
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { systemClock as clock, newObjectId, nullLogger, systemRng } from '../../src/common/index.js'
 import { discardUnflushedWrites, mountDisk, unmountDisk } from '../../src/lab/host-disk.js'
 import { unmountBelow } from '../../src/lab/kernel.js'
 import type { LabHost } from '../../src/lab/plan.js'
 import { createVolumeService, type VolumeService } from '../../src/runtime/index.js'
+import { LayerTool } from '../../src/runtime/snapshot/layer-tool.js'
+import { ImageSnapshots } from '../../src/runtime/volume/image-snapshots.js'
+import { VolumeImage } from '../../src/runtime/volume/volume-image.js'
 import { requireBtrfs } from '../support/btrfs.js'
 import { requireRoot } from '../support/root.js'
 import { LAYER_TOOL } from './image-kit.js'
@@ -89,6 +92,23 @@ test.serial('an acknowledged snapshot survives a power failure of the standby', 
   t.is(rebooted.copies.snapshots.newest(COPY)?.id, id)
   await rebooted.copies.activate(COPY, IDENTITY)
   t.true(readFileSync(fileOn(rebooted)).equals(data))
+})
+
+test.serial('a snapshot soon after another takes one commit, and has the unflushed writes', async (t) => {
+  const { home } = await setUp(t)
+  const image = new VolumeImage(dirname(home.copies.get('db')!.mountpoint), new LayerTool(LAYER_TOOL))
+  const take = async (text: string, sinceSnapshotMs: number): Promise<number> => {
+    writeFileSync(fileOn(home), text)
+    const id = newObjectId()
+    await new ImageSnapshots(image).take(id, (_device, snapshot) => snapshot([]), sinceSnapshotMs)
+    const path = join(image.top, 'snapshots/standby', id)
+    t.is(readFileSync(join(path, '_data/file'), 'utf8'), text)
+    return Number(/Gen at creation:\s+(\d+)/.exec(String(execFileSync('btrfs', ['subvolume', 'show', path])))![1])
+  }
+  const generations = [await take('first', Infinity)]
+  for (const text of ['second', 'third', 'fourth']) generations.push(await take(text, 300))
+  // The kernel's periodic commit may fall between two of them.
+  t.is(Math.min(...generations.slice(1).map((generation, i) => generation - generations[i]!)), 1)
 })
 
 test.serial('a standby keeps its last snapshot when the next is broken or would lack data', async (t) => {

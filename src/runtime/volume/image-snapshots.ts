@@ -39,13 +39,16 @@ export class ImageSnapshots {
     return existsSync(this.#directory) ? readdir(this.#directory) : []
   }
 
-  async take(id: string, withWriters: WithWriters): Promise<void> {
+  /** @param sinceSnapshotMs the time since the end of the last call, if known */
+  async take(id: string, withWriters: WithWriters, sinceSnapshotMs?: number): Promise<void> {
     const path = this.#path(id)
     await mkdir(this.#directory, { recursive: true })
-    await this.image.snapshotTo(path, { isReadOnly: true, withWriters }).catch(async (caught: unknown) => {
-      await removeSubvolume(path)
-      throw caught
-    })
+    await this.image
+      .snapshotTo(path, { isReadOnly: true, withWriters, sinceSnapshotMs })
+      .catch(async (caught: unknown) => {
+        await removeSubvolume(path)
+        throw caught
+      })
   }
 
   async takeOfPoint(id: string, pointId: string): Promise<void> {
@@ -98,6 +101,8 @@ export class ImageSnapshots {
     }
     await requireData(this.#path(mark.id))
     await this.image.flush()
+    // Directly after a flush, this needs no commit.
+    await this.image.beginDeletions()
     await this.mark(mark)
   }
 
@@ -110,8 +115,11 @@ export class ImageSnapshots {
     return readMarkIn(this.image.top)
   }
 
-  async prune(keptId = ''): Promise<void> {
-    for (const id of await this.list()) if (id !== keptId) await removeSubvolume(join(this.#directory, id))
+  /** Returns whether it has deleted any. */
+  async prune(keptId = ''): Promise<boolean> {
+    const ids = (await this.list()).filter((id) => id !== keptId)
+    for (const id of ids) await removeSubvolume(join(this.#directory, id))
+    return ids.length > 0
   }
 
   /** Gives a standby's image the subvolume that containers mount. Any other image has it already. */

@@ -43,6 +43,8 @@ export interface SnapshotModules extends Pick<RuntimeModules, 'clock' | 'logger'
 /** A standby copy exists only once it has a complete snapshot, and keeps one from then on. */
 export class LocalVolumeSnapshots implements VolumeSnapshots {
   readonly #newest = new Map<string, StandbySnapshot>()
+  /** When the last snapshot was taken, by the volume's name. */
+  readonly #takenMs = new Map<string, number>()
 
   constructor(private readonly modules: SnapshotModules) {}
 
@@ -70,7 +72,10 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
       const snapshots = this.#ofVolume(name)
       const sealedBy = records.get(name)?.sealedBy ?? ''
       const mark = this.#markOf({ id, sealedBy, requestedMs: clock.monotonic(), requestedWallMs: clock.now() })
-      await (pointId === '' ? snapshots.take(id, writersOf(name)) : snapshots.takeOfPoint(id, pointId))
+      if (pointId === '') {
+        await snapshots.take(id, writersOf(name), clock.monotonic() - (this.#takenMs.get(name) ?? -Infinity))
+        this.#takenMs.set(name, clock.monotonic())
+      } else await snapshots.takeOfPoint(id, pointId)
       // If the move succeeds, this copy goes on as the standby.
       if (sealedBy !== '') await snapshots.mark(mark)
       return sealedBy
@@ -78,7 +83,12 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
   }
 
   prune(name: string, keptId?: string): Promise<void> {
-    return this.modules.locks.run(name, () => this.#ofVolume(name).prune(keptId))
+    if (!keptId) this.#takenMs.delete(name)
+    return this.modules.locks.run(name, async () => {
+      const snapshots = this.#ofVolume(name)
+      // The next snapshot would have to wait for that.
+      if ((await snapshots.prune(keptId)) && keptId) await snapshots.image.beginDeletions()
+    })
   }
 
   newest(copyId: string): StandbySnapshot | null {

@@ -17,7 +17,13 @@ import {
 import { volumeLoopDevices } from '../../common/mount-table.js'
 import { heldTree } from '../snapshot/detached-mount.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
-import { type Allocation, initialFileSystemBytes, readAllocation } from './allocation.js'
+import {
+  type Allocation,
+  allocationDirectory,
+  initialFileSystemBytes,
+  readAllocation,
+  readUnwrittenBytes,
+} from './allocation.js'
 import { canPreallocate, IMAGE_FILE, uncommittedBytes } from './host-space.js'
 import { hasProgram, run, startProgram } from './programs.js'
 
@@ -36,6 +42,8 @@ const SHORT_FLUSH_MS = 30
 const FLUSHES_MAX = 6
 const FLUSHING_MS_MAX = 5000
 const DELETION_WAIT_MS_MAX = 6000
+/** Within all these limits, a freeze is short without a flush before it. */
+const SMALL_CHANGES = { sinceSnapshotMs: 1000, deletionMs: 100, unwrittenBytes: 4 * MIB }
 
 /** Calls `snapshot` with the cgroup directories of the processes that write to the device. Both return the ms of the freeze. */
 export interface WithWriters {
@@ -43,6 +51,12 @@ export interface WithWriters {
   /** Set if no container uses the volume. Its tasks may be waiting for the snapshot, so nothing is done to shorten the freeze. */
   readonly isUnused?: boolean
 }
+
+/** Whether a flush would shorten the freeze. Write barriers request several snapshots a second, and each flush is another commit. */
+export const needsFlush = (changes: typeof SMALL_CHANGES): boolean =>
+  changes.sinceSnapshotMs > SMALL_CHANGES.sinceSnapshotMs ||
+  changes.deletionMs > SMALL_CHANGES.deletionMs ||
+  changes.unwrittenBytes > SMALL_CHANGES.unwrittenBytes
 
 /**
  * Whether another flush would shorten the freeze, which has to write what has become dirty during the last one.
@@ -301,13 +315,15 @@ export class VolumeImage {
    */
   async snapshotTo(
     path: string,
-    o: { readonly isReadOnly: boolean; readonly withWriters: WithWriters },
+    o: { readonly isReadOnly: boolean; readonly withWriters: WithWriters; readonly sinceSnapshotMs?: number },
   ): Promise<number> {
     const live = dirname(this.data)
     const [device = ''] = volumeLoopDevices([await realpath(this.top)])
     const args = ['--source', live, '--root', dirname(path), '--name', basename(path), '--timeout', `${FROZEN_MS_MAX}`]
     if (o.isReadOnly) args.push('--read-only')
-    await (o.withWriters.isUnused ? this.flush() : this.#prepareFreeze()).catch(throwSnapshotError)
+    await (o.withWriters.isUnused ? this.flush() : this.#prepareFreeze(device, o.sinceSnapshotMs)).catch(
+      throwSnapshotError,
+    )
     const pausedMs = await o
       .withWriters(device, async (cgroups) =>
         Number((await this.tool.run('snapshot', [...args, '--', ...cgroups])).pausedMs),
@@ -323,14 +339,21 @@ export class VolumeImage {
   }
 
   /** Does the work that a snapshot's commit would include, while the writers still run. */
-  async #prepareFreeze(): Promise<void> {
-    const flushesMs: number[] = []
-    let waitMs = DELETION_WAIT_MS_MAX
-    do {
+  async #prepareFreeze(device: string, sinceSnapshotMs = Number.POSITIVE_INFINITY): Promise<void> {
+    let deletionMs = await this.awaitDeletions(DELETION_WAIT_MS_MAX)
+    const counters = await allocationDirectory(device)
+    if (counters && !needsFlush({ sinceSnapshotMs, deletionMs, unwrittenBytes: readUnwrittenBytes(counters) })) return
+    const flushesMs = [await this.flush()]
+    while (needsAnotherFlush(flushesMs)) {
       // A restore point may have been deleted during the last flush.
-      if (waitMs > 0) waitMs -= await this.awaitDeletions(waitMs)
+      if (deletionMs < DELETION_WAIT_MS_MAX) deletionMs += await this.awaitDeletions(DELETION_WAIT_MS_MAX - deletionMs)
       flushesMs.push(await this.flush())
-    } while (needsAnotherFlush(flushesMs))
+    }
+  }
+
+  /** Has the kernel begin to free the deleted snapshots. By itself it does that every 30 s, for all at once, which delays the next commit. */
+  async beginDeletions(): Promise<void> {
+    await this.awaitDeletions(0)
   }
 
   /** Waits until the deleted snapshots are freed, or for `timeoutMs`. Returns how many ms it has taken. */
