@@ -4,6 +4,7 @@ import { LEASE_MS } from '../../common/rules/volume-failover.js'
 import {
   CLOCK_MARGIN_MS,
   LASTING_MS,
+  RETRY_PAUSE_FACTOR,
   SILENCE_MS,
   SILENT_GATEWAY_MS,
   UNATTENDED_WAIT_MAX_MS,
@@ -28,8 +29,8 @@ export class BarrierLedger {
   /** When the last waiver ended. */
   #waivedMs: number
   #waiver: { readonly beganMs: number; readonly retryMs: number } | null = null
-  /** The number of failed attempts, and the duration of the waivers that have ended, since the last long pause. */
-  #failures = 0
+  /** The number of waivers, and the duration of those that have ended, since the last long pause. */
+  #waivers = 0
   #waivedForMs = 0
 
   /** `id` is unique, so that the stamps of another ledger do not count. */
@@ -58,15 +59,16 @@ export class BarrierLedger {
   /** Begins a waiver. */
   waive(nowMs: number): void {
     if (this.#waiver) return
-    if (nowMs - this.#waivedMs > WAIVER_RESET_MS) this.#failures = this.#waivedForMs = 0
-    this.#waiver = { beganMs: nowMs, retryMs: this.#nextRetryMs(nowMs) }
+    if (nowMs - this.#waivedMs > WAIVER_RESET_MS) this.#waivers = this.#waivedForMs = 0
+    this.#waiver = { beganMs: nowMs, retryMs: nowMs + Math.min(WAIVER_MS.max, WAIVER_MS.min * 2 ** this.#waivers++) }
   }
 
   /** Ends a waiver if it is due, and the snapshot that has just been stored was quick enough for a barrier. */
   snapshotStored(requestedMs: number, nowMs: number): void {
     if (!this.#waiver || requestedMs < this.#waiver.retryMs) return
-    if (nowMs - requestedMs > WAIVE_AFTER_MS) {
-      this.#waiver = { ...this.#waiver, retryMs: this.#nextRetryMs(nowMs) }
+    const durationMs = nowMs - requestedMs
+    if (durationMs > WAIVE_AFTER_MS) {
+      this.#waiver = { ...this.#waiver, retryMs: nowMs + Math.min(WAIVER_MS.max, RETRY_PAUSE_FACTOR * durationMs) }
       return
     }
     this.#waivedForMs += nowMs - this.#waiver.beganMs
@@ -110,9 +112,5 @@ export class BarrierLedger {
 
   #heardMs(gatewayId: string): number {
     return this.#gateways.get(gatewayId)?.heardMs ?? NEVER
-  }
-
-  #nextRetryMs(nowMs: number): number {
-    return nowMs + Math.min(WAIVER_MS.max, WAIVER_MS.min * 2 ** this.#failures++)
   }
 }

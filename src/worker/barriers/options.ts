@@ -19,8 +19,10 @@ export const WAIT_MAX_MS = 25_000
 export const UNATTENDED_WAIT_MAX_MS = 5_000
 /** A standby answers no heartbeat while its knowledge of the lease is older, since it could waive nothing. */
 export const LEASE_STATUS_AGE_MAX_MS = 2_500
-/** How long a waiver lasts at least. That doubles with each further one, and while snapshots are slow. */
+/** How long a waiver lasts at least. That doubles with each further one. */
 export const WAIVER_MS = { min: 5_000, max: 60_000 } as const
+/** After a snapshot that was too slow to end a waiver, the next attempt waits this many times as long as it took. */
+export const RETRY_PAUSE_FACTOR = 4
 /** Waivers count as one problem until there has been none for this long. */
 export const WAIVER_RESET_MS = 10 * 60_000
 /** Waivers are a problem once they have lasted this long together. So is a gateway that is silent for this long. */

@@ -1,0 +1,25 @@
+import test from 'ava'
+import { BarrierLedger } from '../../../src/worker/barriers/ledger.js'
+
+/** Returns how long after `nowMs` the ledger next asks for a snapshot. */
+function pauseMs(ledger: BarrierLedger, nowMs: number): number {
+  let ms = 0
+  while (!ledger.needsSnapshot(0, nowMs + ms)) ms += 1000
+  return ms
+}
+
+test('each further waiver lasts twice as long, but slow snapshots delay only the next attempt', (t) => {
+  const ledger = new BarrierLedger('id', [], 0)
+  ledger.waive(0)
+  t.is(pauseMs(ledger, 0), 5000)
+  for (const requestedMs of [10_000, 30_000, 50_000]) {
+    ledger.snapshotStored(requestedMs, requestedMs + 3000)
+    t.deepEqual([ledger.isWaived, pauseMs(ledger, requestedMs + 3000)], [true, 12_000])
+  }
+  ledger.snapshotStored(70_000, 100_000)
+  t.is(pauseMs(ledger, 100_000), 60_000)
+  ledger.snapshotStored(160_000, 161_000)
+  t.false(ledger.isWaived)
+  ledger.waive(170_000)
+  t.is(pauseMs(ledger, 170_000), 10_000)
+})
