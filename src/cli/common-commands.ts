@@ -14,7 +14,7 @@ export const COMMON_COMMANDS: readonly CommonCommand[] = [
   {
     name: 'swarm create',
     summary: 'Install Shoal on hosts over SSH, and form a swarm',
-    examples: ['shoal swarm create --public-network root@192.0.2.11'],
+    examples: ['shoal swarm create root@192.0.2.11'],
     guide: 'install.md',
   },
   {
@@ -68,7 +68,7 @@ export const COMMON_COMMANDS: readonly CommonCommand[] = [
   {
     name: 'node add',
     summary: 'Add hosts to the swarm over SSH',
-    examples: ['shoal node add --public-network --role manager root@192.0.2.12 root@192.0.2.13'],
+    examples: ['shoal node add --role manager root@192.0.2.12 root@192.0.2.13'],
     guide: 'deploy.md',
   },
   {

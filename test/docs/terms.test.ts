@@ -12,17 +12,12 @@ const REPLACED: readonly (readonly [RegExp, string])[] = [
   [/\brequests\s+are\s+released\b/gi, 'the stack opens'],
 ]
 
-/** These pages describe the stored field `former_copies` by its name. */
-const EXEMPT = ['docs/formats.md', 'docs/internals/volumes.md']
-
 test('the pages use the terms of the glossary', (t) => {
-  const found = allPages()
-    .filter((page) => !EXEMPT.includes(page))
-    .flatMap((page) => {
-      const text = readFileSync(page, 'utf8')
-      return REPLACED.flatMap(([pattern, term]) =>
-        [...text.matchAll(pattern)].map(([words]) => `${page}: "${words}": write "${term}"`),
-      )
-    })
+  const found = allPages().flatMap((page) => {
+    const text = readFileSync(page, 'utf8')
+    return REPLACED.flatMap(([pattern, term]) =>
+      [...text.matchAll(pattern)].map(([words]) => `${page}: "${words}": write "${term}"`),
+    )
+  })
   t.deepEqual(found, [])
 })

@@ -672,8 +672,8 @@ const DEFINITIONS = {
     severity: 'warning',
     criticalIf: 'the stack is closed to clients',
     meaning:
-      'A step of a rehearsed deploy, a scheduled update or a scheduled backup has passed its [deadline](rehearsals.md#deadlines)',
-    remedy: 'The message names the step, and the command that ends it, such as `shoal stack cancel --force STACK`',
+      'A stage of a rehearsed deploy, a scheduled update or a scheduled backup has passed its [deadline](rehearsals.md#deadlines)',
+    remedy: 'The message names the stage, and the command that ends it, such as `shoal stack cancel --force STACK`',
   },
   data_release_mismatch: {
     subjects: ['stack'],

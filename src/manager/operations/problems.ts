@@ -1,4 +1,4 @@
-// The problem of an operation whose step has passed its deadline. Pure.
+// The problem of an operation whose stage has passed its deadline. Pure.
 import { secondsText } from '../../common/index.js'
 import { backupOperations, deploymentParts, overdueMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'

@@ -153,7 +153,7 @@ function beginCopy(
     throw invalid(
       'sameVolume',
       source.retired
-        ? `${destination} has the present data of ${name}: give --into a volume of a staging copy, or use --as`
+        ? `${destination} has the present data of ${name}: give --into a volume of a sealed copy, or use --as`
         : `${destination} has the same restore points as ${name}: omit --into, or use --as`,
     )
   requireRestorable(tx, volume)
