@@ -31,6 +31,10 @@ export interface ServiceWait {
 interface PortWait extends ServiceWait {
   /** It is asked again with each poll, since a port that closes in production is no longer expected. */
   readonly expected: () => Promise<readonly number[]>
+  /** How much of `timeoutMs` has passed before this wait, in ms. */
+  readonly elapsedMs?: number
+  /** Whether any open port ends the wait at once. */
+  readonly acceptsOtherPorts?: boolean
 }
 
 /** For messages: "port 80", or "ports 80 and 443". */
@@ -85,8 +89,8 @@ export function awaitPorts(modules: CheckModules, wait: PortWait): Promise<PortO
 
 async function pollPorts(modules: CheckModules, wait: PortWait): Promise<PortOutcome> {
   const { store, clock } = modules
-  const { name, starting, timeoutMs, signal } = wait
-  const beganMs = clock.monotonic()
+  const { name, starting, timeoutMs, signal, elapsedMs = 0 } = wait
+  const beganMs = clock.monotonic() - elapsedMs
   const tracker = new ExitTracker(store.view(), name)
   const exits: Task[] = []
   const nodeIds = new Set<string>()
@@ -99,7 +103,9 @@ async function pollPorts(modules: CheckModules, wait: PortWait): Promise<PortOut
     for (const { nodeId } of view.tasksOfService(service.id).filter(isWanted)) if (nodeId !== '') nodeIds.add(nodeId)
     openSinceMs = open.length > 0 ? (openSinceMs ?? nowMs) : null
     const isOverdue = nowMs - beganMs >= timeoutMs
-    const result = portResult({ expected, open, openMs: nowMs - (openSinceMs ?? nowMs), isOverdue })
+    const openMs = nowMs - (openSinceMs ?? nowMs)
+    const result =
+      wait.acceptsOtherPorts && open.length > 0 ? 'other' : portResult({ expected, open, openMs, isOverdue })
     if (result === 'open' || result === 'other')
       return { type: result, open, startMs: (result === 'open' ? nowMs : openSinceMs!) - beganMs }
 

@@ -1,7 +1,8 @@
 // The phase "check" of a cutover: production has to do what the copy has done (docs/internals/rehearsals.md, "Probes").
 import { type Deployment, ProbeResults, StepAction } from '#proto'
-import { NO_RESPONSE } from '../../../common/rules/startup.js'
-import { isRunning, isStopped, readyLimitMs } from '../../objects/index.js'
+import { EPHEMERAL_PORT_MIN, LISTEN_WAIT_MS, NO_RESPONSE } from '../../../common/rules/startup.js'
+import { clusterMs, isRunning, isStopped, phaseNamed, readyLimitMs } from '../../objects/index.js'
+import { verificationsOf } from '../../releases/index.js'
 import { hasExited, isExpectedToComplete } from '../stacks/active-services.js'
 import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
 import { awaitCompletion, type CompletionOutcome } from './completion-probes.js'
@@ -14,7 +15,7 @@ import {
   sendCheck,
 } from './domain-checks.js'
 import { type PageRequests, requestPages } from './page-probes.js'
-import { awaitPorts, type PortOutcome, type ServiceWait } from './port-probes.js'
+import { awaitPorts, observeServices, type PortOutcome, type ServiceWait } from './port-probes.js'
 import { failureTexts, isSuspect, pagesToRequest } from './probe-rules.js'
 import { tasksNamed } from './task-exits.js'
 
@@ -46,9 +47,11 @@ export async function checkProduction(
     }
   }
   const failures = await Promise.all([
-    ...ports.map((own) =>
-      failureOf(own.service, (wait) => awaitPorts(modules, { ...wait, expected: async () => own.ports })),
-    ),
+    ...ports.map((own) => {
+      const rules = project!.rehearsal!.copyObstacle ? portRulesWithoutCopy(modules, deployment, own.service) : {}
+      const expected = async (): Promise<number[]> => own.ports
+      return rules && failureOf(own.service, (wait) => awaitPorts(modules, { ...wait, ...rules, expected }))
+    }),
     ...completedServices.map((name) => failureOf(name, (wait) => awaitCompletion(modules, wait))),
   ])
   const view = modules.store.view()
@@ -65,8 +68,25 @@ export async function checkProduction(
 }
 
 /**
- * Returns what a cutover without a copy expects of the new revision: the roots that answer in production now, and the services that
- * have completed there. The ports need no entry, since a task is ready only when it listens as its predecessor did.
+ * Returns how a cutover without a copy waits for a service that has listened before. The release may have changed the port.
+ * The result is null if the service now has a health check, or has no running task, as a tunnel.
+ */
+function portRulesWithoutCopy(
+  { store }: CheckModules,
+  deployment: Deployment,
+  name: string,
+): { readonly elapsedMs: number; readonly acceptsOtherPorts: true } | null {
+  const tasks = tasksNamed(store.view(), name).filter((t) => isRunning(t) && !t.status!.startup?.hasHealthCheck)
+  if (tasks.length === 0) return null
+  // The phase "services" has already waited for a task whose predecessor had reported a port.
+  const waitedMs = tasks.some(({ startupProbe }) => startupProbe?.ports.length) ? LISTEN_WAIT_MS : 0
+  const phaseMs = clusterMs(store.now()) - clusterMs(phaseNamed(deployment, 'services')!.startedAt)
+  return { elapsedMs: Math.min(waitedMs, phaseMs), acceptsOtherPorts: true }
+}
+
+/**
+ * Returns what a cutover without a copy expects of the new revision: the roots that answer in production now, the ports of the
+ * services without a domain or a health check, and the services that have completed.
  */
 export async function observeProduction(
   modules: CheckModules,
@@ -84,12 +104,17 @@ export async function observeProduction(
     }),
   )
   const answeringRoutes = (await Promise.all(answers)).flat()
+  const observed = await observeServices(modules, specs, signal)
   signal.throwIfAborted()
+  const ports = [...verificationsOf(specs, observed)].flatMap(([service, verification]) => {
+    const fixed = observed.get(service)!.ports?.filter((port) => port < EPHEMERAL_PORT_MIN) ?? []
+    return verification === 'port' && fixed.length > 0 ? { service, ports: fixed } : []
+  })
   const completedServices = stepsOf(view, deployment).flatMap(({ name, spec, action }) => {
     const next = action === StepAction.STEP_KEEP ? view.byName('service', name)?.spec : spec
     return next && isExpectedToComplete(view, next) ? name : []
   })
-  return ProbeResults.create({ answeringRoutes, completedServices })
+  return ProbeResults.create({ answeringRoutes, ports, completedServices })
 }
 
 /** Requests the root of each route that has answered it on the copy. Other pages may have effects, so they are not requested. */

@@ -25,6 +25,11 @@ const BAD_RELEASES: Readonly<Record<string, Behaviour>> = {
   'never-listens': { listenMs: 3_600_000 },
   'answers-500': { listenMs: 0, pages: { '/': 500 } },
 }
+/** Releases that migrate for longer than an ordinary deploy waits for a port. */
+const SLOW_RELEASES: Readonly<Record<string, Behaviour>> = {
+  'listens-late': { listenMs: 480_000 },
+  'exits-late': { listenMs: 3_600_000, runMs: 400_000, exitCode: 1 },
+}
 
 const versionOf = (container: Container): string => container.files.read('/RELEASE') ?? variableOf(container)
 
@@ -48,7 +53,7 @@ class Shop extends Checkout {
       if (/_(job|smoke)$/.test(container.service)) return { runMs: 100 }
       if (!container.service.endsWith('_web')) return undefined
       if (container.service !== 'shop_web' && this.needsOutside) return BAD_RELEASES.exits
-      return BAD_RELEASES[versionOf(container)] ?? { listenMs: 0 }
+      return BAD_RELEASES[versionOf(container)] ?? SLOW_RELEASES[versionOf(container)] ?? { listenMs: 0 }
     })
   }
 
@@ -101,6 +106,25 @@ test.serial('a project that cannot be sealed is updated without a copy, and each
       t.is(shop.state(), '2 on 2')
     }
     t.is(shop.copiedTaskCount, 0)
+  }),
+)
+
+test.serial('without a copy, a service without a domain has to listen again within ten minutes', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    shop.define(PRIVILEGED)
+    await shop.succeed('protect --rehearse --size 1G')
+    await shop.succeed('deploy')
+    const beganMs = sim.time.now
+    const output = await shop.deploy('never-listens')
+    t.regex(output, /shop_web: it has not opened port 80 after 10m/)
+    t.regex(output, UNDONE)
+    t.true(sim.time.now - beganMs < 660_000)
+    t.is(shop.state(), '1 on 1')
+    t.regex(await shop.deploy('exits-late'), UNDONE)
+    t.is(shop.state(), '1 on 1')
+    t.regex(await shop.deploy('listens-late'), DEPLOYED)
+    t.deepEqual(sim.containers('shop_web')[0]!.listeningPorts, [80])
   }),
 )
 
