@@ -1,7 +1,7 @@
 // What the leader asks of the nodes before a cutover stops anything: the images, and the open ports. Only on the leader.
-import { type Deployment, MountType, type ServiceSpec, type StopPreparation } from '#proto'
+import { type Deployment, MountType, NodeAvailability, type ServiceSpec, type StopPreparation } from '#proto'
 import { imagesOfTask } from '../../../common/rules/task-images.js'
-import { holdsNode, hostnameOf, isJob, isLostNode, isReachable } from '../../objects/index.js'
+import { holdsNode, hostnameOf, isJob, isLostNode, isReachable, matchingNodes } from '../../objects/index.js'
 import type { ReadView } from '../../store/index.js'
 import { findVolume } from '../../volume-model/index.js'
 import { askNode } from '../projects/nodes.js'
@@ -14,6 +14,8 @@ import { observeServices } from './port-probes.js'
 
 /** How long a node may take to fetch an image, in ms. */
 const FETCH_TIMEOUT_MS = 10 * 60_000
+/** If no more nodes than this could get a service's task, all of them fetch its image. */
+const FETCHING_NODES_MAX = 5
 
 /**
  * Has the nodes that may run the new tasks fetch their images from the copy's node, or else from the leader. After a
@@ -55,10 +57,18 @@ export async function fetchImages(
   }
 }
 
-/** Returns the homes of a service's volumes or, without any, the nodes on which its stack runs. */
+/**
+ * Returns the nodes that may get a service's new tasks: the homes of its volumes, or else the nodes that meet its constraints.
+ * If those are many, it returns the nodes on which its stack runs.
+ */
 function likelyNodeIds(view: ReadView, stack: string, spec: ServiceSpec): string[] {
   const homes = mountsOf(spec).flatMap(({ source }) => findVolume(view, source)?.home || [])
   if (homes.length > 0) return homes
+  const quotaConstraints = servicesOf(view, stack)[0]?.quotaConstraints ?? []
+  const matching = matchingNodes({ spec, quotaConstraints }, view.list('node')).filter(
+    (node) => node.spec?.availability === NodeAvailability.ACTIVE,
+  )
+  if (matching.length <= FETCHING_NODES_MAX) return matching.map(({ id }) => id)
   const own = serviceNamed(view, stack, nameOf(spec))
   const services = own && !isJob(own) && spec.task?.placement?.constraints.length ? [own] : servicesOf(view, stack)
   return services.flatMap(({ id }) => view.tasksOfService(id).filter(holdsNode)).map(({ nodeId }) => nodeId)

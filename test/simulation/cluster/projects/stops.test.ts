@@ -1,6 +1,7 @@
 // The order in which operations stop a project, what they wait for, and what they hold meanwhile.
 import test from 'ava'
 import { JobResult } from '#proto'
+import { activeCutover } from '../../../../src/manager/objects/index.js'
 import type { Behaviour } from '../model/container.js'
 import { Gateways } from '../model/gateway-holds.js'
 import { Checkout } from '../operator/checkout.js'
@@ -91,6 +92,23 @@ test.serial('a cutover, a deploy and a move stop workers first, and the database
     const target = sim.containers('shop_db')[0]!.host.name === 'm1' ? 'w1' : 'm1'
     await shop.succeed(`volume move shop_data.group ${target}`)
     t.is(shop.takeStops(), 'worker web db')
+  }),
+)
+
+test.serial('each node that could get a task has its new image before the routes close', (t) =>
+  simulate({ hosts: ['m1', 'w1', 'w2', 'w3'] }, async (sim) => {
+    const shop = new Shop(sim)
+    await shop.create({ db, web })
+    shop.release({ db, web: { ...web, tag: '2' } })
+    const deploy = shop.succeed('deploy --rehearse')
+    await sim.until('the routes close', () => sim.view().list('deployment').some(activeCutover), 300_000)
+    const images = sim.hosts.map(({ name, imageDisk }) => ({ name, ids: [...imageDisk.tables.images!.keys()] }))
+    await deploy
+    const { imageId } = sim.containers('shop_web')[0]!
+    t.deepEqual(
+      images.filter(({ ids }) => !ids.includes(imageId)).map(({ name }) => name),
+      [],
+    )
   }),
 )
 
