@@ -85,7 +85,7 @@ function pendingFailover(view: ReadView, volume: Volume): Unavailability | null 
     }
   const waitMs = failoverAfterMs(volume.spec?.annotations?.labels)
   return {
-    cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${waitMs ? secondsText(waitMs) : 'a minute'} after ${home} last answered, which loses the last writes`,
+    cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${waitMs ? secondsText(waitMs) : 'a minute'} after ${home} last answered, which can lose the last writes`,
     ...remedy(
       'wait for that',
       `if it does not happen, ${home} may still be running: check its shoald`,
