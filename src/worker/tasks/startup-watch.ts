@@ -24,6 +24,8 @@ const READY_POLL_MS = 5000
 const LATE_REQUEST_MS = 30_000
 /** How long a task has for the headers of its response, in ms, as with a gateway's check. */
 const REQUEST_TIMEOUT_MS = 9000
+/** The same for "/" after a timeout, in ms. An application that has just started may be slow, with empty caches and a queue of requests. */
+const SLOW_REQUEST_TIMEOUT_MS = 45_000
 /** The most ports that a task reports. Each new one is a Raft write. */
 const PORTS_MAX = 16
 
@@ -43,6 +45,7 @@ export class StartupWatch {
   #requestingSinceMs: number | null = null
   /** Whether the task's ports can be read. Nothing else is observed otherwise. */
   #hasPorts = true
+  #hasTimedOut = false
 
   constructor(private readonly modules: StartupWatchModules) {}
 
@@ -133,23 +136,26 @@ export class StartupWatch {
     signal: AbortSignal,
   ): Promise<{ rootStatus: number; passesCheck: boolean }> {
     this.#requestingSinceMs ??= this.modules.clock.monotonic()
+    // A slow "/" must not delay a check that passes.
+    const rootTimeoutMs = this.#hasTimedOut && !check ? SLOW_REQUEST_TIMEOUT_MS : REQUEST_TIMEOUT_MS
     const [status, checkStatus] = await Promise.all([
-      this.#statusOf(root, signal),
-      check && this.#statusOf(check, signal),
+      this.#statusOf(root, rootTimeoutMs, signal),
+      check && this.#statusOf(check, REQUEST_TIMEOUT_MS, signal),
     ])
     // A proxy may alternate between errors, and each change would be a Raft write.
     const isSameError = earlier && isStartingStatus(earlier) && isStartingStatus(status)
     return { rootStatus: isSameError ? earlier : status, passesCheck: isPageStatus(checkStatus) }
   }
 
-  async #statusOf(request: DomainCheckJson, signal: AbortSignal): Promise<number> {
+  async #statusOf(request: DomainCheckJson, timeoutMs: number, signal: AbortSignal): Promise<number> {
     const { clock, controller } = this.modules
     const abort = new AbortController()
     const stop = (): void => abort.abort()
-    const timer = clock.after(REQUEST_TIMEOUT_MS, stop)
+    const timer = clock.after(timeoutMs, stop)
     signal.addEventListener('abort', stop, { once: true })
     const status = await controller.request?.(request, abort.signal).catch(() => null)
     timer.cancel()
+    this.#hasTimedOut ||= abort.signal.aborted
     signal.removeEventListener('abort', stop)
     return status ?? NO_RESPONSE
   }

@@ -38,6 +38,8 @@ export interface Behaviour {
    * The statuses of the responses to other paths, in place of `checkStatus`. With null, the container does not answer.
    */
   readonly pages?: Readonly<Record<string, number | null>>
+  /** How long each response takes, in ms. */
+  readonly responseMs?: number
   /** The HTML of pages, and the targets of redirects, by path. */
   readonly html?: Readonly<Record<string, string>>
   readonly redirects?: Readonly<Record<string, string>>
@@ -164,8 +166,9 @@ export class Container {
   /** Returns the status of a request, or null if the port is closed. The path "" only connects. */
   async respond(path: string, process: Daemon['process'], signal: AbortSignal): Promise<number | null> {
     if (!this.isRunning || this.listeningPorts?.length === 0) return null
-    const { pages, redirects, checkStatus = 200 } = this.behaviour
+    const { pages, redirects, responseMs, checkStatus = 200 } = this.behaviour
     if (pages?.[path] === null) await process.sleep(3_600_000, signal)
+    if (responseMs && path !== '') await process.sleep(responseMs, signal)
     if (redirects?.[path]) return 302
     return path === '' ? 200 : (pages?.[path] ?? checkStatus)
   }

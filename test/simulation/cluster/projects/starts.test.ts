@@ -215,3 +215,12 @@ test.serial('an application that begins each start with 404 is awaited from its 
     t.is(sim.containers('shop_web').at(-1)!.behaviour.checkStatus, 200)
   }),
 )
+
+test.serial('a task that answers / only after 15 s is ready', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const behave = (_key: string, version: string): Behaviour => ({ listenMs: 0, responseMs: Number(version) })
+    const { run } = await deployShop(sim, { web: { env: true } }, behave, WITH_DOMAIN)
+    const { status, output } = await run('deploy --wait-timeout 60', '15000')
+    t.is(status, 0, output)
+  }),
+)
