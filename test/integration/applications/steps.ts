@@ -29,16 +29,16 @@ export interface Step {
 
 export const STEPS: Readonly<Record<StepName, Step>> = {
   compose: { run: upgradeWithCompose },
-  first: { run: deployFirst },
-  protect: { run: protect },
+  first: { run: deployFirst, forbidsAlerts: true },
+  protect: { run: protect, forbidsAlerts: true },
   standby: { run: addStandby, forbidsFailedRequests: true, forbidsAlerts: true },
-  setting: { run: changeSetting, forbidsFailedRequests: true },
+  setting: { run: changeSetting, forbidsFailedRequests: true, forbidsAlerts: true },
   update: { run: update, forbidsFailedRequests: true, forbidsAlerts: true },
-  rollback: { run: rollBack },
+  rollback: { run: rollBack, forbidsAlerts: true },
   'bad-update': { run: deployBadRelease },
   'broken-releases': { run: deployBrokenReleases, forbidsFailedRequests: true },
   failover: { run: failOver },
-  backup: { run: backUp },
+  backup: { run: backUp, forbidsAlerts: true },
 }
 
 interface ContainerSummary {
