@@ -1,4 +1,5 @@
 // The rented servers of `npm run soak -- readme`.
+import { readFileSync } from 'node:fs'
 import { netnsPath } from '../../src/lab/kernel.js'
 import { type CloudHost, type CloudNetwork, HOSTS, ROUTER_NETNS, SERVICES } from './cloud-network.js'
 import type { Laptop } from './laptop.js'
@@ -34,7 +35,7 @@ export async function bootHost(
     bootSeconds: HOST_SECONDS,
   })
   machines.push(machine)
-  await machine.ok(provisionScript(host, laptop.publicKey(), network.isUml), HOST_SECONDS)
+  await machine.ok(provisionScript(host, laptop.publicKey(), network), HOST_SECONDS)
   return machine
 }
 
@@ -46,18 +47,19 @@ const emulated = (host: CloudHost): Omit<MachineOptions, 'root'> => ({
 })
 
 /** The script that configures a host as a provider does, and mounts the shared directory that the README asks for. */
-const provisionScript = (host: CloudHost, publicKey: string, isUml: boolean): string => `set -e
+const provisionScript = (host: CloudHost, publicKey: string, network: CloudNetwork): string => `set -e
 echo ${host.name} | tee /etc/hostname >/proc/sys/kernel/hostname
 printf '127.0.0.1 localhost\\n127.0.1.1 ${host.name}\\n' >/etc/hosts
 echo 'nameserver ${SERVICES}' >/etc/resolv.conf
 echo 'deb [trusted=yes] http://${SERVICES}/${host.suite} ./' >/etc/apt/sources.list
 mkdir -p /root/.ssh /mnt/backups
 echo '${publicKey}' >/root/.ssh/authorized_keys
+echo '${readFileSync(network.webhookCertificate, 'utf8')}' >>/etc/ssl/certs/ca-certificates.crt
 rm /etc/systemd/network/*
 printf '[Match]\\nName=eth0\\n[Network]\\nAddress=${host.privateAddress}/24\\nGateway=${host.gateway}\\nIPv6AcceptRA=no\\n' >/etc/systemd/network/eth0.network
 networkctl reload
 until ip route | grep -q default; do sleep 1; done
-mount ${isUml ? '-t hostfs none' : `-t nfs4 -o vers=4.1,addr=${SERVICES} ${SERVICES}:/backups`} /mnt/backups
+mount ${network.isUml ? '-t hostfs none' : `-t nfs4 -o vers=4.1,addr=${SERVICES} ${SERVICES}:/backups`} /mnt/backups
 systemctl start ssh
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/unsafe-io
 # A pause of the machine would look like a hung service.

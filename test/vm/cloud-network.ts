@@ -1,5 +1,5 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { closeSync, existsSync, mkdirSync, openSync, symlinkSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { netnsPath } from '../../src/lab/kernel.js'
 import { selfSigned } from '../integration/gateway-lab.js'
@@ -9,10 +9,19 @@ import { addVeth } from './uml.js'
 
 export const ROUTER_NETNS = 'vm-cloud-router'
 export const LAPTOP_NETNS = 'vm-cloud-laptop'
-/** The router's address for DNS, apt, ACME and NFS. */
+/** The router's address for DNS, apt, ACME, NFS and the webhook. */
 export const SERVICES = '203.0.113.1'
 /** The README's domain. */
 export const DOMAIN = 'shop.example.com'
+/** The host name in the README's webhook URL. */
+export const WEBHOOK_HOST = 'ntfy.example.com'
+
+/** A request that the webhook has received. */
+export interface WebhookMessage {
+  readonly path: string
+  readonly title: string
+  readonly body: string
+}
 
 /** The hosts, with the names and public addresses that the README uses. */
 export const HOSTS = ['bookworm', 'trixie', 'bookworm'].map((suite, i) => ({
@@ -55,6 +64,8 @@ export class CloudNetwork {
   readonly #servers: ChildProcess[] = []
   /** The directory that all hosts mount as /mnt/backups. */
   readonly backups: string
+  /** The file with the webhook's self-signed certificate, which the hosts have to trust. */
+  readonly webhookCertificate: string
 
   /**
    * @param dir receives the servers' files and logs, and `acme.crt`, the certificate of the ACME server
@@ -65,6 +76,7 @@ export class CloudNetwork {
     readonly isUml: boolean,
   ) {
     this.backups = join(dir, 'backups')
+    this.webhookCertificate = join(dir, 'webhook.crt')
   }
 
   async start(): Promise<void> {
@@ -72,6 +84,7 @@ export class CloudNetwork {
     createNamespaces(this.isUml)
     await this.#startApt()
     this.#startAcme()
+    this.#startWebhook()
     mkdirSync(this.backups)
     if (!this.isUml) this.#startNfs()
   }
@@ -80,6 +93,12 @@ export class CloudNetwork {
     for (const server of this.#servers.splice(0)) server.kill('SIGKILL')
     for (const name of [ROUTER_NETNS, LAPTOP_NETNS])
       if (existsSync(netnsPath(name))) execFileSync('ip', ['netns', 'delete', name])
+  }
+
+  /** The requests that the webhook has received, in their order. */
+  webhookMessages(): WebhookMessage[] {
+    const lines = readFileSync(join(this.dir, 'node.log'), 'utf8').split('\n')
+    return lines.slice(0, -1).map((line) => JSON.parse(line))
   }
 
   async #startApt(): Promise<void> {
@@ -106,6 +125,12 @@ export class CloudNetwork {
     const config = join(this.dir, 'pebble.json')
     writeFileSync(config, JSON.stringify({ pebble }))
     this.#serve('pebble', '-config', config, '-dnsserver', `${SERVICES}:53`)
+  }
+
+  #startWebhook(): void {
+    const key = join(this.dir, 'webhook.key')
+    selfSigned(`DNS:${WEBHOOK_HOST}`, this.webhookCertificate, key)
+    this.#serve('node', 'build/test/vm/webhook-server.js', SERVICES, this.webhookCertificate, key)
   }
 
   /** Exports `backups` as /backups. */

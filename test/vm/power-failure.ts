@@ -10,15 +10,17 @@ import { isAcknowledgedWrite } from './traffic.js'
 /** The forecast's downtime is an estimate. The outage may be so many times as long. */
 const DOWNTIME_FACTOR_MAX = 2
 
-/** Switches off the host that has the application's data, and compares the outage and the lost writes with the forecast. */
+/** Switches off the host that has the application's data, and checks the outage, the writes and the alert. */
 export async function failHome(context: ReadmeContext): Promise<void> {
-  const { laptop, machines, traffic } = context
+  const { laptop, machines, network, traffic } = context
   const home = (await webProcesses(machines)).findIndex(Boolean)
   const { name } = HOSTS[home]!
   const { Failures }: Forecast = JSON.parse(await machines[home]!.ok(`${API}/shoal/forecast`))
   const forecast = Failures.find(({ Nodes }) => Nodes[0]!.Hostname === name)!.Stacks.find((s) => s.Name === 'shop')!
   assert.equal(forecast.Outcome, 'returns', JSON.stringify(forecast))
+  assert.ok(forecast.Lossless, JSON.stringify(forecast))
   await waitForAllGateways(context)
+  const earlierMessages = network.webhookMessages().length
 
   await machines[home]!.close()
   const failedMs = systemClock.now()
@@ -29,17 +31,16 @@ export async function failHome(context: ReadmeContext): Promise<void> {
   const survivors = HOSTS.filter((host) => host.name !== name)
   for (const { publicAddress } of survivors) assert.equal(await fetchFile(laptop, publicAddress, '/'), 'Welcome')
   const lost = await lostWrites(context, survivors[0]!.publicAddress)
-  const lossSeconds = lost.length === 0 ? 0 : (failedMs - lost[0]!.endedMs) / 1000
   console.log(`writes resumed after ${downtimeSeconds} s (forecast: ${forecast.DowntimeSeconds} s)`)
-  console.log(
-    `${lost.length} of ${traffic.requests.filter(isAcknowledgedWrite).length} acknowledged writes were lost, those of the last ${lossSeconds} s (forecast: up to ${forecast.MaxLossSeconds} s)`,
-  )
+  console.log(`${lost.length} of ${traffic.requests.filter(isAcknowledgedWrite).length} acknowledged writes were lost`)
   assert.ok(downtimeSeconds <= DOWNTIME_FACTOR_MAX * forecast.DowntimeSeconds!, 'the outage was too long')
-  assert.ok(lossSeconds <= forecast.MaxLossSeconds!, 'older writes were lost')
-  assert.ok(
-    lost.every((write) => write.beganMs < failedMs),
-    'writes after the failover were lost',
-  )
+  assert.deepEqual(lost, [])
   assert.match(await laptop.run('shoal exec shop_web.1 busybox cat /uploads/first'), /^first$/m)
   assert.match(await laptop.run('shoal status || true'), new RegExp(`^${name} +down `, 'm'))
+
+  const messages = () => network.webhookMessages().slice(earlierMessages)
+  await waitFor(`an alert that names ${name}`, 120, () =>
+    messages().some(({ title, body }) => title.includes('FIRING') && body.includes(name)),
+  )
+  for (const { path, title, body } of messages()) console.log(`POST ${path}: ${title}\n${body}`)
 }

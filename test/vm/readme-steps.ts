@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { fits } from '../docs/expected-output.js'
 import { readPage } from '../docs/pages.js'
 import { applyRaftSettings, bootHosts, lengthenTimeouts } from './cloud-hosts.js'
-import { type CloudHost, DOMAIN, HOSTS, SERVICES } from './cloud-network.js'
+import { DOMAIN, HOSTS, SERVICES, WEBHOOK_HOST } from './cloud-network.js'
 import { hostChangeSteps } from './host-changes.js'
 import type { Laptop } from './laptop.js'
 import { failHome } from './power-failure.js'
@@ -16,8 +16,7 @@ import { upgradeSteps } from './upgrade-steps.js'
 
 /** The flags that make the gateway use the test's CA. */
 const ACME_FLAGS = `--acme https://${SERVICES}:14000/dir --acme-ca ~/../acme.crt`
-/** What the README of 0.5.0 asks for in its text, if the hosts have no private network. */
-const WIREGUARD_FLAGS = '--data-path wireguard --data-path-mtu auto'
+const [FIRST_ADDRESS, ...OTHER_ADDRESSES] = HOSTS.map((host) => host.publicAddress) as [string, ...string[]]
 
 /**
  * Returns all steps in their order. With `previous`, the checkout of an earlier release, they follow its README with
@@ -58,11 +57,12 @@ async function prepareLaptop(laptop: Laptop, packages: string): Promise<void> {
   await laptop.run(`cp ../${packages}/shoal{-cli-*.tgz,_*.deb} .`)
   await laptop.run(CREATE_PROJECT)
   await laptop.run(`curl -fsS --cacert ../acme.crt -o root.pem https://${SERVICES}:15000/roots/0`)
-  await addToDns(laptop, HOSTS.slice(0, 1))
+  await addToDns(laptop, DOMAIN, FIRST_ADDRESS)
+  await addToDns(laptop, WEBHOOK_HOST, SERVICES)
 }
 
-async function addToDns(laptop: Laptop, hosts: readonly CloudHost[]): Promise<void> {
-  const record = JSON.stringify({ host: DOMAIN, addresses: hosts.map((host) => host.publicAddress) })
+async function addToDns(laptop: Laptop, host: string, ...addresses: string[]): Promise<void> {
+  const record = JSON.stringify({ host, addresses })
   await laptop.run(`curl -fsS -d '${record}' http://${SERVICES}:8055/add-a`)
 }
 
@@ -86,7 +86,7 @@ function installationSteps(context: ReadmeContext, previous: string | null): Ste
     { name: 'start the client', run: () => startTraffic(context) },
     commands[add!]!,
     ...ifEmulated({ name: 'restart the new managers', run: () => applyRaftSettings(machines.slice(1)) }),
-    { name: 'add their addresses to DNS', run: () => addToDns(laptop, HOSTS.slice(1)) },
+    { name: 'add their addresses to DNS', run: () => addToDns(laptop, DOMAIN, ...OTHER_ADDRESSES) },
     ...commands.slice(add! + 1, hasStandby ? undefined : standby),
   ]
 }
@@ -105,14 +105,10 @@ function commandSteps(laptop: Laptop, readme: string): Step[] {
       const expected = ['...', ...lines.flatMap((text) => (text === '...' ? [] : [text, '...']))].join('\n')
       const needsPackages = /^(npm|shoal swarm|shoal node) /.test(name)
       const run = async (): Promise<void> => {
-        const output = await laptop.run(`${needsPackages ? '' : 'cd shop; '}${name} ${addedFlags(name)}`)
+        const flags = name.startsWith('shoal gateway enable') ? ` ${ACME_FLAGS}` : ''
+        const output = await laptop.run(`${needsPackages ? '' : 'cd shop; '}${name}${flags}`)
         assert.ok(fits(expected, output), `the README shows other output:\n${expected}`)
       }
       return { name, run }
     })
-}
-
-function addedFlags(command: string): string {
-  if (command.startsWith('shoal swarm create') && !command.includes('--public-network')) return WIREGUARD_FLAGS
-  return command.startsWith('shoal gateway enable') ? ACME_FLAGS : ''
 }

@@ -37,7 +37,10 @@ async function rebuild({ laptop }: ReadmeContext): Promise<void> {
     .flatMap(commandsOf)
   assert.match(commands[0]!.command, new RegExp(`^shoal backup rebuild .* root@${HOST.publicAddress}$`))
   for (const { command } of commands) await laptop.run(command)
-  assert.equal(await laptop.run(`docker node ls --format '{{.Hostname}} {{.Status}}'`), `${HOST.name} Ready`)
+  assert.equal(
+    await laptop.run(`docker --context swarm node ls --format '{{.Hostname}} {{.Status}}'`),
+    `${HOST.name} Ready`,
+  )
   assert.equal(await fetchFile(laptop, HOST.publicAddress, '/'), 'Welcome')
   const restored = new Set((await fetchFile(laptop, HOST.publicAddress, '/writes')).split('\n'))
   const saved = (await laptop.run('cat saved-writes', { isQuiet: true })).split('\n')

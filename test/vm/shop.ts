@@ -64,7 +64,9 @@ export async function startTraffic({ laptop, traffic }: ReadmeContext): Promise<
 /** Checks the nodes, all gateways, the data and the status. */
 export async function checkCluster(context: ReadmeContext): Promise<void> {
   const { laptop } = context
-  const nodes = await laptop.run(`docker node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'`)
+  const nodes = await laptop.run(
+    `docker --context swarm node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'`,
+  )
   assert.equal(nodes.replace('Leader', 'Reachable'), HOSTS.map((host) => `${host.name} Ready Reachable`).join('\n'))
   await waitForAllGateways(context)
   assert.equal(await laptop.run('shoal exec shop_web.1 busybox cat /uploads/first'), 'first')
