@@ -6,6 +6,8 @@ import { join } from 'node:path'
 
 export interface CodeChange {
   readonly bug: string
+  /** The check that usually finds it. */
+  readonly check: string
   /** Relative to build/src. */
   readonly file: string
   /** Code, and its replacement. In that, BUG says whether the bug is active, and $& is the code. */
@@ -13,8 +15,7 @@ export interface CodeChange {
 }
 
 export interface Plant extends CodeChange {
-  /** The check that usually finds it, and the steps that lead to it. */
-  readonly check: string
+  /** The steps that lead to it. */
   readonly steps: readonly string[]
 }
 
@@ -162,21 +163,21 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
   earlyRelease: {
     bug: 'a standby releases a response with a snapshot that it requested before the write',
     check: 'lossless',
-    steps: ['turn barriers off and on', 'home power-off'],
+    steps: ['burst of writes', 'home power-off'],
     file: 'worker/barriers/rules.js',
     replace: ['snapshotMs > receivedMs', 'snapshotMs > receivedMs - (BUG ? 2000 : 0)'],
   },
   isolatedRelease: {
     bug: 'a gateway releases responses without a renewal when the standby is silent',
     check: 'lossless',
-    steps: ['turn barriers off and on', 'home isolation'],
+    steps: ['burst of writes', 'home isolation'],
     file: 'worker/barriers/rules.js',
     replace: ['renewedMs > heardMs + SILENCE_MS', '(BUG ? nowMs : renewedMs) > heardMs + SILENCE_MS'],
   },
   silentGateway: {
     bug: 'a failover is called lossless although a gateway was silent',
     check: 'lossless',
-    steps: ['turn barriers off and on', 'home loss after gateway cut off from standby'],
+    steps: ['burst of writes', 'home loss after gateway cut off until failover'],
     file: 'worker/barriers/ledger.js',
     replace: ['this.gatewayIds.every(isHeard)', '(BUG || $&)'],
   },

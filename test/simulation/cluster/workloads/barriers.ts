@@ -3,6 +3,7 @@ import type { Volume } from '#proto'
 import { intBetween } from '../../../../src/common/index.js'
 import { losslessObstacle } from '../../../../src/manager/failover/barriers.js'
 import { equal } from '../../../../src/manager/objects/index.js'
+import { SNAPSHOT_BURST } from '../../../../src/worker/barriers/options.js'
 import { annotations, updateService } from '../commands.js'
 import type { Check, Workload } from '../contract.js'
 import type { Host } from '../model/host.js'
@@ -60,6 +61,9 @@ async function send(sim: Simulation, host: Host): Promise<void> {
   request.waitedMs = sim.time.now - writtenMs
 }
 
+/** Sends a write through the next gateway, without waiting for its response. */
+const sendNext = (sim: Simulation): void => void send(sim, sim.hosts[sim.next('gateway') % sim.hosts.length]!)
+
 const lossless: Check = {
   name: 'lossless',
   start(sim, fail) {
@@ -84,16 +88,20 @@ const lossless: Check = {
 const otherGateway = ({ sim, home, standby }: Pair): Host =>
   sim.hosts.find((host) => host.proxy.process && host !== home && host !== standby) ?? home
 
-/** Each begins some time before the home fails. */
+async function cutOffGateway(pair: Pair, ms: number): Promise<void> {
+  const { unreachableIds } = otherGateway(pair).proxy
+  unreachableIds.add(pair.standby.nodeId)
+  await pair.sim.clock.sleep(ms)
+  unreachableIds.delete(pair.standby.nodeId)
+}
+
+/** Faults that begin some time before the home fails. */
 const BEFORE_HOME_LOSS: Record<string, (pair: Pair, ms: number) => Promise<unknown>> = {
   waiver: ({ home }, ms) => home.killDaemon(ms),
   'standby restart': ({ standby }) => standby.restartDaemon(),
-  async 'gateway cut off from standby'(pair, ms) {
-    const { unreachableIds } = otherGateway(pair).proxy
-    unreachableIds.add(pair.standby.nodeId)
-    await pair.sim.clock.sleep(ms)
-    unreachableIds.delete(pair.standby.nodeId)
-  },
+  'gateway cut off from standby': cutOffGateway,
+  // No heartbeat tells the standby before the failover that the gateway has released responses.
+  'gateway cut off until failover': (pair) => cutOffGateway(pair, OUTAGE_MS),
   'gateway daemon crash': (pair) => otherGateway(pair).killDaemon(8000),
 }
 
@@ -120,7 +128,7 @@ export const barriers: Workload = {
     await setLabel(sim, LABEL, 'true')
     await untilLossless(sim)
     const next = (): void => {
-      void send(sim, sim.hosts[sim.next('gateway') % sim.hosts.length]!)
+      sendNext(sim)
       sim.clock.after(intBetween(sim.rng, 50, 900), next)
     }
     next()
@@ -132,6 +140,16 @@ export const barriers: Workload = {
         await setLabel(sim, LABEL, 'false')
         await sim.clock.sleep(100 * step.durationS)
         await setLabel(sim, LABEL, 'true')
+      },
+    },
+    // The action above discards the standby's evidence, so scenarios with lossless failovers need another one.
+    {
+      name: 'burst of writes',
+      async run({ sim, rng }) {
+        for (let i = 0; i < 2 * SNAPSHOT_BURST; i++) {
+          sendNext(sim)
+          await sim.clock.sleep(intBetween(rng, 0, 300))
+        }
       },
     },
     ...Object.entries(BARRIER_FAULTS).map(([name, fault]): Workload['actions'][number] => ({
