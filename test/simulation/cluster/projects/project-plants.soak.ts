@@ -1,5 +1,6 @@
 // npm run soak -- project-plants [--seed N] [--actions N] [BUG...]: whether the generated projects find each planted bug.
-// A bug is found when a seed fails with it, and passes without it. See docs/internals/project-simulation.md.
+// A bug is found when a seed fails with it alone, and passes without it. One search serves all bugs.
+// See docs/internals/project-simulation.md.
 import { register } from 'node:module'
 import { parseArgs } from 'node:util'
 import { soakSeed } from '../../../support/seed.js'
@@ -25,26 +26,35 @@ function run(seed: number, plantedBugs: readonly string[]): ReturnType<typeof ru
   return runSeed(seed, { knownFaults })
 }
 
-/** Runs seeds until the first alarm that the bug causes. Returns whether there was one. */
-async function search(name: string): Promise<boolean> {
-  let actions = 0
-  for (let seed = firstSeed; actions < actionsMax; seed++) {
-    const { violation, actionCount } = await run(seed, [name])
-    actions += actionCount
-    if (!violation) continue
-    const other = (await run(seed, [])).violation
-    if (!other) {
-      console.log(`${name}: found after ${actions} actions, seed ${seed} violates ${violation}`)
-      return true
-    }
-    console.log(`seed ${seed} fails without a planted bug: ${other}`)
-    process.exitCode = 1
+const left = new Set(names)
+
+/** Returns a bug that alone makes the seed fail, with its violation. `violation` is that of all bugs that are left. */
+async function findCause(seed: number, violation: string): Promise<readonly [string, string] | null> {
+  const isLikely = (name: string): number => Number(violation.startsWith(`${PROJECT_PLANTS[name]!.check}:`))
+  for (const name of [...left].sort((a, b) => isLikely(b) - isLikely(a))) {
+    const own = left.size === 1 ? violation : (await run(seed, [name])).violation
+    if (own) return [name, own]
   }
-  console.log(`${name}: not found in ${actions} actions: ${PROJECT_PLANTS[name]!.bug}`)
-  return false
+  return null
 }
 
-let foundCount = 0
-for (const name of names) if (await search(name)) foundCount++
-console.log(`${foundCount} of ${names.length} planted bugs were found`)
-if (foundCount < names.length) process.exitCode = 1
+let actions = 0
+for (let seed = firstSeed; left.size > 0 && actions < actionsMax; seed++) {
+  const { violation, actionCount } = await run(seed, [...left])
+  actions += actionCount
+  if (!violation) continue
+  const other = (await run(seed, [])).violation
+  if (other) {
+    console.log(`seed ${seed} fails without a planted bug: ${other}`)
+    process.exitCode = 1
+    continue
+  }
+  const cause = await findCause(seed, violation)
+  if (!cause) continue
+  console.log(`${cause[0]}: found after ${actions} actions, seed ${seed} violates ${cause[1]}`)
+  left.delete(cause[0])
+}
+
+for (const name of left) console.log(`${name}: not found in ${actions} actions: ${PROJECT_PLANTS[name]!.bug}`)
+console.log(`${names.length - left.size} of ${names.length} planted bugs were found`)
+if (left.size > 0) process.exitCode = 1

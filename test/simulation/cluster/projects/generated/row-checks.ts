@@ -11,7 +11,7 @@ interface Row {
   mayBeLost: boolean
 }
 
-/** The checks `rows` and `undo`: an acknowledged row is in the live data, and no undo follows a client's write. */
+/** The checks `rows` and `undo`: an acknowledged row is in the live data, and no client writes while an update can be undone. */
 export class RowChecks {
   /** Whether the operator has asked for the restore of a point. */
   isPointRequested = false
@@ -60,13 +60,18 @@ export class RowChecks {
     const state = activeCutover(deployment)?.state
     if (state === activeCutover(old)?.state) return
     if (state === CutoverState.CUTOVER_UPDATING) this.#updatingSinceMs = this.app.sim.clock.now()
-    if (state !== CutoverState.CUTOVER_RESTORING) return
-    const isTunnelAnnounced = deployment.project!.rehearsal!.outboundServices.length > 0
+    const isUndone = state === CutoverState.CUTOVER_RESTORING
+    // Few updates fail once they serve, but a cancel could have undone each of them.
+    const wasUndoable =
+      activeCutover(old)?.state === CutoverState.CUTOVER_UPDATING && !deployment.project!.rehearsal!.restoreObstacle
+    if (!isUndone && !wasUndoable) return
+    const { outboundServices, deferredServices } = deployment.project!.rehearsal!
+    const isTunnelAnnounced = outboundServices.some((name) => !deferredServices.includes(name))
     const [written] = [...this.#rows].filter(
       ([, { atMs, isTunnelled }]) => atMs >= this.#updatingSinceMs && !(isTunnelled && isTunnelAnnounced),
     )
-    if (written) this.app.report('undo', `a client has written row ${written[0]} to a revision that is now undone`)
-    this.#isTunnelLossAllowed = isTunnelAnnounced
+    if (written) this.app.report('undo', `a client has written row ${written[0]} while the update could be undone`)
+    if (isUndone) this.#isTunnelLossAllowed = isTunnelAnnounced
   }
 
   /** Forgets the operator's requests, once no operation is in progress. */
