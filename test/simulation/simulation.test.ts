@@ -1,6 +1,6 @@
-import { spawn } from 'node:child_process'
-import { availableParallelism } from 'node:os'
+import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import test from 'ava'
 import { testSeed } from '../support/seed.js'
 import { FAULT_KINDS, type FaultKind, PLANTS } from './plan.js'
@@ -33,46 +33,25 @@ const SOAK_REGRESSIONS: readonly (readonly [seed: number, members: number])[] = 
   [8976, 3],
 ]
 
-interface Range {
-  readonly seed: number
-  readonly runs: number
-  readonly steps: number
-}
-
-/** `npm run sim` in a process of its own; what it printed, and whether all its seeds were clean. */
-function simulateIn({ seed, runs, steps }: Range): Promise<{ clean: boolean; text: string }> {
-  const cli = fileURLToPath(new URL('./cli.js', import.meta.url))
-  return new Promise((resolve, reject) => {
-    const args = [cli, '--seed', String(seed), '--runs', String(runs), '--steps', String(steps)]
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] })
-    let text = ''
-    child.stdout.on('data', (chunk: Buffer) => (text += chunk.toString()))
-    child.stderr.on('data', (chunk: Buffer) => (text += chunk.toString()))
-    child.on('error', reject)
-    child.on('close', (code) => resolve({ clean: code === 0, text: text.trim() }))
-  })
-}
-
+// All seeds run in this process, since each further one would have to warm up the JIT compiler again.
 test.serial(`${FIXED_SEEDS + NEW_SEEDS} clusters under half of all faults keep every invariant`, async (t) => {
   t.timeout(30 * 60_000)
-  const lanes = Math.max(1, Math.min(availableParallelism(), 4))
   const drawn = 1_000_000 + testSeed()
   t.log(`seeds 1 to ${FIXED_SEEDS}, and ${NEW_SEEDS} from ${drawn} on`)
-  const share = (first: number, count: number, lane: number): Range => {
-    const from = Math.floor((count * lane) / lanes)
-    return { seed: first + from, runs: Math.floor((count * (lane + 1)) / lanes) - from, steps: STEPS }
-  }
-  const ranges = Array.from({ length: lanes }, (_, i) => i).flatMap((lane) => [
-    share(1, FIXED_SEEDS, lane),
-    share(drawn, NEW_SEEDS, lane),
-  ])
-  for (const r of await Promise.all(ranges.map(simulateIn))) {
-    t.log(r.text)
-    t.true(r.clean, r.text)
-  }
+  for (const [first, count] of [
+    [1, FIXED_SEEDS],
+    [drawn, NEW_SEEDS],
+  ] as const)
+    for (let seed = first; seed < first + count; seed++)
+      await t.notThrowsAsync(simulate({ seed, steps: STEPS }), `npm run sim -- --seed ${seed} --steps ${STEPS} --trace`)
 })
 
-// In this process: a new one for each seed would have to warm up the JIT compiler again.
+test.serial('npm run sim runs a range of seeds', async (t) => {
+  const cli = fileURLToPath(new URL('./cli.js', import.meta.url))
+  const { stdout } = await promisify(execFile)(process.execPath, [cli, '--runs', '2', '--steps', '200'])
+  t.regex(stdout, /^2 of 2 seeds clean/)
+})
+
 test.serial('seeds that once found a bug are clean', async (t) => {
   t.timeout(10 * 60_000)
   for (const seed of REGRESSIONS)
