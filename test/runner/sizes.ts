@@ -27,6 +27,7 @@ export const ALWAYS_RUN: readonly string[] = [
   'manager/volumes/unknown-copies',
   'raft/log/durable-log',
   'simulation/cluster/address-job',
+  'simulation/cluster/barriers',
   'simulation/cluster/projects/projects',
   'simulation/cluster/projects/variants',
   'simulation/cluster/protection',
