@@ -11,6 +11,10 @@ export interface WritingService {
   readonly mountsData: boolean
 }
 
+/** Whether a command has PostgreSQL acknowledge a commit before it has written it. */
+export const commitsAsynchronously = (words: readonly string[]): boolean =>
+  /synchronous[_-]commit\W+(off|false|no|0)\b/i.test(words.join(' '))
+
 /** Returns a clause for each kind of write that a failover can still lose. */
 export function unprotectedWrites({ name, image, words, publishedPorts, mountsData }: WritingService): string[] {
   const command = words.join(' ')
@@ -18,9 +22,7 @@ export function unprotectedWrites({ name, image, words, publishedPorts, mountsDa
   const isVolatileRedis = /(^|\/)(redis|valkey)([:@]|$)/.test(image) && !/appendonly\W+yes|\.conf\b/i.test(command)
   return [
     publishedPorts.length > 0 && `writes through the published port ${publishedPorts.join(', ')} of ${name}`,
-    mountsData &&
-      /synchronous[_-]commit\W+(off|false|no|0)\b/i.test(command) &&
-      `the last commits of ${name}, which has synchronous_commit=off`,
+    mountsData && commitsAsynchronously(words) && `the last commits of ${name}, which has synchronous_commit=off`,
     mountsData && isVolatileRedis && `the last changes in ${name}, which lacks --appendonly yes`,
   ].flatMap((clause) => clause || [])
 }

@@ -4,6 +4,7 @@ import { LOSSLESS_LABEL, losslessLabel } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { remedy, step } from '../../common/rules/remedy.js'
+import { commitsAsynchronously } from '../../common/rules/unprotected-writes.js'
 import { LEASE_PORT } from '../../common/rules/volume-failover.js'
 import { possibleGateways } from '../gateway/gateway-nodes.js'
 import { directAddressOf, hostnameOf, isLostNode, stackOf, usesGateway } from '../objects/index.js'
@@ -32,6 +33,13 @@ export function writingServices(view: ReadView, volume: Volume): Service[] {
   stacks.delete('')
   return view.list('service').filter(({ id, spec }) => ids.has(id) || stacks.has(stackOf(spec)))
 }
+
+/** Returns a service of the volume whose acknowledged commits may be in no snapshot. */
+export const asynchronousDatabase = (view: ReadView, volume: Volume): Service | undefined =>
+  view.servicesUsingVolumes(memberNames(view, volume)).find(({ spec }) => {
+    const { command = [], args = [] } = spec?.task?.container ?? {}
+    return commitsAsynchronously([...command, ...args])
+  })
 
 /** Says why a volume that asks for barriers has none; "" if it has them whenever it is armed. */
 function barrierObstacle(view: ReadView, volume: Volume): string {
@@ -80,6 +88,8 @@ export function losslessObstacle(view: ReadView, volume: Volume): string | null 
   if (!wantsBarriers(view, volume)) return null
   const obstacle = barrierObstacle(view, volume)
   if (obstacle) return obstacle
+  const database = asynchronousDatabase(view, volume)
+  if (database) return `${database.spec?.annotations?.name} has synchronous_commit=off`
   if (!volume.isArmed) return 'it is not armed'
   if (isLostNode(view.get('node', volume.standby?.nodeId ?? ''))) return 'its standby is down'
   if (volume.cutover) return 'a rehearsed deploy is updating it'

@@ -4,7 +4,7 @@ import { FailoverRequest, type GrantReport, type Volume, type VolumeFailover, Vo
 import { dataPathAddressOf, equal, hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { standbyObstacle, standbyStatus, VolumeIndex } from '../volume-model/index.js'
-import { barrierGatewayIds } from './barriers.js'
+import { asynchronousDatabase, barrierGatewayIds } from './barriers.js'
 import { armingObstacle, wantsFailover } from './obstacles.js'
 import { fenceReport, grantReport, reportedText } from './reports.js'
 
@@ -37,7 +37,11 @@ export function planFailover(
   const gatewayIds = barrierGatewayIds(view, volume)
   if (expired && !refusal && expired.claimedEpoch === expired.expiredEpoch) {
     // The standby's evidence covers only the gateways that it was told of.
-    const isLossless = expired.isLossless && gatewayIds.length > 0 && equal(gatewayIds, lease?.gatewayIds)
+    const isLossless =
+      expired.isLossless &&
+      gatewayIds.length > 0 &&
+      equal(gatewayIds, lease?.gatewayIds) &&
+      !asynchronousDatabase(view, volume)
     return { action: 'promote', loss: { maxLossMs: expired.maxLossMs, isAutomatic: !isManual, isLossless } }
   }
 
