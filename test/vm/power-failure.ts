@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Forecast } from '../../src/common/api/forecast.js'
+import type { Forecast, StackForecast } from '../../src/common/api/forecast.js'
 import { systemClock } from '../../src/common/index.js'
 import { API } from './cloud-hosts.js'
 import { HOSTS } from './cloud-network.js'
@@ -15,11 +15,15 @@ export async function failHome(context: ReadmeContext): Promise<void> {
   const { laptop, machines, network, traffic } = context
   const home = (await webProcesses(machines)).findIndex(Boolean)
   const { name } = HOSTS[home]!
-  const { Failures }: Forecast = JSON.parse(await machines[home]!.ok(`${API}/shoal/forecast`))
-  const forecast = Failures.find(({ Nodes }) => Nodes[0]!.Hostname === name)!.Stacks.find((s) => s.Name === 'shop')!
-  assert.equal(forecast.Outcome, 'returns', JSON.stringify(forecast))
-  assert.ok(forecast.Lossless, JSON.stringify(forecast))
+  const readForecast = async (): Promise<StackForecast> => {
+    const { Failures }: Forecast = JSON.parse(await machines[home]!.ok(`${API}/shoal/forecast`))
+    return Failures.find(({ Nodes }) => Nodes[0]!.Hostname === name)!.Stacks.find((s) => s.Name === 'shop')!
+  }
   await waitForAllGateways(context)
+  // The earlier steps have interrupted the standby, which has to catch up.
+  await waitFor('the forecast of a lossless failover', 120, async () => (await readForecast()).Lossless === true)
+  const forecast = await readForecast()
+  assert.equal(forecast.Outcome, 'returns', JSON.stringify(forecast))
   const earlierMessages = network.webhookMessages().length
 
   await machines[home]!.close()
