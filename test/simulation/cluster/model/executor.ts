@@ -112,7 +112,9 @@ function controller(daemon: Daemon, task: Task, dependencies: Dependencies): Tas
       const container = requireContainer()
       if (!container.isRunning) await startContainer(container, daemon, behaviour)
       const { failure, startMs = DEFAULT_START_MS } = container.behaviour
-      await Promise.all([runs(), process.sleep(startMs, signal)])
+      // As with a real container, an exit ends the wait for its health.
+      const exited = new Promise<void>((resolve) => container.exited.on(() => process.after(0, resolve)))
+      await Promise.all([runs(), Promise.race([process.sleep(startMs, signal), exited])])
       if (failure === 'health check') throw new ShoalError('unavailable', 'unhealthy', UNHEALTHY_ERROR)
       return container.isRunning
     },
