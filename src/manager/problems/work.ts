@@ -238,7 +238,10 @@ function* deploys(target: Target, { view, deployments }: Context): Iterable<Cand
       if (state === DeploymentState.DEPLOYMENT_SUCCEEDED && hasExitedOnlyBefore(endedMs))
         yield { ...work, message: `stack ${stack} has just been deployed`, deadlineMs: endedMs + RECOVERY_MAX_MS }
       const isGood = state === DeploymentState.DEPLOYMENT_SUCCEEDED || state === DeploymentState.DEPLOYMENT_ROLLED_BACK
-      if (isGood && target.is('domain_failing')) yield { ...work, deadlineMs: deadlineAfter(endedMs, target) }
+      // A deferred service, such as a tunnel, only begins to start when the cutover ends.
+      const isDeferred = deployment.project?.rehearsal?.deferredServices.includes(service.spec!.annotations!.name)
+      if (isGood && (target.is('domain_failing') || (isDeferred && isStarting(target))))
+        yield { ...work, deadlineMs: deadlineAfter(endedMs, target) }
       continue
     }
     const steps = Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`))

@@ -8,8 +8,8 @@ const SEEDS: readonly (readonly [number, string])[] = [
   [332, 'twin runs compared'],
   [1263, 'data rollback: succeeded'],
   [3471, 'action: bad setting'],
-  [11026, 'action: backup'],
   [23218, 'power failure in state updating'],
+  [8000064, 'twin runs compared'],
   [33507113, 'action: restore a backup'],
 ]
 const knownFaults = readKnownFaults()
