@@ -62,7 +62,7 @@ import { beginDataRestore } from './data-rollback.js'
 import { interrupt } from './end.js'
 import { withUpdateSafety } from './pending-safety.js'
 import { type Planner, requireNoTakeover } from './planner.js'
-import { storePresentData } from './restore-follow-up.js'
+import { requireNoRestoreDeployment, storePresentData } from './restore-follow-up.js'
 
 const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
 
@@ -126,6 +126,7 @@ export async function acceptDeployment(
       throw unavailable('stackChanged', `stack ${stack} has changed during the request: try again`)
     requireNoTakeover(tx, stack)
     requireNoCutover(tx, stack)
+    requireNoRestoreDeployment(tx, stack)
     if (plan?.takeover) updateRecord(tx, stack, { takeover: plan.takeover })
     if (phaseNamed(deployment, 'standby') && managersSupport(tx, 'barriers'))
       updateRecord(tx, stack, { hasBarriers: true })
@@ -223,6 +224,7 @@ export async function validateDeployment(
   const tx = store.dryRun()
   requireFeatures(tx, writer, request)
   requireNoCutover(tx, stack)
+  requireNoRestoreDeployment(tx, stack)
   requireNoTakeover(tx, stack)
   checkCopy(tx, request)
   // The command needs the plan of its paths to make the specifications.

@@ -63,6 +63,16 @@ export function dueRestore(view: ReadView, stack: string): RequestedRestore | un
   return view.get('projectRecord', stack)!.data!.volumes.some(({ volume }) => isRestoring(volume)) ? undefined : due
 }
 
+/** @throws conflict `restoreInProgress` while a restore's deployment runs, since services would start on its unfinished data */
+export function requireNoRestoreDeployment(view: ReadView, stack: string): void {
+  const id = runningDeployment(view, stack)?.id
+  if (!appliedRestores(view, stack).some(({ deploymentId }) => deploymentId === id)) return
+  throw conflict(
+    'restoreInProgress',
+    `a restore is still updating stack ${stack} and its data: wait for it with \`shoal stack wait ${stack}\`, or end its wait with \`shoal stack cancel ${stack}\``,
+  )
+}
+
 /** Begins the deployment of a restore. One that is refused is stored as failed, which lets the services start. */
 export async function followRestore(modules: ProjectModules, stack: string, restore: RequestedRestore): Promise<void> {
   const { store, clock, deploy } = modules

@@ -24,6 +24,7 @@ class Shop extends Checkout {
   readonly starts: string[] = []
   readonly runs: string[] = []
   isJobBroken = false
+  jobMs = 100
 
   constructor(private readonly cluster: Simulation) {
     super(cluster, 'shop')
@@ -38,7 +39,7 @@ class Shop extends Checkout {
       if (this.isJobBroken) return FAILS
       this.runs.push(release)
       files.write('/db/schema', release)
-      return { runMs: 100 }
+      return { runMs: this.jobMs }
     })
     this.write({ 'compose.yaml': JSON.stringify({ name: 'shop', services: SERVICES, volumes: { db: {} } }) })
   }
@@ -165,6 +166,20 @@ testShop('a backup that lacks a job is restored only with a choice', async (t, s
   await shop.succeed('deploy')
   t.is(shop.state(), '2 on 2')
   t.deepEqual(sim.view().get('projectRecord', 'shop')!.data!.restores, [])
+})
+
+testShop("a deploy is refused while a restore's job runs, so no server starts before its end", async (t, shop, sim) => {
+  await backUpAndMigrate(shop)
+  shop.jobMs = 10_000
+  const restore = shop.start(`volume restore --force --run-jobs ${GROUP}`)
+  await sim.until('the job runs', () => sim.containers('shop_migrate').length > 0, 60_000)
+  const { status, stderr } = await shop.at('3').run('deploy')
+  t.regex(stderr, /a restore is still updating stack shop.*shoal stack wait shop/)
+  t.deepEqual([status, shop.starts], [1, []])
+  t.is((await restore.ended).status, 0)
+  shop.jobMs = 100
+  await shop.succeed('deploy')
+  t.is(shop.state(), '3 on 3')
 })
 
 testShop('restore points and retired copies know their release', async (t, shop) => {
