@@ -7,7 +7,7 @@ import { unprotectedWrites } from '../../common/rules/unprotected-writes.js'
 import { currentDumpFailures, dumpFailureText, dumpRemedy } from '../backups/dumps.js'
 import { replicaVolumes } from '../backups/replicas.js'
 import { lastVerification } from '../backups/verifications.js'
-import { losslessObstacle, writingServices } from '../failover/barriers.js'
+import { asynchronousDatabase, losslessObstacle, writingServices } from '../failover/barriers.js'
 import { wantsFailover } from '../failover/obstacles.js'
 import { failoverRemedy } from '../failover/remedy.js'
 import { lastBackupMs, volumeJobId } from '../objects/index.js'
@@ -61,7 +61,9 @@ function losslessFinding({ view, services }: ChecklistFacts, subject: string, vo
   if (obstacle)
     return unknown(
       `a failover of ${subject} could lose acknowledged writes now: ${obstacle}`,
-      remedy(step`see when it is lossless with shoal volume ls --cluster`),
+      asynchronousDatabase(view, volume)
+        ? remedy('remove that setting if its last commits matter')
+        : remedy(step`see when it is lossless with shoal volume ls --cluster`),
     )
   const users = view.servicesUsingVolumes(memberNames(view, volume))
   const visible = writingServices(view, volume).filter(({ id }) => services.some((service) => service.id === id))

@@ -43,7 +43,7 @@ test.serial('with synchronous_commit=off, neither the forecast nor the failover 
     t.regex(summary, /the last commits of db, which has synchronous_commit=off/)
     t.regex(await shop.succeed('deploy'), /stack shop returns after .*writes are lost/)
     t.regex(await shop.succeed('volume ls --cluster'), /not lossless/)
-    t.regex((await shop.run('check')).stdout, /shop_db has synchronous_commit=off/)
+    t.regex((await shop.run('check')).stdout, /shop_db has synchronous_commit=off.*remove that setting/s)
 
     const volume = () =>
       sim
