@@ -143,5 +143,5 @@ for (const [name, fault] of Object.entries(BARRIER_FAULTS))
       }
       // Three managers without one would disarm the volume.
     },
-    name.includes('gateway daemon') ? [...MANAGERS, 'm4', 'm5'] : MANAGERS,
+    /gateway daemon|standby restart/.test(name) ? [...MANAGERS, 'm4', 'm5'] : MANAGERS,
   )
