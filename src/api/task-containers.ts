@@ -1,7 +1,8 @@
-import { conflict } from '../common/index.js'
-import type { ContainerView } from '../engine/index.js'
+import { conflict, isKind, ShoalError } from '../common/index.js'
+import type { ContainerView, Engine } from '../engine/index.js'
 
 const LABEL = 'com.docker.swarm'
+const REMOVAL_TIMEOUT_MS = 30_000
 
 /** Whether this node's agent has made the container for a task of a service. */
 export const isTaskContainer = ({ config }: Pick<ContainerView, 'config'>): boolean =>
@@ -15,6 +16,18 @@ export const isWaitingTask = (container: Pick<ContainerView, 'config' | 'state'>
 export const isEndedTask = (container: Pick<ContainerView, 'config' | 'state'>): boolean =>
   isTaskContainer(container) &&
   (container.state.status === 'exited' || (container.state.status === 'created' && !isWaitingTask(container)))
+
+/** Removes the container of an ended task. If the agent is removing it already, this waits for that. */
+export async function removeEndedTask(containers: Engine['containers'], id: string): Promise<void> {
+  try {
+    await containers.remove(id, { force: false, volumes: true, link: false }).catch((caught: unknown) => {
+      if (ShoalError.from(caught).code !== 'removing') throw caught
+      return containers.wait(id, 'removed', AbortSignal.timeout(REMOVAL_TIMEOUT_MS))
+    })
+  } catch (caught) {
+    if (!isKind(caught, 'notFound')) throw caught
+  }
+}
 
 /**
  * Refuses to start a task's container. A task runs only once: when its container stops, the managers replace the task,

@@ -4,7 +4,6 @@ import {
   binarySize,
   checkStandbyLabels,
   conflict,
-  isKind,
   notFound,
   SIZE_LABEL,
   unimplemented,
@@ -19,7 +18,7 @@ import { sizeJson, takesSpace, volumeJson } from '../convert/volume.js'
 import { volumeEvent } from '../object-events.js'
 import { pruneEvent, Removals, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, type Query } from '../query.js'
-import { isEndedTask } from '../task-containers.js'
+import { isEndedTask, removeEndedTask } from '../task-containers.js'
 import { isSet } from '../unknown-fields.js'
 import { refuseSecondCopy } from './deployed-project.js'
 
@@ -137,15 +136,14 @@ async function growExisting({ engine }: ApiModules, name: string, sizeBytes: num
 export async function removeVolume({ engine, volumeHomes }: ApiModules, name: string, force: boolean): Promise<void> {
   const users = engine.volumes.users(name)
   const ended = engine.containers.list().filter((container) => users.includes(container.id) && isEndedTask(container))
-  // A volume that other containers have is refused below, and keeps its home.
-  if (volumeHomes?.hasHome(name) && users.length === ended.length) {
+  const hasHome = volumeHomes?.hasHome(name) === true
+  // Without the managers' agreement it is refused, also if its containers are gone by the time that it is locked.
+  const isRefused = hasHome && users.length > ended.length
+  if (hasHome && !isRefused) {
     await volumeHomes.removeHome(name)
     // No service mounts it, so these are only the task history.
-    for (const { id } of ended)
-      await engine.containers.remove(id, { force: false, volumes: true, link: false }).catch((caught: unknown) => {
-        if (!isKind(caught, 'notFound')) throw caught
-      })
+    for (const { id } of ended) await removeEndedTask(engine.containers, id)
   }
-  const removed = await engine.volumes.remove(name, { force })
+  const removed = await engine.volumes.remove(name, { force, users: isRefused ? () => users : undefined })
   if (removed) engine.events.publish(volumeEvent('destroy', removed))
 }
