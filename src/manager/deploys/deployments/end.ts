@@ -56,6 +56,7 @@ import { rejectImages } from '../updates/rejections.js'
 import { endImageUpdate } from '../updates/result.js'
 import { announceRollback } from './failure-alert.js'
 import { endProjectDeployment } from './project-end.js'
+import { requireNoRestoreDeployment } from './restore-follow-up.js'
 import { dataRevisionOf, storeRollbackTarget } from './rollback-target.js'
 
 /** Stores a deployment that has a final state, with the results of its paths. Returns the number of the stack's last revision. */
@@ -229,6 +230,7 @@ export function supersedeDeployment(
     else {
       // A stack whose data is out of reach can still be removed.
       if (to || !running || !(hasLostHome(tx, running) || isUndoBlocked(tx, running))) requireNoCutover(tx, stack)
+      if (to) requireNoRestoreDeployment(tx, stack)
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
     }
   }

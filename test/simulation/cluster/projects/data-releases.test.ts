@@ -175,6 +175,7 @@ testShop("a deploy is refused while a restore's job runs, so no server starts be
   await sim.until('the job runs', () => sim.containers('shop_migrate').length > 0, 60_000)
   const { status, stderr } = await shop.at('3').run('deploy')
   t.regex(stderr, /a restore is still updating stack shop.*shoal stack wait shop/)
+  t.regex((await shop.run('service update --detach --env-add A=1 shop_migrate')).stderr, /a restore is still updating/)
   t.deepEqual([status, shop.starts], [1, []])
   t.is((await restore.ended).status, 0)
   shop.jobMs = 100
