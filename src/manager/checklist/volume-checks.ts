@@ -4,6 +4,7 @@ import type { CheckFinding } from '../../common/api/checklist.js'
 import { isLoopback } from '../../common/rules/open-ports.js'
 import { type Remedy, remedy, step } from '../../common/rules/remedy.js'
 import { unprotectedWrites } from '../../common/rules/unprotected-writes.js'
+import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { currentDumpFailures, dumpFailureText, dumpRemedy } from '../backups/dumps.js'
 import { replicaVolumes } from '../backups/replicas.js'
 import { lastVerification } from '../backups/verifications.js'
@@ -48,9 +49,12 @@ export const failover = ofVolumes((facts, name, volume) => {
   if (!volume) return failed(`${subject} has no home, so its data stays on a host that fails`, advice)
   const { state, reason } = protectionOf(protectionContext(facts), volume)
   if (state === ProtectionState.PROTECTION_PROTECTED) return losslessFinding(facts, subject, volume)
+  const until = step`see when it is protected with shoal volume ls --cluster`
+  if (state === ProtectionState.PROTECTION_FAILING_OVER)
+    return failed(`${subject} is failing over: ${reason}`, remedy(until))
   const cause = `${subject} would not fail over automatically: ${reason}`
   if (wantsStandby(volume) && wantsFailover(volume))
-    return failed(cause, remedy('correct that', step`see when it is protected with shoal volume ls --cluster`))
+    return failed(cause, reason.includes(BEING_ARMED) ? remedy(until) : remedy('correct that', until))
   return failed(cause, advice)
 })
 

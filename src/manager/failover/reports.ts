@@ -1,6 +1,7 @@
 // What a volume's home and standby have last reported. No other node's report counts.
 import type { FenceReport, GrantReport, Volume } from '#proto'
 import { printable } from '../../common/printable.js'
+import { isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { fencesByVolumeId, grantsByVolumeId } from '../volume-model/index.js'
 
@@ -11,5 +12,9 @@ export const fenceReport = (view: ReadView, { id, home, copyId }: Volume): Fence
 
 export const grantReport = (view: ReadView, { id, standby }: Volume): GrantReport | undefined =>
   grantsByVolumeId(view.get('node', standby?.nodeId ?? ''), id)[0]
+
+/** Whether the home's node is down, but its host runs. No failover follows then. */
+export const runsWithoutDaemon = (view: ReadView, volume: Volume): boolean =>
+  isLostNode(view.get('node', volume.home)) && grantReport(view, volume)?.isRenewedWithoutSnapshots === true
 
 export const reportedText = (text: string): string => printable(text, TEXT_LENGTH_MAX)

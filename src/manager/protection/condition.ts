@@ -8,7 +8,7 @@ import { isMember } from '../../common/rules/volume-kind.js'
 import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
-import { fenceReport, reportedText } from '../failover/reports.js'
+import { fenceReport, reportedText, runsWithoutDaemon } from '../failover/reports.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, stackOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import {
@@ -23,7 +23,7 @@ import {
 } from '../volume-model/index.js'
 import { standbyProblem } from '../volumes/standby-problems.js'
 
-/** A home whose lease has not expired this long after it went down still runs, in ms. */
+/** A failover that has not begun this long after the home went down is no longer expected, in ms. */
 const FAILOVER_MAX_MS = 3 * 60_000
 /** How long a new standby may take for the writes that were made during its first copy, in ms. */
 const CATCH_UP_MS = 30 * 60_000
@@ -133,6 +133,10 @@ function takeoverVerdict({ view, index, now }: Context, volume: Volume): Verdict
   if (!volume.isArmed && hasNewerCopy) return needsOperator(failure)
   if (!volume.isArmed)
     return needsOperator(`${failure}; \`shoal volume failover ${volumeName(volume)}\` uses its standby`)
+  if (runsWithoutDaemon(view, volume))
+    return needsOperator(
+      `it is on ${homeHostname}, which still runs, but whose shoald does not answer: it does not fail over, and its standby gets no further writes`,
+    )
   const obstacle = standbyObstacle(view, index, volume)
   if (obstacle) return needsOperator(`${failure}; its tasks could not run on ${hostnameOf(standby)}: ${obstacle}`)
   const home = view.get('node', volume.home)
@@ -143,7 +147,7 @@ function takeoverVerdict({ view, index, now }: Context, volume: Volume): Verdict
     lostSince && downMs - clusterMs(lostSince) >= LASTING_LOSS_MS && standbyStatus(view, volume)!.failoverRefusal
   if (refusal) return needsOperator(`${failure}; ${reportedText(refusal)}`)
   if (clusterMs(now) - downMs > FAILOVER_MAX_MS)
-    return needsOperator(`${failure}, but still renews its lease: check its shoald`)
+    return needsOperator(`${failure}, but has not failed over: check shoald there and on ${hostnameOf(standby)}`)
   return { state: FAILING_OVER, reason: `${failure}; ${hostnameOf(standby)} can take over when the lease has expired` }
 }
 

@@ -2,6 +2,7 @@ import { ProtectionState, type Service, type Volume } from '#proto'
 import { failoverAfterMs, secondsText, timeText } from '../../common/index.js'
 import { malformedLabels } from '../../common/rules/known-labels.js'
 import { discarding, onHost, remedy, step } from '../../common/rules/remedy.js'
+import { runsWithoutDaemon } from '../failover/reports.js'
 import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
@@ -78,11 +79,10 @@ function pendingFailover(view: ReadView, volume: Volume): Unavailability | null 
   if (!standby || isLostNode(standby) || !isLostNode(view.get('node', volume.home))) return null
   const home = volume.homeHostname
   const cause = failoverObstacle(volume)
-  if (cause)
-    return {
-      cause,
-      ...remedy(`bring ${home} back`, failoverStep('or use its standby with', volumeName(volume))),
-    }
+  const repair = runsWithoutDaemon(view, volume)
+    ? `start shoald on ${home}, and leave the host on, since only it has the latest writes`
+    : `bring ${home} back`
+  if (cause) return { cause, ...remedy(repair, failoverStep('or use its standby with', volumeName(volume))) }
   const waitMs = failoverAfterMs(volume.spec?.annotations?.labels)
   return {
     cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${waitMs ? secondsText(waitMs) : 'a minute'} after ${home} last answered, which can lose the last writes`,

@@ -1,9 +1,13 @@
 // What a home and a standby decide. The numbers are those of docs/internals/failover.md, "Rules". Pure.
 import { FailoverRequest, type Volume } from '#proto'
-import { failoverAfterMs, failoverMaxLossMs } from '../../common/index.js'
+import { failoverAfterMs, failoverMaxLossMs, standbyIntervalMs, standbyMaxIntervalMs } from '../../common/index.js'
 import { lossBoundMs, lossRefusal } from '../../common/rules/failover-loss.js'
-import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN } from '../../common/rules/volume-failover.js'
+import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN, LEASE_MS } from '../../common/rules/volume-failover.js'
 import type { FenceRecord, GrantRecord, LeaseStatus } from './contract.js'
+import { RENEW_MS } from './options.js'
+
+/** A home that has missed two renewals may have failed. */
+const RENEWAL_GAP_MS_MAX = 3 * RENEW_MS
 
 /** Before the epoch in which it is armed, a home answers without a lease. So an earlier grant proves nothing. */
 export const isGrantOf = (epoch: number, status: LeaseStatus): boolean => status.grantedEpoch === epoch
@@ -56,4 +60,13 @@ export function decideClaim(volume: Volume, status: LeaseStatus, snapshotAgeMs: 
       : null
   const refusal = isManual ? '' : lossRefusal(lossMs, failoverMaxLossMs(labels))
   return { isAllowed: refusal === '', lossMs, refusal }
+}
+
+/** Whether the home still renews its lease, a lease's length after its next snapshot was due. */
+export function isRenewedWithoutSnapshots(volume: Volume, status: LeaseStatus, snapshotAgeMs: number | null): boolean {
+  if (!volume.isArmed || snapshotAgeMs === null || status.sinceGrantMs > RENEWAL_GAP_MS_MAX) return false
+  const labels = volume.spec?.annotations?.labels
+  return (
+    snapshotAgeMs - status.sinceGrantMs > Math.max(standbyIntervalMs(labels), standbyMaxIntervalMs(labels)) + LEASE_MS
+  )
 }

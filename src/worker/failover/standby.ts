@@ -6,7 +6,7 @@ import type { BarrierServer } from '../barriers/index.js'
 import type { VolumeState } from '../volumes/volume-state.js'
 import type { GrantRecord, LeaseStatus, RecordStore } from './contract.js'
 import { Records } from './records.js'
-import { type ClaimDecision, decideClaim, mayRecordClaim, mayRemoveGrant } from './rules.js'
+import { type ClaimDecision, decideClaim, isRenewedWithoutSnapshots, mayRecordClaim, mayRemoveGrant } from './rules.js'
 
 export interface StandbyModules {
   readonly logger: Logger
@@ -59,9 +59,11 @@ export class StandbyLeases {
     const report = GrantReport.create({ volumeId, leaseId, claimedEpoch, error, barriers })
     if (!status || volume?.lease?.id !== leaseId) return report
     const epoch = volume.failoverEpoch
-    const decision = this.#stable(grant, decideClaim(volume, status, this.#snapshotAgeMs(volume)))
+    const snapshotAgeMs = this.#snapshotAgeMs(volume)
+    const decision = this.#stable(grant, decideClaim(volume, status, snapshotAgeMs))
     if (claimedEpoch < epoch && mayRecordClaim(volume, decision)) this.records.save({ ...grant, claimedEpoch: epoch })
-    if (!decision.isAllowed && !decision.refusal) return report
+    if (!decision.isAllowed && !decision.refusal)
+      return { ...report, isRenewedWithoutSnapshots: isRenewedWithoutSnapshots(volume, status, snapshotAgeMs) }
     const failure = this.records.errorOf(volumeId)
     return {
       ...report,

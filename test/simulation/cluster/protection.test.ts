@@ -94,10 +94,22 @@ scenario('the standby, its fitness for the tasks and the quorum each count', asy
 })
 
 scenario('a home that is down, but renews its lease, needs an operator', async (t, sim) => {
-  void pairOf(sim).home.killDaemon(600_000)
+  const { home } = pairOf(sim)
+  void home.killDaemon(600_000)
   await becomes(sim, /^failing over/)
-  await becomes(sim, /^needs an operator: .* still renews its lease/, 200_000)
+  await becomes(sim, /^needs an operator: .* still runs, but whose shoald does not answer/, 45_000)
+  await sim.clock.sleep(2000)
+  t.like(
+    sim.problems().find(({ kind }) => kind === 'volume_unavailable'),
+    { needsOperator: true },
+  )
+  t.regex(
+    sim.problems().find(({ kind }) => kind === 'volume_unavailable')!.remedy,
+    /^start shoald .* leave the host on/,
+  )
   t.true(carts(sim).isArmed)
+  void home.powerOff(600_000)
+  await sim.until('the advice ends with the host', () => !/still runs/.test(text(sim)), 10_000)
 })
 
 scenario('a failover stores the former copy until its node has removed it', async (t, sim) => {
