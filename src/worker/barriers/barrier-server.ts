@@ -101,7 +101,7 @@ export class BarrierServer {
     const [snapshotMs, nowMs] = [this.#snapshotMs(volume), clock.monotonic()]
     const renewedMs = renewalOf(volume.lease!.id, volume.failoverEpoch)?.renewedMs ?? Number.NEGATIVE_INFINITY
     const lacking = [...waiting].filter((barrier) => !isStored(barrier, snapshotMs))
-    if (!ledger.isWaived && lacking.some((barrier) => mayWaive(barrier, renewedMs))) {
+    if (!ledger.isWaived && lacking.some((barrier) => mayWaive(barrier, renewedMs, nowMs))) {
       logger.warn('standby is too slow, writes no longer wait for it', { volume: nameOf(volume) })
       ledger.waive(nowMs)
     }

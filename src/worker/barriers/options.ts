@@ -5,8 +5,10 @@ import { LEASE_MS } from '../../common/rules/volume-failover.js'
 export const TICK_MS = 250
 /** How often a gateway sends a heartbeat to the standby. */
 export const HEARTBEAT_MS = 500
-/** A barrier is waived at the first renewal of the lease after it has waited this long. */
+/** A barrier is waived only if the lease was renewed after it had waited this long. */
 export const WAIVE_AFTER_MS = 2_000
+/** No barrier is waived before it has waited this long. It may need the end of one snapshot, and the whole of the next. */
+export const WAIT_MIN_MS = 2 * WAIVE_AFTER_MS
 /** A gateway releases responses without the standby only after a renewal that is this much later than the standby's last reply. */
 export const SILENCE_MS = 2_000
 /** The standby subtracts this from `SILENCE_MS`, for the drift and the resolution of clocks. */

@@ -1,7 +1,15 @@
 // What gateways and standbys decide. The numbers are those of docs/internals/barriers.md, "Rules". Pure.
 import type { BarrierTarget } from '#proto'
 import type { BarrierResult, BarrierTicket } from './contract.js'
-import { GIVE_UP_MS, SILENCE_MS, SNAPSHOT_BURST, SNAPSHOT_SPACING_MS, WAIT_MAX_MS, WAIVE_AFTER_MS } from './options.js'
+import {
+  GIVE_UP_MS,
+  SILENCE_MS,
+  SNAPSHOT_BURST,
+  SNAPSHOT_SPACING_MS,
+  WAIT_MAX_MS,
+  WAIT_MIN_MS,
+  WAIVE_AFTER_MS,
+} from './options.js'
 
 /** What a gateway knows of a volume. The times are of its monotonic clock. */
 export interface TargetState {
@@ -47,7 +55,8 @@ export interface Barrier {
 export const isStored = ({ receivedMs }: Barrier, snapshotMs: number): boolean => snapshotMs > receivedMs
 
 /** Rule 3. A home that has failed renews nothing, so its last responses are never released. */
-export const mayWaive = ({ beganMs }: Barrier, renewedMs: number): boolean => renewedMs >= beganMs + WAIVE_AFTER_MS
+export const mayWaive = ({ beganMs }: Barrier, renewedMs: number, nowMs: number): boolean =>
+  renewedMs >= beganMs + WAIVE_AFTER_MS && nowMs >= beganMs + WAIT_MIN_MS
 
 /** Limits the rate of snapshots, as a token bucket. */
 export class SnapshotSpacing {
