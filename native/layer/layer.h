@@ -313,6 +313,7 @@ int command_snapshot(const struct snapshot_options *o);
 int command_list(const char *root);
 long long monotonic_ms(void);
 int command_wait_deleted(const char *root, int timeout_ms);
+int command_delete_subvolume(const char *parent, const char *name);
 int command_fill_metadata(const char *root);
 int command_empty_snapshot(const char *live_path, const char *snapshot_path);
 int command_sync(const char *root);

@@ -243,6 +243,8 @@ static int run(int argc, char **argv)
 		snapshot.n_cgroups = argc - optind;
 		return command_snapshot(&snapshot);
 	}
+	if (strcmp(command, "delete-subvolume") == 0)
+		return command_delete_subvolume(need(apply.root, "root"), need(pack.name, "name"));
 	if (strcmp(command, "wait-deleted") == 0)
 		return command_wait_deleted(need(apply.root, "root"), snapshot.timeout_ms);
 	if (strcmp(command, "fill-metadata") == 0)

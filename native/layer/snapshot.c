@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/btrfs.h>
+#include <linux/btrfs_tree.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -81,6 +82,23 @@ static int create_in_child(int parent, struct btrfs_ioctl_vol_args_v2 *args, con
 	return waitpid(child, &status, WNOHANG) == child && WIFEXITED(status) ? WEXITSTATUS(status) : EINTR;
 }
 
+/* Whether a subvolume has others in it, which a snapshot leaves out. The root tree has a reference to each. */
+static bool has_subvolumes(int fd, const char *path)
+{
+	struct btrfs_ioctl_ino_lookup_args own = { .objectid = BTRFS_FIRST_FREE_OBJECTID };
+	if (ioctl(fd, BTRFS_IOC_INO_LOOKUP, &own) < 0)
+		report_fail(errno, path, "cannot read the id of a subvolume");
+	struct btrfs_ioctl_search_args args = { .key = {
+		.tree_id = BTRFS_ROOT_TREE_OBJECTID,
+		.min_objectid = own.treeid, .max_objectid = own.treeid,
+		.min_type = BTRFS_ROOT_REF_KEY, .max_type = BTRFS_ROOT_REF_KEY,
+		.max_offset = UINT64_MAX, .max_transid = UINT64_MAX, .nr_items = 1,
+	} };
+	if (ioctl(fd, BTRFS_IOC_TREE_SEARCH, &args) < 0)
+		report_fail(errno, path, "cannot list the subvolumes");
+	return args.key.nr_items > 0;
+}
+
 int command_snapshot(const struct snapshot_options *o)
 {
 	struct btrfs_ioctl_vol_args_v2 args = { .flags = o->is_read_only ? BTRFS_SUBVOL_RDONLY : 0 };
@@ -120,5 +138,6 @@ int command_snapshot(const struct snapshot_options *o)
 	(void)wait(NULL);
 	if (error)
 		report_fail(error, o->source, "cannot %s", step);
-	return fprintf(stderr, "{\"pausedMs\":%lld}\n", paused_ms) < 0;
+	const char *is_nested = has_subvolumes((int)args.fd, o->source) ? "true" : "false";
+	return fprintf(stderr, "{\"pausedMs\":%lld,\"hasSubvolumes\":%s}\n", paused_ms, is_nested) < 0;
 }

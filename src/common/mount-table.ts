@@ -10,6 +10,8 @@ export interface MountEntry {
   /** The directory of the file system that is mounted. */
   readonly root: string
   readonly isWritable: boolean
+  /** Those of the mount, and not of its file system. */
+  readonly options: readonly string[]
 }
 
 /** The mounts of a process's namespace. The table has octal escapes (proc(5)). */
@@ -27,6 +29,7 @@ export function mountTable(pid = 'self'): MountEntry[] {
       device: fields[2]!,
       root: decode(fields[3]),
       isWritable: fields[5]!.startsWith('rw'),
+      options: fields[5]!.split(','),
     }
   })
 }

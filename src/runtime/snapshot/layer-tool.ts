@@ -274,10 +274,10 @@ export class LayerTool {
   }[] = []
   #removing: { readonly root: string; readonly resolve: () => void; readonly reject: (error: unknown) => void }[] = []
 
-  constructor(private readonly tool: string) {}
+  constructor(readonly path: string) {}
 
   start(command: string, args: readonly string[], connection?: Socket): LayerProcess {
-    return new LayerProcess(this.tool, [command, ...args], connection)
+    return new LayerProcess(this.path, [command, ...args], connection)
   }
 
   apply(o: ApplyOptions): LayerProcess {

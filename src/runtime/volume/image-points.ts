@@ -6,7 +6,7 @@ import { type Clock, invalid, isObjectId, replaceFile } from '../../common/index
 import { copyTree } from '../copy-tree.js'
 import { emptySnapshot } from './empty-snapshot.js'
 import type { PointRecord, PointState } from './points-contract.js'
-import { removeSubvolume, run } from './programs.js'
+import { run } from './programs.js'
 import type { VolumeImage, WithWriters } from './volume-image.js'
 
 /** A file beside `_data` with the id of the restore that has made the subvolume. */
@@ -34,7 +34,7 @@ export class ImagePoints {
     for (const id of await this.#ids()) {
       if (emptiedIds.includes(id)) continue
       const record = await readIfExists(`${this.#path(id)}.json`)
-      if (record === '') await removeSubvolume(this.#path(id))
+      if (record === '') await this.image.removeSubvolume(this.#path(id))
       else points.push(JSON.parse(record) as PointRecord)
     }
     return {
@@ -123,7 +123,7 @@ export class ImagePoints {
 
   /** Deletes the prepared subvolume or, after the exchange, the former `live`. */
   discardRestore(): Promise<void> {
-    return removeSubvolume(this.#prepared)
+    return this.image.removeSubvolume(this.#prepared)
   }
 
   async #ids(): Promise<string[]> {

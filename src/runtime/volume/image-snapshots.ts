@@ -1,10 +1,11 @@
 // The snapshots in one image that are sent to a standby, or were received (docs/internals/standby.md, "On disk").
 import { existsSync } from 'node:fs'
-import { lstat, mkdir, readdir, readFile } from 'node:fs/promises'
+import { lstat, mkdir, readdir, readFile, realpath } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { conflict, invalid, isObjectId, replaceFile, ShoalError } from '../../common/index.js'
+import { mountTable } from '../../common/mount-table.js'
 import { ImagePoints } from './image-points.js'
-import { removeSubvolume, run, startProgram } from './programs.js'
+import { run, startProgram } from './programs.js'
 import type { VolumeImage, WithWriters } from './volume-image.js'
 
 /** Names the newest complete snapshot. A failed receive leaves a subvolume too, so nothing else counts. */
@@ -46,7 +47,7 @@ export class ImageSnapshots {
     await this.image
       .snapshotTo(path, { isReadOnly: true, withWriters, sinceSnapshotMs })
       .catch(async (caught: unknown) => {
-        await removeSubvolume(path)
+        await this.image.removeSubvolume(path)
         throw caught
       })
   }
@@ -77,7 +78,7 @@ export class ImageSnapshots {
   /** Resolves when the snapshot is on disk and marked. @throws conflict `receiveFailed`, or the stream's error */
   async receive(mark: Mark, stream: AsyncIterable<Uint8Array>): Promise<void> {
     // A former home's would be promoted in place of this snapshot.
-    await removeSubvolume(this.#live)
+    await this.image.removeSubvolume(this.#live)
     // Its restore points would take the space that the snapshots need.
     await new ImagePoints(this.image).removeAll()
     await mkdir(this.#directory, { recursive: true })
@@ -118,7 +119,7 @@ export class ImageSnapshots {
   /** Returns whether it has deleted any. */
   async prune(keptId = ''): Promise<boolean> {
     const ids = (await this.list()).filter((id) => id !== keptId)
-    for (const id of ids) await removeSubvolume(join(this.#directory, id))
+    for (const id of ids) await this.image.removeSubvolume(join(this.#directory, id))
     return ids.length > 0
   }
 
@@ -132,6 +133,13 @@ export class ImageSnapshots {
   }
 
   async #remount(option: 'dev' | 'nodev'): Promise<void> {
+    const top = await realpath(this.image.top)
+    if (
+      mountTable()
+        .findLast(({ target }) => target === top)
+        ?.options.includes(option)
+    )
+      return
     await run('mount', '--no-mtab', '-o', `remount,bind,noatime,${option}`, this.image.top)
   }
 

@@ -1,7 +1,6 @@
 // The host's programs that work on a volume's file system.
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { lstat, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -52,12 +51,4 @@ export async function run(name: string, ...args: string[]): Promise<string> {
   const { stdout, done } = startProgram(name, args)
   const [output] = await Promise.all([text(stdout), done])
   return output
-}
-
-/** Deletes a subvolume, or whatever else has its name. */
-export async function removeSubvolume(path: string): Promise<void> {
-  const found = await lstat(path).catch(() => null)
-  // btrfs would follow a symbolic link.
-  if (found?.isDirectory()) await run('btrfs', 'subvolume', 'delete', path)
-  else if (found) await rm(path)
 }

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path'
 import { type KeyedMutex, ShoalError, syncDirectory } from '../../common/index.js'
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
+import { BatchedLayerTool } from '../snapshot/batched-layer-tool.js'
 import { bootId } from '../snapshot/boot-id.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import type { ImageMonitor } from './image-monitor.js'
@@ -46,7 +47,12 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
   /** When the last snapshot was taken, by the volume's name. */
   readonly #takenMs = new Map<string, number>()
 
-  constructor(private readonly modules: SnapshotModules) {}
+  /** A snapshot needs several commands, and write barriers request three snapshots a second. */
+  readonly #tool: LayerTool
+
+  constructor(private readonly modules: SnapshotModules) {
+    this.#tool = new BatchedLayerTool(modules.tool.path, modules.clock)
+  }
 
   list = (name: string): Promise<readonly string[]> => this.#ofVolume(name).list()
 
@@ -174,6 +180,6 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
   }
 
   #in(directory: string): ImageSnapshots {
-    return new ImageSnapshots(new VolumeImage(directory, this.modules.tool))
+    return new ImageSnapshots(new VolumeImage(directory, this.#tool))
   }
 }

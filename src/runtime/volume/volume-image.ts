@@ -1,7 +1,7 @@
 // A copy of a volume that has a size: btrfs in a file (docs/internals/volumes.md, "Sized volumes").
 
 import { existsSync, readFileSync } from 'node:fs'
-import { mkdir, open, readlink, realpath, rmdir, stat, statfs, symlink } from 'node:fs/promises'
+import { lstat, mkdir, open, readlink, realpath, rm, rmdir, stat, statfs, symlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import {
@@ -324,12 +324,16 @@ export class VolumeImage {
     await (o.withWriters.isUnused ? this.flush() : this.#prepareFreeze(device, o.sinceSnapshotMs)).catch(
       throwSnapshotError,
     )
+    let hasSubvolumes = false
     const pausedMs = await o
-      .withWriters(device, async (cgroups) =>
-        Number((await this.tool.run('snapshot', [...args, '--', ...cgroups])).pausedMs),
-      )
+      .withWriters(device, async (cgroups) => {
+        const result = await this.tool.run('snapshot', [...args, '--', ...cgroups])
+        hasSubvolumes = result.hasSubvolumes === true
+        return Number(result.pausedMs)
+      })
       .catch(throwSnapshotError)
-    const [, nested] = / path (?:.*?_data\/)?(.*)/.exec(await run('btrfs', 'subvolume', 'list', '-o', live)) ?? []
+    const list = hasSubvolumes ? await run('btrfs', 'subvolume', 'list', '-o', live) : ''
+    const [, nested] = / path (?:.*?_data\/)?(.*)/.exec(list) ?? []
     if (nested)
       throw conflict(
         'nestedSubvolume',
@@ -359,6 +363,14 @@ export class VolumeImage {
   /** Waits until the deleted snapshots are freed, or for `timeoutMs`. Returns how many ms it has taken. */
   async awaitDeletions(timeoutMs: number): Promise<number> {
     return Number((await this.tool.run('wait-deleted', ['--root', this.top, '--timeout', `${timeoutMs}`])).elapsedMs)
+  }
+
+  /** Deletes a subvolume, or whatever else has its name. */
+  async removeSubvolume(path: string): Promise<void> {
+    const found = await lstat(path).catch(() => null)
+    if (found?.isDirectory())
+      await this.tool.run('delete-subvolume', ['--root', dirname(path), '--name', basename(path)])
+    else if (found) await rm(path)
   }
 
   async removeSnapshot(): Promise<void> {

@@ -6,7 +6,7 @@ import { isOnHostDisk, sharesStorage } from '../../../src/worker/backups/host-di
 const table = (...lines: string[]): MountEntry[] =>
   lines.map((line) => {
     const [target = '', type = '', device = '', root = ''] = line.split(' ')
-    return { target, type, device, root, source: '', isWritable: true }
+    return { target, type, device, root, source: '', isWritable: true, options: [] }
   })
 
 test("a directory is on the host's disk if it has the root or data file system, or is in memory", (t) => {

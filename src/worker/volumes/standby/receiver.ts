@@ -157,7 +157,7 @@ export class SnapshotReceiver {
         error: error.message,
       })
     this.error = error
-    if (error.code === 'receiveFailed' || error.code === 'programFailed') this.#storeFailures++
+    if (['receiveFailed', 'programFailed', 'layerTool'].includes(error.code)) this.#storeFailures++
     // Without space for a second file, only the present one can catch up.
     if (error.code === 'noSpace') this.#storeFailures = 0
     const maxMs = isKind(error, 'unavailable') ? RETRY_MS : SNAPSHOT_RETRY_MS.max

@@ -34,7 +34,8 @@ const nothing = (): void => {}
 
 /** The simulated commands of shoal-layer. Each returns its result, if it has one. */
 const COMMANDS: Readonly<Record<string, (command: Command) => unknown>> = {
-  ...{ 'loop-grow': nothing, 'loop-nodiscard': nothing, 'loop-remove': nothing, 'set-received': nothing, apply },
+  ...{ 'loop-grow': nothing, 'loop-nodiscard': nothing, 'loop-remove': nothing, 'set-received': nothing },
+  ...{ apply, batch },
   pack({ files, options, stdout }) {
     const top = files.get(options.path ?? '', false, files.get(options.root))
     // The name "." stays the first part of each entry's name.
@@ -78,6 +79,10 @@ const COMMANDS: Readonly<Record<string, (command: Command) => unknown>> = {
     const source = files.get(options.source)
     Btrfs.of(source).snapshot(source, files.get(options.root), options.name, options['read-only'])
     return { pausedMs: 0 }
+  },
+  'delete-subvolume'({ files, options }) {
+    const root = files.get(posix.join(options.root, options.name))
+    if (Btrfs.of(root).subvolume(root)) root.remove()
   },
   'loop-mount'(command) {
     const [point, image] = [command.files.get(command.options.root), imageOf(command)]
@@ -135,6 +140,27 @@ async function apply({ files, options, stdin, step }: Command): Promise<object> 
       : Object.assign(error as Error, { code: (error as NodeJS.ErrnoException).code ?? 'EINVAL' })
   }
   return result
+}
+
+/** Runs the requests on the standard input, one after the other (native/layer/batch.c). Each is one step. */
+async function batch(invocation: Invocation): Promise<void> {
+  const { stdin, stdout, step } = invocation
+  let unread = Buffer.alloc(0)
+  for await (const chunk of stdin) {
+    unread = Buffer.concat([unread, chunk])
+    while (unread.length >= 12 && unread.length >= 12 + unread.readUInt32LE(4)) {
+      const [id, end] = [unread.readUInt32LE(0), 12 + unread.readUInt32LE(4)]
+      const args = unread.toString('utf8', 12, end - 1).split('\0')
+      unread = unread.subarray(end)
+      await step()
+      const [status, report] = await layerTool({ ...invocation, args }).then(
+        (text) => [0, text] as const,
+        (error: NodeJS.ErrnoException) => (error.code ? ([1, error.message] as const) : Promise.reject(error)),
+      )
+      stdout.write(Buffer.from(new Uint32Array([id, status, Buffer.byteLength(report)]).buffer))
+      stdout.write(report)
+    }
+  }
 }
 
 /** Simulates shoal-layer. The last line of its output is its result or its error, as JSON. */
