@@ -75,10 +75,8 @@ function installationSteps(context: ReadmeContext, previous: string | null): Ste
     assert.ok(index >= 0, `the README has no command "${command}" before its first subheading`)
     return index
   }
-  const [create, add, standby] = ['shoal swarm create', 'shoal node add', 'shoal protect --standby'].map(indexOf)
+  const [create, add] = ['shoal swarm create', 'shoal node add'].map(indexOf)
   const ifEmulated = (step: Step): Step[] => (network.isUml ? [] : [step])
-  // 0.5.0 mounts no sized volume on a kernel without CONFIG_BLK_DEV_WRITE_MOUNTED.
-  const hasStandby = !(previous && network.isUml)
   return [
     ...commands.slice(0, create! + 1),
     ...ifEmulated({ name: 'lengthen the timeouts', run: () => lengthenTimeouts(laptop, machines[0]!) }),
@@ -87,7 +85,7 @@ function installationSteps(context: ReadmeContext, previous: string | null): Ste
     commands[add!]!,
     ...ifEmulated({ name: 'restart the new managers', run: () => applyRaftSettings(machines.slice(1)) }),
     { name: 'add their addresses to DNS', run: () => addToDns(laptop, DOMAIN, ...OTHER_ADDRESSES) },
-    ...commands.slice(add! + 1, hasStandby ? undefined : standby),
+    ...commands.slice(add! + 1),
   ]
 }
 
