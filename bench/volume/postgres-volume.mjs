@@ -1,13 +1,14 @@
 import { chmodSync, mkdirSync, mkdtempSync, rmdirSync, rmSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
+import { systemClock } from '../../build/src/common/index.js'
 import { freezerHierarchy } from '../../build/src/runtime/freezer.js'
-import { LayerTool } from '../../build/src/runtime/snapshot/layer-tool.js'
+import { BatchedLayerTool } from '../../build/src/runtime/snapshot/batched-layer-tool.js'
 import { VolumeImage } from '../../build/src/runtime/volume/volume-image.js'
 import { until } from '../lib.mjs'
 import { Postgres, shell } from './postgres.mjs'
 
 const FREEZER = (await freezerHierarchy()).path
-const tool = new LayerTool(resolve('build/native/shoal-layer'))
+const tool = new BatchedLayerTool(resolve('build/native/shoal-layer'), systemClock)
 
 /** PostgreSQL on the image of a sized volume, with a second image as its standby. */
 export class PostgresVolume {

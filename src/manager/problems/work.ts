@@ -3,6 +3,7 @@
 import {
   type BackupJob,
   type BackupRun,
+  CutoverState,
   type Deployment,
   DeploymentState,
   JobResult,
@@ -233,15 +234,17 @@ function* deploys(target: Target, { view, deployments }: Context): Iterable<Cand
       isOfProject(service.spec?.task) &&
       !target.problem.shortage &&
       view.tasksOfService(service.id).every((task) => clusterMs(task.meta?.createdAt) <= ms)
+    const isGood = state === DeploymentState.DEPLOYMENT_SUCCEEDED || state === DeploymentState.DEPLOYMENT_ROLLED_BACK
+    // A deferred service, such as a tunnel, only begins to start when the cutover ends. The deployment ends after that.
+    const { cutover, deferredServices = [] } = deployment.project?.rehearsal ?? {}
+    const isReleased = isGood || (isDeploying(deployment) && cutover?.state === CutoverState.CUTOVER_RELEASED)
+    if (isReleased && deferredServices.includes(service.spec!.annotations!.name) && isStarting(target))
+      yield { ...work, deadlineMs: deadlineAfter(changedMs(deployment), target) }
     if (!isDeploying(deployment)) {
       const endedMs = changedMs(deployment)
       if (state === DeploymentState.DEPLOYMENT_SUCCEEDED && hasExitedOnlyBefore(endedMs))
         yield { ...work, message: `stack ${stack} has just been deployed`, deadlineMs: endedMs + RECOVERY_MAX_MS }
-      const isGood = state === DeploymentState.DEPLOYMENT_SUCCEEDED || state === DeploymentState.DEPLOYMENT_ROLLED_BACK
-      // A deferred service, such as a tunnel, only begins to start when the cutover ends.
-      const isDeferred = deployment.project?.rehearsal?.deferredServices.includes(service.spec!.annotations!.name)
-      if (isGood && (target.is('domain_failing') || (isDeferred && isStarting(target))))
-        yield { ...work, deadlineMs: deadlineAfter(endedMs, target) }
+      if (isGood && target.is('domain_failing')) yield { ...work, deadlineMs: deadlineAfter(endedMs, target) }
       continue
     }
     const steps = Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`))

@@ -9,7 +9,7 @@ const SEEDS: readonly (readonly [number, string])[] = [
   [1263, 'data rollback: succeeded'],
   [3471, 'action: bad setting'],
   [23218, 'power failure in state updating'],
-  [8000064, 'twin runs compared'],
+  [8000188, 'twin runs compared'],
   [33507113, 'action: restore a backup'],
 ]
 const knownFaults = readKnownFaults()
