@@ -10,6 +10,7 @@ import {
   gatewayNetwork,
   isDeploying,
   isGatewayAttachment,
+  isStartingTask,
   millis,
   throwUnavailable,
   usesGateway,
@@ -90,6 +91,7 @@ function affectsDomains(e: StoreEvent): boolean {
       (activeCutover(e.old) !== null && activeCutover(e.object) === null)
     )
   if (e.kind === 'volume') return !e.old?.move !== !e.object.move
+  if (e.kind === 'task') return isStartingTask(e.old) && (e.action === 'remove' || !isStartingTask(e.object))
   if (e.kind === 'domain') return isWildcard(e.object.id) && e.object.certificate?.chain !== e.old?.certificate?.chain
   if (e.kind !== 'service') return e.kind === 'secret' || e.kind === 'config' || e.kind === 'cluster'
   return usesGateway(e.object) || (e.old !== null && usesGateway(e.old))

@@ -1,5 +1,5 @@
 // Decides which services have their requests held, and for which restarts (docs/internals/gateway.md, "Holds"). Pure.
-import { OperationState, type Service } from '#proto'
+import { OperationState, type Service, type Task } from '#proto'
 import { isOfProject } from '../../common/rules/listening.js'
 import { expectedHoldMs, HOLD_LABEL, holdMsOf, isNoHold } from '../../common/rules/request-hold.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
@@ -8,9 +8,11 @@ import { desiredReplicas } from './replicas.js'
 import { isDeploying, stackOf } from './stack.js'
 import { isWorker, keepsData, runningOrder } from './stop-order.js'
 import type { ReadView } from './store-contract.js'
-import { isJob } from './task.js'
+import { isJob, isWanted } from './task.js'
+import { isStable } from './task-health.js'
+import { millis } from './time.js'
 
-type View = Pick<ReadView, 'get' | 'list' | 'byName'>
+type View = Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>
 
 /** Returns the value of the service's label `shoal.domain.hold`. */
 export const holdLabelOf = ({ spec }: Pick<Service, 'spec'>): string | undefined =>
@@ -21,17 +23,25 @@ export const isStopped = (service: Service): boolean =>
   (service.halt?.all ?? false) ||
   (service.spec?.mode?.replicated != null && desiredReplicas(service) <= (service.halt?.places.length ?? 0))
 
+/** Whether a project's task is wanted, and has not become stable yet. */
+export const isStartingTask = (task: Task | null): boolean =>
+  task !== null && isOfProject(task.spec) && isWanted(task) && !isStable(task)
+
 /** Whether the service is a project's, and a deploy, a move or restore of its data, or a reboot may restart that project. */
 export function isRestartPlanned(view: View, { spec }: Service): boolean {
   const stack = stackOf(spec)
   if (!isOfProject(spec?.task) || stack === '') return false
   if (view.list('deployment').some((d) => d.stack === stack && isDeploying(d) && d.baseRevision > 0)) return true
   if (view.list('cluster')[0]?.maintenance?.operation?.state === OperationState.OPERATION_RUNNING) return true
-  const isMoving = (name: string): boolean =>
-    Boolean(view.byName('volume', groupOf(view.byName('volume', name)) ?? name)?.move)
-  return view
-    .list('service')
-    .some((s) => stackOf(s.spec) === stack && s.spec!.task?.container?.mounts.some(({ source }) => isMoving(source)))
+  const services = view.list('service').filter((s) => stackOf(s.spec) === stack)
+  const volumes = services
+    .flatMap((s) => s.spec!.task?.container?.mounts ?? [])
+    .flatMap(({ source }) => view.byName('volume', groupOf(view.byName('volume', source)) ?? source) ?? [])
+  if (volumes.some(({ move }) => move)) return true
+  // A move ends before the tasks that it has replaced start.
+  const movedMs = Math.max(0, ...volumes.map(({ lastMove }) => millis(lastMove?.ended ?? null)))
+  const isReplacement = (task: Task): boolean => isStartingTask(task) && millis(task.meta!.createdAt) <= movedMs
+  return movedMs > 0 && services.some((s) => !isJob(s) && view.tasksOfService(s.id).some(isReplacement))
 }
 
 /** Returns how long gateways may hold each request of the service, in ms, or 0 if they must not. */

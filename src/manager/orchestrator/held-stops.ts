@@ -13,7 +13,7 @@ const NONE: ReadonlySet<string> = new Set()
  * @param desired the desired states that the plan has changed, by task id
  */
 export function* tasksToHold(
-  view: Pick<ReadView, 'get' | 'list' | 'byName'>,
+  view: Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>,
   draft: { readonly service: Service; tasks(): Iterable<Task> },
   desired: ReadonlyMap<string, TaskState>,
 ): Steps<ReadonlySet<string>> {

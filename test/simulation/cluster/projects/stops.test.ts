@@ -216,6 +216,33 @@ test.serial('a planned restart holds requests for as long as the last start sugg
   }),
 )
 
+test.serial('after a move or a restore, requests are held until the database works again', (t) =>
+  simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
+    const shop = new Shop(sim)
+    await shop.create({ db, web })
+    shop.release({ db, web })
+    for (const line of ['deploy', 'backup target add main /mnt/backups', 'backup run shop_data.group'])
+      await shop.succeed(line)
+    const route = () => sim.view().get('domain', DOMAIN)!.routes[0]!
+    const held: boolean[] = []
+    sim.containerStarted.on(({ service }) => {
+      if (service === 'shop_db') sim.clock.after(1000, () => held.push(route().hold !== null))
+    })
+    const target = sim.containers('shop_db')[0]!.host.name === 'm1' ? 'w1' : 'm1'
+    for (const line of [
+      'restore --force --point latest shop_data.group',
+      'restore --force shop_data.group',
+      `move shop_data.group ${target}`,
+    ]) {
+      await sim.clock.sleep(60_000)
+      await shop.succeed(`volume ${line}`)
+      await sim.clock.sleep(10_000)
+      t.like(route(), { hold: null, holdLimitMs: 0 })
+    }
+    t.deepEqual(held, [true, true, true])
+  }),
+)
+
 test.serial('new settings of backups restart no task, and no protection runs a completed job again', (t) =>
   simulate({ hosts: ['m1', 'm2', 'm3'] }, async (sim) => {
     const shop = new Shop(sim)
