@@ -94,7 +94,7 @@ export class NodeControl {
           `node ${id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
           { node: id },
         )
-      if (!force) for (const admission of this.admissions) admission.validateNodeRemoval?.(tx, node)
+      for (const admission of this.admissions) admission.validateNodeRemoval?.(tx, node, force)
       if (!force && node.status?.state === NodeState.NODE_READY)
         throw refused('notDown', `node ${id} is not down and can't be removed`, { node: id })
       const cluster = tx.cluster()

@@ -50,8 +50,7 @@ export interface Admission {
   validatePayloadRemoval?(view: ReadView, kind: 'secret' | 'config', name: string): void
   /** Checks an update of a node's spec. */
   validateNode?(old: Node, next: Node, view: ReadView): void
-  /** Not called for a forced removal. */
-  validateNodeRemoval?(view: ReadView, node: Node): void
+  validateNodeRemoval?(view: ReadView, node: Node, isForced: boolean): void
 }
 
 /** A create, update or rollback of a service. */

@@ -4,6 +4,7 @@ import type { Logger } from '../../common/log.js'
 import { severityOf } from '../../common/rules/problem-kinds.js'
 import { remedy } from '../../common/rules/remedy.js'
 import type { RaftNode } from '../../raft/index.js'
+import { runningVolumeOf } from '../failover/reports.js'
 import { NO_LEADER_MS } from '../leader/index.js'
 import { clusterMs, millis } from '../objects/index.js'
 import type { Commit, ReadView, ReplicatedStore } from '../store/index.js'
@@ -143,7 +144,7 @@ export class StatusMonitor implements StatusSource {
     const found = [
       ...commitProblems(this.modules.raft.status(), nodes, this.modules.commitFailure?.() ?? null),
       ...swarmProblems(nodes),
-      ...nodes.flatMap((node) => nodeProblems(node, unresponsiveMs)),
+      ...nodes.flatMap((node) => nodeProblems(node, unresponsiveMs, runningVolumeOf(view, node) !== undefined)),
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ]

@@ -21,8 +21,8 @@ const CAUSES: ReadonlyMap<string, string> = new Map([
 /** The name by which users know a node. */
 export const nodeName = (node: Node): string => node.spec?.annotations?.name || node.description?.hostname || node.id
 
-/** The problems of one node. */
-export function nodeProblems(node: Node, unresponsiveMs = 0): Problem[] {
+/** The problems of one node. `isHostRunning`: it is known to run, although the node is down. */
+export function nodeProblems(node: Node, unresponsiveMs = 0, isHostRunning = false): Problem[] {
   const subject = { type: 'node', name: nodeName(node), id: node.id } as const
   // A change of the status is the last write to a node that is gone, unless an operator has updated it since.
   const sinceMs = millis(node.meta?.updatedAt ?? null) || undefined
@@ -37,10 +37,12 @@ export function nodeProblems(node: Node, unresponsiveMs = 0): Problem[] {
       kind: 'node_down',
       subject,
       cause: CAUSES.get(message) ?? `is ${state}${message && `: ${message}`}`,
-      ...remedy(
-        'check the host, its network and shoald',
-        step`if it is gone for good: shoal node rm ${force} ${node.id}`,
-      ),
+      ...(isHostRunning
+        ? remedy('the host still runs: start shoald there, and check that it reaches the managers')
+        : remedy(
+            'check the host, its network and shoald',
+            step`if it is gone for good: shoal node rm ${force} ${node.id}`,
+          )),
       isUndecided: !isLostNode(node),
       ...(silentMs > 0 && { lastSeenMs: silentMs - unresponsiveMs }),
       sinceMs,

@@ -135,7 +135,7 @@ function takeoverVerdict({ view, index, now }: Context, volume: Volume): Verdict
     return needsOperator(`${failure}; \`shoal volume failover ${volumeName(volume)}\` uses its standby`)
   if (runsWithoutDaemon(view, volume))
     return needsOperator(
-      `it is on ${homeHostname}, which still runs, but whose shoald does not answer: it does not fail over, and its standby gets no further writes`,
+      `it is on ${homeHostname}, which still runs its tasks, but whose shoald does not answer: it does not fail over, and its standby gets no further writes`,
     )
   const obstacle = standbyObstacle(view, index, volume)
   if (obstacle) return needsOperator(`${failure}; its tasks could not run on ${hostnameOf(standby)}: ${obstacle}`)

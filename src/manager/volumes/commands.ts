@@ -2,6 +2,7 @@ import { FormerCopyReason, type Node, type Volume, VolumeOrigin, type VolumeRequ
 import { conflict, forbidden } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
+import { runningVolumeOf } from '../failover/reports.js'
 import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
@@ -128,5 +129,16 @@ export function requireNoHomesOn(view: ReadView, node: Node): void {
   throw conflict(
     'nodeHasVolumes',
     `node ${hostnameOf(node)} is the home of volume ${listOf(names.sort())}: ${remedy}; with --force, the tasks wait for one of these`,
+  )
+}
+
+/** Checks that a node that is down does not still take writes, which its removal would lose. @throws conflict `nodeStillRuns` */
+export function requireStoppedHost(view: ReadView, node: Node): void {
+  const volume = runningVolumeOf(view, node)
+  if (!volume) return
+  const name = volumeName(volume)
+  throw conflict(
+    'nodeStillRuns',
+    `node ${hostnameOf(node)} still runs without its shoald, and only it has the latest writes to volume ${name}: start shoald there, or first give up those writes with \`shoal volume failover ${name}\``,
   )
 }

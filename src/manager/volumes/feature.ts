@@ -1,7 +1,7 @@
-import { VolumeHomes } from '#proto'
+import { NodeRole, VolumeHomes } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
 import { checkRestorePointMounts, checkWriters, deletedPointWarnings, writersWarnings } from '../volume-model/index.js'
-import { requireNoHomesOn } from './commands.js'
+import { requireNoHomesOn, requireStoppedHost } from './commands.js'
 import { checkGroups, groupProblems, groupWarnings } from './group-checks.js'
 import { missingPointWarnings, pointProblems } from './point-problems.js'
 import { volumeProblems } from './problems.js'
@@ -37,7 +37,15 @@ export const volumes: Feature<VolumeControl> = {
       ...missingPointWarnings(view, service),
       ...writersWarnings(view, service),
     ],
-    validateNodeRemoval: requireNoHomesOn,
+    // `node rm --force` demotes a manager before it removes it.
+    validateNode(old, next, view) {
+      if (old.spec?.desiredRole === NodeRole.MANAGER && next.spec?.desiredRole !== NodeRole.MANAGER)
+        requireStoppedHost(view, old)
+    },
+    validateNodeRemoval(view, node, isForced) {
+      requireStoppedHost(view, node)
+      if (!isForced) requireNoHomesOn(view, node)
+    },
   },
   problems: [
     volumeProblems,

@@ -364,7 +364,7 @@ testTable('a dry run of a failover changes nothing', [standby(), down('w1')], fa
 testTable(
   'removing a home is refused, with the sources of its data',
   DB,
-  (tx) => volumes.admission!.validateNodeRemoval!(tx, tx.get('node', 'w1')!),
+  (tx) => volumes.admission!.validateNodeRemoval!(tx, tx.get('node', 'w1')!, false),
   {
     up: [/move the data with/],
     none: [

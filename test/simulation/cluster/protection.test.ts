@@ -1,11 +1,12 @@
 // docs/reference/failover.md, "Protection", and docs/reference/volumes.md, "Retired copies in `inspect`".
 import test, { type ExecutionContext } from 'ava'
-import { AlertFormat, AlertReceiver, FormerCopyReason, MoveVolumeRequest, NodeAvailability } from '#proto'
+import { AlertFormat, AlertReceiver, FormerCopyReason, MoveVolumeRequest, NodeAvailability, NodeRole } from '#proto'
 import { protectionJson } from '../../../src/api/convert/volume-protection.js'
 import { listProtection } from '../../../src/manager/index.js'
 import { millis } from '../../../src/manager/objects/index.js'
 import { formerHome } from '../../../src/manager/volume-model/former-copies.js'
 import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
+import { volumes } from '../../../src/manager/volumes/index.js'
 import { createService, updateNode } from './commands.js'
 import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
@@ -97,7 +98,7 @@ scenario('a home that is down, but renews its lease, needs an operator', async (
   const { home } = pairOf(sim)
   void home.killDaemon(600_000)
   await becomes(sim, /^failing over/)
-  await becomes(sim, /^needs an operator: .* still runs, but whose shoald does not answer/, 45_000)
+  await becomes(sim, /^needs an operator: .* still runs its tasks, but whose shoald does not answer/, 45_000)
   await sim.clock.sleep(2000)
   t.like(
     sim.problems().find(({ kind }) => kind === 'volume_unavailable'),
@@ -108,6 +109,13 @@ scenario('a home that is down, but renews its lease, needs an operator', async (
     /^start shoald .* leave the host on/,
   )
   t.true(carts(sim).isArmed)
+  t.regex(sim.problems().find(({ kind }) => kind === 'node_down')!.remedy, /^the host still runs/)
+  await t.throwsAsync(updateNode(sim, home, { desiredRole: NodeRole.WORKER }), {
+    message: /still runs without its shoald/,
+  })
+  t.throws(() => volumes.admission!.validateNodeRemoval!(sim.view(), sim.view().get('node', home.nodeId)!, true), {
+    code: 'nodeStillRuns',
+  })
   void home.powerOff(600_000)
   await sim.until('the advice ends with the host', () => !/still runs/.test(text(sim)), 10_000)
 })
