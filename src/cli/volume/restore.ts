@@ -1,11 +1,12 @@
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
 import type { ReleaseFlags, ReleaseOutcomeJson } from '../../common/rules/release-choice.js'
+import { failoverMaxLossMs } from '../../common/rules/volume-standby.js'
 import { AT_HELP, parseAt } from '../backup/input.js'
 import { waitForTarget } from '../backup/waiting.js'
 import { type Cli, type Command, Exit, readLine } from '../command.js'
 import { rfc3339 } from '../format/units.js'
-import { pollerFor } from '../polling.js'
+import { type Poller, pollerFor } from '../polling.js'
 import { showProgress } from '../progress.js'
 import { isCiJob } from '../stdin.js'
 import { adoptVolume, volumePath } from './cluster.js'
@@ -102,13 +103,23 @@ export function registerRestore(parent: Command, cli: Cli, volumeOf: VolumeNamer
       const replicas = f.detach || f.as ? [] : await runningReplicas(poller, volume)
       await showProgress(cli, await waitForTarget(cli, api.stream('POST', PATH, { query })), { quiet: false })
       if (earlier && !f.as && !f.detach) cli.out(undoText(volume))
-      if (deployedStack && !f.detach) return followRestoreDeployment(cli, deployedStack, choice.deployment!)
-      if (replicas.length === 0) return
-      const { Home, Group } = await poller.get<ClusterVolumeJson>(volumePath(volume))
-      if (Home === null) return
-      const undo = `go back to the former data with \`shoal volume adopt --retired ${Group ?? volume} NODE\`, which lacks the later writes${Group ? ' to all members' : ''}`
-      await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
+      if (deployedStack && !f.detach) await followRestoreDeployment(cli, deployedStack, choice.deployment!)
+      else if (replicas.length > 0) {
+        const { Home, Group } = await poller.get<ClusterVolumeJson>(volumePath(volume))
+        const undo = `go back to the former data with \`shoal volume adopt --retired ${Group ?? volume} NODE\`, which lacks the later writes${Group ? ' to all members' : ''}`
+        if (Home)
+          await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
+      }
+      if (replicas.length > 0) await warnOfNewStandby(cli, poller, volume)
     })
+}
+
+/** Says that a volume does not fail over yet, since its standby needs the restored data first. */
+async function warnOfNewStandby(cli: Cli, poller: Poller, name: string): Promise<void> {
+  const { Labels, Protection } = await poller.get<ClusterVolumeJson>(volumePath(name))
+  if (!Protection || Protection.Condition === 'protected' || !failoverMaxLossMs(Labels)) return
+  const warning = `${name} does not fail over automatically yet, since ${Protection.Reason}`
+  cli.err(`WARNING: ${printable(warning)}: see when it is protected with \`shoal volume ls --cluster\`\n`)
 }
 
 const undoText = (name: string): string =>
@@ -131,6 +142,7 @@ async function restoreRetiredCopy(cli: Cli, name: string, copy: EarlierData, fla
   const { Home } = await poller.get<ClusterVolumeJson>(volumePath(name))
   const undo = `go back to the data that it has replaced, which \`shoal volume history ${name}\` lists`
   if (Home) await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
+  if (replicas.length > 0) await warnOfNewStandby(cli, poller, name)
 }
 
 /**

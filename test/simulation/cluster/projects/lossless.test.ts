@@ -27,6 +27,12 @@ test.serial('a domain and a standby make the failover lossless, and --no-lossles
     await shop.succeed('deploy')
     t.notRegex(await shop.succeed('volume ls --cluster'), /lossless/)
     t.deepEqual(taskIds(), before)
+
+    await shop.succeed('backup target add main /mnt/backups')
+    await shop.succeed('backup run shop_data.group')
+    const { stderr } = await shop.run('volume restore --force shop_data.group')
+    const isArmed = sim.view().byName('volume', 'shop_data.group')!.isArmed
+    t.deepEqual([isArmed, /does not fail over automatically yet/.test(stderr)], [false, true])
   }),
 )
 
