@@ -8,12 +8,13 @@ import { isMember } from '../../common/rules/volume-kind.js'
 import { BEING_ARMED } from '../../common/rules/volume-protection.js'
 import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
-import { fenceReport, reportedText, runsWithoutDaemon } from '../failover/reports.js'
+import { fenceReport, reportedText } from '../failover/reports.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, stackOf } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import {
   isHomeWorking,
   newerCopyNode,
+  runsWithoutDaemon,
   standbyObstacle,
   standbyStatus,
   unavailability,

@@ -2,7 +2,6 @@ import { FormerCopyReason, type Node, type Volume, VolumeOrigin, type VolumeRequ
 import { conflict, forbidden } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { runningVolumeOf } from '../failover/reports.js'
 import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView, Transaction } from '../objects/store-contract.js'
 import {
@@ -20,6 +19,7 @@ import {
   requireHomeAllowed,
   requireNoMove,
   restartUsers,
+  runningVolumeOf,
   saveVolume,
   standbyStatus,
   VolumeIndex,

@@ -2,7 +2,6 @@ import { ProtectionState, type Service, type Volume } from '#proto'
 import { failoverAfterMs, secondsText, timeText } from '../../common/index.js'
 import { malformedLabels } from '../../common/rules/known-labels.js'
 import { discarding, onHost, remedy, step } from '../../common/rules/remedy.js'
-import { runsWithoutDaemon } from '../failover/reports.js'
 import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
@@ -18,6 +17,7 @@ import {
   mountLabels,
   newerCopyNode,
   nodesWithLaterCopy,
+  runsWithoutDaemon,
   type Unavailability,
   unavailability,
   unknownCopies,
