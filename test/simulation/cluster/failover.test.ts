@@ -182,7 +182,7 @@ scenario('a stale standby takes over only by command', async (t, sim) => {
   const serviceIds = [sim.view().byName('service', CARTS)!.id]
   const { statuses } = await sim.call(({ control }) => control.serviceStatuses({ serviceIds, condition: null }))
   t.like(statuses[0], { runningTasks: 0, desiredTasks: 1 })
-  t.regex(causeOf(sim, 'volume_unavailable'), new RegExp(`it fails over to ${standby.name} a minute after`))
+  t.regex(causeOf(sim, 'volume_unavailable'), /still runs its tasks.* it does not fail over/)
   void home.powerOff(600_000)
   await sim.clock.sleep(90_000)
   t.regex(causeOf(sim, 'failover_refused'), /may lack the last 1m\d+s of writes/)
