@@ -24,7 +24,7 @@ const WORDS = 4096
 function content(rng, words) {
   const b = Buffer.allocUnsafe(FILE_BYTES)
   let at = 0
-  for (; at < FILE_BYTES / 2; ) at += b.write(`${words[Math.floor(rng.random() * WORDS)]} `, at, 'latin1')
+  for (; at < FILE_BYTES / 2;) at += b.write(`${words[Math.floor(rng.random() * WORDS)]} `, at, 'latin1')
   for (; at < FILE_BYTES - 4; at += 4) b.writeUInt32LE(Math.floor(rng.random() * 0x100000000), at)
   b.fill(0, at)
   return b

@@ -96,7 +96,7 @@ async function fill(host) {
 /** The log grows until a snapshot is due, the state does not. */
 async function nextSnapshot(host) {
   const taken = () => log(host).split('raft snapshot taken').length
-  for (const before = taken(); taken() === before; ) {
+  for (const before = taken(); taken() === before;) {
     const { ID } = await secret(host, `gone${++n}`)
     await call(host.socket, 'DELETE', `/secrets/${ID}`)
   }

@@ -246,7 +246,7 @@ const statusOf = (pid, key) =>
   readFileSync(`/proc/${pid}/status`, 'utf8').match(new RegExp(`^${key}:\\s+(\\d+)`, 'm'))?.[1]
 
 async function until(condition, what) {
-  for (const end = Date.now() + 20_000; !condition(); ) {
+  for (const end = Date.now() + 20_000; !condition();) {
     if (Date.now() > end) throw new Error(`${what} did not happen within 20 s`)
     await new Promise((resolve) => setTimeout(resolve, 5))
   }

@@ -94,7 +94,7 @@ function work(m) {
 }
 
 function settle() {
-  for (let busy = true; busy; ) {
+  for (let busy = true; busy;) {
     busy = false
     for (const m of members.values()) busy = work(m) || busy
   }

@@ -1,17 +1,17 @@
 #!/bin/sh
-# Everything Shoal needs on a fresh Debian 12 (or Ubuntu) host with Node 20.19 or newer: system packages, npm packages,
+# Everything Shoal needs on a fresh Debian 12 (or Ubuntu) host with Node.js: system packages, npm packages,
 # native and TypeScript build. Does nothing when that is done already. --quiet prints only what takes time.
 # --npm-only installs only the npm packages, which needs no root and works on macOS too.
 # --build-only leaves out the system packages that only tests need; --build-tools installs the others, and stops.
 set -eu
 cd "$(dirname "$0")/.."
 
-node_version=$(node -p 'process.versions.node' 2>/dev/null || echo none)
-case "$node_version" in
-none) echo "Shoal needs Node 20.19 or newer, and there is no node on the PATH" >&2; exit 1 ;;
-esac
-if ! node -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 20 || (a === 20 && b >= 19) ? 0 : 1)'; then
-  echo "Shoal needs Node 20.19 or newer; this is Node $node_version ($(command -v node))" >&2
+needed=$(sed -n 's/^ *"node": ">=\([0-9]*\)".*/\1/p' package.json)
+if ! node_version=$(node -p process.versions.node 2>/dev/null); then
+  echo "Shoal needs Node.js $needed or newer, and there is no node on the PATH: install one from nodejs.org" >&2
+  exit 1
+elif [ "${node_version%%.*}" -lt "$needed" ]; then
+  echo "Shoal needs Node.js $needed or newer, and $(command -v node) is $node_version: install one from nodejs.org" >&2
   exit 1
 fi
 
@@ -60,6 +60,5 @@ if [ ! -e "$stamp" ] || [ -n "$(find src test native proto scripts bench package
   mv "$stamp.new" "$stamp"
 fi
 if [ "${1-}" != --quiet ] && [ "${1-}" != --build-only ]; then
-  [ "${node_version%%.*}" -ge 22 ] || say "Node $node_version gets no security fixes any more: Node 24 does"
   say "Shoal is set up: npm start, npm test, bin/shoald, bin/shoal"
 fi

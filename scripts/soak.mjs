@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { TestRun } from '../build/test/runner/test-run.js'
 import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
-import { simulationCommand } from './simulation-node.mjs'
+import { SIMULATION_FLAGS } from './simulation-flags.mjs'
 import { stagedFor } from './staged.mjs'
 
 const [name, ...args] = process.argv.slice(2)
@@ -28,8 +28,8 @@ if (/^import test from ['"]ava['"]/m.test(readFileSync(file, 'utf8'))) {
   console.log(`the output is in ${logFile}\n${run.summary()}`)
   process.exit(run.isSuccess ? 0 : 1)
 }
-const [node, ...flags] = file.includes('/simulation/cluster/') ? simulationCommand() : [process.execPath]
-const soak = spawn(node, [...flags, file, ...args], { stdio: 'inherit', env })
+const flags = file.includes('/simulation/cluster/') ? SIMULATION_FLAGS : []
+const soak = spawn(process.execPath, [...flags, file, ...args], { stdio: 'inherit', env })
 // The soak may still print its totals.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => soak.kill(signal))
 soak.on('exit', (status) => process.exit(status ?? 1))

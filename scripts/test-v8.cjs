@@ -4,10 +4,7 @@ const { setFlagsFromString } = require('node:v8')
 
 /** V8 accepts the code cache of Node's own modules only with the default flags, so these are loaded first. */
 const BUILTINS = ['child_process', 'crypto', 'fs/promises', 'http', 'http2', 'https', 'os', 'readline', 'tls', 'zlib']
-const OPTIMIZE_LATER =
-  Number.parseInt(process.versions.v8, 10) < 12
-    ? ['--interrupt-budget=1000000']
-    : ['--invocation-count-for-maglev=1500', '--invocation-count-for-turbofan=30000']
+const OPTIMIZE_LATER = ['--invocation-count-for-maglev=1500', '--invocation-count-for-turbofan=30000']
 /** As in bin/shoald: the only WebAssembly is undici's HTTP parser. */
 const NO_WASM_OPTIMIZER = ['--no-wasm-tier-up', '--no-wasm-dynamic-tiering']
 

@@ -35,7 +35,7 @@ import { findPrograms } from '../build/test/support/skip.js'
 import { bundleAvaWorker, bundleTests } from './bundle-tests.mjs'
 import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
-import { bundle } from './package/bundle.mjs'
+import { bundle, LOADER } from './package/bundle.mjs'
 import { stagedFor, warmDaemon } from './staged.mjs'
 
 const LOG = 'build/test.log'
@@ -183,13 +183,10 @@ async function runUnitTests() {
   const root = mkdtempSync('build/test-bundles-')
   try {
     await bundleTests(unitFiles, root)
-    const node = process.env.SHOAL_UNIT_TEST_NODE
-    if (node) print(`unit tests run on ${node}`)
     await run.run({
       files: groupByProcess(unitFiles),
       root,
-      node,
-      // The processes load the same chunks. Node.js 20 has no such cache, and ignores the variable.
+      // The processes load the same chunks.
       env: { NODE_COMPILE_CACHE: resolve(root, 'compile-cache') },
       concurrency: systemFiles.length > 0 ? CORES : 2 * CORES,
     })
@@ -235,9 +232,8 @@ function printPhase(name) {
 async function testPrograms() {
   const tree = join(hostEnv.SHOAL_STAGED, '../test-programs')
   const place = 'build/src/test'
-  cpSync('build/src/cli/start.cjs', `${tree}/build/src/cli/start.cjs`)
+  for (const file of [...LOADER, 'package.json']) cpSync(join(hostEnv.SHOAL_STAGED, file), join(tree, file))
   symlinkSync(join(hostEnv.SHOAL_STAGED, 'build/native'), `${tree}/build/native`)
-  writeFileSync(`${tree}/package.json`, '{}')
   cpSync('scripts/test-v8.cjs', `${tree}/${place}/test-v8.cjs`)
   for (const program of [
     'overlay/support/host-process.js',

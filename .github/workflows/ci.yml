@@ -41,8 +41,8 @@ jobs:
           --volume /lib/modules:/lib/modules:ro
           --volume /tmp --volume /var/tmp --volume /var/lib/shoal-lab
           --env SHOAL_SHARED=none
-          node:20-bookworm
-          sh -c 'git config --global safe.directory /src/shoal && exec .ci/run --both-runtimes --shard ${{ matrix.shard }}/3'
+          node:26-bookworm
+          sh -c 'git config --global safe.directory /src/shoal && exec .ci/run --shard ${{ matrix.shard }}/3'
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
@@ -59,7 +59,7 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # the version has the number of commits
       - run: >-
-          docker run --rm --volume "$PWD:/src/shoal" --workdir /src/shoal node:24-bookworm
+          docker run --rm --volume "$PWD:/src/shoal" --workdir /src/shoal node:26-bookworm
           sh -c 'git config --global safe.directory /src/shoal && npm run package'
       - uses: actions/upload-artifact@v4
         with:
@@ -75,7 +75,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version-file: package.json
       - run: npm run package -- --format cli
       - run: node scripts/build.mjs ts
       - run: npx ava build/test/package/cli.test.js build/test/cli/{failover,remote-script}.test.js

@@ -11,11 +11,6 @@ import { stageCommand, writeVersion } from './stage.mjs'
  */
 const LAUNCHER = `#!/bin/sh
 ':' //; exec node --no-warnings -- "$0" "$@"
-const [major, minor] = process.versions.node.split('.').map(Number)
-if (major < 20 || (major === 20 && minor < 19)) {
-  console.error('shoal needs Node.js 20.19 or newer, and this is ' + process.versions.node + ': upgrade it')
-  process.exit(1)
-}
 const { compile, run } = require('../build/src/cli/start.cjs')
 run(compile())
 `

@@ -70,7 +70,7 @@ export function deb({ tree, arch, version: semanticVersion, out, level, compress
 const filesOf = (tree) =>
   readdirSync(tree, { recursive: true, withFileTypes: true })
     .filter((e) => e.isFile())
-    .map((e) => relative(tree, join(e.parentPath ?? e.path, e.name)))
+    .map((e) => relative(tree, join(e.parentPath, e.name)))
     .sort()
 
 const isConffile = (file) => file.startsWith('etc/')

@@ -23,7 +23,7 @@ export function libraryPackages(tree) {
   const own = new Set(entries.map(({ name }) => name))
   const programs = entries
     .filter((e) => e.isFile())
-    .map((e) => join(e.parentPath ?? e.path, e.name))
+    .map((e) => join(e.parentPath, e.name))
     .filter(isElf)
   const packages = new Set()
   for (const program of programs)

@@ -14,7 +14,7 @@ import {
 import { dirname, extname, join } from 'node:path'
 import { bundleCli, keepCliCode } from '../bundle.mjs'
 import { bundleDashboard } from '../bundle-dashboard.mjs'
-import { bundle, bundleScript, copyLevelAddon, modulesOf, writeCodeCache } from './bundle.mjs'
+import { bundle, bundleScript, copyLevelAddon, LOADER, modulesOf, writeCodeCache } from './bundle.mjs'
 import { copyright, thirdPartyLicenses } from './copyright.mjs'
 import { writeManuals } from './man.mjs'
 import { DEBIAN_ARCHITECTURES, runtime, SYSTEM_NODE } from './runtime.mjs'
@@ -65,8 +65,8 @@ function runner(arch) {
 
 /** @param {import('../version.mjs').BuildVersion} build */
 export function writeVersion(lib, build) {
-  const { name, description, license } = JSON.parse(readFileSync('package.json', 'utf8'))
-  const manifest = { name, version: build.version, sourceVersion: build.sourceVersion, description, license }
+  const { name, description, license, engines } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const manifest = { name, version: build.version, sourceVersion: build.sourceVersion, description, license, engines }
   put(join(lib, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
   put(join(lib, 'build/src/version.json'), JSON.stringify(build))
 }
@@ -96,7 +96,7 @@ export function writeStartupSnapshot([program, ...args], lib) {
 
 /** The command with the modules that it loads on demand, except the lab. Returns the npm packages in them. */
 export async function stageCommand(lib) {
-  copy('build/src/cli/start.cjs', join(lib, 'build/src/cli/start.cjs'))
+  for (const file of LOADER) copy(file, join(lib, file))
   const files = await bundleCli(lib)
   for (const module of ['dashboard/server/index.js', 'common/outbound.js'])
     files.push(...(await bundle(`build/src/${module}`, lib)))

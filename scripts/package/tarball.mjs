@@ -22,7 +22,7 @@ export function tarball({ tree, arch, version, out, level }) {
   const share = join(root, 'usr/share')
   const shared = readdirSync(share, { recursive: true, withFileTypes: true })
     .filter((e) => e.isFile())
-    .map((e) => relative(join(root, 'usr'), join(e.parentPath ?? e.path, e.name)))
+    .map((e) => relative(join(root, 'usr'), join(e.parentPath, e.name)))
     .filter((f) => !f.startsWith('share/doc/'))
   writeFileSync(join(root, 'usr/lib/shoal/shared-files'), `${shared.sort().join('\n')}\n`)
   const file = `${root}.tar.gz`

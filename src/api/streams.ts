@@ -174,32 +174,7 @@ export async function switchTo(protocol: string, request: FastifyRequest, reply:
   // when something is sent, which never happens while the client's answer is waited for.
   if (socket.readableEnded) socket.destroy()
   else socket.once('end', () => socket.destroy())
-  if (raw.headers['transfer-encoding'] !== undefined) await skipLastChunk(socket)
   return socket
-}
-
-const LAST_CHUNK = Buffer.from('0\r\n\r\n')
-
-/**
- * Drops the end of an empty chunked body, which dockerode sends with its upgrade request. Depending on the version of
- * Node.js, it is still on the socket. Both sides of HTTP/2 begin at once, with other bytes.
- */
-async function skipLastChunk(socket: Duplex): Promise<void> {
-  for (;;) {
-    const first = socket.read(LAST_CHUNK.length) as Buffer | null
-    if (first !== null) {
-      if (!first.equals(LAST_CHUNK)) socket.unshift(first)
-      return
-    }
-    if (socket.destroyed) throw new Error('the client has gone')
-    await new Promise<void>((resolve) => {
-      const wake = (): void => {
-        socket.off('readable', wake).off('close', wake)
-        resolve()
-      }
-      socket.on('readable', wake).on('close', wake)
-    })
-  }
 }
 
 /** Takes the connection over as a websocket. Throws invalid `badWebSocket` when the client asked for something else. */

@@ -12,10 +12,9 @@ export async function readUpgradeBody(
   const { socket } = request
   const length = Number(request.headers['content-length'] ?? 0)
   if (!Number.isInteger(length) || length < 0 || length > bytesMax) throw new Error('bad content-length')
-  // Node.js 26 parses the body. If that has not arrived yet, `stream` is a wrapper that holds back what follows it.
-  const isParsed = stream !== socket || request.readableLength > 0
-  const body = isParsed ? await readRequest(request, bytesMax) : await readSocket(socket, head, length)
-  let rest = isParsed ? head : body.subarray(length)
+  const body = await readRequest(request, bytesMax)
+  let rest = head
+  // If the body had not arrived with the headers, `stream` is a wrapper that holds back what follows it.
   if (stream !== socket) {
     // The routes need the socket itself.
     socket.removeAllListeners('data')
@@ -26,7 +25,7 @@ export async function readUpgradeBody(
   // This is done at once: a socket with nothing to read ends as soon as the client has closed its half, and accepts
   // nothing back then.
   if (rest.length > 0) socket.unshift(rest)
-  return isParsed ? body : body.subarray(0, length)
+  return body
 }
 
 async function readRequest(request: IncomingMessage, bytesMax: number): Promise<Buffer> {
@@ -38,27 +37,4 @@ async function readRequest(request: IncomingMessage, bytesMax: number): Promise<
     parts.push(part)
   }
   return Buffer.concat(parts)
-}
-
-/** Reads until there are at least `length` bytes. */
-async function readSocket(socket: Duplex, head: Buffer, length: number): Promise<Buffer> {
-  let have = head
-  while (have.length < length) {
-    const more = await new Promise<Buffer>((resolve, reject) => {
-      const onData = (b: Buffer): void => {
-        socket.off('close', onClose)
-        socket.off('end', onClose)
-        socket.pause()
-        resolve(b)
-      }
-      const onClose = (): void => reject(new Error('closed'))
-      socket.once('data', onData)
-      socket.once('close', onClose)
-      // The client has closed its half before the body was complete, so no more can come.
-      socket.once('end', onClose)
-      socket.resume()
-    })
-    have = Buffer.concat([have, more])
-  }
-  return have
 }

@@ -1,5 +1,5 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
-import { Duplex, type Readable } from 'node:stream'
+import type { Duplex, Readable } from 'node:stream'
 import { BASELINE_API_VERSION } from '../common/api/api-version.js'
 import {
   ApiError,
@@ -10,6 +10,7 @@ import {
   type QueryValue,
   ShoalOnlyError,
 } from '../common/api/engine-client.js'
+import { duplexOf } from '../common/duplex.js'
 import { parseJson, stringifyJson } from '../common/exact-json.js'
 import { printable } from '../common/printable.js'
 import { LOG_DRIVERS } from '../common/rules/log-drivers.js'
@@ -233,7 +234,7 @@ export class Api implements EngineClient {
     return (
       this.#send('POST', path, { ...options, headers: { Connection: 'Upgrade', Upgrade: 'tcp', ...options.headers } })
         // A daemon may answer 200 instead of 101, and stream all the same.
-        .then((r) => (r.statusCode === 101 ? r.socket : Duplex.from({ readable: r, writable: r.socket })))
+        .then((r) => (r.statusCode === 101 ? r.socket : duplexOf({ readable: r, writable: r.socket })))
     )
   }
 

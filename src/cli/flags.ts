@@ -117,7 +117,7 @@ export function readFlags(c: Command, argv: readonly string[]): { rest: string[]
       continue
     }
     // Short flags that are combined. The first that takes a value takes the rest of the word, or else the next word.
-    for (let letters = word.slice(1); letters !== ''; ) {
+    for (let letters = word.slice(1); letters !== '';) {
       const letter = letters[0]!
       const option = c.options.find((o) => o.short === `-${letter}`)
       letters = letters.slice(1)

@@ -31,7 +31,7 @@ export async function followOperation<T>(
   watch: OperationWatch<T>,
   print: (line: string) => void = () => {},
 ): Promise<T> {
-  for (let shown = ''; ; ) {
+  for (let shown = ''; ;) {
     const startMs = clock.monotonic()
     const response = await watch.read()
     const nowMs = clock.monotonic()

@@ -23,7 +23,7 @@ export class RepeatableUpload {
   }
 
   async *#record(): AsyncGenerator<Buffer> {
-    for (let bytes = 0; !this.first.destroyed; ) {
+    for (let bytes = 0; !this.first.destroyed;) {
       const read = this.#source.next()
       this.#kept?.push(read)
       const { done, value } = await read

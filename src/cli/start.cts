@@ -1,3 +1,5 @@
+require('../common/node-version.cjs')
+
 import buffer = require('node:buffer')
 import fs = require('node:fs')
 import path = require('node:path')

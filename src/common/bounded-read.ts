@@ -26,7 +26,7 @@ export function readBounded(path: string | 0, bytesMax: number): Buffer {
     if (size > bytesMax) throw fileTooLarge(name, bytesMax, size)
     const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
     const parts: Buffer[] = []
-    for (let total = 0; total <= bytesMax; ) {
+    for (let total = 0; total <= bytesMax;) {
       const count = readBlocking(fd, chunk)
       if (count === 0) return Buffer.concat(parts)
       parts.push(Buffer.from(chunk.subarray(0, count)))

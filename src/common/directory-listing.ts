@@ -42,7 +42,7 @@ export async function listDirectory(
 
 async function merge(a: readonly string[], b: readonly string[]): Promise<string[]> {
   const merged: string[] = []
-  for (let [i, j] = [0, 0]; i < a.length || j < b.length; ) {
+  for (let [i, j] = [0, 0]; i < a.length || j < b.length;) {
     merged.push(j === b.length || (i < a.length && a[i]! < b[j]!) ? a[i++]! : b[j++]!)
     if (merged.length % NAMES_PER_BATCH === 0) await setImmediate()
   }

@@ -90,7 +90,7 @@ export async function* walkTree(
   const only = new Set(tree.only?.map(encodeName) ?? [''])
   const above = new Set([...only].flatMap((name) => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))))
   const pending = [{ parent: '', names: [''].values(), isWhole: false }]
-  for (let count = 0; pending.length > 0; ) {
+  for (let count = 0; pending.length > 0;) {
     const { parent, names, isWhole } = pending.at(-1)!
     const next = names.next()
     if (next.done) {
@@ -174,7 +174,7 @@ export async function* readChunks(
 
 /** Fills a buffer from a file. Returns false if the file ends first. */
 async function readFully(fd: number, buffer: Buffer, position: number): Promise<boolean> {
-  for (let filled = 0; filled < buffer.length; ) {
+  for (let filled = 0; filled < buffer.length;) {
     const rest = buffer.length - filled
     const count =
       rest <= SYNC_READ_BYTES_MAX

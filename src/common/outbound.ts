@@ -29,7 +29,9 @@ export class OutboundAgent extends Dispatcher {
     const proxy = proxyFor(new URL(String(request.origin)), this.settings)
     this.options ??= { connect: { secureContext: systemContext() } }
     this.#direct ??= new Agent(this.options)
-    return (proxy ? this.#through(proxy, this.options) : this.#direct).dispatch(request, handler)
+    // HTTP/2 would put the parallel downloads of a pull on one connection, whose window limits their speed together.
+    const http1 = { ...request, allowH2: false }
+    return (proxy ? this.#through(proxy, this.options) : this.#direct).dispatch(http1, handler)
   }
 
   #through(proxy: URL, { connect, ...rest }: Agent.Options): ProxyAgent {

@@ -113,7 +113,7 @@ export class PreallocatedJournal {
   async #write(bytes: Buffer, position: number): Promise<void> {
     const file = await open(this.path, 'r+')
     try {
-      for (let done = 0; done < bytes.length; )
+      for (let done = 0; done < bytes.length;)
         done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten
       await file.datasync()
     } finally {

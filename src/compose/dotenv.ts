@@ -59,7 +59,7 @@ export function parseEnvFile(
       throw e
     }
   }
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const end = text.indexOf('\n', at) < 0 ? text.length : text.indexOf('\n', at)
     const raw = text.slice(at, end)
     const content = raw.trimStart()

@@ -23,8 +23,7 @@ export interface BuilderSetting {
 
 /** A list of "NAME=VALUE", or a mapping from each name to a value, a list of values, or `{VALUE: true}`. */
 type Filter =
-  | readonly string[]
-  | Readonly<Record<string, string | readonly string[] | Readonly<Record<string, boolean>>>>
+  readonly string[] | Readonly<Record<string, string | readonly string[] | Readonly<Record<string, boolean>>>>
 
 function filterList(filter: Filter): readonly string[] {
   if (Array.isArray(filter)) return filter

@@ -16,9 +16,6 @@ import { isSystemdService, notifySystemd, withExtendedTimeout } from './sd-notif
 import { buildInfo } from './system-info.js'
 import { tearDown } from './teardown.js'
 
-/** The oldest major version of Node.js that still gets security fixes. */
-const NODE_MAINTAINED = 22
-
 const top = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 
 async function main(): Promise<void> {
@@ -41,10 +38,6 @@ async function main(): Promise<void> {
   keepProcessAlive()
   const logger = createLogger(options.logLevel, logFormat(options))
   for (const w of options.warnings) logger.warn(w)
-  if (Number.parseInt(process.versions.node, 10) < NODE_MAINTAINED)
-    logger.warn('this version of Node no longer receives security fixes: use Node 24, or the package', {
-      node: process.version,
-    })
   // Secrets are left out: options of log drivers may contain tokens.
   logger.debug('settings', { ...options, logOptions: Object.keys(options.logOptions) })
   // Set before anything starts: a signal that arrives while the daemon starts is handled once all parts can be stopped

@@ -46,7 +46,7 @@ export class RaftJoinClient {
     const incarnation = newObjectId()
     let address = remotes[0]!
     let unreachableSinceMs: number | undefined
-    for (let asked = 1; ; ) {
+    for (let asked = 1; ;) {
       this.options.signal.throwIfAborted()
       try {
         const answer = await this.#requestJoin(address, incarnation)

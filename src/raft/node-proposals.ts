@@ -82,7 +82,7 @@ export class Proposals {
     this.#waitingBytes = 0
     if (taken.length === 0) return
     const entries: Uint8Array[] = []
-    for (let from = 0; from < taken.length; ) {
+    for (let from = 0; from < taken.length;) {
       let to = from
       for (
         let bytes = 0;

@@ -17,7 +17,7 @@ class Raw {
   readonly socket: Socket
   constructor(path: string) {
     this.socket = connect({ path, allowHalfOpen: true })
-    this.socket.on('data', (b) => {
+    this.socket.on('data', (b: Buffer) => {
       this.received = Buffer.concat([this.received, b])
       this.#changed()
     })

@@ -21,7 +21,13 @@ test('the command is made of JavaScript alone', (t) => {
 })
 
 test('code that is missing or damaged costs time only', (t) => {
-  for (const part of ['bin/shoal', 'build/src/cli/start.cjs', 'build/cli'])
+  for (const part of [
+    'bin/shoal',
+    'package.json',
+    'build/src/cli/start.cjs',
+    'build/src/common/node-version.cjs',
+    'build/cli',
+  ])
     cpSync(part, join(dir, part), { recursive: true })
   const code = join(dir, 'build/cli/shoal.cjs.code')
   const run = () => spawnSync(join(dir, 'bin/shoal'), ['--version'], { encoding: 'utf8' })

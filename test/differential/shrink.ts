@@ -9,7 +9,7 @@ export async function shrink(
   const attempt = async (smaller: readonly Step[]): Promise<void> => {
     if (await stillDiffers(smaller)) steps = smaller
   }
-  for (let before: readonly Step[] = []; before !== steps; ) {
+  for (let before: readonly Step[] = []; before !== steps;) {
     before = steps
     for (let i = steps.length - 2; i >= 0; i--) await attempt(steps.toSpliced(i, 1))
     for (const [i, step] of steps.entries())

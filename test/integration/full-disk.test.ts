@@ -159,7 +159,7 @@ test.serial(
         )
       }
       fill(m1, 0)
-      for (let refused = false; !refused; ) {
+      for (let refused = false; !refused;) {
         const name = `svc${n++}`
         try {
           await call(m1.socket, 'POST', '/services/create', { body: service(name), timeoutMs: 15_000 })

@@ -22,7 +22,7 @@ export async function delivered(from: LabHost, to: LabHost, count: number, packe
     // The receiver reads between bursts, so that its buffer loses nothing.
     if (i % 16 === 0) await new Promise((read) => setImmediate(read))
   }
-  for (let before = -1; before !== received; ) {
+  for (let before = -1; before !== received;) {
     before = received
     await systemClock.sleep(100)
     // If this process has waited for the CPU, the timer fires before the socket is read.

@@ -258,7 +258,7 @@ async function atEachCall(race: Race, look: (n: number, r: Output) => unknown): 
   let first = 1
   if (race.from) {
     const seen = join(kit.base, `seen${count}`)
-    for (let above = last; first < above; ) {
+    for (let above = last; first < above;) {
       const middle = (first + above) >> 1
       rmSync(seen, { force: true })
       await at(middle, `if ${race.from}; then touch ${seen}; fi`)

@@ -13,7 +13,7 @@ function firstType(signature: string): string {
 }
 
 function* typesOf(signature: string): Generator<string> {
-  for (let rest = signature; rest !== ''; ) {
+  for (let rest = signature; rest !== '';) {
     const type = firstType(rest)
     yield type
     rest = rest.slice(type.length)

@@ -141,7 +141,7 @@ export class ShimConnection {
 
   private constructor(socket: Socket) {
     this.#socket = socket
-    socket.on('data', (d) => {
+    socket.on('data', (d: Buffer) => {
       this.#buffer = Buffer.concat([this.#buffer, d])
       while (this.#buffer.length >= 5) {
         const length = this.#buffer.readUInt32BE(0)
@@ -295,7 +295,7 @@ export class TestContainer {
     const status = new (await import('node:net')).Socket({ fd: this.shim.statusFd, readable: true, writable: false })
     let text = ''
     status.setEncoding('utf8')
-    status.on('data', (d) => {
+    status.on('data', (d: Buffer) => {
       text += d
     })
     await deadline(new Promise((resolve) => status.once('close', resolve)), 'the end of the status pipe')
@@ -402,10 +402,10 @@ export function exec(
   })
   let stdout = ''
   let stderr = ''
-  child.stdout!.on('data', (d) => {
+  child.stdout!.on('data', (d: Buffer) => {
     stdout += d
   })
-  child.stderr!.on('data', (d) => {
+  child.stderr!.on('data', (d: Buffer) => {
     stderr += d
   })
   child.stdin!.on('error', () => {})

@@ -110,7 +110,14 @@ test("a checkout's daemon starts from a bundle, unless SHOAL_UNBUNDLED is set", 
 
 test('the command starts from a snapshot, if its own Node.js has none built in', async (t) => {
   const copy = join(dir, 'with a runtime')
-  for (const part of ['bin', 'package.json', 'build/cli', 'build/src/cli', 'build/src/version.json'])
+  for (const part of [
+    'bin',
+    'package.json',
+    'build/cli',
+    'build/src/cli',
+    'build/src/common',
+    'build/src/version.json',
+  ])
     cpSync(join(lib, part), join(copy, part), { recursive: true })
   const { writeStartupSnapshot } = await script<Stage>('stage.mjs')
   t.deepEqual(writeStartupSnapshot([process.execPath], copy), [], 'the Node.js of the PATH may change')

@@ -24,8 +24,6 @@ export interface Batch {
   readonly root?: string
   /** Tells a second run of the same files from the first, in reports. */
   readonly label?: string
-  /** The Node.js that runs the files; by default this one. */
-  readonly node?: string
   readonly env?: NodeJS.ProcessEnv
 }
 
@@ -61,7 +59,7 @@ export class TestRun {
     if (files.length === 0) return
     const reports = new Map(files.map((file) => [file, this.#newReport(label ? `${file} (${label})` : file)]))
     const args = ['--concurrency', String(concurrency), '--root', root, ...groups.map((group) => group.join(','))]
-    const ava = spawn(batch.node || process.execPath, [AVA, ...args], {
+    const ava = spawn(process.execPath, [AVA, ...args], {
       cwd: this.options.cwd,
       env: { ...this.options.env, ...env, FORCE_COLOR: '0' },
       stdio: ['ignore', 'pipe', 'pipe'],

@@ -61,7 +61,7 @@ export async function startNameServers(
     await once(udp, 'listening')
     const tcp = createServer((socket) => {
       socket.on('error', () => {})
-      socket.on('data', (framed) => {
+      socket.on('data', (framed: Buffer) => {
         asked.push(address)
         if (habit === 'silent') return
         const said = answer(framed.subarray(2), habit, 'tcp')

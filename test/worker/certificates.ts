@@ -3,7 +3,6 @@ import { webcrypto } from 'node:crypto'
 import * as x509 from '@peculiar/x509'
 import type { TlsIdentity } from '../../src/common/grpc/index.js'
 
-x509.cryptoProvider.set(webcrypto as unknown as Parameters<typeof x509.cryptoProvider.set>[0])
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 const VALID = { notBefore: new Date('2020-01-01'), notAfter: new Date('2120-01-01') }
 

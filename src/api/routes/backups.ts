@@ -373,7 +373,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       const down: string[] = []
       try {
         const readView = async () => (await m.cluster.monitoring()?.status.read())?.store?.view
-        for (const deadlineMs = clock.monotonic() + PLACEMENT_WAIT_MS; clock.monotonic() < deadlineMs; ) {
+        for (const deadlineMs = clock.monotonic() + PLACEMENT_WAIT_MS; clock.monotonic() < deadlineMs;) {
           const view = await readView()
           if (view && !isPlacementPending(view)) break
           await clock.sleep(PLACEMENT_POLL_MS, signal)

@@ -42,7 +42,7 @@ export function registerStatus(app: FastifyInstance, m: ApiModules): void {
     const gone = clientGone(request)
     const out = startStream(request, reply, 'application/json')
     try {
-      for (let sent = ''; !gone.aborted; ) {
+      for (let sent = ''; !gone.aborted;) {
         const json = stringifyJson(report)
         const isChanged = json !== sent
         sent = json

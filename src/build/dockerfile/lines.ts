@@ -95,7 +95,7 @@ export function logicalLines(text: string): Lines {
   const lines: LogicalLine[] = []
   const warnings: string[] = []
   const physical = physicalLines(text)
-  for (let at = 0; at < physical.length; ) {
+  for (let at = 0; at < physical.length;) {
     if (Buffer.byteLength(physical[at]!) > LINE_BYTES_MAX)
       throw invalid('badDockerfile', `dockerfile line greater than max allowed size of ${LINE_BYTES_MAX}`)
     const line = trimStart(physical[at++]!)

@@ -47,12 +47,7 @@ export interface ImageExport {
 
 /** The kinds of cache records, with BuildKit's names. */
 export type CacheRecordType =
-  | 'regular'
-  | 'internal'
-  | 'frontend'
-  | 'source.local'
-  | 'source.git.checkout'
-  | 'exec.cachemount'
+  'regular' | 'internal' | 'frontend' | 'source.local' | 'source.git.checkout' | 'exec.cachemount'
 
 /** One entry of the build cache, as `docker buildx du` lists it. */
 export interface CacheRecord {

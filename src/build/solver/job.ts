@@ -78,7 +78,7 @@ export class Job {
     } catch (caught) {
       this.#failing.abort(caught)
       // Each step may have started others, so this repeats until there are no new ones.
-      for (let known = -1; known < this.#results.size; ) {
+      for (let known = -1; known < this.#results.size;) {
         known = this.#results.size
         await Promise.allSettled(this.#results.values())
       }

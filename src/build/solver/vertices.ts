@@ -16,7 +16,7 @@ export function inputsOf(step: Step): StepIndex[] {
 /** The target and all steps below it, from the top. */
 export function basesOf(plan: Pick<Plan, 'steps' | 'target'>): StepIndex[] {
   const found: StepIndex[] = []
-  for (let at = plan.target; at !== null; ) {
+  for (let at = plan.target; at !== null;) {
     found.push(at)
     const step = plan.steps[at]!
     at = 'base' in step ? step.base : null

@@ -16,7 +16,7 @@ export function packStatus(parts: readonly StatusResponse[]): Buffer {
 
 export function unpackStatus(packed: Buffer): StatusResponse[] {
   const parts: StatusResponse[] = []
-  for (let at = 0; at < packed.length; ) {
+  for (let at = 0; at < packed.length;) {
     const begin = at + HEAD_BYTES
     at = begin + packed.readUInt32LE(at)
     parts.push(StatusResponse.decode(packed.subarray(begin, at)))

@@ -64,7 +64,7 @@ const readDockerfile = (from: AsyncIterable<unknown>): Promise<Buffer> =>
 async function fromInput(stdin: Readable, file: string): Promise<BuildInput> {
   const input = stdin[Symbol.asyncIterator]()
   let head = Buffer.alloc(0)
-  for (let isOver = false; head.length < HEAD_BYTES && !isOver; ) {
+  for (let isOver = false; head.length < HEAD_BYTES && !isOver;) {
     const next = await input.next()
     isOver = next.done === true
     if (!isOver) head = Buffer.concat([head, Buffer.from(next.value as Buffer)])

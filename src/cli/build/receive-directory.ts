@@ -68,7 +68,7 @@ export async function receiveDirectory(call: DuplexCall<Packet, Packet>, root: s
     const temporary = open.get(id)?.temporary ?? temporaryBeside(path)
     const fd = open.get(id)?.fd ?? openSync(temporary, 'wx', 0o600)
     open.set(id, { fd, temporary })
-    for (let at = 0; at < data.length; ) at += writeSync(fd, data, at)
+    for (let at = 0; at < data.length;) at += writeSync(fd, data, at)
     if (data.length > 0) return
     closeSync(fd)
     renameSync(temporary, path)

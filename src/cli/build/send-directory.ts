@@ -108,7 +108,7 @@ function* contents(path: Buffer): Generator<Uint8Array> {
     return
   }
   try {
-    for (let size = CHUNK_BYTES; size === CHUNK_BYTES; ) {
+    for (let size = CHUNK_BYTES; size === CHUNK_BYTES;) {
       size = readSync(file, readBuffer)
       if (size > 0) yield Buffer.from(readBuffer.subarray(0, size))
     }

@@ -1,6 +1,7 @@
-import { Duplex, Readable, Writable } from 'node:stream'
+import { type Duplex, Readable, Writable } from 'node:stream'
 import { RUN_FAILED, RunFrame, type RunResult, STDIN_WINDOW } from '../../common/api/run-stream.js'
 import { systemClock } from '../../common/clock.js'
+import { duplexOf } from '../../common/duplex.js'
 import { FRAME_FORMAT } from '../../common/frame-formats.js'
 import { type Frame, FrameStream } from '../../common/frame-stream.js'
 import { type AttachedStreams, streamTerminal } from '../streams.js'
@@ -38,7 +39,7 @@ export async function streamRun(
     // Until the start the terminal is not raw, so that Ctrl-C ends a long pull.
     const first = await nextFrame()
     if (first?.type !== RunFrame.started) return first ? (JSON.parse(first.payload.toString()) as RunResult) : LOST
-    const streams = Duplex.from({ readable: Readable.from(output(), { objectMode: false }), writable: input })
+    const streams = duplexOf({ readable: Readable.from(output(), { objectMode: false }), writable: input })
     const how = await streamTerminal({ socket: streams, tty, stdin, detachKeys: DETACH_KEYS }, async (columns, rows) =>
       frames.send(RunFrame.resize, `${columns} ${rows}`),
     )

@@ -98,7 +98,7 @@ const isExpired = (root: string, now: string): boolean =>
 
 async function waitForRecovery(api: Api, cli: Cli): Promise<void> {
   const deadline = performance.now() + DEADLINE_MS
-  for (let shown = ''; ; ) {
+  for (let shown = ''; ;) {
     const { Swarm } = await api.get<Info>('/info')
     if (Swarm.LocalNodeState === 'active' && Swarm.Error === '') return
     // It fails until this manager leads, and is tried again.

@@ -1,12 +1,6 @@
 /** How far the address jobs have come with a gateway's addresses (docs/reference/address-jobs.md, "States"). */
 export type AddressState =
-  | 'publishing'
-  | 'publishing failed'
-  | 'published'
-  | 'withdrawing'
-  | 'withdrawal failed'
-  | 'expiring'
-  | 'withdrawn'
+  'publishing' | 'publishing failed' | 'published' | 'withdrawing' | 'withdrawal failed' | 'expiring' | 'withdrawn'
 
 /** An entry of `Nodes` in the response of `GET /shoal/gateway`. */
 export interface GatewayNodeJson {

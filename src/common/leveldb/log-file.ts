@@ -20,7 +20,7 @@ export interface LogError {
 /** Yields the records and errors of a file in order. Single-bit errors are corrected in `bytes`. */
 export function* readLogFile(bytes: Buffer): Generator<Buffer | LogError> {
   let parts: Buffer[] | null = null
-  for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const left = BLOCK_BYTES - (at % BLOCK_BYTES)
     if (left < HEADER_BYTES) {
       at += left
@@ -73,7 +73,7 @@ function correctFragment(bytes: Buffer, at: number): boolean {
 }
 
 function hasZeroedSector(bytes: Buffer, from: number, to: number): boolean {
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const end = Math.min(to, at - (at % SECTOR_BYTES) + SECTOR_BYTES)
     if (bytes.subarray(at, end).every((b) => b === 0)) return true
     at = end

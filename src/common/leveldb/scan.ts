@@ -171,7 +171,7 @@ const [COMPARATOR, LOG_NUMBER, NEXT_FILE, LAST_SEQUENCE, COMPACT_POINTER, DELETE
 /** Returns false if the record is malformed. */
 function applyEdit(manifest: Manifest, record: Buffer): boolean {
   try {
-    for (const r = new ByteReader(record); !r.isDone; ) {
+    for (const r = new ByteReader(record); !r.isDone;) {
       const tag = r.varint()
       if (tag === COMPACT_POINTER || tag === DELETED_FILE || tag === NEW_FILE) r.varint() // the level
       if (tag === COMPARATOR || tag === COMPACT_POINTER) r.slice()

@@ -2,15 +2,7 @@
 
 /** What a problem can be about. */
 export type SubjectType =
-  | 'swarm'
-  | 'node'
-  | 'stack'
-  | 'service'
-  | 'container'
-  | 'volume'
-  | 'domain'
-  | 'network'
-  | 'user'
+  'swarm' | 'node' | 'stack' | 'service' | 'container' | 'volume' | 'domain' | 'network' | 'user'
 
 /**
  * The severity of a problem. It is critical if clients or data are affected, or if the cluster cannot react to a

@@ -2,12 +2,7 @@
 
 /** What happens to the data if its home fails now, or what is happening because it has. */
 export type ProtectionCondition =
-  | 'protected'
-  | 'manual'
-  | 'backup only'
-  | 'unprotected'
-  | 'failing over'
-  | 'needs an operator'
+  'protected' | 'manual' | 'backup only' | 'unprotected' | 'failing over' | 'needs an operator'
 
 /** The `Reason` of a volume that lacks only the last step to its automatic failover. */
 export const BEING_ARMED = 'it is being armed'

@@ -118,7 +118,7 @@ export class Lifecycle {
     const { type } = first.type === 'request' ? first.request : first
     const isSignal = this.#live !== null && (type === 'kill' || type === 'remove' || type === 'stopTimeout')
     return ((isSignal && this.#signalQueue) || this.#queue).run(async () => {
-      for (let event: machine.Event | undefined = first; event; ) event = await this.#handle(event)
+      for (let event: machine.Event | undefined = first; event;) event = await this.#handle(event)
     })
   }
 

@@ -18,7 +18,7 @@ export async function killProcessTree(exec: Pick<ExecHandle, 'pid' | 'signal'>, 
   const { pid } = exec
   if (pid > 1) {
     let killed: readonly number[] = []
-    for (let rounds = 0, waits = 0; rounds < ROUNDS_MAX && waits < WAITS_MAX; ) {
+    for (let rounds = 0, waits = 0; rounds < ROUNDS_MAX && waits < WAITS_MAX;) {
       const leaves = (await leavesOf(pid)).filter((leaf) => leaf !== pid)
       if (leaves.length === 0) break
       if (leaves.every((leaf) => killed.includes(leaf))) waits++

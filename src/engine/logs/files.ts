@@ -155,7 +155,7 @@ class PlainFile extends LogFile {
   }
 
   protected async *blocks(): AsyncGenerator<Buffer> {
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const block = await this.#read(at, PEEK_BYTES)
       if (block.length === 0) return
       at += block.length
@@ -280,7 +280,7 @@ class CompressedFile extends LogFile {
   }
 
   async *#compressedBlocks(): AsyncGenerator<Buffer> {
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const { bytesRead, buffer } = await this.handle.read(Buffer.allocUnsafe(BLOCK_BYTES), 0, BLOCK_BYTES, at)
       if (bytesRead === 0) return
       at += bytesRead

@@ -6,8 +6,6 @@ import { CLOCK_REMEDY, invalid, ShoalError, timeText, unavailable } from '../../
 type CryptoKey = webcrypto.CryptoKey
 type CryptoKeyPair = webcrypto.CryptoKeyPair
 
-x509.cryptoProvider.set(webcrypto as unknown as Parameters<typeof x509.cryptoProvider.set>[0])
-
 const CURVE = { name: 'ECDSA', namedCurve: 'P-256' } as const
 export const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const
 const HOUR_MS = 3_600_000

@@ -1,8 +1,9 @@
 // A root CA that the operator supplies, to `swarm init` or for a rotation. It is tested as nodes will use it: it issues a
 // certificate, and that certificate is used for a TLS handshake.
-import { Duplex, PassThrough } from 'node:stream'
+import { PassThrough } from 'node:stream'
 import { connect, createServer } from 'node:tls'
 import type { CAConfig } from '#proto'
+import { duplexOf } from '../../common/duplex.js'
 import type { TlsIdentity } from '../../common/grpc/index.js'
 import { invalid } from '../../common/index.js'
 import { badSpec } from '../objects/index.js'
@@ -75,8 +76,8 @@ export async function handshakeFailure(identity: TlsIdentity): Promise<string> {
         resolve(socket.authorized ? '' : String(socket.authorizationError))
       })
       server.on('tlsClientError', reject)
-      server.emit('connection', Duplex.from({ readable: up, writable: down }))
-      const socket = Duplex.from({ readable: down, writable: up })
+      server.emit('connection', duplexOf({ readable: up, writable: down }))
+      const socket = duplexOf({ readable: down, writable: up })
       connect({ ...identity, socket, checkServerIdentity: () => undefined }).on('error', reject)
     })
   } catch (e) {

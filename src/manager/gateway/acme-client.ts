@@ -154,7 +154,7 @@ export class AcmeClient {
     signer: { kid: string } | { jwk: JWK },
   ): Promise<AcmeResponse> {
     const delaysMs = [...ACME_RETRY_DELAYS_MS]
-    for (let badNonces = 0; ; ) {
+    for (let badNonces = 0; ;) {
       try {
         const jws = await new FlattenedSign(Buffer.from(payload === null ? '' : JSON.stringify(payload)))
           .setProtectedHeader({ alg: 'ES256', nonce: await this.#nonce(), url, ...signer })

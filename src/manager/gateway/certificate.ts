@@ -73,8 +73,8 @@ export function parseKeyPair(text: string): KeyPair {
 
 const WEAK_DIGEST = 'a certificate in it is signed with SHA-1 or another weak digest: get one with SHA-256'
 
-/** The OpenSSL of the bundled Node.js accepts SHA-1 at level 2. Older versions of Node.js lack this property. */
-const hasWeakDigest = (c: X509Certificate & { readonly signatureAlgorithm?: string | undefined }): boolean =>
+/** The OpenSSL of the bundled Node.js accepts SHA-1 at level 2. */
+const hasWeakDigest = (c: X509Certificate): boolean =>
   c.subject !== c.issuer && /sha1|md5/i.test(c.signatureAlgorithm ?? '')
 
 /** Has OpenSSL load the pair as HAProxy will, at the security level that Debian, Ubuntu and Fedora set. */

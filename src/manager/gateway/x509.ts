@@ -10,8 +10,6 @@ const NAME_CONSTRAINTS_OID = '2.5.29.30'
 /** Certificates are valid from this long ago, in ms, for clients whose clocks are behind. */
 const BACKDATE_MS = HOUR_MS
 
-x509.cryptoProvider.set(webcrypto as unknown as Parameters<typeof x509.cryptoProvider.set>[0])
-
 /** Creates the internal CA's root for a key. Name constraints make it safe to trust: it cannot vouch for other names. */
 export async function createInternalRoot(options: {
   readonly key: string

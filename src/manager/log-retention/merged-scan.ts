@@ -36,7 +36,7 @@ export class MergedScan {
 
   /** Yields batches of records, oldest first. */
   async *records(): AsyncGenerator<ScanRecord[]> {
-    for (let isComplete = false; !isComplete; ) {
+    for (let isComplete = false; !isComplete;) {
       const attempt = new AbortController()
       try {
         isComplete = yield* this.#merge(attempt.signal)
@@ -56,7 +56,7 @@ export class MergedScan {
       scans = scans.filter(({ head }) => head)
       if (scans.length === 0) return true
       const batch: ScanRecord[] = []
-      for (let hasHeads = true; hasHeads; ) {
+      for (let hasHeads = true; hasHeads;) {
         const scan = scans.reduce((a, b) => (b.head!.key < a.head!.key ? b : a))
         const record = scan.head!
         if (record.isDamaged && this.#useOtherCopy(record.source.segmentId)) {

@@ -57,7 +57,7 @@ export class LogSearch {
     })
     try {
       yield* this.#searchPast()
-      for (let listedMs = this.#startedMs; request.follow && listedMs <= request.untilMs; ) {
+      for (let listedMs = this.#startedMs; request.follow && listedMs <= request.untilMs;) {
         await clock.sleep(FOLLOW_INTERVAL_MS, signal)
         listedMs = clock.now()
         const { selector, services } = resolveTarget(store.view(), request)

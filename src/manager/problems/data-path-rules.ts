@@ -68,7 +68,7 @@ function brokenPairs(nodes: readonly Node[]): BrokenPair[] {
 /** Gives each pair to one of its nodes, starting with the node that is in most. Null if that takes too many nodes. */
 function groupByNode(pairs: readonly BrokenPair[]): { node: Node; pairs: BrokenPair[] }[] | null {
   const groups: { node: Node; pairs: BrokenPair[] }[] = []
-  for (let rest = pairs; rest.length > 0; ) {
+  for (let rest = pairs; rest.length > 0;) {
     if (groups.length === NODE_PROBLEMS_MAX) return null
     const counts = new Map<Node, number>()
     for (const node of rest.flatMap((pair) => pair.nodes)) counts.set(node, (counts.get(node) ?? 0) + 1)

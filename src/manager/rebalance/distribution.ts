@@ -154,7 +154,7 @@ export class Distribution {
     const changed = this.nodes.filter((node) => this.count(node) !== this.#original(node))
     for (const node of changed) this.#count(node, this.#original(node) - this.count(node))
     const transfers: Transfer[] = []
-    for (let gain = Number.POSITIVE_INFINITY; ; ) {
+    for (let gain = Number.POSITIVE_INFINITY; ;) {
       const sources = changed.filter((node) => this.count(node) > planned[node.index]!)
       const from = this.#extreme(sources, 1)
       if (from === null) return transfers

@@ -62,7 +62,7 @@ class TableState<K extends Kind> {
 
   /** As `list`, but looked up a few at a time: for walking through all of a table while other work goes on. */
   *inOrder(): Generator<Tables[K]> {
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const some: Tables[K][] = []
       this.order.scan(from, (sequence, id) => {
         some.push(this.rows.get(id)!.object)
@@ -104,7 +104,7 @@ class TableState<K extends Kind> {
   /** As `find`, but looked up a few at a time. */
   *findInOrder(k: string): Generator<Tables[K]> {
     const start = `${k}\0`
-    for (let from = start; ; ) {
+    for (let from = start; ;) {
       const some: Tables[K][] = []
       this.index.scan(from, (entry, id) => {
         if (!entry.startsWith(start)) return false

@@ -19,8 +19,7 @@ import type { VolumeIndex } from './volume-index.js'
 
 /** A node, or why there is none. */
 export type StandbyChoice =
-  | { readonly node: Node }
-  | { readonly node: null; readonly reason: string; readonly needsConversion?: true }
+  { readonly node: Node } | { readonly node: null; readonly reason: string; readonly needsConversion?: true }
 
 /** Why the node can neither send nor receive snapshots; null if it can. */
 export const standbySupportObstacle = (node: Node): string | null => sizeObstacle(node, 1)

@@ -21,15 +21,7 @@ export const PROGRESS_FORMAT = 1
  * copied to Shoal only in `copying`, and back only in `reverting`.
  */
 export type Phase =
-  | 'preparing'
-  | 'prepared'
-  | 'draining'
-  | 'copying'
-  | 'starting'
-  | 'switched'
-  | 'reverting'
-  | 'restoring'
-  | 'reverted'
+  'preparing' | 'prepared' | 'draining' | 'copying' | 'starting' | 'switched' | 'reverting' | 'restoring' | 'reverted'
 
 export interface NodeRecord extends NodeAddress {
   readonly isManager: boolean

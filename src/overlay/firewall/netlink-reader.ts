@@ -10,7 +10,7 @@ export class NetlinkAttributes {
   readonly #all: { readonly type: number; readonly content: Buffer }[] = []
 
   constructor(bytes: Buffer) {
-    for (let at = 0; at + 4 <= bytes.length; ) {
+    for (let at = 0; at + 4 <= bytes.length;) {
       const size = bytes.readUInt16LE(at)
       if (size < 4) break
       this.#all.push({ type: bytes.readUInt16LE(at + 2) & TYPE_MASK, content: bytes.subarray(at + 4, at + size) })
@@ -52,7 +52,7 @@ export interface NetlinkMessage {
 export function readMessages(bytes: Buffer): NetlinkMessage[] {
   const messages: NetlinkMessage[] = []
   const headers = MESSAGE_HEADER + NETFILTER_HEADER
-  for (let at = 0; at + headers <= bytes.length; ) {
+  for (let at = 0; at + headers <= bytes.length;) {
     const size = bytes.readUInt32LE(at)
     if (size < headers) break
     const attributes = new NetlinkAttributes(bytes.subarray(at + headers, at + size))

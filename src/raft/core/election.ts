@@ -38,7 +38,7 @@ export function startElection(r: Raft, kind: CampaignKind): void {
 function hasUnappliedConfChanges(r: Raft): boolean {
   const { log } = r
   // The log is read page by page: after a restart, most of it may have to be read.
-  for (let lo = log.applied + 1; lo <= log.committed; ) {
+  for (let lo = log.applied + 1; lo <= log.committed;) {
     const page = log.slice(lo, log.committed + 1, log.maxApplyingBytes)
     if (typeof page === 'string') fail(`raft ${hex(r.id)}: unapplied entries from ${lo} are ${page}`)
     for (const entry of page) if (entry.type !== 'normal') return true

@@ -15,7 +15,7 @@ const PRINTABLE = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u
 /** In double quotes. Bytes that are not printable or not UTF-8 are escaped. */
 export function quoteBytes(bytes: Uint8Array): string {
   let text = '"'
-  for (let i = 0; i < bytes.length; ) {
+  for (let i = 0; i < bytes.length;) {
     const { point, length } = decodeAt(bytes, i)
     if (point < 0) text += `\\x${bytes[i]!.toString(16).padStart(2, '0')}`
     else text += quotePoint(point)

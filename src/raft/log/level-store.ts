@@ -187,7 +187,7 @@ const encodeBatch = (ops: readonly StoreOp[]): Buffer =>
 
 function decodeBatch(bytes: Buffer): StoreOp[] {
   const ops: StoreOp[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const [keyEnd, valueLength] = [at + 8 + bytes.readInt32LE(at), bytes.readInt32LE(at + 4)]
     const key = bytes.subarray(at + 8, keyEnd)
     at = keyEnd + Math.max(0, valueLength)

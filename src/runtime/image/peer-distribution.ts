@@ -153,7 +153,7 @@ export class ImageShare {
     const growth = new FileGrowthWatcher(path, this.store.modules.clock)
     let isLast = isWhole
     try {
-      for (let at = range.from; at < range.to; ) {
+      for (let at = range.from; at < range.to;) {
         signal.throwIfAborted()
         growth.reset()
         const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, range.to - at))

@@ -140,7 +140,7 @@ function deleteUp(
   report: ImageDeletion[],
 ): Digest[] {
   const deleted: Digest[] = []
-  for (let record: ImageRecord | undefined = first; record; ) {
+  for (let record: ImageRecord | undefined = first; record;) {
     changes.push({ delete: 'image', key: record.id })
     report.push({ Deleted: record.id })
     deleted.push(record.id)

@@ -153,7 +153,7 @@ export class LayerStore {
     chain: readonly Digest[],
     tool: Runner = this.tool,
   ): Promise<void> {
-    for (let at = 0; at < unpacked.length; ) {
+    for (let at = 0; at < unpacked.length;) {
       const { index } = unpacked[at]!
       let end = at + 1
       // Most layers describe everything except their root, whose name is empty. One process is enough for as many of

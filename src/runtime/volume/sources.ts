@@ -202,7 +202,7 @@ export class VolumeSources {
     const outcome = await this.#locked(wanted.name, async (directory) => {
       const chooseNext = (): Promise<Choice> => choose(directory, this.#parts(directory), wanted)
       // Parts apply to one version, so the way to the wanted one may have several steps.
-      for (let { next, outcome } = await chooseNext(); ; ) {
+      for (let { next, outcome } = await chooseNext(); ;) {
         if (next === null) return outcome
         try {
           const done =

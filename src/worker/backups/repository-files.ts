@@ -105,7 +105,7 @@ class S3Files implements RepositoryFiles {
     const [, bucket, ...prefix] = decodeURIComponent(pathname).split('/')
     const firstPage = `${origin}/${bucket}?list-type=2&prefix=${encodeURIComponent(prefix.join('/'))}`
     const files: StoredFile[] = []
-    for (let url = firstPage; ; ) {
+    for (let url = firstPage; ;) {
       const page = String(await this.#request('GET', url))
       for (const entry of page.split('<Contents>').slice(1)) {
         const key = xmlText(entry, 'Key')

@@ -22,7 +22,7 @@ export async function nodeResources(
 ): Promise<NodeResources> {
   let { nanoCpus, memoryBytes } = machineResources()
   for (const { path } of mounts ?? (await cgroupMounts()))
-    for (let group = cgroupBelow(cgroupParent, 'container'); group !== '/'; ) {
+    for (let group = cgroupBelow(cgroupParent, 'container'); group !== '/';) {
       group = dirname(group)
       const read = (file: string): number[] => numbersIn(join(path, group, file))
       // Without a limit, version 2 has "max", and version 1 has -1 or a huge number.
@@ -38,7 +38,7 @@ export async function nodeResources(
 export async function nodePids(cgroupParent: string): Promise<number> {
   const files = ['/proc/sys/kernel/pid_max', '/proc/sys/kernel/threads-max']
   for (const { path } of await cgroupMounts())
-    for (let group = cgroupBelow(cgroupParent, 'container'); group !== '/'; ) {
+    for (let group = cgroupBelow(cgroupParent, 'container'); group !== '/';) {
       group = dirname(group)
       files.push(join(path, group, 'pids.max'))
     }
@@ -48,7 +48,7 @@ export async function nodePids(cgroupParent: string): Promise<number> {
 /** The cgroup whose limit is the node's memory, as in a container or a lab. Null if the node has all of the machine's. */
 export async function nodeMemoryCgroup(cgroupParent: string, memoryBytes: number): Promise<string | null> {
   for (const { path } of await cgroupMounts())
-    for (let group = cgroupBelow(cgroupParent, 'container'); group !== '/'; ) {
+    for (let group = cgroupBelow(cgroupParent, 'container'); group !== '/';) {
       group = dirname(group)
       const limits = ['memory.max', 'memory.limit_in_bytes'].flatMap((file) => numbersIn(join(path, group, file)))
       if (limits.includes(memoryBytes)) return group

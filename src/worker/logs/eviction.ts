@@ -34,7 +34,7 @@ export function planEviction(
     for (const usage of [stack, service]) usage.bytes += chargedBytes(segment, budgetBytes)
   }
   const evicted: Segment[] = []
-  for (let left = excessBytes; left > 0 && stacks.size > 0; ) {
+  for (let left = excessBytes; left > 0 && stacks.size > 0;) {
     const stack = largest(stacks)
     const service = largest(stack.services)
     const segment = service.newestFirst.pop()

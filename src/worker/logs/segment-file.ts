@@ -91,7 +91,7 @@ export async function readRange(file: FileHandle, offset: number, length: number
 /** The intact blocks in a part of a file. */
 function blocksIn(bytes: Buffer): { readonly block: Buffer; readonly end: number }[] {
   const blocks = []
-  for (let at = bytes.indexOf(BLOCK_MAGIC); at >= 0 && at + BLOCK.size <= bytes.length; ) {
+  for (let at = bytes.indexOf(BLOCK_MAGIC); at >= 0 && at + BLOCK.size <= bytes.length;) {
     const block = bytes.subarray(at)
     const length = CRC_AT + block.readUInt32LE(LENGTH_AT) + block.readUInt32LE(BLOCK.textBytes)
     const isBlock = length >= BLOCK.size && isIntact(block, length)

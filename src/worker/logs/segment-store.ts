@@ -122,7 +122,7 @@ export class SegmentStore {
     if (!existing) await this.#createFile(id, data)
     else
       await this.#withFile(id, async (file) => {
-        for (let done = 0; done < data.length; )
+        for (let done = 0; done < data.length;)
           done += (await file.write(data, done, data.length - done, offset + done)).bytesWritten
       })
     await this.commit(segment, { bytes, firstMs, lastMs })

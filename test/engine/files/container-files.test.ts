@@ -293,7 +293,7 @@ run('the volume of a container that is being made cannot be removed', async (t) 
 })
 
 run('the image of a container that is being made cannot be removed', async (t) => {
-  for (let made = 0; made < 3; ) {
+  for (let made = 0; made < 3;) {
     await lab.call('importImage', busyboxTar(lab.root), 'raced:1', ['ENV RACED=1'])
     let isOver = false
     const creation = lab.call('create', { Image: 'raced:1', Cmd: ['true'] }, { name: '' })

@@ -135,7 +135,7 @@ run('a restart policy repeats a start that fails, until the mount is there or th
   await until('the other is retried', () => hasFailed(always, 'restarting'))
   // It is never shown as exited, not even while a failed attempt is written to disk.
   const shown = new Set<string>()
-  for (const { restartCount } = await lab.call('get', always); ; ) {
+  for (const { restartCount } = await lab.call('get', always); ;) {
     const now = await lab.call('get', always)
     shown.add(now.state.status)
     if (now.restartCount > restartCount + 1) break

@@ -93,7 +93,7 @@ async function onNetwork(ctx: StepContext, spec: FaultSpec): Promise<void> {
 
 function keepFull(ctx: StepContext, name: string, dir: string): Promise<void> {
   return during(ctx, dir, name, async () => {
-    for (const endMs = Date.now() + ctx.step.durationS * 1000; Date.now() < endMs; ) {
+    for (const endMs = Date.now() + ctx.step.durationS * 1000; Date.now() < endMs;) {
       await fillDisk(dir)
       await clock.sleep(REFILL_INTERVAL_MS, ctx.signal)
     }

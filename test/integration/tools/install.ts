@@ -16,7 +16,7 @@ const PACKAGES = {
     'cwltool',
     'dive',
     'docker-py',
-    'nodejs=24',
+    'nodejs=26',
     'prometheus',
     'rsync',
     'skopeo',

@@ -108,7 +108,7 @@ export class BackupScript extends ScriptedCluster {
   /** Lets the time pass in steps. They are short while an operation hangs, whose tunnel would time out otherwise. */
   async wait(ms: number): Promise<void> {
     const { time } = this.sim
-    for (const endMs = time.now + ms; time.now < endMs; )
+    for (const endMs = time.now + ms; time.now < endMs;)
       await this.skip(Math.min(endMs - time.now, this.operations.hanging > 0 ? 25_000 : 5 * MINUTE))
   }
 

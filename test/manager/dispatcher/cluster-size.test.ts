@@ -161,7 +161,7 @@ test.serial('a thousand nodes that connect at once start in small batches, and a
   const calls = times(1000, (i) => d.connect(i))
   const started = (): number => calls.filter((call) => call.written.length > 0).length
   await d.clock.settle()
-  for (let before = 0; before < 1000; ) {
+  for (let before = 0; before < 1000;) {
     const now = started()
     t.true(now > before && now <= before + STARTS_MAX, `${before} to ${now}`)
     before = now

@@ -109,7 +109,7 @@ export class MaintenanceScript extends ScriptedCluster {
   async finish({ hasElections = false } = {}): Promise<OperationState> {
     const { time, clock } = this.sim
     const seen = new Set<string>()
-    for (let changedMs = time.now; this.operation.state === OperationState.OPERATION_RUNNING; ) {
+    for (let changedMs = time.now; this.operation.state === OperationState.OPERATION_RUNNING;) {
       const { steps, message } = this.operation
       const progress = steps.map((step) => [step.phase, step.stableSinceMs > 0]).join()
       if (!seen.has(progress)) {

@@ -1,7 +1,8 @@
 // Runs one step of the leader's work on the state of a table's row, with nodes that answer from memory.
 import { createServer } from 'node:http'
-import { Duplex, PassThrough } from 'node:stream'
+import { type Duplex, PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
+import { duplexOf } from '../../../src/common/duplex.js'
 import { nullLogger } from '../../../src/common/log.js'
 import type { NodeModules } from '../../../src/manager/deploys/projects/nodes.js'
 import type { DeploymentModules, StackWriter } from '../../../src/manager/deploys/stacks/contract.js'
@@ -61,9 +62,9 @@ export async function runStep(
       const body = request.method === 'GET' ? null : (JSON.parse(sent) as NodeCall['body'])
       response.end(JSON.stringify(answer({ nodeId, path: request.url!.replace('/shoal/node/', ''), body })))
     })
-    server.emit('connection', Duplex.from({ readable: up, writable: down }))
+    server.emit('connection', duplexOf({ readable: up, writable: down }))
     // Such a stream emits an error when the client closes it.
-    return Duplex.from({ readable: down, writable: up }).on('error', () => {})
+    return duplexOf({ readable: down, writable: up }).on('error', () => {})
   }
   const modules = { store: store as Store, writer: writer as StackWriter, clock, logger: nullLogger, connectToNode }
   await step({ modules, signal: abort.signal }).catch((error: unknown) => {

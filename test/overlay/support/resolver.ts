@@ -85,7 +85,7 @@ function byTcp(query: Uint8Array, port: number): Promise<Buffer> {
     const socket = connect(port, '127.0.0.1')
     let got = Buffer.alloc(0)
     socket.on('error', reject)
-    socket.on('data', (d) => {
+    socket.on('data', (d: Buffer) => {
       got = Buffer.concat([got, d])
       if (got.length < 2 || got.length < got.readUInt16BE(0) + 2) return
       socket.destroy()

@@ -41,7 +41,7 @@ function once(address: string, port: number, timeoutMs: number): Promise<string>
       clearTimeout(timer)
       reject(e)
     })
-    s.once('data', (d) => {
+    s.once('data', (d: Buffer) => {
       clearTimeout(timer)
       s.destroy()
       resolve(d.toString())
@@ -70,7 +70,7 @@ function flood(address: string, port: number, n: number): Promise<string> {
     const got: Buffer[] = []
     const s = connect({ host: address, port, allowHalfOpen: true })
     s.on('error', (e) => resolve(String(e)))
-    s.on('data', (d) => {
+    s.on('data', (d: Buffer) => {
       got.push(d)
       if (n % 3 !== 1 || got.length > 50) return
       s.pause()
@@ -101,7 +101,7 @@ function askByTcp(name: string, server: string): Promise<string> {
     const s = connect({ host: server, port: 53, timeout: TIMEOUT_MS })
     s.on('timeout', () => s.destroy(Object.assign(new Error('no answer'), { code: 'ETIMEOUT' })))
     s.on('error', reject)
-    s.once('data', (d) => {
+    s.once('data', (d: Buffer) => {
       s.destroy()
       resolve([...d.subarray(-4)].join('.'))
     })
@@ -171,17 +171,17 @@ if (mode === 'serve') {
   })
 } else if (mode === 'hold') {
   const s = connect({ host: args[0]!, port: Number(args[1]) })
-  s.on('data', (d) => process.stdout.write(`${d.toString().trim()}\n`))
+  s.on('data', (d: Buffer) => process.stdout.write(`${d.toString().trim()}\n`))
   s.on('error', (e) => {
     process.stdout.write(`error ${(e as NodeJS.ErrnoException).code}\n`)
     process.exit(0)
   })
-  process.stdin.on('data', (d) => s.write(d))
+  process.stdin.on('data', (d: Buffer) => s.write(d))
 } else if (mode === 'chat') {
   const udp = udpFor(args[0]!)
   udp.on('message', (m, from) => process.stdout.write(`${m}${strange(from, args[0]!, Number(args[1]))}\n`))
   udp.on('error', (e) => process.stdout.write(`${e}\n`))
-  process.stdin.on('data', (d) => udp.send(d, Number(args[1]), args[0]))
+  process.stdin.on('data', (d: Buffer) => udp.send(d, Number(args[1]), args[0]))
 } else if (mode === 'hear') {
   const udp = createSocket('udp4')
   udp.on('message', (m) => process.stdout.write(`${m}\n`))

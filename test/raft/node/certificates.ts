@@ -4,8 +4,6 @@ import * as x509 from '@peculiar/x509'
 import type { TlsIdentity } from '../../../src/common/grpc/index.js'
 
 // Its types are the browser's; Node's own are the same objects.
-x509.cryptoProvider.set(webcrypto as never)
-
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 const DAY_MS = 86_400_000
 let serial = 1

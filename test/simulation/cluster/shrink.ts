@@ -9,7 +9,7 @@ export async function shrink(scenario: Scenario, fails: (scenario: Scenario) => 
     return isKept
   }
   for (const name of new Set(steps.map((step) => step.name))) await attempt(steps.filter((step) => step.name !== name))
-  for (let size = Math.ceil(steps.length / 2); size > 0; ) {
+  for (let size = Math.ceil(steps.length / 2); size > 0;) {
     const before = steps.length
     for (let end = steps.length; end > 0; end -= size) await attempt(steps.filter((_, i) => i < end - size || i >= end))
     if (size > 1 || steps.length === before) size = Math.floor(size / 2)

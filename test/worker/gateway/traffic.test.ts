@@ -273,7 +273,8 @@ proxyTest('an early 413 arrives during the upload if the task discards the rest'
 proxyTest('WebSockets reach an h2c task by HTTP/1.1, and an h2c-only task by HTTP/2', async (t, kit) => {
   const h1 = http.createServer()
   new WebSocketServer({ server: h1 }).on('connection', (socket) => socket.on('error', () => {}).send('h1'))
-  const h2 = http2.createServer({ settings: { enableConnectProtocol: true } }).on('stream', (stream, headers) => {
+  const h2 = http2.createServer({ settings: { enableConnectProtocol: true } })
+  h2.on('stream', (stream: http2.ServerHttp2Stream, headers) => {
     stream.on('error', () => {}).respond({ ':status': 200 })
     // A text frame of two bytes.
     if (headers[':protocol'] === 'websocket') stream.write(Buffer.from('\x81\x02h2', 'latin1'))

@@ -262,7 +262,7 @@ export class ImageCluster {
     node.put(manifest.config.digest, 1)
     await Promise.all(
       manifest.layers.map(async (d) => {
-        for (let failures = 0, at = node.has.get(d.digest) ?? 0; at < d.size; )
+        for (let failures = 0, at = node.has.get(d.digest) ?? 0; at < d.size;)
           try {
             for await (const chunk of await source.blob(d, at)) {
               at += chunk.length

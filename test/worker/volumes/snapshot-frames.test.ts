@@ -1,7 +1,8 @@
 import type { IncomingMessage } from 'node:http'
-import { Duplex, PassThrough, Readable } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import test from 'ava'
+import { duplexOf } from '../../../src/common/duplex.js'
 import { FrameStream } from '../../../src/common/frame-stream.js'
 import { conflict } from '../../../src/common/index.js'
 import {
@@ -18,7 +19,7 @@ const HEADER = { id: 'a', isIncremental: false, sealedBy: '', sizeBytes: 1, labe
 
 function connect(readable: PassThrough, writable: PassThrough, side: 'home' | 'standby') {
   const clock = new FakeClock()
-  const connection = Duplex.from({ readable, writable }).on('error', () => {})
+  const connection = duplexOf({ readable, writable }).on('error', () => {})
   return { clock, frames: new FrameStream(connection, { clock, side }) }
 }
 type Side = ReturnType<typeof connect>

@@ -73,7 +73,7 @@ export class StackWatcher {
 
   async #run(): Promise<void> {
     this.#isPolling = true
-    for (let delayMs = 0; this.#waiters.size > 0; ) {
+    for (let delayMs = 0; this.#waiters.size > 0;) {
       await this.poller.clock.sleep(delayMs)
       // A waiter that comes during the poll would be judged by tasks that were read before its update.
       const waiters = [...this.#waiters]

@@ -235,7 +235,7 @@ export class DeploymentRunner {
     for (const kind of ['secret', 'config', 'network'] as const)
       for (const id of ids) if (store.view().get(kind, id)) await attempt((caller) => writer.remove(kind, id, caller))
     await attempt(async () => {
-      for (let hasMore = true; hasMore; )
+      for (let hasMore = true; hasMore;)
         hasMore = await store.update(
           (tx) => isUnchanged(tx, deployment) && writer.removeOutdatedPayloads(tx, deployment.stack),
         )
@@ -267,6 +267,6 @@ export class DeploymentRunner {
         ? tx.update('deploymentStep', { ...step, spec: null, previousSpec: null })
         : tx.remove('deploymentStep', step.id),
     )
-    for (let hasMore = view.list('revisionSpec').length > 0; hasMore; ) hasMore = await store.update(removeUnusedSpecs)
+    for (let hasMore = view.list('revisionSpec').length > 0; hasMore;) hasMore = await store.update(removeUnusedSpecs)
   }
 }

@@ -2,8 +2,7 @@ import { acceptsPassed, relayFilterOf } from '../pass-mark.js'
 
 /** What a rule does with every packet, if it has no condition. */
 export type Verdict =
-  | { readonly kind: 'accept' | 'drop' | 'return' }
-  | { readonly kind: 'jump' | 'goto'; readonly to: string }
+  { readonly kind: 'accept' | 'drop' | 'return' } | { readonly kind: 'jump' | 'goto'; readonly to: string }
 
 /** A rule in a chain of another program. */
 export interface ListedRule {

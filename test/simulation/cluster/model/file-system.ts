@@ -238,7 +238,7 @@ export class FileSystem {
   resolve(path: string, follows = true, root = this.root): Location | 'ENOENT' | 'ENOTDIR' | 'ELOOP' {
     const pending = path.split('/').reverse()
     const [inodes, names]: [Inode[], string[]] = [[root], []]
-    for (let links = 0; pending.length > 0; ) {
+    for (let links = 0; pending.length > 0;) {
       const name = pending.pop()!
       if (name === '' || name === '.') continue
       const directory = inodes.at(-1)!

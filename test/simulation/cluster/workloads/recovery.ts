@@ -57,7 +57,7 @@ function operations(sim: Simulation): string[] {
 export async function awaitRecovery(sim: Simulation): Promise<void> {
   sim.log('all steps have ended')
   const endMs = sim.time.now + OPERATION_MS
-  for (let quietMs = 0; quietMs < RECOVERY_MS && sim.time.now < endMs; ) {
+  for (let quietMs = 0; quietMs < RECOVERY_MS && sim.time.now < endMs;) {
     await sim.clock.sleep(5000)
     quietMs = operations(sim).length > 0 ? 0 : quietMs + 5000
   }

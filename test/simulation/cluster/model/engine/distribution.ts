@@ -18,7 +18,7 @@ export function createDistribution(daemon: Daemon, images: LocalImageService): I
 
   function connect(_swarm: unknown, { nodeId, hostname }: Sender): PeerClient {
     const read = async (digest: string, signal?: AbortSignal): Promise<Buffer> => {
-      for (const deadlineMs = process.monotonic() + ARRIVAL_TIMEOUT_MS; process.monotonic() < deadlineMs; ) {
+      for (const deadlineMs = process.monotonic() + ARRIVAL_TIMEOUT_MS; process.monotonic() < deadlineMs;) {
         await process.sleep(REQUEST_MS, signal)
         const peer = sim.host(nodeId)
         if (!peer?.daemon || !sim.network.answers(process, peer.daemon.process)) {
