@@ -2,8 +2,14 @@ import { FindImageResponse } from '#proto'
 import { forbidden, isKind, notFound, ShoalError, unlessAborted } from '../common/index.js'
 import { printable } from '../common/printable.js'
 import { foreignImageMessage } from '../common/rules/stack-image.js'
-import type { Descriptor, Image, RemoteImage } from '../runtime/index.js'
-import { parseReference, repositoryOf, withDefaultTag } from '../runtime/index.js'
+import {
+  type Descriptor,
+  type Image,
+  parseReference,
+  type RemoteImage,
+  repositoryOf,
+  withDefaultTag,
+} from '../runtime/index.js'
 import type { ApiModules } from './contract.js'
 
 /** Clients look only at the digest. */
@@ -132,13 +138,11 @@ async function digestInRegistry(
   fromRegistry: (signal: AbortSignal) => Promise<RemoteImage>,
 ): Promise<string | null> {
   const timeout = new AbortController()
-  const timer = m.clock.after(COMPARE_TIMEOUT_MS, () => timeout.abort())
+  using _timer = m.clock.after(COMPARE_TIMEOUT_MS, () => timeout.abort())
   try {
     return (await unlessAborted(fromRegistry(timeout.signal), timeout.signal)).descriptor.digest
   } catch {
     return null
-  } finally {
-    timer.cancel()
   }
 }
 

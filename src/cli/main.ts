@@ -1,4 +1,5 @@
 import { setConnectAttemptTimeout } from '../common/connect-timeout.js'
+import { firstError } from '../common/errors.js'
 import { runToEnd } from '../common/program.js'
 import { redactSecrets } from '../common/redact.js'
 import { nearest } from '../common/suggest.js'
@@ -119,7 +120,8 @@ process.stdout.on('error', (e: NodeJS.ErrnoException) => {
 })
 setConnectAttemptTimeout()
 runToEnd('shoal', () => main(process.argv.slice(2), cli))
-  .catch((e: unknown) => {
+  .catch((caught: unknown) => {
+    const e = firstError(caught)
     const error = e as Error & { status?: number }
     if (process.env.SHOAL_DEBUG || cli.flags.debug || cli.flags.logLevel === 'debug')
       process.stderr.write(`${redactSecrets(error.stack ?? '')}\n`)

@@ -1,7 +1,9 @@
-/** A pending call. `cancel` does nothing after it has run. */
-export interface Timer {
+/** A pending call. `cancel` does nothing after it has run. `using` cancels it at the end of its scope. */
+export interface Timer extends Disposable {
   cancel(): void
 }
+
+export const timerOf = (cancel: () => void): Timer => ({ cancel, [Symbol.dispose]: cancel })
 
 /** The only source of time. Wall time is for records shown to people; monotonic time for every decision. */
 export interface Clock {
@@ -28,7 +30,7 @@ function startTimer(ms: number, fn: () => void, { keepsAlive = false } = {}): Ti
     if (!keepsAlive) timeout.unref()
   }
   wait(ms)
-  return { cancel: () => clearTimeout(timeout) }
+  return timerOf(() => clearTimeout(timeout))
 }
 
 function startLongInterval(ms: number, fn: () => void): Timer {
@@ -37,7 +39,7 @@ function startLongInterval(ms: number, fn: () => void): Timer {
     fn()
   }
   let timer = startTimer(ms, tick)
-  return { cancel: () => timer.cancel() }
+  return timerOf(() => timer.cancel())
 }
 
 /** The clock of this host. */
@@ -49,7 +51,7 @@ export const systemClock: Clock = {
     if (ms > TIMER_MAX_MS) return startLongInterval(ms, fn)
     const t = setInterval(fn, ms)
     t.unref()
-    return { cancel: () => clearInterval(t) }
+    return timerOf(() => clearInterval(t))
   },
   sleep(ms, signal) {
     return new Promise((resolve, reject) => {

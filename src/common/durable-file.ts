@@ -22,12 +22,8 @@ export async function writeSynced(
 
 /** Resolves when all names that were created, changed or removed in the directory are on the disk. */
 export async function syncDirectory(path: string): Promise<void> {
-  const d = await open(path, 'r')
-  try {
-    await d.sync()
-  } finally {
-    await d.close()
-  }
+  await using d = await open(path, 'r')
+  await d.sync()
 }
 
 /** Creates a directory and its missing parents. When this resolves, their names are on the disk. */

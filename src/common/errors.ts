@@ -33,6 +33,7 @@ export class ShoalError extends Error {
 
   /** Turns anything that was caught into a ShoalError. Other errors become the cause of one of kind internal. */
   static from(caught: unknown): ShoalError {
+    if (caught instanceof SuppressedError) return ShoalError.from(firstError(caught))
     if (caught instanceof ShoalError) return caught
     if (caught instanceof Error) {
       if (caught.name === 'AbortError')
@@ -42,6 +43,13 @@ export class ShoalError extends Error {
     return new ShoalError('internal', 'internal', String(caught))
   }
 }
+
+/**
+ * Returns the error that ended a scope with `using`. If a disposal then fails too, JavaScript wraps both in a
+ * SuppressedError, whose own message names neither.
+ */
+export const firstError = (caught: unknown): unknown =>
+  caught instanceof SuppressedError ? firstError(caught.suppressed) : caught
 
 const errorFactory =
   (kind: ErrorKind) =>
@@ -71,8 +79,10 @@ export const unimplemented = errorFactory('unimplemented')
 export const internal = errorFactory('internal')
 
 /** Whether something that was caught is a ShoalError of this kind. */
-export const isKind = (caught: unknown, kind: ErrorKind): boolean =>
-  caught instanceof ShoalError && caught.kind === kind
+export function isKind(caught: unknown, kind: ErrorKind): boolean {
+  const error = firstError(caught)
+  return error instanceof ShoalError && error.kind === kind
+}
 
 /**
  * Ends the process if an invariant is broken. Continuing would spread the damage, and the supervisor restarts the
@@ -127,7 +137,7 @@ export function connectionFailure(caught: unknown): string {
 
 /** Whether a write failed with ENOSPC or EDQUOT. LevelDB's errors have only the message. */
 export function isOutOfSpace(caught: unknown): boolean {
-  for (let e = caught; e instanceof Error; e = e.cause) {
+  for (let e = firstError(caught); e instanceof Error; e = firstError(e.cause)) {
     const { code } = e as NodeJS.ErrnoException
     if (code === 'ENOSPC' || code === 'EDQUOT' || code === 'diskFull') return true
     if (/No space left on device|Disk quota exceeded/i.test(e.message)) return true

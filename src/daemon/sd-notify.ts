@@ -27,10 +27,6 @@ export function notifySystemd(state: string): void {
 export async function withExtendedTimeout<T>(work: Promise<T>): Promise<T> {
   const extend = (): void => notifySystemd(`EXTEND_TIMEOUT_USEC=${EXTEND_BY_US}`)
   extend()
-  const timer = systemClock.every(EXTEND_EVERY_MS, extend)
-  try {
-    return await work
-  } finally {
-    timer.cancel()
-  }
+  using _timer = systemClock.every(EXTEND_EVERY_MS, extend)
+  return await work
 }

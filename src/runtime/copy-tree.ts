@@ -44,22 +44,18 @@ async function run(program: string, args: readonly string[], what: string, o: Co
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
     stderr = (stderr + text).slice(0, STDERR_CHARACTERS_MAX)
   })
-  const timer = o.onBytes && o.clock.every(PROGRESS_MS, () => void written(child.pid).then(o.onBytes, () => {}))
-  try {
-    const status = await new Promise<number | string>((resolve, reject) => {
-      child.on('close', (code, signal) => resolve(code ?? signal ?? ''))
-      child.on('error', (e) => {
-        // An abort kills the process, and "close" follows. A process that never ran has no "close".
-        if (child.pid === undefined) reject(e)
-      })
+  using _timer = o.onBytes && o.clock.every(PROGRESS_MS, () => void written(child.pid).then(o.onBytes, () => {}))
+  const status = await new Promise<number | string>((resolve, reject) => {
+    child.on('close', (code, signal) => resolve(code ?? signal ?? ''))
+    child.on('error', (e) => {
+      // An abort kills the process, and "close" follows. A process that never ran has no "close".
+      if (child.pid === undefined) reject(e)
     })
-    o.signal?.throwIfAborted()
-    if (status === 0) return
-    const reason = stderr.trim().split('\n')[0] || `${program} exited with ${status}`
-    throw (isOutOfSpace(new Error(stderr)) ? unavailable : internal)('copyFailed', `${what}: ${reason}`)
-  } finally {
-    timer?.cancel()
-  }
+  })
+  o.signal?.throwIfAborted()
+  if (status === 0) return
+  const reason = stderr.trim().split('\n')[0] || `${program} exited with ${status}`
+  throw (isOutOfSpace(new Error(stderr)) ? unavailable : internal)('copyFailed', `${what}: ${reason}`)
 }
 
 /** Bytes that a process has written, as the kernel counts them (proc(5), /proc/PID/io). */

@@ -7,6 +7,7 @@ import {
   SLICE_MS,
   SLICE_STEPS,
   type Steps,
+  timerOf,
 } from '../../src/common/index.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 
@@ -63,7 +64,7 @@ test('in a busy process, a slice takes as long as the other work before it, up t
   clock.monotonic = () => steps / STEPS_PER_MS + otherMs
   clock.after = (_, fn) => {
     timers.push(fn)
-    return { cancel() {} }
+    return timerOf(() => {})
   }
   const done = runInSlices(
     forEachInSteps(numbers(SLICE_STEPS), () => steps++),

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../src/common/index.js'
+import { type Clock, type Timer, timerOf } from '../../src/common/index.js'
 
 const nothing = (): void => {}
 
@@ -16,6 +16,10 @@ class Event implements Timer {
   }
 
   /** The event stays in the queue until its time, so it releases its callback. */
+  [Symbol.dispose](): void {
+    this.cancel()
+  }
+
   cancel(): void {
     this.cancelled = true
     this.run = nothing
@@ -115,7 +119,7 @@ export class VirtualTime {
   clockOf(owner: Owner): Clock {
     const after = (ms: number, fn: () => void): Timer => {
       const handle = this.schedule(owner, ms / owner.clock.rate, fn)
-      return { cancel: () => handle.cancel() }
+      return timerOf(() => handle.cancel())
     }
     return {
       now: () => owner.clock.wallAt(this.now),
@@ -130,7 +134,7 @@ export class VirtualTime {
           })
         }
         again()
-        return { cancel: () => timer.cancel() }
+        return timerOf(() => timer.cancel())
       },
       sleep: (ms, signal) =>
         new Promise((resolve, reject) => {

@@ -61,7 +61,7 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
     async ({ params, body }): Promise<DomainCheckResult> => {
       const check = strictObject<DomainCheckJson>(body, BODY, 'check')
       const abort = new AbortController()
-      const timer = m.clock.after(TIMEOUT_MS, () => abort.abort())
+      using _timer = m.clock.after(TIMEOUT_MS, () => abort.abort())
       try {
         const container = m.engine.containers.get(params.id)
         const response = await (m.checkContainer?.(container, check, abort.signal) ??
@@ -79,8 +79,6 @@ export function registerDomainCheck(app: FastifyInstance, m: ApiModules): void {
           Failure: abort.signal.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : ShoalError.from(caught).message,
           IsClosed: false,
         }
-      } finally {
-        timer.cancel()
       }
     },
   )

@@ -80,17 +80,13 @@ export async function readWithin(
   bytesMax: number,
   { from = 0, isCut = false } = {},
 ): Promise<Uint8Array | null> {
-  const file = await openRegularFile(await resolveInRoot(root, path))
+  await using file = await openRegularFile(await resolveInRoot(root, path))
   if (!file) return null
-  try {
-    const s = await file.stat()
-    const left = Math.max(0, s.size - from)
-    const size = isCut ? Math.min(left, bytesMax) : left
-    if (size > bytesMax) throw invalid('fileTooLarge', `${path} has ${s.size} bytes; the limit is ${bytesMax}`)
-    const data = Buffer.alloc(size)
-    const { bytesRead } = await file.read(data, 0, size, from)
-    return data.subarray(0, bytesRead)
-  } finally {
-    await file.close()
-  }
+  const s = await file.stat()
+  const left = Math.max(0, s.size - from)
+  const size = isCut ? Math.min(left, bytesMax) : left
+  if (size > bytesMax) throw invalid('fileTooLarge', `${path} has ${s.size} bytes; the limit is ${bytesMax}`)
+  const data = Buffer.alloc(size)
+  const { bytesRead } = await file.read(data, 0, size, from)
+  return data.subarray(0, bytesRead)
 }

@@ -24,20 +24,17 @@ export async function checkContent(layers: readonly string[], entry: ListedEntry
 
 async function cachedDigest(layers: readonly string[], { path, size }: ListedEntry): Promise<Buffer | null> {
   for (const layer of layers) {
-    const file = await open(rawPath(layer, path)).catch((caught: NodeJS.ErrnoException) => {
+    await using file = await open(rawPath(layer, path)).catch((caught: NodeJS.ErrnoException) => {
       if (caught.code !== 'ENOENT' && caught.code !== 'ENAMETOOLONG') throw caught
+      return null
     })
     if (!file) continue
-    try {
-      const hash = createHash('sha256')
-      const buffer = Buffer.allocUnsafe(Math.min(size + 1, READ_BYTES))
-      for (;;) {
-        const { bytesRead } = await file.read(buffer, 0, buffer.length)
-        hash.update(buffer.subarray(0, bytesRead))
-        if (bytesRead < buffer.length) return hash.digest()
-      }
-    } finally {
-      await file.close()
+    const hash = createHash('sha256')
+    const buffer = Buffer.allocUnsafe(Math.min(size + 1, READ_BYTES))
+    for (;;) {
+      const { bytesRead } = await file.read(buffer, 0, buffer.length)
+      hash.update(buffer.subarray(0, bytesRead))
+      if (bytesRead < buffer.length) return hash.digest()
     }
   }
   return null

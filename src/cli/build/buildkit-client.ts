@@ -53,4 +53,8 @@ export class BuildKitClient {
   close(): void {
     this.connection.close()
   }
+
+  [Symbol.dispose](): void {
+    this.close()
+  }
 }

@@ -15,19 +15,15 @@ export function registerDiskUsage(parent: Command, cli: Cli): void {
     .option('--format <format>', "format output: 'json' (default: table)")
     .option('--verbose', 'show all details of each record')
     .action(async (f: { filter?: string[]; format?: string; verbose?: boolean }) => {
-      const engine = await BuildKitClient.open((await cli.api()).target)
-      try {
-        // Turns "type=regular" into BuildKit's condition "type==regular".
-        const filter = (f.filter ?? []).map((text) => text.replace(/^([^=]*[^=!~])=(?=[^=]|$)/, '$1=='))
-        const { records } = await engine.connection.ask(Control.DiskUsage, { filter }, new AbortController().signal)
-        records.sort((a, b) => b.size - a.size)
-        if (f.format === 'json') for (const r of records) cli.out(`${JSON.stringify(jsonOf(r))}\n`)
-        else if (f.verbose) cli.out(records.map((r) => `${align(details(r), { least: 0, apart: 1 })}\n`).join(''))
-        else cli.out(align(['ID\tRECLAIMABLE\tSIZE\tLAST ACCESSED', ...records.map(line)]))
-        if (f.format !== 'json') cli.out(totals(records))
-      } finally {
-        engine.close()
-      }
+      using engine = await BuildKitClient.open((await cli.api()).target)
+      // Turns "type=regular" into BuildKit's condition "type==regular".
+      const filter = (f.filter ?? []).map((text) => text.replace(/^([^=]*[^=!~])=(?=[^=]|$)/, '$1=='))
+      const { records } = await engine.connection.ask(Control.DiskUsage, { filter }, new AbortController().signal)
+      records.sort((a, b) => b.size - a.size)
+      if (f.format === 'json') for (const r of records) cli.out(`${JSON.stringify(jsonOf(r))}\n`)
+      else if (f.verbose) cli.out(records.map((r) => `${align(details(r), { least: 0, apart: 1 })}\n`).join(''))
+      else cli.out(align(['ID\tRECLAIMABLE\tSIZE\tLAST ACCESSED', ...records.map(line)]))
+      if (f.format !== 'json') cli.out(totals(records))
     })
 }
 

@@ -17,14 +17,10 @@ const platformText = (w: WorkerRecord): string =>
   w.platforms.map((p) => [p.os, p.architecture, p.variant].filter(Boolean).join('/')).join(', ')
 
 async function worker(cli: Cli): Promise<WorkerRecord> {
-  const engine = await BuildKitClient.open((await cli.api()).target)
-  try {
-    const { records } = await engine.connection.ask(Control.ListWorkers, {}, never)
-    if (!records[0]) throw new Exit(1, 'the daemon has no builder')
-    return records[0]
-  } finally {
-    engine.close()
-  }
+  using engine = await BuildKitClient.open((await cli.api()).target)
+  const { records } = await engine.connection.ask(Control.ListWorkers, {}, never)
+  if (!records[0]) throw new Exit(1, 'the daemon has no builder')
+  return records[0]
 }
 
 /** The commands of `docker buildx` that scripts use. */

@@ -8,12 +8,8 @@ export function registerCreate(parent: Command, context: Context): void {
   createFlags(parent.command('create').description('Creates containers for a service'))
     .argument('[service...]')
     .action(async (services: string[], f: CreateFlags) => {
-      const progress = new Progress(context.cli, style(context))
-      try {
-        await bringUp(context, await context.api(), services, { ...f, deps: true, start: false }, { progress })
-      } finally {
-        progress.close()
-      }
+      using progress = new Progress(context.cli, style(context))
+      await bringUp(context, await context.api(), services, { ...f, deps: true, start: false }, { progress })
     })
   parent
     .command('scale')
@@ -21,13 +17,9 @@ export function registerCreate(parent: Command, context: Context): void {
     .argument('<service=number...>')
     .option('--no-deps', "don't start linked services")
     .action(async (all: string[], f: { deps: boolean }) => {
-      const progress = new Progress(context.cli, style(context))
+      using progress = new Progress(context.cli, style(context))
       const flags: CreateFlags = { pull: 'policy', recreate: false, deps: f.deps, start: true, scale: all }
       const names = all.map((a) => a.split('=')[0]!)
-      try {
-        await bringUp(context, await context.api(), names, flags, { progress })
-      } finally {
-        progress.close()
-      }
+      await bringUp(context, await context.api(), names, flags, { progress })
     })
 }

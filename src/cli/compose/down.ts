@@ -108,7 +108,7 @@ export async function down(context: Context, services: readonly string[], flags:
   }
   if (leftHooks.length + containers.length + networks.length + volumes.length === 0 && !f.rmi)
     return context.cli.err(`Warning: No resource found to remove for project "${name}".\n`)
-  const progress = new Progress(context.cli, style(context))
+  using progress = new Progress(context.cli, style(context))
   const removeResource = async (resource: string, path: string, query: Record<string, boolean> = {}): Promise<void> => {
     progress.report(resource, 'Removing')
     try {
@@ -122,30 +122,26 @@ export async function down(context: Context, services: readonly string[], flags:
       throw e
     }
   }
-  try {
-    await removeHookContainers(api, leftHooks)
-    // A container can be stopped once its dependents have stopped. Their removal goes on in the meantime.
-    const removals: Promise<void>[] = []
-    await inDependencyOrder('dependents', project, containers, async (c) => {
-      const resource = `Container ${containerName(c)}`
-      progress.report(resource, 'Stopping')
-      const hooks = c.State === 'running' ? project?.services[c.Labels[LABEL.service]!]?.pre_stop : []
-      await runHooks(api, hooks, c.Id).catch((e: Error) => context.warn(e.message))
-      await stop(api, c, f.timeout)
-      const removal = remove(api, c, f.volumes ?? false).then(() => progress.report(resource, 'Removed'))
-      removal.catch(() => {}) // `Promise.all` below reports it
-      removals.push(removal)
-    })
-    await Promise.all(removals)
-    await Promise.all([
-      ...volumes.map((v) => removeResource(`Volume ${v.Name}`, `/volumes/${encodeURIComponent(v.Name)}`)),
-      ...removedImages.map((i) => removeResource(`Image ${i}`, `/images/${encodeURIComponent(i)}`)),
-    ])
-    // Networks are removed last, because `compose ls` finds a project by them if this is interrupted.
-    await Promise.all(networks.map((n) => removeResource(`Network ${n.Name}`, `/networks/${n.Id}`)))
-  } finally {
-    progress.close()
-  }
+  await removeHookContainers(api, leftHooks)
+  // A container can be stopped once its dependents have stopped. Their removal goes on in the meantime.
+  const removals: Promise<void>[] = []
+  await inDependencyOrder('dependents', project, containers, async (c) => {
+    const resource = `Container ${containerName(c)}`
+    progress.report(resource, 'Stopping')
+    const hooks = c.State === 'running' ? project?.services[c.Labels[LABEL.service]!]?.pre_stop : []
+    await runHooks(api, hooks, c.Id).catch((e: Error) => context.warn(e.message))
+    await stop(api, c, f.timeout)
+    const removal = remove(api, c, f.volumes ?? false).then(() => progress.report(resource, 'Removed'))
+    removal.catch(() => {}) // `Promise.all` below reports it
+    removals.push(removal)
+  })
+  await Promise.all(removals)
+  await Promise.all([
+    ...volumes.map((v) => removeResource(`Volume ${v.Name}`, `/volumes/${encodeURIComponent(v.Name)}`)),
+    ...removedImages.map((i) => removeResource(`Image ${i}`, `/images/${encodeURIComponent(i)}`)),
+  ])
+  // Networks are removed last, because `compose ls` finds a project by them if this is interrupted.
+  await Promise.all(networks.map((n) => removeResource(`Network ${n.Name}`, `/networks/${n.Id}`)))
 }
 
 /**

@@ -15,7 +15,7 @@ export async function followLogs(
 ): Promise<void> {
   const api = await context.api()
   const { name, project } = context.projectOrName()
-  const states = new ContainerWatcher(api, name)
+  using states = new ContainerWatcher(api, name)
   const isWanted = (row: Row): boolean => {
     const service = serviceOf(row)
     if (index && Number(row.labels[LABEL.number]) !== index) return false
@@ -23,20 +23,16 @@ export async function followLogs(
     return !project || service in project.services || service in project.disabled
   }
   const rows = (): Row[] => [...states.table.rows.values()].filter(isWanted)
-  try {
-    await states.open()
-    await new Promise<void>((resolve, reject) => {
-      const output = new ContainerOutput(api, states, printer, query, (error) => (error ? reject(error) : step()))
-      const step = (before?: RunTable): void => {
-        for (const row of rows()) output.update(row, before?.rows.get(row.id))
-        if (states.table.coverage === 'lost') reject(lostConnection(api))
-        else if (rows().every((row) => isStopped(row) && !output.reading(row.id))) resolve()
-      }
-      for (const row of rows().sort((a, b) => (a.name < b.name ? -1 : 1))) if (row.run !== 'removed') output.follow(row)
-      states.listen(step)
-      step()
-    })
-  } finally {
-    states.close()
-  }
+  await states.open()
+  await new Promise<void>((resolve, reject) => {
+    const output = new ContainerOutput(api, states, printer, query, (error) => (error ? reject(error) : step()))
+    const step = (before?: RunTable): void => {
+      for (const row of rows()) output.update(row, before?.rows.get(row.id))
+      if (states.table.coverage === 'lost') reject(lostConnection(api))
+      else if (rows().every((row) => isStopped(row) && !output.reading(row.id))) resolve()
+    }
+    for (const row of rows().sort((a, b) => (a.name < b.name ? -1 : 1))) if (row.run !== 'removed') output.follow(row)
+    states.listen(step)
+    step()
+  })
 }

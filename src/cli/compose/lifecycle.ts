@@ -30,12 +30,8 @@ export function registerLifecycle(parent: Command, context: Context): void {
   const timed = (c: Command): Command =>
     c.option('-t, --timeout <seconds>', 'specify a shutdown timeout in seconds', whole)
   const withProgress = async (work: (progress: Progress, api: Api) => Promise<void>): Promise<void> => {
-    const progress = new Progress(context.cli, style(context))
-    try {
-      await work(progress, await context.api())
-    } finally {
-      progress.close()
-    }
+    using progress = new Progress(context.cli, style(context))
+    await work(progress, await context.api())
   }
   /** Returns the lifecycle commands of the project's stack, or null if the command does not apply to a stack. */
   const stackLifecycle = async (progress: Progress, f: { timeout?: number } = {}): Promise<StackLifecycle | null> => {
@@ -86,17 +82,13 @@ export function registerLifecycle(parent: Command, context: Context): void {
         const chosen = await context.selectContainers(services)
         if (chosen.containers.length === 0)
           throw new Exit(1, `the project ${chosen.name} has no container to start: shoal compose up creates them`)
-        const states = new ContainerWatcher(api, chosen.name)
-        try {
-          if (f.wait) await states.open()
-          await withInterruptibleHooks(api, chosen.project, (aroundStart) =>
-            startAll(context, chosen, { progress, states }, aroundStart),
-          )
-          const ids = new Map(chosen.containers.map((c) => [containerName(c), c.Id]))
-          if (f.wait) await untilRunning({ project: chosen.project, states, progress }, ids, f)
-        } finally {
-          states.close()
-        }
+        using states = new ContainerWatcher(api, chosen.name)
+        if (f.wait) await states.open()
+        await withInterruptibleHooks(api, chosen.project, (aroundStart) =>
+          startAll(context, chosen, { progress, states }, aroundStart),
+        )
+        const ids = new Map(chosen.containers.map((c) => [containerName(c), c.Id]))
+        if (f.wait) await untilRunning({ project: chosen.project, states, progress }, ids, f)
       }),
     )
   timed(verb('restart', 'Restart service containers'))
@@ -139,25 +131,21 @@ export function registerLifecycle(parent: Command, context: Context): void {
     .action(async (services: string[], f: { force?: boolean; stop?: boolean; volumes?: boolean }) => {
       const api = await context.api()
       const found = await context.selectContainers(services, { oneOff: true })
-      const progress = new Progress(context.cli, style(context))
-      try {
-        if (f.stop) await stopAll(api, found.project, found.containers, { timeout: undefined, progress })
-        const wanted = f.stop
-          ? found.containers
-          : found.containers.filter((c) => !['running', 'paused', 'restarting'].includes(c.State))
-        if (wanted.length === 0) return context.cli.err('No stopped containers\n')
-        await confirm(context.cli, f.force, `Going to remove ${wanted.map(containerName).join(', ')}`)
-        await Promise.all(
-          wanted.map(async (c) => {
-            progress.report(`Container ${containerName(c)}`, 'Removing')
-            await api.delete(`/containers/${c.Id}`, { v: f.volumes ?? false, force: f.stop ?? false })
-            if (f.volumes) await removeAnonymousVolumes(api, c)
-            progress.report(`Container ${containerName(c)}`, 'Removed')
-          }),
-        )
-      } finally {
-        progress.close()
-      }
+      using progress = new Progress(context.cli, style(context))
+      if (f.stop) await stopAll(api, found.project, found.containers, { timeout: undefined, progress })
+      const wanted = f.stop
+        ? found.containers
+        : found.containers.filter((c) => !['running', 'paused', 'restarting'].includes(c.State))
+      if (wanted.length === 0) return context.cli.err('No stopped containers\n')
+      await confirm(context.cli, f.force, `Going to remove ${wanted.map(containerName).join(', ')}`)
+      await Promise.all(
+        wanted.map(async (c) => {
+          progress.report(`Container ${containerName(c)}`, 'Removing')
+          await api.delete(`/containers/${c.Id}`, { v: f.volumes ?? false, force: f.stop ?? false })
+          if (f.volumes) await removeAnonymousVolumes(api, c)
+          progress.report(`Container ${containerName(c)}`, 'Removed')
+        }),
+      )
     })
   parent
     .command('wait')

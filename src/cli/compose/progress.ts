@@ -124,6 +124,10 @@ export class Progress {
     this.lastWarning = ''
   }
 
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
   #draw(): void {
     this.#timer = null
     const { columns = 80, rows = 24 } = process.stderr

@@ -74,21 +74,17 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       checkCopyFlags({ ...flags, services })
       checkRehearsalFlags(flags)
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
-      const progress = new Progress(cli, style(context, flags.quiet))
-      try {
-        await context.keepResolvedDirectory()
-        await deployProject(
-          context,
-          {
-            ...flags,
-            ...(flags.pull && { requiresDigests: true }),
-            services,
-            rollbackOnFailure: flags.rollback && !flags.copyOf,
-          },
-          progress,
-        )
-      } finally {
-        progress.close()
-      }
+      using progress = new Progress(cli, style(context, flags.quiet))
+      await context.keepResolvedDirectory()
+      await deployProject(
+        context,
+        {
+          ...flags,
+          ...(flags.pull && { requiresDigests: true }),
+          services,
+          rollbackOnFailure: flags.rollback && !flags.copyOf,
+        },
+        progress,
+      )
     })
 }

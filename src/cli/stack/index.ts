@@ -56,12 +56,8 @@ export function registerStack(parent: Command, cli: Cli): void {
     .action(async (name: string | undefined, f: DeployFlags & FileFlags & ProgressFlags, command: Command) => {
       const flags = checkDeployFlags(f, command)
       const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
-      const progress = new Progress(cli, style(context, f.quiet))
-      try {
-        await deploy(context, withSeccompProfiles(stackProject(name, f, warn)), flags, progress)
-      } finally {
-        progress.close()
-      }
+      using progress = new Progress(cli, style(context, f.quiet))
+      await deploy(context, withSeccompProfiles(stackProject(name, f, warn)), flags, progress)
     })
   fileFlags(
     parent.command('config').description('Outputs the final config file, after doing merges and interpolations'),
@@ -153,12 +149,8 @@ function registerOperations(parent: Command, cli: Cli): void {
     .option('--wait-timeout <seconds>', 'maximum time to wait; the deploy continues', signedSeconds)
     .action(async (stack: string, f: { progress: string; quiet?: boolean; waitTimeout?: number }) => {
       const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
-      const progress = new Progress(cli, style(context, f.quiet))
-      try {
-        await waitForStack(await context.api(), { stack: named(stack), timeoutSeconds: f.waitTimeout }, progress)
-      } finally {
-        progress.close()
-      }
+      using progress = new Progress(cli, style(context, f.quiet))
+      await waitForStack(await context.api(), { stack: named(stack), timeoutSeconds: f.waitTimeout }, progress)
     })
   parent
     .command('cancel')
@@ -201,12 +193,8 @@ function registerOperations(parent: Command, cli: Cli): void {
     .action(
       async (stack: string, number: string | undefined, f: RollbackFlags & { progress: string; quiet?: boolean }) => {
         const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
-        const progress = new Progress(cli, style(context, f.quiet))
-        try {
-          await restoreRevision(context, { stack: named(stack), number }, f, progress)
-        } finally {
-          progress.close()
-        }
+        using progress = new Progress(cli, style(context, f.quiet))
+        await restoreRevision(context, { stack: named(stack), number }, f, progress)
       },
     )
 }

@@ -4,8 +4,20 @@ import { ApiError, type EngineClient, jsonObjects } from '../../common/api/engin
 import { type Clock, systemClock } from '../../common/clock.js'
 import { Exit } from '../../common/exit.js'
 import { type Container, isOneOff, LABEL } from '../index.js'
-import type { Condition, ContainerEvent, Input, InspectedContainer, Row, RunTable } from './run-table.js'
-import { EMPTY_TABLE, isCurrent, lastExitCode, readiness, serviceOf, update } from './run-table.js'
+import {
+  type Condition,
+  type ContainerEvent,
+  EMPTY_TABLE,
+  type Input,
+  type InspectedContainer,
+  isCurrent,
+  lastExitCode,
+  type Row,
+  type RunTable,
+  readiness,
+  serviceOf,
+  update,
+} from './run-table.js'
 
 /** How long a container without a health check must keep running, in ms. Docker Compose first looks after this time. */
 const MIN_RUN_MS = 500
@@ -113,6 +125,10 @@ export class ContainerWatcher {
   close(): void {
     this.#isClosed = true
     this.#events?.then((s) => s.destroy()).catch(() => {}) // the caller that subscribed has the error
+  }
+
+  [Symbol.dispose](): void {
+    this.close()
   }
 
   /** For the end of a wait for several containers. @throws Exit if one has failed since it was ready, and stays stopped */

@@ -34,7 +34,7 @@ export async function runTerminal(
   const deadline = { clock, timeoutMs: LIMITS.callTimeoutMs }
   const starting = withDeadline(startShell(engine, taskId), { ...deadline, discard: (s) => s.connection.destroy() })
   forwardInput(socket, starting, engine)
-  const pings = clock.every(LIMITS.pingIntervalMs, () => socket.ping())
+  using _pings = clock.every(LIMITS.pingIntervalMs, () => socket.ping())
   try {
     const shell = await starting
     await forwardOutput(shell, socket)
@@ -43,8 +43,6 @@ export async function runTerminal(
     if (Running && shell.pid !== null) await withDeadline(hangUp(engine, shell), deadline)
   } catch (e) {
     close(socket, 1011, messageOf(e))
-  } finally {
-    pings.cancel()
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../common/index.js'
+import { type Clock, type Timer, timerOf } from '../../common/index.js'
 
 interface PendingTimer {
   readonly callback: () => void
@@ -27,12 +27,10 @@ export class ContainerTimers {
     const timer: PendingTimer = { callback, dueMs: this.#thawedMs() + ms, running: null }
     this.#pending.add(timer)
     if (this.#suspendedAtMs === null) this.#start(timer, ms)
-    return {
-      cancel: () => {
-        timer.running?.cancel()
-        this.#pending.delete(timer)
-      },
-    }
+    return timerOf(() => {
+      timer.running?.cancel()
+      this.#pending.delete(timer)
+    })
   }
 
   suspend(): void {

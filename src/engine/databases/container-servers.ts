@@ -99,16 +99,12 @@ export class ContainerServers {
   }
 
   async #read(path: string): Promise<string | null> {
-    const handle = await openInRoot(this.#root, path)
-    try {
-      const stats = await handle.stat()
-      if (!stats.isFile()) return null
-      // Files of /proc have no size, and may have no end.
-      if (stats.size === 0 || stats.size > TEXT_BYTES_MAX) return ''
-      const bytes = await readFile(pathOf(handle))
-      return bytes.includes(0) ? '' : bytes.toString('utf8')
-    } finally {
-      await handle.close()
-    }
+    await using handle = await openInRoot(this.#root, path)
+    const stats = await handle.stat()
+    if (!stats.isFile()) return null
+    // Files of /proc have no size, and may have no end.
+    if (stats.size === 0 || stats.size > TEXT_BYTES_MAX) return ''
+    const bytes = await readFile(pathOf(handle))
+    return bytes.includes(0) ? '' : bytes.toString('utf8')
   }
 }

@@ -48,19 +48,15 @@ export const listInTree = (tree: Tree, path: string): Promise<PathStat[]> =>
   tree.hold(async (root, signal) => {
     const { inside, stat } = await find(tree, root, path)
     if (!(await lstat(`${root}${inside}`)).isDirectory()) return [stat]
-    const directory = await openInRoot(root, inside)
-    try {
-      const entries: PathStat[] = []
-      // Names need not be UTF-8.
-      for (const name of (await readdir(pathOf(directory), 'buffer')).sort(Buffer.compare)) {
-        signal?.throwIfAborted()
-        const entry = await entryOf(Buffer.concat([Buffer.from(`${pathOf(directory)}/`), name]))
-        if (entry) entries.push({ name: name.toString(), ...entry })
-      }
-      return entries
-    } finally {
-      await directory.close()
+    await using directory = await openInRoot(root, inside)
+    const entries: PathStat[] = []
+    // Names need not be UTF-8.
+    for (const name of (await readdir(pathOf(directory), 'buffer')).sort(Buffer.compare)) {
+      signal?.throwIfAborted()
+      const entry = await entryOf(Buffer.concat([Buffer.from(`${pathOf(directory)}/`), name]))
+      if (entry) entries.push({ name: name.toString(), ...entry })
     }
+    return entries
   })
 
 /** Null if a container has deleted it meanwhile. */

@@ -27,16 +27,12 @@ export async function pinSubpath(
   index: number,
   subpath: { readonly volume: string; readonly path: string },
 ): Promise<string> {
-  const handle = await openInRoot(subpath.volume, subpath.path)
-  try {
-    const target = await stagingPath(ctx, containerId, String(index))
-    if ((await handle.stat()).isDirectory()) await mkdir(target)
-    else await writeFile(target, '')
-    await ctx.mounts.mount({ source: pathOf(handle), target, type: '', flags: MS_BIND | MS_REC, data: '' })
-    return target
-  } finally {
-    await handle.close()
-  }
+  await using handle = await openInRoot(subpath.volume, subpath.path)
+  const target = await stagingPath(ctx, containerId, String(index))
+  if ((await handle.stat()).isDirectory()) await mkdir(target)
+  else await writeFile(target, '')
+  await ctx.mounts.mount({ source: pathOf(handle), target, type: '', flags: MS_BIND | MS_REC, data: '' })
+  return target
 }
 
 /** Unmounts the staged subpaths and images of a container, if any. */

@@ -52,14 +52,12 @@ export class UserDirectory {
     const { clock, readBarrier } = this.modules
     const begunMs = clock.monotonic()
     const timeout = new AbortController()
-    const timer = clock.after(STALE_MS, () => timeout.abort())
+    using _timer = clock.after(STALE_MS, () => timeout.abort())
     try {
       await readBarrier(timeout.signal)
       this.#confirmedMs = Math.max(this.#confirmedMs, begunMs)
     } catch (cause) {
       throw noQuorum(cause)
-    } finally {
-      timer.cancel()
     }
   }
 

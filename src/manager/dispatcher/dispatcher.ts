@@ -139,12 +139,8 @@ export class Dispatcher {
     const session = this.#sessions.get(nodeId)
     if (!session?.isReachable) return null
     const end = new AbortController()
-    const timeout = this.modules.clock.after(waitMs, () => end.abort())
-    try {
-      return await session.askImage(query, end.signal)
-    } finally {
-      timeout.cancel()
-    }
+    using _timeout = this.modules.clock.after(waitMs, () => end.abort())
+    return await session.askImage(query, end.signal)
   }
 
   stop(): void {
@@ -324,20 +320,15 @@ export class Dispatcher {
   async #caughtUp(onWaiting: () => void = () => {}): Promise<void> {
     const { clock } = this.modules
     const timeout = new AbortController()
-    const notices = clock.every(QUEUED_NOTICE_MS, () => {
+    using _notices = clock.every(QUEUED_NOTICE_MS, () => {
       if (this.#isPartitioned()) timeout.abort(cannotReport())
       else onWaiting()
     })
-    const timer = clock.after(catchUpMs(heartbeatPeriodMs(this.#feed.nodeCount)), () =>
+    using _timer = clock.after(catchUpMs(heartbeatPeriodMs(this.#feed.nodeCount)), () =>
       timeout.abort(unavailable('noLeader', 'this manager has no leader, and its state may be stale')),
     )
-    try {
-      await this.modules.catchUp(timeout.signal)
-      if (this.#feed.loading) await this.#feed.loading
-    } finally {
-      timer.cancel()
-      notices.cancel()
-    }
+    await this.modules.catchUp(timeout.signal)
+    if (this.#feed.loading) await this.#feed.loading
   }
 
   /** Rate-limits an agent's registrations, so that it cannot starve the others. */

@@ -75,7 +75,7 @@ export async function onEndpoints<T>(
   for (const mirror of [...mirrors, null]) {
     // The caller's credentials are for the registry. A mirror belongs to somebody else and gets only its own.
     const userAgent = auth?.userAgent ? { userAgent: auth.userAgent } : {}
-    const transport = mirror
+    await using transport = mirror
       ? openTransport(store, mirror.url, { ...userAgent, ...mirror.login })
       : openTransport(store, ref.domain, auth)
     try {
@@ -86,8 +86,6 @@ export async function onEndpoints<T>(
         mirror: mirror.url,
         reason: e instanceof Error ? e.message : String(e),
       })
-    } finally {
-      await transport.close()
     }
   }
   throw unavailable('noEndpoint', `no registry serves ${familiarString(ref)}`)

@@ -189,23 +189,15 @@ class LocalImages implements LocalImageService {
   }
 
   async login(host: string, options: Parameters<ImageService['login']>[1]): Promise<string> {
-    const transport = openTransport(this.store, host === 'index.docker.io' ? 'docker.io' : host, options.auth)
-    try {
-      return await this.store.withStopSignal(options.signal, (signal) => transport.login(signal))
-    } finally {
-      await transport.close()
-    }
+    await using transport = openTransport(this.store, host === 'index.docker.io' ? 'docker.io' : host, options.auth)
+    return await this.store.withStopSignal(options.signal, (signal) => transport.login(signal))
   }
 
   async search(term: string, options: Parameters<ImageService['search']>[1]): ReturnType<ImageService['search']> {
     const place = parseSearchTerm(term)
     if (place.term === '') throw invalid('noTerm', `search: "${term}" names no term; use [HOST[:PORT]/]TERM`)
-    const transport = openTransport(this.store, place.host, options.auth)
-    try {
-      return await searchRegistry(transport, { ...place, limit: options.limit })
-    } finally {
-      await transport.close()
-    }
+    await using transport = openTransport(this.store, place.host, options.auth)
+    return await searchRegistry(transport, { ...place, limit: options.limit })
   }
 
   onEvent(listener: (event: ImageEvent) => void): () => void {

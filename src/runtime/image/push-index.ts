@@ -82,7 +82,7 @@ export async function pushArtifact(
 ): Promise<void> {
   const ref = withDefaultTag(parseReference(reference))
   if (!ref.tag) throw invalid('badReference', 'cannot push a digest reference')
-  const transport = openTransport(store, ref.domain, o.auth)
+  await using transport = openTransport(store, ref.domain, o.auth)
   try {
     const repository = new Repository(transport, ref.path, retryPolicy(store))
     await store.withStopSignal(o.signal, (signal) =>
@@ -94,7 +94,5 @@ export async function pushArtifact(
     )
   } catch (e) {
     throw pushError(e, ref)
-  } finally {
-    await transport.close()
   }
 }

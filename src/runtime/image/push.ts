@@ -44,7 +44,7 @@ async function pushTags(
       throw notFound('noSuchImage', `An image does not exist locally with the tag: ${familiarName(ref)}`, { reference })
     throw notFound('tagMissing', `tag does not exist: ${familiarName(ref)}:${ref.tag}`, { reference })
   }
-  const transport = openTransport(store, ref.domain, o.auth)
+  await using transport = openTransport(store, ref.domain, o.auth)
   try {
     const repository = new Repository(transport, ref.path, retryPolicy(store))
     const sent: SentLayers = new Map()
@@ -66,8 +66,6 @@ async function pushTags(
       })
   } catch (e) {
     throw pushError(e, ref)
-  } finally {
-    await transport.close()
   }
 }
 

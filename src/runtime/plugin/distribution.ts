@@ -136,31 +136,27 @@ export class PluginDistribution {
     emit({ status: `The push refers to repository [${repositoryOf(ref)}]` })
     const data = await readFile(join(dir, 'manifest.json'))
     const manifest = JSON.parse(data.toString('utf8')) as Manifest
-    const transport = openTransport(this.store, ref.domain, options.auth)
-    try {
-      const repository = new Repository(transport, ref.path, retryPolicy(this.store))
-      for (const [blob, file] of [
-        [manifest.layers[0]!, 'layer'],
-        [manifest.config, 'config.json'],
-      ] as const) {
-        const progress = new LayerProgress(blob.digest.slice(7, 19), this.store.modules.clock, emit)
-        if (await repository.hasBlob(blob.digest, options.signal)) {
-          progress.setStatus('Layer already exists')
-          continue
-        }
-        progress.setStatus('Preparing')
-        await repository.uploadBlob(blob, join(dir, file), {
-          chunkBytes: this.store.options.uploadChunkBytes,
-          onSent: (sent) => progress.advance('Pushing', sent, blob.size),
-          ...(options.signal && { signal: options.signal }),
-        })
-        progress.setStatus('Pushed')
+    await using transport = openTransport(this.store, ref.domain, options.auth)
+    const repository = new Repository(transport, ref.path, retryPolicy(this.store))
+    for (const [blob, file] of [
+      [manifest.layers[0]!, 'layer'],
+      [manifest.config, 'config.json'],
+    ] as const) {
+      const progress = new LayerProgress(blob.digest.slice(7, 19), this.store.modules.clock, emit)
+      if (await repository.hasBlob(blob.digest, options.signal)) {
+        progress.setStatus('Layer already exists')
+        continue
       }
-      await repository.putManifest(ref.tag!, data, manifest.mediaType ?? MEDIA.dockerManifest, options.signal)
-      emit({ status: `${ref.tag}: digest: ${digestOf(data)} size: ${data.length}` })
-    } finally {
-      await transport.close()
+      progress.setStatus('Preparing')
+      await repository.uploadBlob(blob, join(dir, file), {
+        chunkBytes: this.store.options.uploadChunkBytes,
+        onSent: (sent) => progress.advance('Pushing', sent, blob.size),
+        ...(options.signal && { signal: options.signal }),
+      })
+      progress.setStatus('Pushed')
     }
+    await repository.putManifest(ref.tag!, data, manifest.mediaType ?? MEDIA.dockerManifest, options.signal)
+    emit({ status: `${ref.tag}: digest: ${digestOf(data)} size: ${data.length}` })
   }
 
   /** Resolves when everything below `dir` is on disk. */

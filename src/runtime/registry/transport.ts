@@ -143,6 +143,10 @@ export class Transport {
     await this.#agent?.destroy()
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
   /**
    * Sends a request and waits for the headers of the response.
    *

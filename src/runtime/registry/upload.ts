@@ -252,18 +252,14 @@ export async function* readChunk(
   onSent: (bytes: number) => void,
 ): AsyncGenerator<Uint8Array> {
   const buffers = Array.from({ length: BUFFERS }, () => Buffer.allocUnsafeSlow(Math.min(BUFFER_BYTES, end - start)))
-  const file = await open(path)
-  try {
-    let at = start
-    for (let i = 0; at < end; i++) {
-      const buffer = buffers[i % BUFFERS]!
-      const { bytesRead } = await file.read(buffer, 0, Math.min(buffer.length, end - at), at)
-      if (bytesRead === 0) return
-      yield buffer.subarray(0, bytesRead)
-      at += bytesRead
-      onSent(at)
-    }
-  } finally {
-    await file.close()
+  await using file = await open(path)
+  let at = start
+  for (let i = 0; at < end; i++) {
+    const buffer = buffers[i % BUFFERS]!
+    const { bytesRead } = await file.read(buffer, 0, Math.min(buffer.length, end - at), at)
+    if (bytesRead === 0) return
+    yield buffer.subarray(0, bytesRead)
+    at += bytesRead
+    onSent(at)
   }
 }

@@ -23,15 +23,11 @@ export async function heldTree(
 
 /** Rejects with the process's own error when it ends without a line. */
 async function firstLine(process: LayerProcess): Promise<string> {
-  const lines = createInterface({ input: process.stdout })
-  try {
-    return await Promise.race([
-      new Promise<string>((resolve) => lines.once('line', resolve)),
-      process.done.then(() => {
-        throw internal('layerTool', 'shoal-layer exited without a response')
-      }),
-    ])
-  } finally {
-    lines.close()
-  }
+  using lines = createInterface({ input: process.stdout })
+  return await Promise.race([
+    new Promise<string>((resolve) => lines.once('line', resolve)),
+    process.done.then(() => {
+      throw internal('layerTool', 'shoal-layer exited without a response')
+    }),
+  ])
 }

@@ -439,11 +439,7 @@ async function* whileSpaceRemains(
 }
 
 async function onlyFile(root: string): Promise<string> {
-  const entries = await opendir(root)
-  try {
-    const first = await entries.read()
-    return first?.isFile() && (await entries.read()) === null ? first.name : ''
-  } finally {
-    await entries.close()
-  }
+  await using entries = await opendir(root)
+  const first = await entries.read()
+  return first?.isFile() && (await entries.read()) === null ? first.name : ''
 }

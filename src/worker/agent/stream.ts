@@ -77,7 +77,7 @@ export async function checkDispatcher(
   signal.throwIfAborted()
   const connection = connect(address, identity, dial)
   const unreachable = new AbortController()
-  const timer = clock.after(REGISTER_TIMEOUT_MS, () => connection.isConnecting() && unreachable.abort())
+  using _timer = clock.after(REGISTER_TIMEOUT_MS, () => connection.isConnecting() && unreachable.abort())
   try {
     const options = { deadlineMs: timeoutMs, signal: AbortSignal.any([signal, unreachable.signal]) }
     await callUnary(connection.client, Dispatcher.Check, Empty.create(), options)
@@ -86,8 +86,6 @@ export async function checkDispatcher(
     connection.client.close()
     if (unreachable.signal.aborted) throw noAnswer(REGISTER_TIMEOUT_MS)
     throw ShoalError.from(error).code === DEADLINE_EXCEEDED ? noAnswer(timeoutMs) : error
-  } finally {
-    timer.cancel()
   }
 }
 

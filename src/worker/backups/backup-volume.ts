@@ -164,15 +164,11 @@ export async function saveOutput(
   const { containers } = ctx.engine
   const { command: checked, warnings } = await withPipefail(containers, { taskIds, command }, ctx.signal)
   ctx.onProgress('Waiting for the output of the command')
-  const timer = ctx.clock.every(SLOW_COMMAND_MS, () => {
+  using _timer = ctx.clock.every(SLOW_COMMAND_MS, () => {
     if (recentBytes < SLOW_COMMAND_BYTES) ctx.onSlowCommand?.()
     recentBytes = 0
   })
-  try {
-    return { snapshot: await runInTask(containers, { taskIds, command: checked }, consume, ctx.signal), warnings }
-  } finally {
-    timer.cancel()
-  }
+  return { snapshot: await runInTask(containers, { taskIds, command: checked }, consume, ctx.signal), warnings }
 }
 
 /** One backup of a volume's files. */

@@ -118,7 +118,7 @@ export class ImageArchives {
         full.abort(unavailable('notEnoughSpace', `only ${free} are free in this node's data root: free some space`))
     }
     await checkSpace()
-    const timer = clock.every(FREE_SPACE_POLL_MS, () => void checkSpace().catch(() => {}))
+    using _timer = clock.every(FREE_SPACE_POLL_MS, () => void checkSpace().catch(() => {}))
     const both = AbortSignal.any([signal, full.signal])
     try {
       both.throwIfAborted()
@@ -128,8 +128,6 @@ export class ImageArchives {
     } catch (e) {
       both.throwIfAborted()
       throw e
-    } finally {
-      timer.cancel()
     }
   }
 

@@ -83,7 +83,7 @@ export async function saveRedis(
     const [env, taskId] = [redisVariables(config), config.Labels?.[TASK_LABEL]]
     if (!env || !taskId) continue
     const timeout = new AbortController()
-    const timer = clock.after(REDIS_SAVE_TIMEOUT_MS, () =>
+    using _timer = clock.after(REDIS_SAVE_TIMEOUT_MS, () =>
       timeout.abort(unavailable('saveTimeout', 'it took too long')),
     )
     try {
@@ -94,8 +94,6 @@ export async function saveRedis(
       warnings.push(
         `Redis in ${name} has not saved first, so up to an hour of its changes may be missing (${ShoalError.from(caught).message}): give the service its password in REDISCLI_AUTH, or turn on its append-only file`,
       )
-    } finally {
-      timer.cancel()
     }
   }
   return warnings

@@ -23,12 +23,10 @@ export async function whileSpaceLasts<T>(
         ),
       )
   }
-  const timer = clock.every(FREE_SPACE_POLL_MS, () => void check())
+  using _timer = clock.every(FREE_SPACE_POLL_MS, () => void check())
   try {
     return await read(AbortSignal.any([signal, full.signal]))
   } catch (caught) {
     throw full.signal.reason ?? caught
-  } finally {
-    timer.cancel()
   }
 }

@@ -504,13 +504,11 @@ export class ContainerController implements TaskController {
     const hooks = this.#composeOptions?.preStop ?? []
     if (hooks.length === 0) return
     const timeout = new AbortController()
-    const timer = this.modules.clock.after(timeoutMs, () => timeout.abort(new Error('the stop grace period is over')))
+    using _timer = this.modules.clock.after(timeoutMs, () => timeout.abort(new Error('the stop grace period is over')))
     try {
       await execHooks({ containers: this.engine.containers, containerId, signal: timeout.signal }, 'pre_stop', hooks)
     } catch (error) {
       this.logger.warn('pre_stop hook failed', { taskId: this.#task.id, error: String(error) })
-    } finally {
-      timer.cancel()
     }
   }
 

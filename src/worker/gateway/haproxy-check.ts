@@ -33,7 +33,7 @@ export async function sendCheck(
   }
   // The socket is reached through a descriptor, since its path may have at most 107 bytes. The directory is gone if the
   // gateway was removed.
-  const handle = await open(dir, 'r').catch(() => null)
+  await using handle = await open(dir, 'r').catch(() => null)
   if (!handle) return null
   try {
     const socketPath = `/proc/self/fd/${handle.fd}/${CHECK_SOCKET}`
@@ -52,7 +52,5 @@ export async function sendCheck(
   } catch {
     // HAProxy answers for a task that fails. Its own failure is in the gateway's status.
     return null
-  } finally {
-    await handle.close()
   }
 }

@@ -11,24 +11,20 @@ export async function sendCommand(
   { line, payload }: { readonly line: string; readonly payload?: string },
 ): Promise<string> {
   // The socket is reached through a descriptor, since its path may have at most 107 bytes.
-  const handle = await open(dir, 'r')
-  try {
-    return await new Promise((resolve, reject) => {
-      const connection = connect(`/proc/self/fd/${handle.fd}/${socket}`)
-      let response = ''
-      const fail = (why: string): void => void connection.destroy(unavailable('proxySocket', `HAProxy ${why}`))
-      connection.setEncoding('latin1').setTimeout(COMMAND_TIMEOUT_MS, () => fail('does not respond on its socket'))
-      connection.on('data', (text: string) => {
-        response += text
-        if (response.length > RESPONSE_BYTES_MAX) fail('sent too long a response')
-      })
-      connection.on('error', reject).on('close', () => resolve(response))
-      // An empty line ends a payload.
-      connection.end(payload === undefined ? `${line}\n` : `${line} <<\n${payload.trim()}\n\n`)
+  await using handle = await open(dir, 'r')
+  return await new Promise((resolve, reject) => {
+    const connection = connect(`/proc/self/fd/${handle.fd}/${socket}`)
+    let response = ''
+    const fail = (why: string): void => void connection.destroy(unavailable('proxySocket', `HAProxy ${why}`))
+    connection.setEncoding('latin1').setTimeout(COMMAND_TIMEOUT_MS, () => fail('does not respond on its socket'))
+    connection.on('data', (text: string) => {
+      response += text
+      if (response.length > RESPONSE_BYTES_MAX) fail('sent too long a response')
     })
-  } finally {
-    await handle.close()
-  }
+    connection.on('error', reject).on('close', () => resolve(response))
+    // An empty line ends a payload.
+    connection.end(payload === undefined ? `${line}\n` : `${line} <<\n${payload.trim()}\n\n`)
+  })
 }
 
 /** The counters of one backend since its process started. */

@@ -114,15 +114,13 @@ export class ImageDistribution {
     const here = await this.deps.images.share.find(reference)
     if (!swarm || !here?.isPulled) return false
     const timeout = new AbortController()
-    const timer = this.deps.clock.after(CHECK_TIMEOUT_MS, () => timeout.abort(new Error('timed out')))
+    using _timer = this.deps.clock.after(CHECK_TIMEOUT_MS, () => timeout.abort(new Error('timed out')))
     try {
       const found = await unlessAborted(this.#find(swarm, { reference, isLook: true, isCheck: true }), timeout.signal)
       return found.digest !== '' && found.digest !== here.digest && !(here.isPublished && found.isPublished)
     } catch (e) {
       this.deps.logger.warn('failed to look up image on nodes, using the local one', { reference, error: String(e) })
       return false
-    } finally {
-      timer.cancel()
     }
   }
 

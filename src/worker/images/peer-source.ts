@@ -94,7 +94,7 @@ export class PeerImageSource implements ImageSource {
     let failure: unknown = notFound('blobMissing', `no node has ${digest}`)
     for (;;) {
       const peers = this.#usable().filter((p) => !failed.has(p.nodeId))
-      const poll = this.deps.clock.every(
+      using _poll = this.deps.clock.every(
         SOURCE_POLL_INTERVAL_MS,
         () => void this.#refreshSources(failed).catch(() => {}),
       )
@@ -106,8 +106,6 @@ export class PeerImageSource implements ImageSource {
         failure = e
         await this.#refreshSources(failed)
         if (this.#usable().every((p) => failed.has(p.nodeId))) throw failure
-      } finally {
-        poll.cancel()
       }
     }
   }

@@ -21,20 +21,16 @@ export async function* throttled<T>(chunks: AsyncIterable<T>, clock: Clock): Asy
   const measure = (): void => {
     lagMs = Math.max(lagMs, clock.monotonic() - dueMs)
   }
-  const probe = clock.every(PROBE_MS, () => {
+  using _probe = clock.every(PROBE_MS, () => {
     measure()
     dueMs = clock.monotonic() + PROBE_MS
   })
-  try {
-    for await (const chunk of chunks) {
-      yield chunk
-      measure()
-      if (lagMs < LAG_MAX_MS) continue
-      await clock.sleep(Math.min(PAUSE_FACTOR * lagMs, PAUSE_MAX_MS))
-      lagMs = 0
-      dueMs = clock.monotonic() + PROBE_MS
-    }
-  } finally {
-    probe.cancel()
+  for await (const chunk of chunks) {
+    yield chunk
+    measure()
+    if (lagMs < LAG_MAX_MS) continue
+    await clock.sleep(Math.min(PAUSE_FACTOR * lagMs, PAUSE_MAX_MS))
+    lagMs = 0
+    dueMs = clock.monotonic() + PROBE_MS
   }
 }

@@ -39,7 +39,7 @@ export async function connectToPeer(
   unreachable = new Map<string, number>(),
 ): Promise<FrameStream> {
   const timeout = new AbortController()
-  const timer = remote.clock.after(CONNECT_TIMEOUT_MS, () => timeout.abort(new Error('timed out')))
+  using _timer = remote.clock.after(CONNECT_TIMEOUT_MS, () => timeout.abort(new Error('timed out')))
   const dialing = dialPeer(remote, { ...remote, unreachable })
   const upgrading = dialing.then((connection) => upgrade(connection, remote))
   try {
@@ -47,8 +47,6 @@ export async function connectToPeer(
   } catch (caught) {
     dialing.then((connection) => connection.destroy()).catch(() => {})
     throw unavailable('connectionLost', `cannot connect to ${remote.peer}: ${ShoalError.from(caught).message}`)
-  } finally {
-    timer.cancel()
   }
 }
 

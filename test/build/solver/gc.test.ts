@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import test from 'ava'
 import { BuildCache } from '../../../src/build/solver/cache.js'
 import { GarbageCollector } from '../../../src/build/solver/gc.js'
-import { nullLogger, systemClock } from '../../../src/common/index.js'
+import { nullLogger, systemClock, timerOf } from '../../../src/common/index.js'
 import { newHost } from '../../runtime/image-kit.js'
 
 test('after the last build the cache is brought below its limit, the least recently used first', async (t) => {
@@ -17,11 +17,9 @@ test('after the last build the cache is brought below its limit, the least recen
     after: (_ms: number, fn: () => void) => {
       const timer = { fn, isCancelled: false }
       timers.push(timer)
-      return {
-        cancel: () => {
-          timer.isCancelled = true
-        },
-      }
+      return timerOf(() => {
+        timer.isCancelled = true
+      })
     },
   }
   const cache = new BuildCache(store.cached, clock)

@@ -1,5 +1,5 @@
 // The real Container and Lifecycle on a fake runtime and store, which check the rules of a container's life cycle.
-import { conflict, internal, invalid, type ShoalError, unavailable } from '../../../src/common/index.js'
+import { conflict, internal, invalid, type ShoalError, timerOf, unavailable } from '../../../src/common/index.js'
 import { Container } from '../../../src/engine/container/container.js'
 import type { LifecycleHost } from '../../../src/engine/container/lifecycle.js'
 import type { ContainerRecord } from '../../../src/engine/container/record.js'
@@ -259,7 +259,7 @@ export class FakeHost {
             callback()
           }
           this.timers.add(fire)
-          return { cancel: () => void this.timers.delete(fire) }
+          return timerOf(() => void this.timers.delete(fire))
         },
       },
       logger: {

@@ -1,6 +1,6 @@
 import type { ExecutionContext } from 'ava'
 import { type Domain, GatewaySpec, GatewayStatus, NodeRole, type Service } from '#proto'
-import { type Clock, nullLogger } from '../../../src/common/index.js'
+import { type Clock, nullLogger, timerOf } from '../../../src/common/index.js'
 import { DnsChecks } from '../../../src/manager/gateway/dns-checks.js'
 import { GatewayControl } from '../../../src/manager/gateway/index.js'
 import { CertificateIssuer } from '../../../src/manager/gateway/issuer.js'
@@ -96,7 +96,7 @@ export class DomainLab {
       now: () => this.clock.now(),
       monotonic: () => this.clock.monotonic(),
       every: (ms, fn) => this.clock.every(ms, fn),
-      after: (ms, fn) => (ms === ACME_REQUEST_MS ? { cancel: () => {} } : this.clock.after(ms, fn)),
+      after: (ms, fn) => (ms === ACME_REQUEST_MS ? timerOf(() => {}) : this.clock.after(ms, fn)),
       sleep: async () => {},
     }
     this.#issuer = new CertificateIssuer({

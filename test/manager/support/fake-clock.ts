@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../src/common/index.js'
+import { type Clock, type Timer, timerOf } from '../../../src/common/index.js'
 
 interface Entry {
   readonly atMs: number
@@ -30,12 +30,10 @@ export class FakeClock implements Clock {
   after(ms: number, fn: () => void): Timer {
     const entry: Entry = { atMs: this.#nowMs + Math.max(0, ms), order: this.#order++, fn, cancelled: false }
     this.#entries.add(entry)
-    return {
-      cancel: () => {
-        entry.cancelled = true
-        this.#entries.delete(entry)
-      },
-    }
+    return timerOf(() => {
+      entry.cancelled = true
+      this.#entries.delete(entry)
+    })
   }
 
   every(ms: number, fn: () => void): Timer {
@@ -45,7 +43,7 @@ export class FakeClock implements Clock {
       fn()
     }
     timer = this.after(ms, again)
-    return { cancel: () => timer.cancel() }
+    return timerOf(() => timer.cancel())
   }
 
   sleep(ms: number, signal?: AbortSignal): Promise<void> {

@@ -1,5 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import test from 'ava'
+import { timerOf } from '../../../src/common/clock.js'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import type { ForeignFirewalls } from '../../../src/overlay/firewall/foreign/firewalls.js'
 import type { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
@@ -17,7 +18,7 @@ test('a new network is ready when the firewall has taken it, also if another cha
     now += ms
     return turn()
   }
-  const clock = { monotonic: () => now, after: () => ({ cancel() {} }), sleep }
+  const clock = { monotonic: () => now, after: () => timerOf(() => {}), sleep }
   const log = { info() {}, warn() {}, error: (...all: unknown[]) => t.log(...all) }
   const ctx = {
     native,

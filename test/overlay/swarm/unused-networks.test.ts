@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { Annotations, Driver, Network, NetworkSpec } from '#proto'
-import { KeyedMutex, nullLogger } from '../../../src/common/index.js'
+import { KeyedMutex, nullLogger, timerOf } from '../../../src/common/index.js'
 import {
   ClusterNetworks,
   type LocalNetworkProvider,
@@ -22,7 +22,7 @@ test('a network of the cluster that no container has joined in time is forgotten
   const clock = {
     after: (_ms: number, fn: () => void) => {
       due.push(fn)
-      return { cancel() {} }
+      return timerOf(() => {})
     },
   }
   const options = overlayOptions({ root: dir, runDir: dir })

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { Clock } from '../../../src/common/index.js'
+import { type Clock, timerOf } from '../../../src/common/index.js'
 import { throttled } from '../../../src/worker/images/transfer-throttle.js'
 
 /** The pauses in a transfer whose chunks block the event loop for these times, in ms. With `isIdle`, timers fire between them. */
@@ -11,7 +11,7 @@ async function pausesOf(durations: readonly number[], { isIdle = false } = {}): 
     monotonic: () => nowMs,
     every(_, callback) {
       fire = callback
-      return { cancel() {} }
+      return timerOf(() => {})
     },
     async sleep(ms) {
       pauses.push(ms)

@@ -13,7 +13,7 @@ import {
   type TaskStatus,
   UpdateOrder,
 } from '#proto'
-import { type Clock, nullLogger, ShoalError, systemClock } from '../../../src/common/index.js'
+import { type Clock, nullLogger, ShoalError, systemClock, timerOf } from '../../../src/common/index.js'
 import { HANDOVER_MS, TRANSIENT_STATUS_DELAY_MS } from '../../../src/worker/options.js'
 import { nextStep, TaskSet } from '../../../src/worker/tasks/index.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
@@ -37,7 +37,7 @@ const clockOf = (isSlow: boolean): Clock => ({
       ? systemClock.after(ms, fn)
       : isSlow
         ? systemClock.after(1, fn)
-        : { cancel: () => {} },
+        : timerOf(() => {}),
 })
 
 async function setup(

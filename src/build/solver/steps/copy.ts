@@ -161,14 +161,10 @@ async function expandWildcards(root: string, pattern: string): Promise<string[]>
 }
 
 async function looksLikeArchive(path: string): Promise<boolean> {
-  const file = await open(path)
-  try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(512), 0, 512, 0)
-    const hex = buffer.subarray(0, bytesRead).toString('hex')
-    return MAGIC.some((m) => hex.startsWith(m)) || buffer.toString('latin1', TAR_MAGIC_AT, TAR_MAGIC_AT + 5) === 'ustar'
-  } finally {
-    await file.close()
-  }
+  await using file = await open(path)
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(512), 0, 512, 0)
+  const hex = buffer.subarray(0, bytesRead).toString('hex')
+  return MAGIC.some((m) => hex.startsWith(m)) || buffer.toString('latin1', TAR_MAGIC_AT, TAR_MAGIC_AT + 5) === 'ustar'
 }
 
 /** Unpacks an archive for ADD. Returns false if the file is none and must be copied. */

@@ -42,7 +42,7 @@ export async function importHostPaths(modules: Modules, attempt: Attempt): Promi
       }
     }
     check()
-    const timer = clock.every(POLL_MS, check)
+    using _timer = clock.every(POLL_MS, check)
     const own = { ...attempt, signal: AbortSignal.any([attempt.signal, abort.signal]) }
     try {
       await stopUsers(modules, own)
@@ -57,8 +57,6 @@ export async function importHostPaths(modules: Modules, attempt: Attempt): Promi
         'notImported',
         `failed to import ${path} from ${hostname}: ${message}\nNo service was changed, and the path is as it was.`,
       )
-    } finally {
-      timer.cancel()
     }
   }
 }

@@ -28,7 +28,7 @@ export async function askNode<T>({ clock, connectToNode }: NodeModules, asked: N
   const { nodeId, path, body, timeoutMs, onLine } = asked
   const timeout = new AbortController()
   const silent = (): Error => unavailable('nodeSilent', 'the node did not answer')
-  const timer = timeoutMs === undefined ? null : clock.after(timeoutMs, () => timeout.abort(silent()))
+  using _timer = timeoutMs === undefined ? null : clock.after(timeoutMs, () => timeout.abort(silent()))
   const signal = asked.signal ? AbortSignal.any([asked.signal, timeout.signal]) : timeout.signal
   try {
     let last: Record<string, unknown> | undefined
@@ -41,8 +41,6 @@ export async function askNode<T>({ clock, connectToNode }: NodeModules, asked: N
     return last as T
   } catch (error) {
     throw signal.aborted ? signal.reason : error
-  } finally {
-    timer?.cancel()
   }
 }
 

@@ -2,6 +2,7 @@ import { createServer } from 'node:http'
 import { duplexPair } from 'node:stream'
 import test from 'ava'
 import { Service, Task, TaskState, TaskStatus } from '#proto'
+import { timerOf } from '../../../../src/common/clock.js'
 import { checkDomains } from '../../../../src/manager/deploys/rehearsals/domain-checks.js'
 import { named, spec } from '../../control/lab.js'
 
@@ -13,7 +14,7 @@ function check(failure: string | null) {
   const sleep = async (): Promise<void> => {
     nowMs += 30_000
   }
-  const clock = { monotonic: () => nowMs, sleep, after: () => ({ cancel() {} }) }
+  const clock = { monotonic: () => nowMs, sleep, after: () => timerOf(() => {}) }
   const running = TaskState.TASK_RUNNING
   const task = Task.create({ id: 't', slot: 1, desiredState: running, status: TaskStatus.create({ state: running }) })
   const view = { byName: () => Service.create({ spec: SPEC }), tasksOfService: () => [task], get: () => task }

@@ -226,6 +226,7 @@ function functionsOn(files: FileSystem, open: Map<number, OpenFile>, hooks: File
       const readSync = (): unknown => entries.shift() ?? null
       return {
         ...{ path, readSync, read: async () => readSync(), closeSync() {}, close: async () => {} },
+        async [Symbol.asyncDispose]() {},
         async *[Symbol.asyncIterator]() {
           yield* entries.splice(0)
         },
@@ -301,6 +302,7 @@ export function replaceFs(replace: Replace, files: FileSystem, hooks: FileHooks)
       (name: string) =>
       (...args: unknown[]) =>
         runLater(name, [fd, ...args])
+    const close = async (): Promise<void> => void open.delete(fd)
     const names = ['readFile', 'writeFile', 'appendFile', 'stat', 'truncate', 'chmod', 'chown', 'utimes']
     return {
       ...Object.fromEntries(names.map((name) => [name, call(name)])),
@@ -310,7 +312,8 @@ export function replaceFs(replace: Replace, files: FileSystem, hooks: FileHooks)
         bytesWritten: await call('write')(buffer, ...rest),
         buffer,
       }),
-      close: async () => void open.delete(fd),
+      close,
+      [Symbol.asyncDispose]: close,
       createReadStream: (options: object) => fs.createReadStream('', { ...options, fd }),
       createWriteStream: (options: object) => fs.createWriteStream('', { ...options, fd }),
     }

@@ -1,4 +1,4 @@
-import { type Clock, Emitter, type Timer } from '../../../../src/common/index.js'
+import { type Clock, Emitter, type Timer, timerOf } from '../../../../src/common/index.js'
 import { LocalClock, type Owner, type VirtualTime } from '../../virtual-time.js'
 
 /** The true time at the start of each run: a Monday. */
@@ -45,7 +45,7 @@ export class Process implements Owner, Clock {
   after(ms: number, fn: () => void): Timer {
     const event = this.time.schedule(this, ms >= 1 && ms < 2 ** 31 ? Math.ceil(ms) : 1, fn)
     if (!this.isAlive) event.cancel()
-    return { cancel: () => event.cancel() }
+    return timerOf(() => event.cancel())
   }
 
   every(ms: number, fn: () => void): Timer {
@@ -54,7 +54,7 @@ export class Process implements Owner, Clock {
       fn()
     }
     let timer = this.after(ms, again)
-    return { cancel: () => timer.cancel() }
+    return timerOf(() => timer.cancel())
   }
 
   sleep(ms: number, signal?: AbortSignal): Promise<void> {
