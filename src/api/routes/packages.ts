@@ -1,5 +1,4 @@
 import type { FastifyInstance } from 'fastify'
-import { withAnySignal } from '../../common/abort.js'
 import type { PackageJson } from '../../common/api/package.js'
 import { invalid, notFound, ShoalError, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
@@ -36,8 +35,8 @@ export function registerPackages(app: FastifyInstance, m: ApiModules): void {
       .find((candidate) => candidate.nodeId === nodeId)
     if (!node) throw notFound('nodeNotFound', `node "${printable(nodeId, 64)}" not found: give the full ID of a node`)
     const uploaded = await m.packageUploads.inspect(request.params.digest)
-    const signals = [clientGone(request), AbortSignal.timeout(COPY_TIMEOUT_MS)]
-    await withAnySignal(signals, (signal) => copyWithRetry(m, uploaded, nodeId, signal)).catch((cause: unknown) => {
+    const signal = AbortSignal.any([clientGone(request), AbortSignal.timeout(COPY_TIMEOUT_MS)])
+    await copyWithRetry(m, uploaded, nodeId, signal).catch((cause: unknown) => {
       const reason = printable(ShoalError.from(cause).message, 600)
       throw unavailable('copyFailed', `failed to copy the package to node ${node.hostname}: ${reason}`, {}, { cause })
     })

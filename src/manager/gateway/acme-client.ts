@@ -199,16 +199,15 @@ export class AcmeClient {
 
   async #exchange(method: 'GET' | 'HEAD' | 'POST', url: string, body: string | undefined) {
     const { clock, agent, signal } = this.modules
-    const abort = new AbortController()
-    const onStop = (): void => abort.abort(signal.reason)
-    const timer = clock.after(ACME_REQUEST_MS, () =>
-      abort.abort(new Error(`no response in ${ACME_REQUEST_MS / 1000} s`)),
+    const timeout = new AbortController()
+    using _timer = clock.after(ACME_REQUEST_MS, () =>
+      timeout.abort(new Error(`no response in ${ACME_REQUEST_MS / 1000} s`)),
     )
-    signal.addEventListener('abort', onStop)
+    const both = AbortSignal.any([signal, timeout.signal])
     try {
       signal.throwIfAborted()
       const headers = { 'user-agent': 'shoal', ...(body ? { 'content-type': 'application/jose+json' } : {}) }
-      const response = await request(url, { method, headers, body, dispatcher: agent, signal: abort.signal })
+      const response = await request(url, { method, headers, body, dispatcher: agent, signal: both })
       const chunks: Buffer[] = []
       let bytes = 0
       for await (const chunk of response.body as AsyncIterable<Buffer>) {
@@ -219,9 +218,6 @@ export class AcmeClient {
       return { status: response.statusCode, headers: response.headers, text: Buffer.concat(chunks).toString() }
     } catch (caught) {
       throw new AcmeError('unavailable', printable(`cannot reach the CA at ${url}: ${connectionFailure(caught)}`, 500))
-    } finally {
-      timer.cancel()
-      signal.removeEventListener('abort', onStop)
     }
   }
 }

@@ -138,20 +138,18 @@ export class KeptLogs {
     await this.#starts.run(() => this.#waitForClusterRate())
     for (let attempt = 0; attempt < LOG_ATTEMPTS && !stopped.aborted; attempt++) {
       const request = new AbortController()
-      const abort = (): void => request.abort()
-      const timer = clock.after(LOG_TIMEOUT_MS, abort)
-      stopped.addEventListener('abort', abort)
+      const timer = clock.after(LOG_TIMEOUT_MS, () => request.abort())
+      const signal = AbortSignal.any([stopped, request.signal])
       try {
         const lines: LogLine[] = []
-        for await (const response of tailOf(task, SEARCHED_LINES, request.signal))
+        for await (const response of tailOf(task, SEARCHED_LINES, signal))
           if (lines.push(...response.lines.slice(-SEARCHED_LINES).map(sanitized)) >= SEARCHED_LINES) break
-        if (!request.signal.aborted) return bounded(lines, task)
+        if (!signal.aborted) return bounded(lines, task)
       } catch (e) {
         logger.debug('failed to read the log of a failed task', { taskId: task.id, error: ShoalError.from(e).message })
       } finally {
         timer.cancel()
-        stopped.removeEventListener('abort', abort)
-        abort()
+        request.abort()
       }
       await clock.sleep(LOG_RETRY_MS, stopped).catch(() => {}) // the manager stops
     }

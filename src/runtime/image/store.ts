@@ -11,7 +11,6 @@ import {
   notFound,
   parseJson,
   ShoalError,
-  withAnySignal,
 } from '../../common/index.js'
 import { BlobStore } from '../content/blob-store.js'
 import { type Change, ImageDatabase, type ImageRecord, type ReferenceRecord } from '../content/database.js'
@@ -141,14 +140,11 @@ export class ImageStore {
   }
 
   /** Runs `work` with a signal that aborts with the caller's or when the service stops. */
-  withStopSignal<T>(signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const sources = signal ? [signal, this.#stopping.signal] : [this.#stopping.signal]
+  async withStopSignal<T>(signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const both = AbortSignal.any(signal ? [signal, this.#stopping.signal] : [this.#stopping.signal])
     // Each request adds a listener, and there are several for every layer, so Node's warning about that is turned off.
-    setMaxListeners(0, ...sources)
-    return withAnySignal(sources, (both) => {
-      setMaxListeners(0, both)
-      return work(both)
-    })
+    setMaxListeners(0, both)
+    return work(both)
   }
 
   exclusive<T>(fn: () => Promise<T>): Promise<T> {

@@ -1,6 +1,6 @@
 import { access, realpath, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Clock, conflict, KeyedMutex, newObjectId, notFound, withAnySignal } from '../../common/index.js'
+import { type Clock, conflict, KeyedMutex, newObjectId, notFound } from '../../common/index.js'
 import { volumeLoopDevices } from '../../common/mount-table.js'
 import { shortPointId } from '../../common/rules/restore-points.js'
 import type { VolumeRecord } from '../contract.js'
@@ -133,7 +133,7 @@ export class LocalVolumePoints implements VolumePoints {
     }
     const done = operations
       .run({ copy: name }, (cancelled) =>
-        this.#emptyingLocks.run(name, () => withAnySignal([cancelled, abort.signal], empty)),
+        this.#emptyingLocks.run(name, () => empty(AbortSignal.any([cancelled, abort.signal]))),
       )
       // The next change of the volume's points deletes the snapshots that are left.
       .catch(() => {})
@@ -170,7 +170,7 @@ export class LocalVolumePoints implements VolumePoints {
       })
       try {
         const root = await memberDirectory(this.#of(name).dataOf(id), member)
-        return await withAnySignal([signal, reader.abort.signal], (any) => read(root, any))
+        return await read(root, AbortSignal.any([signal, reader.abort.signal]))
       } finally {
         this.#readers.delete(reader)
       }

@@ -3,7 +3,7 @@ import { type IncomingMessage, request } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { FrameStream, type FrameStreamOptions } from '../../common/frame-stream.js'
 import { joinHostPort } from '../../common/host-port.js'
-import { ShoalError, unavailable, unlessAborted, withAnySignal } from '../../common/index.js'
+import { ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import { dialPeer, type SwarmContext } from '../images/index.js'
 
 export const MOVE_PROTOCOL = 'shoal-volume/1'
@@ -43,7 +43,7 @@ export async function connectToPeer(
   const dialing = dialPeer(remote, { ...remote, unreachable })
   const upgrading = dialing.then((connection) => upgrade(connection, remote))
   try {
-    return await withAnySignal([remote.signal, timeout.signal], (any) => unlessAborted(upgrading, any))
+    return await unlessAborted(upgrading, AbortSignal.any([remote.signal, timeout.signal]))
   } catch (caught) {
     dialing.then((connection) => connection.destroy()).catch(() => {})
     throw unavailable('connectionLost', `cannot connect to ${remote.peer}: ${ShoalError.from(caught).message}`)

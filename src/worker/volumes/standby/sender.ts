@@ -8,7 +8,6 @@ import {
   unavailable,
   VOLUME_NEARLY_FULL_PERCENT,
   volumeUsedPercent,
-  withAnySignal,
 } from '../../../common/index.js'
 import type { Logger } from '../../../common/log.js'
 import type { VolumeCopies } from '../../../runtime/index.js'
@@ -40,9 +39,7 @@ export class SnapshotSender {
     this.#calls.get(name)?.abort.abort(unavailable('superseded', 'the standby has sent another request'))
     this.#calls.set(name, own)
     try {
-      await withAnySignal([signal, own.abort.signal], (any) =>
-        this.#locks.run(name, () => this.#send(volume, call, any)),
-      )
+      await this.#locks.run(name, () => this.#send(volume, call, AbortSignal.any([signal, own.abort.signal])))
     } catch (caught) {
       throw own.abort.signal.reason ?? caught
     } finally {
