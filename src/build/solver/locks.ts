@@ -7,10 +7,7 @@ export async function withLock<T>(
   signal: AbortSignal,
   fn: () => Promise<T>,
 ): Promise<T> {
-  let begin = (): void => {}
-  const begun = new Promise<void>((resolve) => {
-    begin = resolve
-  })
+  const { promise: begun, resolve: begin } = Promise.withResolvers<void>()
   const done = locks.run(key, async () => {
     signal.throwIfAborted()
     begin()

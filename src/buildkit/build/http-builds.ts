@@ -9,19 +9,8 @@ import type { Builds } from './builds.js'
 
 /** Passes a tar from the request that brings it to the build that takes it. Either may come first. */
 class PendingUpload {
-  readonly body: Promise<Readable>
-  readonly taken: Promise<void>
-  give: (body: Readable) => void = () => {}
-  finish: () => void = () => {}
-
-  constructor() {
-    this.body = new Promise((resolve) => {
-      this.give = resolve
-    })
-    this.taken = new Promise((resolve) => {
-      this.finish = resolve
-    })
-  }
+  readonly body = Promise.withResolvers<Readable>()
+  readonly taken = Promise.withResolvers<void>()
 }
 
 /** Builds for clients that speak no gRPC to the engine (`POST /build?version=2`). */
@@ -45,7 +34,7 @@ export class HttpBuilds {
       hasInlineCache: request.hasInlineCache,
       entitlements: ['network.host'],
       inputs: {},
-      body: request.body ? Promise.resolve(request.body) : (handover?.body ?? null),
+      body: request.body ? Promise.resolve(request.body) : (handover?.body.promise ?? null),
     }
     const streaming = this.builds.progressOf(wanted.ref).read((part) => onStatus(StatusResponse.encode(part)), signal)
     let stop = (): void => {}
@@ -63,7 +52,7 @@ export class HttpBuilds {
       signal.removeEventListener('abort', stop)
       this.#running.delete(id)
       this.#uploads.delete(id)
-      handover?.finish()
+      handover?.taken.resolve()
       // Many clients read the response only when they have sent the whole body.
       request.body?.resume()
       await streaming
@@ -72,9 +61,9 @@ export class HttpBuilds {
 
   async upload(id: string, body: Readable, signal: AbortSignal): Promise<void> {
     const handover = this.#pendingUpload(id)
-    handover.give(body)
+    handover.body.resolve(body)
     try {
-      await unlessAborted(handover.taken, signal)
+      await unlessAborted(handover.taken.promise, signal)
     } finally {
       this.#uploads.delete(id)
     }

@@ -17,10 +17,7 @@ export class KeyedWaiters {
   async wait<T>(name: string, lookup: () => T, signal?: AbortSignal): Promise<T> {
     const waiting = this.#waiting.get(name) ?? new Set()
     this.#waiting.set(name, waiting)
-    let wake = (): void => {}
-    const notified = new Promise<void>((resolve) => {
-      wake = resolve
-    })
+    const { promise: notified, resolve: wake } = Promise.withResolvers<void>()
     waiting.add(wake)
     const timer = this.clock.after(TIMEOUT_MS, wake)
     try {

@@ -24,11 +24,7 @@ interface LinkedTarget {
 }
 
 const linked = (): LinkedTarget => {
-  let [plan, fail]: [LinkedTarget['plan'], LinkedTarget['fail']] = [() => {}, () => {}]
-  const planned = new Promise<Result>((resolve, reject) => {
-    plan = resolve
-    fail = reject
-  })
+  const { promise: planned, resolve: plan, reject: fail } = Promise.withResolvers<Result>()
   planned.catch(() => {}) // targets that build on it get the error
   return { planned, plan, fail, users: [] }
 }

@@ -51,10 +51,7 @@ export async function upAttached(
   let interrupts = 0
   let heading = ''
   let watching = null as Watching | null
-  let end = (_: Exit | null): void => {}
-  const ended = new Promise<Exit | null>((resolve) => {
-    end = resolve
-  })
+  const { promise: ended, resolve: end } = Promise.withResolvers<Exit | null>()
 
   const shown = (): Row[] => ownRows(states.table, policy).filter((row) => policy?.shown.has(serviceOf(row)))
   const beginOutput = (): void => {

@@ -129,10 +129,7 @@ async function withSignals(
   work: () => Promise<void>,
   handle: () => Promise<void>,
 ): Promise<void> {
-  let onSignal: (signal: NodeJS.Signals) => void = () => {}
-  const interrupted = new Promise<NodeJS.Signals>((resolve) => {
-    onSignal = resolve
-  })
+  const { promise: interrupted, resolve: onSignal } = Promise.withResolvers<NodeJS.Signals>()
   // The terminal or the reader of a pipe may end before this process gets its signal.
   process.stderr.on('error', () => {})
   // Further signals are ignored: shells and CI runners often send several.

@@ -24,10 +24,7 @@ export function createAttachment(options: {
   const keys = parseDetachKeys(options.detachKeys)
   let isClosed = false
   let isDetached = false
-  let resolveDetached!: (detached: boolean) => void
-  const detached = new Promise<boolean>((resolve) => {
-    resolveDetached = resolve
-  })
+  const { promise: detached, resolve: resolveDetached } = Promise.withResolvers<boolean>()
   let stopOutput!: () => void
   const stopped = new Promise<null>((resolve) => {
     stopOutput = () => resolve(null)

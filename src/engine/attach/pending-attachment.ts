@@ -3,28 +3,24 @@ import type { AttachedStreams, AttachRequest, LiveContainer } from '../../runtim
 
 /** A client that attached before the process runs. The start connects it, so that it misses no byte. */
 export class PendingAttachment {
+  readonly #streams = Promise.withResolvers<AttachedStreams | null>()
   /** Null if the process never came. */
-  readonly streams: Promise<AttachedStreams | null>
-  #settle!: (streams: AttachedStreams | null) => void
+  readonly streams = this.#streams.promise
   #isCancelled = false
 
-  constructor(private readonly request: AttachRequest) {
-    this.streams = new Promise((resolve) => {
-      this.#settle = resolve
-    })
-  }
+  constructor(private readonly request: AttachRequest) {}
 
   async connect(live: LiveContainer): Promise<void> {
     if (this.#isCancelled) return
     const streams = await attachUnlessExited(live, this.request)
     if (this.#isCancelled) streams?.close()
-    else this.#settle(streams)
+    else this.#streams.resolve(streams)
   }
 
   /** To be called when the client went away, or when there will be no process. */
   cancel(): void {
     this.#isCancelled = true
-    this.#settle(null)
+    this.#streams.resolve(null)
   }
 }
 

@@ -106,10 +106,7 @@ export class Lego implements DnsSolver {
       Promise.reject(cannotRun(program.path, caught, `mount a writable tmpfs at ${MEMORY_DIR}`)),
     )
     const removeFiles = (): Promise<void> => rm(dir, { recursive: true, force: true, maxRetries: 3 })
-    let onRecord = (): void => {}
-    const recorded = new Promise<void>((resolve) => {
-      onRecord = resolve
-    })
+    const { promise: recorded, resolve: onRecord } = Promise.withResolvers<void>()
     let server: LegoServer | undefined
     let log: FileHandle | undefined
     const run = async (): Promise<string> => {

@@ -45,7 +45,7 @@ export class ShimContainer implements LiveContainer {
   readonly shimGone: Promise<void>
   #startedAtMs: number
   #isPaused: boolean
-  #resolveExit!: (record: ExitRecord) => void
+  readonly #exit = Promise.withResolvers<ExitRecord>()
   #hasExited = false
   /** Pending while the container is frozen; execs wait for it. */
   #thawed: Promise<void> = Promise.resolve()
@@ -71,9 +71,7 @@ export class ShimContainer implements LiveContainer {
     this.#startedAtMs = identity.startedAtMs
     this.#isPaused = identity.isPaused
     if (this.#isPaused) this.#holdExecs()
-    this.exited = new Promise((resolve) => {
-      this.#resolveExit = resolve
-    })
+    this.exited = this.#exit.promise
     this.shimGone = this.#waitForShim()
     this.#listen(connection)
   }
@@ -327,7 +325,7 @@ export class ShimContainer implements LiveContainer {
     this.#thaw()
     this.#endExecs()
     this.#ended.emit()
-    this.#resolveExit(record)
+    this.#exit.resolve(record)
     this.connection.close()
   }
 

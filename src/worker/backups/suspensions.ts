@@ -25,13 +25,7 @@ export interface StoppedContainers {
   isStopped(containerId: string): boolean
 }
 
-/** A promise with its resolver. */
-class Latch {
-  open: () => void = () => {}
-  readonly opened = new Promise<void>((resolve) => {
-    this.open = resolve
-  })
-}
+type Latch = PromiseWithResolvers<void>
 
 /**
  * Pauses or stops containers for a backup, and makes sure that they continue. Each has a file `<id>.paused` or
@@ -54,7 +48,7 @@ export class Suspensions implements StoppedContainers {
       const [id = '', state] = file.split('.')
       if (!known.has(id)) await rm(join(this.dir, file), { force: true })
       else if (state === 'paused') await this.unpause(id)
-      else this.#register(id).open()
+      else this.#register(id).resolve()
     }
   }
 
@@ -102,16 +96,16 @@ export class Suspensions implements StoppedContainers {
   async start(id: string): Promise<void> {
     const entry = this.#stopped.get(id)
     if (!entry) return
-    entry.released.open()
+    entry.released.resolve()
     const timeout = this.modules.clock.after(RESTART_TIMEOUT_MS, entry.restarted.open)
-    await entry.restarted.opened
+    await entry.restarted.promise
     timeout.cancel()
   }
 
   async restart(id: string, start: () => Promise<void>, signal: AbortSignal): Promise<boolean> {
     const entry = this.#stopped.get(id)
     if (!entry) return false
-    await unlessAborted(entry.released.opened, signal)
+    await unlessAborted(entry.released.promise, signal)
     if (this.#stopped.get(id) !== entry) return false
     try {
       await start()
@@ -128,14 +122,14 @@ export class Suspensions implements StoppedContainers {
     try {
       await rm(join(this.dir, `${id}.stopped`), { force: true })
     } finally {
-      entry.released.open()
-      entry.restarted.open()
+      entry.released.resolve()
+      entry.restarted.resolve()
     }
   }
 
   #register(id: string): Latch {
-    const released = new Latch()
-    this.#stopped.set(id, { released, restarted: new Latch() })
+    const released = Promise.withResolvers<void>()
+    this.#stopped.set(id, { released, restarted: Promise.withResolvers<void>() })
     return released
   }
 
