@@ -55,17 +55,10 @@ const report = (what, ms, count = taskCount) => {
   const from = performance.now()
   const counts = new ServiceCounts()
   const nodes = Array.from({ length: nodeCount }, (_, i) => new NodeInfo(makeNode(i), counts))
-  const groups = Map.groupBy
-    ? Map.groupBy(
-        Array.from({ length: taskCount }, (_, i) => makeTask(i)),
-        (t) => t.serviceId,
-      )
-    : Array.from({ length: taskCount }, (_, i) => makeTask(i)).reduce((m, t) => {
-        const list = m.get(t.serviceId)
-        if (list) list.push(t)
-        else m.set(t.serviceId, [t])
-        return m
-      }, new Map())
+  const groups = Map.groupBy(
+    Array.from({ length: taskCount }, (_, i) => makeTask(i)),
+    (t) => t.serviceId,
+  )
   for (const tasks of groups.values()) {
     const { unplaced } = placeGroup({
       tasks,

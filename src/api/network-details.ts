@@ -43,8 +43,7 @@ export async function networkServices(m: ApiModules, networkId: string): Promise
   for (const { task } of tasks) {
     const attachment = task?.networks.find((a) => a.network?.id === networkId)
     if (!task || !attachment || task.status?.state !== TaskState.TASK_RUNNING) continue
-    if (!tasksOf.has(task.serviceId)) tasksOf.set(task.serviceId, [])
-    tasksOf.get(task.serviceId)!.push({
+    tasksOf.getOrInsert(task.serviceId, []).push({
       Name: taskName(task),
       EndpointIP: withoutPrefix(attachment.addresses[0]),
       Info: { 'Host IP': hostIps.get(task.nodeId) ?? '' },

@@ -39,9 +39,7 @@ export class SshClient {
   /** Returns the command's one client for a host. */
   static for(address: SshAddress, options: readonly string[] = []): SshClient {
     const key = JSON.stringify(sshArguments(address, options))
-    const client = SshClient.#clients.get(key) ?? new SshClient(address, options)
-    SshClient.#clients.set(key, client)
-    return client
+    return SshClient.#clients.getOrInsertComputed(key, () => new SshClient(address, options))
   }
 
   /**

@@ -22,8 +22,7 @@ export class KeyedMutex {
   readonly #held = new Map<string, { mutex: Mutex; users: number }>()
 
   async run<T>(key: string, fn: () => Promise<T>): Promise<T> {
-    const entry = this.#held.get(key) ?? { mutex: new Mutex(), users: 0 }
-    this.#held.set(key, entry)
+    const entry = this.#held.getOrInsertComputed(key, () => ({ mutex: new Mutex(), users: 0 }))
     entry.users++
     try {
       return await entry.mutex.run(fn)

@@ -86,8 +86,7 @@ export function configHash(
   imageIds: Readonly<Record<string, string | undefined>> = {},
 ): string {
   const format = formatOf(version)
-  const schema = schemas.get(format) ?? schemaOf(format)
-  schemas.set(format, schema)
+  const schema = schemas.getOrInsertComputed(format, () => schemaOf(format))
   const { replicas, ...deploy } = s.deploy ?? {}
   const volumes = s.volumes?.map((v) => {
     if (v.type === 'image' && format === '5.1.0') return { ...v, source: imageIds[v.source!] ?? v.source }

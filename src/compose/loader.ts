@@ -229,8 +229,7 @@ export class Loader {
    * are needed are extended.
    */
   #baseFile(path: string, scope: Scope, at: DocumentPath): BaseFile {
-    const cache = this.#baseFiles.get(scope.lookup) ?? new Map<string, BaseFile>()
-    this.#baseFiles.set(scope.lookup, cache)
+    const cache = this.#baseFiles.getOrInsertComputed(scope.lookup, () => new Map<string, BaseFile>())
     const known = cache.get(path)
     if (known) return known
     if (!this.files.read(path)) at.fail(`no such file: ${path}`)

@@ -51,10 +51,8 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
     const resolved = resolveReferences(s, containers)
     // Any version of docker compose may have created the container, and each calculates the hash in its own way.
     const hashes = new Map<string, string>()
-    const hashOf = (version: string): string => {
-      if (!hashes.has(version)) hashes.set(version, configHash(resolved!, version, existing.images))
-      return hashes.get(version)!
-    }
+    const hashOf = (version: string): string =>
+      hashes.getOrInsertComputed(version, () => configHash(resolved!, version, existing.images))
     const hasHash = (c: Container): boolean => {
       const text = c.Labels[LABEL.hash]
       return (

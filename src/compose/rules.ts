@@ -22,9 +22,7 @@ export function rules<T>(table: Readonly<Record<string, T>>): Rules<T> {
   for (const [pattern, rule] of Object.entries(table)) {
     let at = top
     for (const part of pattern.split('.')) {
-      const next = at.next.get(part) ?? { rule: undefined, next: new Map() }
-      at.next.set(part, next)
-      at = next
+      at = at.next.getOrInsertComputed(part, () => ({ rule: undefined, next: new Map() }))
     }
     at.rule = rule
   }

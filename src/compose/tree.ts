@@ -37,9 +37,7 @@ export const mapping = (from: Readonly<Record<string, Tree>> = {}): Mapping =>
 /** Records where a value was written. */
 export function setLocation(container: object, key: Key, place: SourceLocation | undefined): void {
   if (!place) return
-  const known = places.get(container)
-  if (known) known.set(String(key), place)
-  else places.set(container, new Map([[String(key), place]]))
+  places.getOrInsertComputed(container, () => new Map()).set(String(key), place)
 }
 
 /** The place where a value was written, if it is known. */

@@ -132,8 +132,7 @@ export class RoleManager {
    */
   #isDelayed({ nodeId, raftId }: Pick<RaftMember, 'nodeId' | 'raftId'>): boolean {
     const { store, raft, clock, isConnected, hasUnreplicatedData } = this.modules
-    const sinceMs = this.#waitingSinceMs.get(nodeId) ?? clock.monotonic()
-    this.#waitingSinceMs.set(nodeId, sinceMs)
+    const sinceMs = this.#waitingSinceMs.getOrInsertComputed(nodeId, () => clock.monotonic())
     if (clock.monotonic() - sinceMs >= DELAY_MAX_MS) return false
     if (raftId === raft.status().raftId) return hasUnreplicatedData()
     if (this.#inherited.has(nodeId) && hasUnreplicatedData()) return true

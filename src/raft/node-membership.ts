@@ -115,8 +115,7 @@ export class LearnerTracker {
     for (const id of status.config.learners) {
       const p = status.progress.get(id)
       if (p === undefined) continue
-      const w = this.#watched.get(id) ?? { match: p.match, movedAt: nowMs, caughtUp: 0 }
-      this.#watched.set(id, w)
+      const w = this.#watched.getOrInsertComputed(id, () => ({ match: p.match, movedAt: nowMs, caughtUp: 0 }))
       const close = p.state === 'replicate' && p.match > 0 && status.hardState.commit - p.match < PROMOTE_LAG_MAX
       if (p.match > w.match || (close && p.recentActive)) {
         w.match = p.match

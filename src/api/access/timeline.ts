@@ -10,8 +10,7 @@ export function timelineEntryFilter(scope: Scope): (entry: TimelineEntry) => boo
   const known = new Map<string, boolean>()
   const seesProblem = (Kind: string, Type: string, Name: string): boolean => {
     const key = `${Kind}/${Type}/${Name}`
-    if (!known.has(key)) known.set(key, problems([{ Kind, Subject: { Type, Name } }], scope).length > 0)
-    return known.get(key)!
+    return known.getOrInsertComputed(key, () => problems([{ Kind, Subject: { Type, Name } }], scope).length > 0)
   }
   return ({ kind, subjectType, subjectName, stack, serviceId, problem }) => {
     if (kind === 'node' || kind === 'election') return true

@@ -160,8 +160,7 @@ function withNewerFields<T extends object>(body: T, storedBody: object, all: Fie
 
   function mergedList(given: readonly Json[], stored: readonly Json[], { keyOf, fields }: Field): Json[] {
     const textOf = (element: Json): string => JSON.stringify(keyOf!(element, version))
-    const unmatched = new Map<string, Json[]>()
-    for (const element of stored) unmatched.set(textOf(element), [...(unmatched.get(textOf(element)) ?? []), element])
+    const unmatched = Map.groupBy(stored, textOf)
     return given.map((element) => {
       const old = element && unmatched.get(textOf(element))?.shift()
       return old ? merged(element, old, fields!, element) : element

@@ -39,11 +39,7 @@ export class BaseImages {
 
   get(reference: string, platform: ImagePlatform | null = this.request.platform): Promise<Image> {
     const key = JSON.stringify([reference, platform])
-    const known = this.#known.get(key)
-    if (known) return known
-    const found = this.#find(reference, platform)
-    this.#known.set(key, found)
-    return found
+    return this.#known.getOrInsertComputed(key, () => this.#find(reference, platform))
   }
 
   async #find(reference: string, platform: ImagePlatform | null): Promise<Image> {

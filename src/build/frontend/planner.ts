@@ -76,9 +76,7 @@ export class Planner {
   }
 
   #stateOf(node: StageNode): StageState {
-    const state = this.#states.get(node) ?? this.#begin(node)
-    this.#states.set(node, state)
-    return state
+    return this.#states.getOrInsertComputed(node, () => this.#begin(node))
   }
 
   #begin(node: StageNode): StageState {

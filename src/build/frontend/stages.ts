@@ -120,12 +120,10 @@ export class StageGraph {
       throw refuse(
         'variable expansion is not supported for --from, define a new stage with FROM using ARG from global scope as a workaround',
       )
-    const other = this.#others.get(name) ?? {
+    return this.#others.getOrInsertComputed(name, () => ({
       ...{ stage: null, index: -1, label: '', range, image: name, context: null, platform: null, base: null },
       ...{ steps: [], hasTriggers: false },
-    }
-    this.#others.set(name, other)
-    return other
+    }))
   }
 
   /** @throws invalid `noTarget` */

@@ -34,9 +34,7 @@ export class DefinitionKeys {
 
   /** The definition of a step. Rejects if something that the step reads does not exist. */
   get(index: StepIndex): Promise<string> {
-    const known = this.#keys.get(index) ?? this.#compute(index)
-    this.#keys.set(index, known)
-    return known
+    return this.#keys.getOrInsertComputed(index, () => this.#compute(index))
   }
 
   /**

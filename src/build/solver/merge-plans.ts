@@ -17,8 +17,7 @@ export function mergePlans(plans: readonly Plan[]): { readonly plan: Plan; reado
     for (const old of plan.steps) {
       const step = withTrees(old, place)
       const key = digestOfJson({ ...step, name: '' })
-      const at = known.get(key) ?? steps.push(step) - 1
-      known.set(key, at)
+      const at = known.getOrInsertComputed(key, () => steps.push(step) - 1)
       places.push(at)
     }
     return place(plan.target)

@@ -51,7 +51,7 @@ export function planPrune(
   const fits = cacheFilter(options.filters)
   const byId = new Map(records.map((r) => [r.id, r]))
   const children = new Map<string, CacheRecord[]>()
-  for (const r of records) for (const p of r.parents) children.set(p, [...(children.get(p) ?? []), r])
+  for (const r of records) for (const p of r.parents) children.getOrInsert(p, []).push(r)
   // Using a record also counts as a use of those that it depends on.
   const used = new Map<string, number>()
   const depth = new Map<string, number>()

@@ -95,9 +95,7 @@ export class Builds {
 
   /** The progress of a build that is there or is still to come. */
   progressOf(ref: string): Progress {
-    const progress = this.#progress.get(ref) ?? new Progress(this.clock)
-    this.#progress.set(ref, progress)
-    return progress
+    return this.#progress.getOrInsertComputed(ref, () => new Progress(this.clock))
   }
 
   /** Drops the progress of a build that never started, when its reader has disconnected. */

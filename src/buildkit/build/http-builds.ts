@@ -74,9 +74,7 @@ export class HttpBuilds {
   }
 
   #pendingUpload(id: string): PendingUpload {
-    const handover = this.#uploads.get(id) ?? new PendingUpload()
-    this.#uploads.set(id, handover)
-    return handover
+    return this.#uploads.getOrInsertComputed(id, () => new PendingUpload())
   }
 }
 

@@ -84,9 +84,7 @@ export class BuildSources implements FrontendSources {
 
   image(reference: string, platform: ImagePlatform): Promise<ResolvedImage> {
     const key = `${reference} ${platform.os}/${platform.architecture}/${platform.variant ?? ''}`
-    const image = this.#images.get(key) ?? this.#resolve(reference, platform)
-    this.#images.set(key, image)
-    return image
+    return this.#images.getOrInsertComputed(key, () => this.#resolve(reference, platform))
   }
 
   layout(place: string, platform: ImagePlatform): Promise<ResolvedImage> {

@@ -19,8 +19,7 @@ export class Uploads {
   ) {}
 
   read(id: string): Readable {
-    const file = this.#files.get(id) ?? this.#fetch(id)
-    this.#files.set(id, file)
+    const file = this.#files.getOrInsertComputed(id, () => this.#fetch(id))
     return Readable.from(
       (async function* () {
         yield* createReadStream(await file)

@@ -15,8 +15,7 @@ export class KeyedWaiters {
 
   /** Waits until `notify` is called for the name or `TIMEOUT_MS` have passed, and returns the result of `lookup`. */
   async wait<T>(name: string, lookup: () => T, signal?: AbortSignal): Promise<T> {
-    const waiting = this.#waiting.get(name) ?? new Set()
-    this.#waiting.set(name, waiting)
+    const waiting = this.#waiting.getOrInsertComputed(name, () => new Set())
     const { promise: notified, resolve: wake } = Promise.withResolvers<void>()
     waiting.add(wake)
     const timer = this.clock.after(TIMEOUT_MS, wake)

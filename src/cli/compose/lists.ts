@@ -161,9 +161,7 @@ function registerProjects(parent: Command, cli: Cli): void {
         }),
         deployedProjects(api),
       ])
-      const projects = new Map<string, Container[]>()
-      for (const c of all)
-        projects.set(c.Labels[LABEL.project]!, [...(projects.get(c.Labels[LABEL.project]!) ?? []), c])
+      const projects = Map.groupBy(all, (c) => c.Labels[LABEL.project]!)
       // An interrupted `down` may have left a project with networks only, as it removes them last.
       const left = f.all ? await networksOf(cli, [...projects.keys()]) : new Map<string, number>()
       const names = filters(f.filter)?.name

@@ -26,7 +26,7 @@ export function changedImageLines({ services }: StackPlan, built: ReadonlyMap<st
     if (name !== oldName || !digest || !oldDigest || digest === oldDigest) continue
     if (built.has(spec.Labels[STACK.image] ?? '')) continue
     const line = `Image ${name}: changes from ${shortDigest(oldDigest)} to ${shortDigest(digest)}`
-    users.set(line, [...(users.get(line) ?? []), spec.Name])
+    users.getOrInsert(line, []).push(spec.Name)
   }
   return [...users].map(([line, names]) => `${line} in ${nameList(names)}`)
 }

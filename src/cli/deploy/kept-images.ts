@@ -110,7 +110,7 @@ export async function keepImages(
       const hasMoved = !isKeptBySetting && digest && found && !found.isCached && found.digest !== digest
       if (hasMoved && !(await isSameImage(run, { stack, image, source: { reference }, compared }))) {
         const line = `Image ${image}: --pull would deploy ${shortDigest(found.digest)}, and ${shortDigest(digest)} stays`
-        outdated.set(line, [...(outdated.get(line) ?? []), swarmServiceName(p, key)])
+        outdated.getOrInsert(line, []).push(swarmServiceName(p, key))
       }
       if (source) keep()
       else if (digest && !image.includes('@')) restored.set(image, digest)
@@ -149,12 +149,10 @@ function isSameImage(
   const { stack, image, compared } = input
   const query = { reference: images.pinnedName(image), sameAs: input.source.reference }
   if (query.reference === query.sameAs || !query.sameAs.includes('@')) return Promise.resolve(false)
-  const isSame =
-    compared.get(query.sameAs) ??
+  return compared.getOrInsertComputed(query.sameAs, () =>
     api
       .get<{ IsSame?: boolean }>(`${stackPath(stack)}/image`, query, images.sendsLogin ? registryAuthHeader(image) : {})
       .then(({ IsSame }) => IsSame ?? false)
-      .catch(ifRefused(false))
-  compared.set(query.sameAs, isSame)
-  return isSame
+      .catch(ifRefused(false)),
+  )
 }

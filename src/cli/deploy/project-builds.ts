@@ -100,10 +100,9 @@ export class ProjectBuilds {
     const local = pulls ? null : await findImage(api, name)
     const pulled = local?.RepoDigests?.filter((reference) => reference.startsWith(`${splitTag(name).repository}@`))
     if (pulled?.length) return pulled.sort()[0]!.split('@')[1]!
-    const digest =
-      this.#bases.get(name) ?? imageDigest(api, name, registryAuthHeader(name)).then((found) => found.digest)
-    this.#bases.set(name, digest)
-    return digest
+    return this.#bases.getOrInsertComputed(name, () =>
+      imageDigest(api, name, registryAuthHeader(name)).then((found) => found.digest),
+    )
   }
 
   /** Whether the manager has another build of the name from after the last deploy, as by `compose build --no-cache`. */

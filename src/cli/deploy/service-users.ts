@@ -31,8 +31,5 @@ export function serviceUsers(
       return null
     }
   }
-  return (name) => {
-    if (!known.has(name)) known.set(name, fetchUser(name))
-    return known.get(name)!
-  }
+  return (name) => known.getOrInsertComputed(name, () => fetchUser(name))
 }

@@ -61,8 +61,7 @@ export async function withHosts(
       local,
       host(node) {
         for (const name of [node.hostname, node.id]) unusedHosts.delete(name)
-        if (!hosts.has(node.id)) hosts.set(node.id, node.isLocal ? local : remote(node))
-        return hosts.get(node.id)!
+        return hosts.getOrInsertComputed(node.id, () => (node.isLocal ? local : remote(node)))
       },
       progress: library.progressFile(join(library.STATE_DIRECTORY, 'progress.json')),
       readSecrets: (dockerRoot, key) => library.readSecrets(join(dockerRoot, 'swarm'), key, clock),

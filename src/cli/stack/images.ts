@@ -96,11 +96,9 @@ export class ImageResolver {
   }
 
   #lookUpPlatforms(image: string): Promise<PlatformJson[]> {
-    const lookup =
-      this.#imagePlatforms.get(image) ??
-      imagePlatforms(this.api, plain(image), this.sendsLogin ? registryAuthHeader(image) : {})
-    this.#imagePlatforms.set(image, lookup)
-    return lookup
+    return this.#imagePlatforms.getOrInsertComputed(image, () =>
+      imagePlatforms(this.api, plain(image), this.sendsLogin ? registryAuthHeader(image) : {}),
+    )
   }
 
   /** Returns the platforms on which both a service's image and its init containers run. */

@@ -105,10 +105,8 @@ export async function followDeployment(
     }
     shownPhase = `${ID} ${isRollback}`
     const style = { stack, isRollback, showsWrites: id !== 'current', showsTasks: !detach || isRollback }
-    for (const step of Services) {
-      if (!rows.has(step.Name)) rows.set(step.Name, new ServiceRow(progress, style))
-      rows.get(step.Name)!.show(step, nowMs)
-    }
+    for (const step of Services)
+      rows.getOrInsertComputed(step.Name, () => new ServiceRow(progress, style)).show(step, nowMs)
     onRead?.(deployment)
     if (State === 'succeeded') for (const line of pathLines(deployment)) progress.warn(line)
     if (State === 'succeeded' || (detach && isDue && !isRollback && Services.every(isWritten)))

@@ -44,7 +44,7 @@ export function checklistText({ Checks, Notes }: ChecklistJson): string {
 /** Findings that have the same remedy share it. */
 function checkLines({ Title, Result, Findings }: CheckJson): string[] {
   const causes = new Map<string, string[]>()
-  for (const { Cause, Remedy } of Findings) causes.set(Remedy, [...(causes.get(Remedy) ?? []), INDENT + Cause])
+  for (const { Cause, Remedy } of Findings) causes.getOrInsert(Remedy, []).push(INDENT + Cause)
   return [
     RESULT_TEXTS[Result].padEnd(INDENT.length - 2) + Title,
     ...[...causes].flatMap(([remedy, lines]) => [...lines, `${INDENT}  remedy: ${remedy}`]),

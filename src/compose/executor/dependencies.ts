@@ -38,8 +38,7 @@ export function dependencyWaiter({
     const wait = async ([dependency, { condition = '', required }]: (typeof all)[number]): Promise<void> => {
       if (condition === 'service_started' || !(dependency in project.services)) return
       const key = `${dependency} ${condition}`
-      const waiting = known.get(key) ?? waitForCondition(dependency, condition as Condition)
-      known.set(key, waiting)
+      const waiting = known.getOrInsertComputed(key, () => waitForCondition(dependency, condition as Condition))
       try {
         await waiting
       } catch (e) {

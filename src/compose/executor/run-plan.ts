@@ -73,10 +73,8 @@ export async function runPlan(run: Run, plan: Plan): Promise<Map<string, string>
     containers: (service) => [...ids].filter(([name]) => services.get(name) === service),
   })
   const stops = new Map<string, Promise<void>>()
-  const stopOnce = (container: Container): Promise<void> => {
-    if (!stops.has(container.Id)) stops.set(container.Id, stop(run.api, container, run.timeout))
-    return stops.get(container.Id)!
-  }
+  const stopOnce = (container: Container): Promise<void> =>
+    stops.getOrInsertComputed(container.Id, () => stop(run.api, container, run.timeout))
   for (const step of plan.steps) {
     const work = async (): Promise<void> => {
       const before = await Promise.allSettled(step.after.map((id) => done.get(id)))

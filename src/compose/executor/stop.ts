@@ -15,7 +15,7 @@ function before(project: Project | null, containers: readonly Container[], first
   const out = new Map<string, Set<string>>()
   const add = (service: string, dependency: string): void => {
     const [one, other] = first === 'dependents' ? [dependency, service] : [service, dependency]
-    out.set(one, (out.get(one) ?? new Set()).add(other))
+    out.getOrInsertComputed(one, () => new Set()).add(other)
   }
   if (project)
     for (const [name, s] of Object.entries({ ...project.disabled, ...project.services }))

@@ -129,8 +129,7 @@ function slotsOf(s: Service, upToDate: readonly Task[], outdated: readonly Task[
     if (task.DesiredState === 'remove' || (s.JobStatus && (task.JobIteration?.Index ?? 0) !== iteration)) continue
     const key = slotOf(s, task)
     if (s.Halt?.Places.includes(key)) continue
-    const slot = slots.get(key) ?? { tasks: [], isOutdated: false }
-    slots.set(key, slot)
+    const slot = slots.getOrInsertComputed(key, () => ({ tasks: [], isOutdated: false }))
     if (!isOutdated.has(task)) slot.tasks.push(task)
     else {
       // Tasks that ended under the same specification in the past say nothing about this update.

@@ -80,7 +80,7 @@ export function taskEvents(transitions: readonly Transition<TaskView>[], names: 
     // The first list has failures of any age.
     const minute = timeMs === undefined && after.state !== 'running' ? Math.floor(after.sinceMs / 60_000) : 0
     const key = `${after.serviceId} ${after.state} ${minute}`
-    if (!groups.get(key)?.push(after)) groups.set(key, [after])
+    groups.getOrInsert(key, []).push(after)
   }
   const entry = (task: TaskView, count: number): NewEvent => {
     const isRoutine = task.state === 'running'

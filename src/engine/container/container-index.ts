@@ -32,7 +32,7 @@ export class ContainerIndex {
 
   /** Prevents the removal of this image or volume until the container's creation has succeeded or failed. */
   claim(what: string, id: string): void {
-    this.#claims.set(id, (this.#claims.get(id) ?? new Set()).add(what))
+    this.#claims.getOrInsertComputed(id, () => new Set()).add(what)
   }
 
   unclaim(id: string): void {

@@ -127,7 +127,7 @@ export function linkNames(
     for (const link of parent.hostConfig.Links ?? []) {
       const { reference } = parseLink(link)
       const child = containers.find((c) => c.name === reference || c.id.startsWith(reference))
-      if (child) names.set(child.id, [...(names.get(child.id) ?? []), `/${parent.name}/${aliasOf(link)}`])
+      if (child) names.getOrInsert(child.id, []).push(`/${parent.name}/${aliasOf(link)}`)
     }
   return names
 }

@@ -369,9 +369,7 @@ export class AllocationState {
   }
 
   #record(owner: string, networkId: string, address: string): void {
-    const held = this.#addresses.get(owner)
-    if (held) held.set(address, networkId)
-    else this.#addresses.set(owner, new Map([[address, networkId]]))
+    this.#addresses.getOrInsertComputed(owner, () => new Map()).set(address, networkId)
   }
 
   #release(owner: string, networkId: string, address: string): void {
@@ -405,9 +403,7 @@ export class AllocationState {
 
   #reservePort(serviceId: string, key: string): void {
     this.#ports.set(key, serviceId)
-    const keys = this.#portsOfService.get(serviceId)
-    if (keys) keys.add(key)
-    else this.#portsOfService.set(serviceId, new Set([key]))
+    this.#portsOfService.getOrInsertComputed(serviceId, () => new Set()).add(key)
   }
 
   #freePort(port: PortConfig): number | null {

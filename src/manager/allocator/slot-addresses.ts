@@ -86,10 +86,9 @@ export class SlotAddresses {
     const view = this.view()
     if (task.serviceId === '' || !slotOf(view, task).some(wasAssigned)) return null
     const key = `${networkId} ${task.serviceId}`
-    const candidates =
-      this.#candidates.get(key) ??
-      view.tasksUsingNetwork(networkId).filter((t) => t.serviceId !== task.serviceId && isPreemptible(view, t))
-    this.#candidates.set(key, candidates)
+    const candidates = this.#candidates.getOrInsertComputed(key, () =>
+      view.tasksUsingNetwork(networkId).filter((t) => t.serviceId !== task.serviceId && isPreemptible(view, t)),
+    )
     const victim = candidates.findLast(({ id }) => !this.#preempted.has(id))
     if (!victim) return null
     this.#preempted.set(victim.id, task)

@@ -23,7 +23,7 @@ export const downtimeProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs)
       if (!isSuspended(task) || isLostNode(view.get('node', task.nodeId))) continue
       const usualMs = job.lastBackup?.suspendedMs || Infinity
       const limitMs = Math.min(maxPauseMs(catalog, volume, nowMs), DOWNTIME_FACTOR * usualMs) + DOWNTIME_MARGIN_MS
-      suspensions.set(task, [...(suspensions.get(task) ?? []), { volume, limitMs, isActive: Boolean(activeRun(job)) }])
+      suspensions.getOrInsert(task, []).push({ volume, limitMs, isActive: Boolean(activeRun(job)) })
     }
   }
   const problems = new Map<string, Problem>()

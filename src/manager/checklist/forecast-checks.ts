@@ -46,11 +46,8 @@ function scenarioText(impacts: readonly Impact[]): string {
 function findingsOf(impacts: readonly Impact[], isWanted: (kind: ReasonKind) => boolean): CheckFinding[] {
   const byCause = new Map<string, { readonly remedy: string; readonly impacts: Impact[] }>()
   for (const impact of impacts)
-    for (const { Cause, Remedy } of impact.reasons.filter(({ Kind }) => isWanted(Kind))) {
-      const group = byCause.get(Cause) ?? { remedy: Remedy, impacts: [] }
-      group.impacts.push(impact)
-      byCause.set(Cause, group)
-    }
+    for (const { Cause, Remedy } of impact.reasons.filter(({ Kind }) => isWanted(Kind)))
+      byCause.getOrInsertComputed(Cause, () => ({ remedy: Remedy, impacts: [] })).impacts.push(impact)
   return [...byCause].map(([cause, group]) => failed(`${scenarioText(group.impacts)}: ${cause}`, group))
 }
 

@@ -28,10 +28,7 @@ function plannedIndex(view: ReadView, planned: PlannedSpecs): ServicesByVolume {
   const index = new Map<string, Service[]>()
   for (const [name, spec] of planned.specs) {
     const service = { ...(view.byName('service', name) ?? Service.create({ id: name })), spec }
-    for (const volume of sampleTasksByVolume(service).keys()) {
-      if (!index.has(volume)) index.set(volume, [])
-      index.get(volume)!.push(service)
-    }
+    for (const volume of sampleTasksByVolume(service).keys()) index.getOrInsert(volume, []).push(service)
   }
   plannedIndexes.set(planned, index)
   return index

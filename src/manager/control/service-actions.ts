@@ -93,9 +93,7 @@ export async function applyServiceAction(
 const slotOf = (service: Service, task: Task): string => (isGlobal(service) ? task.nodeId : String(task.slot))
 
 function tasksBySlot(service: Service, tasks: readonly Task[]): Map<string, Task[]> {
-  const places = new Map<string, Task[]>()
-  for (const task of tasks) places.set(slotOf(service, task), [...(places.get(slotOf(service, task)) ?? []), task])
-  return places
+  return Map.groupBy(tasks, (task) => slotOf(service, task))
 }
 
 /** The tasks in the slots, or on the nodes, that a request names. */

@@ -19,12 +19,9 @@ export function encodeOnce(message: ManagerMessage): Buffer {
 export function partsOf(message: ManagerMessage): readonly ManagerMessage[] {
   const bytes = encodeOnce(message)
   if (bytes.length <= PART_BYTES) return [message]
-  let parts = split.get(message)
-  if (!parts) {
-    parts = splitIntoParts(bytes).map((data, i, all) =>
+  return split.getOrInsertComputed(message, () =>
+    splitIntoParts(bytes).map((data, i, all) =>
       ManagerMessage.create({ part: { data, isLast: i === all.length - 1 } }),
-    )
-    split.set(message, parts)
-  }
-  return parts
+    ),
+  )
 }

@@ -29,8 +29,7 @@ export class NodeDeadlines {
   /** Calls the listener when that happens. Returns the function that ends this, which has to be called in any case. */
   watch(nodeId: string, listener: Listener): () => void {
     if (this.#nodes.size === 0) this.#unsubscribe = this.store.onCommit((commit) => this.#onCommit(commit))
-    const watched = this.#nodes.get(nodeId) ?? { listeners: new Set(), down: null }
-    this.#nodes.set(nodeId, watched)
+    const watched = this.#nodes.getOrInsertComputed(nodeId, () => ({ listeners: new Set(), down: null }))
     watched.listeners.add(listener)
     return () => {
       if (!watched.listeners.delete(listener) || watched.listeners.size > 0) return

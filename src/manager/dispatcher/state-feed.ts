@@ -317,7 +317,7 @@ export class StateFeed {
     for (const [id, network] of this.#networks.flush(store.version)) {
       const message = ManagerMessage.create({ network })
       for (const s of this.index.subscribersOf(subscriptionKey('network', id))) {
-        affected.set(s, (affected.get(s) ?? new Map<string, ManagerMessage>()).set(id, message))
+        affected.getOrInsertComputed(s, () => new Map<string, ManagerMessage>()).set(id, message)
         hasChanges = true
       }
     }

@@ -27,7 +27,7 @@ export class SubscriptionIndex<Subscriber> {
       add: (key) => {
         if (!this.#keys.has(subscriber)) return
         keys.add(key)
-        this.#subscribers.set(key, (this.#subscribers.get(key) ?? new Set<Subscriber>()).add(subscriber))
+        this.#subscribers.getOrInsertComputed(key, () => new Set<Subscriber>()).add(subscriber)
       },
       delete: (key) => {
         if (keys.delete(key)) this.#unsubscribe(key, subscriber)

@@ -91,7 +91,7 @@ export class TaskAvailability {
 
   #add(task: Task, condition: Condition, service: ServiceTasks): void {
     this.#tasks.set(task.id, { task, condition })
-    this.#tasksOfNode.set(task.nodeId, (this.#tasksOfNode.get(task.nodeId) ?? new Set<string>()).add(task.id))
+    this.#tasksOfNode.getOrInsertComputed(task.nodeId, () => new Set<string>()).add(task.id)
     if (condition === 'healthy') service.healthy.add(task.id)
     else if (condition === 'suspect' || condition === 'lost') service.fallback.add(task.id)
   }

@@ -24,7 +24,7 @@ export function* explainedSlots(view: ReadView, service: Service, place: string 
     yield
     if (task.desiredState === TaskState.TASK_REMOVE || isOfEarlierRun(task, service)) continue
     const key = global ? task.nodeId : String(task.slot)
-    all.set(key, [...(all.get(key) ?? []), task])
+    all.getOrInsert(key, []).push(task)
   }
   if (global || all.size <= EXPLAINED_SLOTS_MAX) return { places: all, remarks: [] }
   const places = new Map<string, Task[]>()

@@ -12,10 +12,8 @@ import type { DryRun } from './dry-run.js'
 const cache = new WeakMap<DryRun, Map<string, Reason[]>>()
 
 export function memoryReasons(measured: MeasuredMemory, run: DryRun, { nodeId }: Task): Reason[] {
-  const byNode = cache.get(run) ?? new Map<string, Reason[]>()
-  cache.set(run, byNode)
-  if (!byNode.has(nodeId)) byNode.set(nodeId, reasonsOfNode(measured, run, nodeId))
-  return byNode.get(nodeId)!
+  const byNode = cache.getOrInsertComputed(run, () => new Map<string, Reason[]>())
+  return byNode.getOrInsertComputed(nodeId, () => reasonsOfNode(measured, run, nodeId))
 }
 
 function reasonsOfNode(measured: MeasuredMemory, { view }: DryRun, nodeId: string): Reason[] {

@@ -185,8 +185,7 @@ function risksOf({ Failures }: Forecast): Map<string, Risk | 'unknown'> {
     for (const { Name, Outcome, Reasons } of Stacks.flatMap((stack) => stack.Services)) {
       if (Outcome === 'not serving') risks.set(Name, 'unknown')
       if (Outcome !== 'needs an operator') continue
-      if (!failing.has(Name)) failing.set(Name, { hosts: [], reason: Reasons[0]! })
-      failing.get(Name)!.hosts.push(Nodes[0]!.Hostname)
+      failing.getOrInsertComputed(Name, () => ({ hosts: [], reason: Reasons[0]! })).hosts.push(Nodes[0]!.Hostname)
     }
   for (const [name, { hosts, reason }] of failing)
     risks.set(name, {

@@ -163,9 +163,7 @@ const secretPairs = new WeakMap<Secret, KeyPair>()
 
 function keyPairOf(secret: Secret): KeyPair {
   if (secret.spec?.driver) throw badCertificate('its data is kept by a driver')
-  const pair = secretPairs.get(secret) ?? parseKeyPair(fileText(secret.spec?.data ?? new Uint8Array()))
-  secretPairs.set(secret, pair)
-  return pair
+  return secretPairs.getOrInsertComputed(secret, () => parseKeyPair(fileText(secret.spec?.data ?? new Uint8Array())))
 }
 
 /** The certificate in a secret. @throws invalid `badCertificate`, with the names of secret and domain */

@@ -54,7 +54,7 @@ function fairShare(records: readonly HistoryRecord[], bytes: number, level: numb
   const byOwner = new Map<string | undefined, HistoryRecord[]>()
   for (const record of records) {
     const owner = record.owners[level]
-    if (!byOwner.get(owner)?.push(record)) byOwner.set(owner, [record])
+    byOwner.getOrInsert(owner, []).push(record)
   }
   const groups = [...byOwner.values()]
     .map((group) => ({ group, size: totalSize(group) }))

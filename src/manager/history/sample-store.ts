@@ -90,8 +90,7 @@ export class SampleStore {
       for (const name of await this.history.names(table, sinceMs, this.clock.now()))
         for (const record of (await this.history.read(name)).filter(({ key }) => key.startsWith(prefix))) {
           const id = record.key.slice(prefix.length)
-          const summary = summaries.get(id) ?? { firstMs: Infinity, measuredMs: 0, maxima: [] }
-          summaries.set(id, summary)
+          const summary = summaries.getOrInsertComputed(id, () => ({ firstMs: Infinity, measuredMs: 0, maxima: [] }))
           for (const { timeMs, values } of samplesOf(table, name, record)) {
             summary.firstMs = Math.min(summary.firstMs, timeMs)
             if (table === SAMPLES.at(-1)) summary.measuredMs += table.intervalMs
@@ -148,7 +147,7 @@ function averages({ intervalMs }: SampleTable, samples: readonly Sample[]): Samp
   const groups = new Map<number, Sample[]>()
   for (const sample of samples) {
     const timeMs = sample.timeMs - (sample.timeMs % intervalMs)
-    if (!groups.get(timeMs)?.push(sample)) groups.set(timeMs, [sample])
+    groups.getOrInsert(timeMs, []).push(sample)
   }
   return [...groups].map(([timeMs, group]) => ({
     timeMs,

@@ -151,7 +151,7 @@ export class ImageLocator {
     const elsewhere = new Map<string, string[]>()
     for (const id of nodeIds) {
       const manager = here.includes(id) ? null : managerOf(id)
-      if (manager !== null) elsewhere.set(manager, [...(elsewhere.get(manager) ?? []), id])
+      if (manager !== null) elsewhere.getOrInsert(manager, []).push(id)
     }
     const answers = await Promise.all([
       this.#queryLocal(here, query, waitMs),

@@ -384,9 +384,7 @@ function* groupByNode(
     subscribed.add(t.id)
     const isPast = kept.has(t.id) || (isReplaced(t) && !request.taskIds.includes(t.id))
     const key = `${t.nodeId} ${isPast}`
-    const group = groups.get(key) ?? { nodeId: t.nodeId, isPast, ids: [] }
-    group.ids.push(t.id)
-    groups.set(key, group)
+    groups.getOrInsertComputed(key, () => ({ nodeId: t.nodeId, isPast, ids: [] })).ids.push(t.id)
   }
   return [...groups.values()]
 }

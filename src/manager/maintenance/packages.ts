@@ -30,8 +30,7 @@ export function assignPackages(view: ReadView, request: StartMaintenanceRequest,
   for (const step of steps) {
     if (packageOf(step) || (step.isManual && fitsAnyNode)) continue
     const architecture = architectureOf(nodeOf(step))
-    if (!missing.has(architecture)) missing.set(architecture, [])
-    missing.get(architecture)!.push(step.hostname)
+    missing.getOrInsert(architecture, []).push(step.hostname)
   }
   const given = packages.map(({ name, architecture }) => `${name} is for ${architecture}`).join(', ')
   const missingPackages = [...missing].map(

@@ -29,7 +29,7 @@ export function* backupOperations(view: View, nowMs: number): Iterable<Operation
   for (const job of jobs) {
     const last = job.lastBackup
     if (last?.due && nowMs - millis(last.due) < SHARED_STATE_MS)
-      byDueTime.set(dueKey(last), [...(byDueTime.get(dueKey(last)) ?? []), nameOf(job)])
+      byDueTime.getOrInsert(dueKey(last), []).push(nameOf(job))
   }
   for (const job of jobs) {
     const active = activeBackupRun(job)

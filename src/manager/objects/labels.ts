@@ -17,8 +17,7 @@ const cache = new WeakMap<ServiceSpec, readonly IgnoredLabel[]>()
 
 /** The misplaced, misspelt and unknown labels of a service, its containers and its mounts. */
 export function ignoredLabelsOf(spec: ServiceSpec): readonly IgnoredLabel[] {
-  if (!cache.has(spec)) cache.set(spec, ignoredServiceLabels(labelsOf(spec)))
-  return cache.get(spec)!
+  return cache.getOrInsertComputed(spec, () => ignoredServiceLabels(labelsOf(spec)))
 }
 
 /**

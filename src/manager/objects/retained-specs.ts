@@ -1,4 +1,4 @@
-import type { ServiceSpec, StackRevision } from '#proto'
+import type { ServiceSpec } from '#proto'
 import { hasSucceeded, rollbackRevision, stackRevisions } from './stack.js'
 import type { ReadView } from './store-contract.js'
 
@@ -7,8 +7,7 @@ import type { ReadView } from './store-contract.js'
  * `allRevisions` adds those that need `stack rollback STACK REVISION`, whose images would take too much space.
  */
 export function retainedSpecs(view: Pick<ReadView, 'list'>, { allRevisions = false } = {}): ServiceSpec[] {
-  const byStack = new Map<string, StackRevision[]>()
-  for (const r of stackRevisions(view)) byStack.set(r.stack, [...(byStack.get(r.stack) ?? []), r])
+  const byStack = Map.groupBy(stackRevisions(view), (r) => r.stack)
   const revisions = [...byStack.values()].flatMap((all) =>
     allRevisions ? all : [all.findLast(hasSucceeded), rollbackRevision(all)],
   )

@@ -162,8 +162,7 @@ class SlotSummary {
       if (task.desiredState === TaskState.TASK_REMOVE) {
         if (!isTerminal(task) && !this.#isLost(task)) this.stopping++
       } else if ((task.jobIteration?.index ?? 0) === (service.jobStatus?.jobIteration ?? 0)) {
-        if (!slots.has(key)) slots.set(key, [])
-        slots.get(key)!.push(task)
+        slots.getOrInsert(key, []).push(task)
       }
     }
     if (isGlobal(service)) return yield* this.#readNodes(slots)

@@ -62,8 +62,7 @@ export const volumeUseOf = (mount: Mount, task: Task): VolumeUse | null =>
 
 /** The task that the service would create in a slot, as far as volumes and placement depend on it. */
 export function sampleTask(service: Pick<Service, 'id' | 'spec'> & Partial<Service>, slot = 1): Task {
-  const samples = samplesByService.get(service) ?? []
-  samplesByService.set(service, samples)
+  const samples = samplesByService.getOrInsert(service, [])
   samples[slot] ??= Task.create({
     serviceId: service.id,
     quotaConstraints: service.quotaConstraints ?? [],
@@ -88,10 +87,8 @@ export function sampleTasksByVolume(service: Service): ReadonlyMap<string, reado
   for (let slot = 1; slot <= slots; slot++) {
     const task = sampleTask(service, slot)
     const uses = volumeUses(task).filter((use) => slot === 1 || use.isPerSlot)
-    for (const name of new Set(uses.flatMap((use) => (use.group ? [use.name, use.group] : use.name)))) {
-      if (!samples.has(name)) samples.set(name, [])
-      samples.get(name)!.push(task)
-    }
+    for (const name of new Set(uses.flatMap((use) => (use.group ? [use.name, use.group] : use.name))))
+      samples.getOrInsert(name, []).push(task)
   }
   samplesByVolume.set(service, samples)
   return samples

@@ -305,7 +305,7 @@ export class Orchestrator {
     const units = yield* draft.units()
     if (!isUpdating(service)) this.#awaitedTasks.set(id, draft.awaitedTasks)
     for (const awaited of draft.awaitedServices) {
-      this.#dependents.set(awaited, (this.#dependents.get(awaited) ?? new Set<string>()).add(id))
+      this.#dependents.getOrInsertComputed(awaited, () => new Set<string>()).add(id)
       // A plan in the background may have missed the change.
       if (this.#background.has(id)) draft.wakeAt(draft.nowMs + DEPENDENCY_POLL_MS)
     }
@@ -329,12 +329,7 @@ export class Orchestrator {
   }
 
   #progressOf(serviceId: string): UpdateProgress {
-    let memory = this.#updateProgress.get(serviceId)
-    if (memory === undefined) {
-      memory = newUpdateProgress()
-      this.#updateProgress.set(serviceId, memory)
-    }
-    return memory
+    return this.#updateProgress.getOrInsertComputed(serviceId, () => newUpdateProgress())
   }
 
   #setTimer(serviceId: string, delayMs: number): void {

@@ -560,9 +560,7 @@ export class ServiceDraft {
   }
 
   #add(key: string, task: Task): void {
-    const slot = this.#slots.get(key)
-    if (slot) slot.push(task)
-    else this.#slots.set(key, [task])
+    this.#slots.getOrInsert(key, []).push(task)
   }
 
   #keyOf(task: Task): string {

@@ -47,11 +47,7 @@ export class ServiceCounts {
   }
 
   add(serviceId: string, node: NodeInfo, by: 1 | -1): void {
-    let counts = this.#byService.get(serviceId)
-    if (counts === undefined) {
-      counts = new Map()
-      this.#byService.set(serviceId, counts)
-    }
+    const counts = this.#byService.getOrInsertComputed(serviceId, () => new Map())
     const count = (counts.get(node) ?? 0) + by
     if (count > 0) counts.set(node, count)
     else counts.delete(node)

@@ -61,11 +61,10 @@ export class PlacementPolicies {
   /** The length of the longest chain of services that this one requires. Those with a lower number are placed first. */
   depths(): ReadonlyMap<string, number> {
     const depths = new Map<string, number>()
-    const depthOf = (id: string): number => {
-      const depth = depths.get(id) ?? Math.max(0, ...(this.of(id)?.requires ?? []).map((other) => depthOf(other) + 1))
-      depths.set(id, depth)
-      return depth
-    }
+    const depthOf = (id: string): number =>
+      depths.getOrInsertComputed(id, () =>
+        Math.max(0, ...(this.of(id)?.requires ?? []).map((other) => depthOf(other) + 1)),
+      )
     for (const id of this.all().keys()) depthOf(id)
     return depths
   }
@@ -104,11 +103,7 @@ function resolvePolicies(services: readonly Service[], view: Pick<ReadView, 'byN
   const graph = new AffinityGraph((name) => view.byName('service', name))
   const policies = new Map<string, PlacementPolicy>()
   const names = new Set<string>()
-  const policyOf = ({ id }: Member): PlacementPolicy => {
-    const policy = policies.get(id) ?? emptyPolicy()
-    policies.set(id, policy)
-    return policy
-  }
+  const policyOf = ({ id }: Member): PlacementPolicy => policies.getOrInsertComputed(id, () => emptyPolicy())
   for (const service of services) {
     for (const name of [...namesIn(service.spec, WITH_LABEL), ...namesIn(service.spec, AVOID_LABEL)])
       for (const candidate of candidateNames(service, name)) names.add(candidate.toLowerCase())

@@ -140,9 +140,7 @@ function buildTree(candidates: Candidates, positions: Int32Array, preferences: r
   const byValue = new Map<string, number[]>()
   for (const i of positions) {
     const value = preferenceValue(candidates.nodes[i]!, first)
-    const list = byValue.get(value)
-    if (list) list.push(i)
-    else byValue.set(value, [i])
+    byValue.getOrInsert(value, []).push(i)
   }
   const children = [...byValue.keys()]
     .sort()

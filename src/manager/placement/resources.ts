@@ -121,11 +121,7 @@ export function claimGeneric(wants: Reservation, pool: ResourcePool): GenericRes
 }
 
 function addGeneric(pool: ResourcePool, r: GenericResource): void {
-  let have = pool.generic.get(r.kind)
-  if (have === undefined) {
-    have = { count: 0, names: new Set() }
-    pool.generic.set(r.kind, have)
-  }
+  const have = pool.generic.getOrInsertComputed(r.kind, () => ({ count: 0, names: new Set() }))
   if (r.value !== '') have.names.add(r.value)
   else have.count += Number(r.count)
 }

@@ -11,8 +11,7 @@ import { volumeText, volumeTitle } from './projects.js'
 export function withVolumeTitles(problems: readonly Problem[], view: ReadView): Problem[] {
   const awaited = new Map<string, string[]>()
   for (const { subject, aliases = [] } of problems)
-    for (const alias of subject.type === 'volume' ? aliases : [])
-      awaited.set(alias, [...(awaited.get(alias) ?? []), subject.name])
+    for (const alias of subject.type === 'volume' ? aliases : []) awaited.getOrInsert(alias, []).push(subject.name)
   return problems.map((problem) => {
     const { kind, subject, cause } = problem
     const title = subject.type === 'volume' && volumeTitle(view, subject.name)

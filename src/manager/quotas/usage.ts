@@ -128,7 +128,7 @@ function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec
 function mergeJoiningVolumes(sizes: Map<string, number>, volumes: readonly MountedVolume[]): void {
   const newGroups = new Map<string, Set<string>>()
   for (const { name, member } of volumes)
-    if (member && !sizes.has(name)) newGroups.set(name, (newGroups.get(name) ?? new Set<string>()).add(member))
+    if (member && !sizes.has(name)) newGroups.getOrInsertComputed(name, () => new Set<string>()).add(member)
   for (const [group, members] of newGroups) {
     if (![...members].every((member) => sizes.has(member))) continue
     for (const member of members) {

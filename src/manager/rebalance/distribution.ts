@@ -43,11 +43,7 @@ export class Distribution {
       const count = this.#original(node)
       if (count > 0) this.#count(node, count)
     }
-    for (const task of input.tasks) {
-      const onNode = this.#movable.get(task.nodeId)
-      if (onNode) onNode.push(task)
-      else this.#movable.set(task.nodeId, [task])
-    }
+    for (const task of input.tasks) this.#movable.getOrInsert(task.nodeId, []).push(task)
   }
 
   /** The eligible nodes. */

@@ -31,9 +31,7 @@ export function topologies(all: readonly PlanNode[]): (sample: Task) => Topology
   return (sample) => {
     const preferences = (sample.spec?.placement?.preferences ?? []).map((p) => p.spreadOver)
     const key = JSON.stringify([preferences, STATIC_FILTERS.map((filter) => filter.requested(sample))])
-    const topology = known.get(key) ?? newTopology(all, sample, preferences)
-    known.set(key, topology)
-    return topology
+    return known.getOrInsertComputed(key, () => newTopology(all, sample, preferences))
   }
 }
 

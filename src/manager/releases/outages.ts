@@ -57,13 +57,11 @@ export class Outages {
 
   /** Returns the outage of each service in the scope, the latest first. */
   #outagesIn(scope: string): readonly Outage[] {
-    const outages =
-      this.#outages.get(scope) ??
+    return this.#outages.getOrInsertComputed(scope, () =>
       (this.#byScope.get(scope) ?? [])
         .map((service) => ({ id: service.id, untilMs: this.#downUntilMs(service) }))
-        .sort((a, b) => b.untilMs - a.untilMs)
-    this.#outages.set(scope, outages)
-    return outages
+        .sort((a, b) => b.untilMs - a.untilMs),
+    )
   }
 
   #downUntilMs(service: Service): number {

@@ -70,8 +70,7 @@ export class EntryFolder {
 
   #entriesLike(entry: TimelineEntry): TimelineEntry[] {
     const key = [entry.kind, entry.subjectType, subjectKey(entry), entry.stack, entry.serviceId].join('/')
-    if (!this.#bySubject.has(key)) this.#bySubject.set(key, [])
-    return this.#bySubject.get(key)!
+    return this.#bySubject.getOrInsert(key, [])
   }
 }
 

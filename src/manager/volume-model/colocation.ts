@@ -73,7 +73,7 @@ function pendingUses(view: ReadView): Map<string, ServiceUse[]> {
       const task = sampleTask(service, slot)
       const uses = wantedHomeUses(view, task).filter((use) => slot === 1 || use.isPerSlot)
       if (uses.length === 0) break
-      for (const use of uses) byName.set(use.name, [...(byName.get(use.name) ?? []), { service, task, use }])
+      for (const use of uses) byName.getOrInsert(use.name, []).push({ service, task, use })
     }
   }
   return byName

@@ -23,8 +23,7 @@ export class NodeCapacity {
 
   /** Returns the node's capacity in the present state of the view. */
   static of(view: ReadView, node: Node, change: HomeChange): NodeCapacity {
-    const ofView = capacities.get(view) ?? new Map<string, NodeCapacity>()
-    capacities.set(view, ofView)
+    const ofView = capacities.getOrInsertComputed(view, () => new Map<string, NodeCapacity>())
     const key = `${node.id}/${change}`
     const known = ofView.get(key)
     const capacity = known?.node === node && known.#applyWrites() ? known : new NodeCapacity(view, node, change)
@@ -122,11 +121,10 @@ export class NodeCapacity {
  */
 function volumesWithTasksElsewhere(view: ReadView, node: Node): string[] {
   const byService = new Map<string, boolean>()
-  const hasTaskElsewhere = ({ id }: Service): boolean => {
-    const found = byService.get(id) ?? view.tasksOfService(id).some((task) => isWanted(task) && task.nodeId !== node.id)
-    byService.set(id, found)
-    return found
-  }
+  const hasTaskElsewhere = ({ id }: Service): boolean =>
+    byService.getOrInsertComputed(id, () =>
+      view.tasksOfService(id).some((task) => isWanted(task) && task.nodeId !== node.id),
+    )
   return view
     .list('volume')
     .filter((volume) => nextHome(volume) === node.id)

@@ -13,11 +13,7 @@ function indexed<T>(listOf: (description: NodeDescription) => readonly T[], keyO
     let index = indexes.get(list)
     if (index === undefined) {
       index = new Map()
-      for (const report of list) {
-        const reports = index.get(keyOf(report))
-        if (reports) reports.push(report)
-        else index.set(keyOf(report), [report])
-      }
+      for (const report of list) index.getOrInsert(keyOf(report), []).push(report)
       indexes.set(list, index)
     }
     return index.get(key) ?? []

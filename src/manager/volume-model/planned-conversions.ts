@@ -12,12 +12,9 @@ const cache = new WeakMap<readonly Deployment[], readonly Deployment[]>()
 /** The deployments in progress that have conversions. */
 export function convertingDeployments(view: View): readonly Deployment[] {
   const all = view.list('deployment')
-  if (!cache.has(all))
-    cache.set(
-      all,
-      all.filter((d) => d.state === DeploymentState.DEPLOYMENT_RUNNING && d.project?.conversions.length),
-    )
-  return cache.get(all)!
+  return cache.getOrInsertComputed(all, () =>
+    all.filter((d) => d.state === DeploymentState.DEPLOYMENT_RUNNING && d.project?.conversions.length),
+  )
 }
 
 const concerns = ({ name, regrouped }: PlannedConversion, volume: string): boolean =>

@@ -326,7 +326,5 @@ export const copyIdFor = (task: Task, name: string): string | null =>
   task.volumes.find((v) => v.name === name)?.copyId ?? null
 
 function add<T>(map: Map<string, T[]>, key: string, value: T): void {
-  const list = map.get(key)
-  if (list) list.push(value)
-  else map.set(key, [value])
+  map.getOrInsert(key, []).push(value)
 }

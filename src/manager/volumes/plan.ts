@@ -58,7 +58,7 @@ export function planVolumes(
       if (!isWanted(task) && isOnFailedCopy(view, task, volume))
         writes.push((tx) => orphanTask(tx, task, 'the file system of its volume has failed'))
     }
-    if (volume.move !== null) moves.set(volume.move.id, [...(moves.get(volume.move.id) ?? []), volume])
+    if (volume.move !== null) moves.getOrInsert(volume.move.id, []).push(volume)
   }
   // A move's next step waits for the pass after these writes, which it would conflict with.
   for (const volumes of moves.values())

@@ -179,8 +179,7 @@ function namedImages(images: Bucket): Map<Digest, NamedImage> {
     const target = record.bucket('target')?.value('digest')?.toString()
     if (!target) continue
     const parent = record.bucket('labels')?.value(PARENT_LABEL)?.toString() ?? null
-    const known = all.get(target) ?? { target, names: [], parent }
-    all.set(target, known)
+    const known = all.getOrInsertComputed(target, () => ({ target, names: [], parent }))
     if (!name.startsWith(DANGLING_PREFIX)) known.names.push(name)
   }
   return all

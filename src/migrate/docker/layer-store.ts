@@ -50,7 +50,7 @@ async function namesOf(store: string): Promise<Map<Digest, string[]>> {
     Repositories?: Record<string, Record<string, Digest>>
   }
   for (const [name, id] of Object.values(Repositories).flatMap((r) => Object.entries(r)))
-    all.set(id, [...(all.get(id) ?? []), name])
+    all.getOrInsert(id, []).push(name)
   return all
 }
 

@@ -28,10 +28,8 @@ export async function verifyServices(
   const api = new EngineApi(modules.local, engine)
   const expected = records.filter((record) => record.runningTasks > 0)
   const firstSeenMs = new Map<string, number>()
-  const hasKeptRunning = ({ ID }: Task): boolean => {
-    if (!firstSeenMs.has(ID)) firstSeenMs.set(ID, clock.monotonic())
-    return clock.monotonic() - firstSeenMs.get(ID)! >= MONITOR_MS
-  }
+  const hasKeptRunning = ({ ID }: Task): boolean =>
+    clock.monotonic() - firstSeenMs.getOrInsertComputed(ID, () => clock.monotonic()) >= MONITOR_MS
   let sinceMs: number | null = null
   const check = async (): Promise<string | null> => {
     await beforeCheck?.()

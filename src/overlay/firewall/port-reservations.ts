@@ -302,8 +302,7 @@ function samePortGroups(ports: readonly PortPublication[], withIpv6: boolean): P
   const byRequest = new Map<string, PortPublication[][]>()
   for (const p of ports) {
     const key = [p.protocol, p.containerPort, p.hostPort, p.hostPortEnd].join()
-    const groups = byRequest.get(key) ?? []
-    byRequest.set(key, groups)
+    const groups = byRequest.getOrInsert(key, [])
     const own = normalAddresses(p, withIpv6)
     const conflicts = (other: PortPublication): boolean =>
       normalAddresses(other, withIpv6).some((a) => own.some((b) => addressesOverlap(a, b)))

@@ -132,9 +132,7 @@ class Transaction {
 
   #setType(c: Command, name: string): SetType {
     const key = `${c.family} ${c.table} ${name}`
-    const type = this.#setTypes.get(key) ?? parseSetType(keyword(this.sets, name).spec)
-    this.#setTypes.set(key, type)
-    return type
+    return this.#setTypes.getOrInsertComputed(key, () => parseSetType(keyword(this.sets, name).spec))
   }
 
   #addRule(c: Command): void {

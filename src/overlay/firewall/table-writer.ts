@@ -41,16 +41,8 @@ function differenceOf(from: TableModel, to: TableModel): string | null {
 }
 
 function comparedOnce(from: TableModel, to: TableModel): string | null {
-  let known = compared.get(from)
-  if (!known) {
-    known = new WeakMap()
-    compared.set(from, known)
-  }
-  let entry = known.get(to)
-  if (!entry) {
-    entry = { text: renderDifference(from, to) }
-    known.set(to, entry)
-  }
+  const known = compared.getOrInsertComputed(from, () => new WeakMap())
+  const entry = known.getOrInsertComputed(to, () => ({ text: renderDifference(from, to) }))
   return entry.text
 }
 

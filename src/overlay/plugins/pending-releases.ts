@@ -141,8 +141,7 @@ export class PendingReleases {
       })
       await this.discard(owner, call)
     }
-    if (!this.#sent.has(call)) this.#sent.set(call, run())
-    return this.#sent.get(call)!
+    return this.#sent.getOrInsertComputed(call, () => run())
   }
 
   async #set(owner: string, calls: readonly PluginCall[]): Promise<void> {

@@ -57,8 +57,7 @@ function groupByIsolatedStack(policy: NetworkPolicy, endpoints: readonly BridgeE
   for (const endpoint of endpoints) {
     const stack = endpoint.owner?.stack ?? ''
     const key = matchesAnyStack(policy.isolatedStacks, stack) ? stack : ''
-    if (!groups.has(key)) groups.set(key, [])
-    groups.get(key)!.push(endpoint)
+    groups.getOrInsert(key, []).push(endpoint)
   }
   return [...groups.values()]
 }

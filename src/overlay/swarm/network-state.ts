@@ -49,22 +49,18 @@ const serviceLookups = new WeakMap<object, InvertedIndex<NetworkServiceEntry>>()
 
 /** Finds endpoints by names, addresses and the ids of their services. */
 function endpointLookup({ endpoints }: Pick<NetworkState, 'endpoints'>): InvertedIndex<NetworkEndpoint> {
-  let lookup = endpointLookups.get(endpoints)
-  if (!lookup) {
-    lookup = new InvertedIndex(endpoints, (e) => [e.serviceId, ...addressesOf(e), ...lower(endpointNames(e))])
-    endpointLookups.set(endpoints, lookup)
-  }
-  return lookup
+  return endpointLookups.getOrInsertComputed(
+    endpoints,
+    () => new InvertedIndex(endpoints, (e) => [e.serviceId, ...addressesOf(e), ...lower(endpointNames(e))]),
+  )
 }
 
 /** Finds services by names and virtual addresses. */
 function serviceLookup({ services }: Pick<NetworkState, 'services'>): InvertedIndex<NetworkServiceEntry> {
-  let lookup = serviceLookups.get(services)
-  if (!lookup) {
-    lookup = new InvertedIndex(services, (v) => [...lower(serviceNames(v)), ...virtualAddressesOf(v)])
-    serviceLookups.set(services, lookup)
-  }
-  return lookup
+  return serviceLookups.getOrInsertComputed(
+    services,
+    () => new InvertedIndex(services, (v) => [...lower(serviceNames(v)), ...virtualAddressesOf(v)]),
+  )
 }
 
 /** The endpoints that have one of these addresses. */
@@ -172,9 +168,7 @@ export function readyIn(
     : Object.values(s.endpoints)
   for (const e of endpoints) {
     if (!counts(e) || (only && !only.has(e.serviceId))) continue
-    const list = found.get(e.serviceId)
-    if (list) list.push(e)
-    else found.set(e.serviceId, [e])
+    found.getOrInsert(e.serviceId, []).push(e)
   }
   return (id, ipv6 = false) => (found.get(id) ?? []).flatMap((e) => (ipv6 ? e.ipv6Address : e.address) || []).sort()
 }

@@ -66,12 +66,9 @@ export class Sealer {
 
   #key(salt: Buffer): KeyObject {
     const name = salt.toString('latin1')
-    let key = this.#keys.get(name)
-    if (key === undefined) {
-      key = createSecretKey(Buffer.from(hkdfSync('sha256', this.dek, salt, 'shoal raft record', 32)))
-      this.#keys.set(name, key)
-    }
-    return key
+    return this.#keys.getOrInsertComputed(name, () =>
+      createSecretKey(Buffer.from(hkdfSync('sha256', this.dek, salt, 'shoal raft record', 32))),
+    )
   }
 
   /** `room`: how many bytes to leave free before the record, for the caller. */

@@ -333,11 +333,7 @@ class LiveTransport implements RaftTransport {
 
   send(messages: readonly Message[]): void {
     const byPeer = new Map<RaftId, Message[]>()
-    for (const m of messages) {
-      const list = byPeer.get(m.to)
-      if (list) list.push(m)
-      else byPeer.set(m.to, [m])
-    }
+    for (const m of messages) byPeer.getOrInsert(m.to, []).push(m)
     for (const [id, list] of byPeer) this.#peer(id)?.send(list)
   }
 

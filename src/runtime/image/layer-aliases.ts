@@ -19,7 +19,7 @@ export async function addLayerAliases(store: ImageStore, known: readonly KnownLa
   await store.exclusive(async () => {
     const digests = new Map<Digest, Set<Digest>>()
     for (const { diffId, digest } of known)
-      digests.set(diffId, (digests.get(diffId) ?? new Set(aliasesOf(store, diffId))).add(digest))
+      digests.getOrInsertComputed(diffId, () => new Set(aliasesOf(store, diffId))).add(digest)
     const changes: Change[] = [...digests].map(([diffId, all]) => ({
       put: 'twin' as const,
       record: { diffId, digests: [...all] },

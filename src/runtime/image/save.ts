@@ -59,8 +59,7 @@ async function narrowed(store: ImageStore, c: Chosen, platform: ImagePlatform): 
 function choose(store: ImageStore, references: readonly string[]): Chosen[] {
   const chosen = new Map<Digest, Chosen>()
   const add = (record: ImageRecord, name: Reference | null): void => {
-    const c = chosen.get(record.id) ?? { record, names: [], requested: [] }
-    chosen.set(record.id, c)
+    const c = chosen.getOrInsertComputed(record.id, () => ({ record, names: [], requested: [] }))
     if (name?.tag && !c.names.some((n) => familiarString(n) === familiarString(name))) c.names.push(name)
   }
   for (const text of references) {

@@ -141,12 +141,9 @@ export class Authorizer {
 
   #token(p: Parameters, scope: string, isLogin: boolean, signal?: AbortSignal): Promise<string> {
     const key = `${isLogin} ${scope}`
-    let asked = this.#pendingTokens.get(key)
-    if (!asked) {
-      asked = this.#fetchToken(p, scope, isLogin, signal).finally(() => this.#pendingTokens.delete(key))
-      this.#pendingTokens.set(key, asked)
-    }
-    return asked
+    return this.#pendingTokens.getOrInsertComputed(key, () =>
+      this.#fetchToken(p, scope, isLogin, signal).finally(() => this.#pendingTokens.delete(key)),
+    )
   }
 
   /**

@@ -116,9 +116,7 @@ export class CachedLayers {
 
   /** Packs the layer as a tar, and describes that. */
   pack(id: string): Promise<NonNullable<CachedLayerRecord['packed']>> {
-    const packing = this.#packing.get(id) ?? this.#pack(id).finally(() => this.#packing.delete(id))
-    this.#packing.set(id, packing)
-    return packing
+    return this.#packing.getOrInsertComputed(id, () => this.#pack(id).finally(() => this.#packing.delete(id)))
   }
 
   async #pack(id: string): Promise<NonNullable<CachedLayerRecord['packed']>> {

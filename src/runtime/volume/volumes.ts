@@ -174,12 +174,7 @@ class Volumes implements VolumeService {
       throw notFound('noVolumeDriver', `error looking up volume plugin ${name}: plugin "${name}" not found`, {
         driver: name,
       })
-    let driver = this.#drivers.get(name)
-    if (!driver) {
-      driver = new PluginDriver(name, plugins)
-      this.#drivers.set(name, driver)
-    }
-    return driver
+    return this.#drivers.getOrInsertComputed(name, () => new PluginDriver(name, plugins))
   }
 
   onCreate(listener: (volume: VolumeRecord) => void): () => void {
@@ -552,8 +547,7 @@ class Volumes implements VolumeService {
           { name },
         )
       this.copies.checkMount(member?.group ?? name, containerId)
-      const users = this.#users.get(name) ?? new Map<string, string>()
-      this.#users.set(name, users)
+      const users = this.#users.getOrInsertComputed(name, () => new Map<string, string>())
       if (!isMounted(record)) {
         const { sizes, groups } = this.copies
         const copy = member?.group ?? name

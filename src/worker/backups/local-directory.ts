@@ -34,7 +34,5 @@ export function findDirectory(requiredFile: string): Promise<BackupResult> {
     if (!file) return BackupResult.create({ isMissing: true })
     return BackupResult.create({ isLocal: await isLocalDirectory(requiredFile), fileId: `${file.ino}/${file.ctimeNs}` })
   }
-  const running = lookups.get(requiredFile) ?? lookUp().finally(() => lookups.delete(requiredFile))
-  lookups.set(requiredFile, running)
-  return running
+  return lookups.getOrInsertComputed(requiredFile, () => lookUp().finally(() => lookups.delete(requiredFile)))
 }

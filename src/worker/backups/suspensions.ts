@@ -97,7 +97,7 @@ export class Suspensions implements StoppedContainers {
     const entry = this.#stopped.get(id)
     if (!entry) return
     entry.released.resolve()
-    const timeout = this.modules.clock.after(RESTART_TIMEOUT_MS, entry.restarted.open)
+    const timeout = this.modules.clock.after(RESTART_TIMEOUT_MS, entry.restarted.resolve)
     await entry.restarted.promise
     timeout.cancel()
   }

@@ -86,8 +86,7 @@ function systemLabels(t: Task): Record<string, string> {
 
 function genericEnv(t: Task): string[] {
   const byKind = new Map<string, string[]>()
-  for (const g of t.assignedGenericResources)
-    byKind.set(g.kind, [...(byKind.get(g.kind) ?? []), g.value || String(g.count)])
+  for (const g of t.assignedGenericResources) byKind.getOrInsert(g.kind, []).push(g.value || String(g.count))
   return [...byKind].map(([kind, v]) => `DOCKER_RESOURCE_${kind.toUpperCase()}=${v.join(',')}`)
 }
 

@@ -46,8 +46,7 @@ export function parseClientResponses(table: string): Map<string, ClientResponses
   for (const [, server, outcome, count, open] of table.matchAll(
     / key=(\S+)\/(successes|streams|errors|repeatedErrors) .*gpc0=(\d+)(?: conn_cur=(\d+))?/g,
   )) {
-    const responses = servers.get(server!) ?? { ...ResponseCounts.create(), openStreams: 0 }
-    servers.set(server!, responses)
+    const responses = servers.getOrInsertComputed(server!, () => ({ ...ResponseCounts.create(), openStreams: 0 }))
     responses[outcome === 'streams' ? 'successes' : (outcome as keyof ResponseCounts)] += Number(count)
     if (outcome === 'streams') responses.openStreams = Number(open)
   }

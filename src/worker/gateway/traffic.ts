@@ -30,8 +30,7 @@ export class TrafficMeter {
           ? previous
           : ZERO
       const rate = (now.requests - before.requests) / seconds
-      const usage = byDomain.get(domain) ?? DomainUsage.create({ domain })
-      byDomain.set(domain, usage)
+      const usage = byDomain.getOrInsertComputed(domain, () => DomainUsage.create({ domain }))
       usage.requestsPerSecond += rate
       usage.errorsPerSecond += (now.errors - before.errors) / seconds
       if (rate > 0) usage.latencyMs += ((responseMs - usage.latencyMs) * rate) / usage.requestsPerSecond

@@ -200,8 +200,7 @@ export class PeerImageSource implements ImageSource {
 
   #createFetcher(nodeId: string, digest: Digest, onBytes: () => void): ChunkFetcher {
     const peer = this.#peer(nodeId)
-    const senders = this.#senders.get(digest) ?? new Set()
-    this.#senders.set(digest, senders)
+    const senders = this.#senders.getOrInsertComputed(digest, () => new Set())
     return {
       fetch: async (from, to, signal) => {
         const bytes = await this.#request(peer, signal, (s) => peer.bytes(digest, { from, to }, s, onBytes))

@@ -119,9 +119,7 @@ export class Moves {
   }
 
   #releaseOnce(step: ServiceStep): Promise<Service> {
-    const released = this.#released.get(step.service) ?? this.#release(step)
-    this.#released.set(step.service, released)
-    return released
+    return this.#released.getOrInsertComputed(step.service, () => this.#release(step))
   }
 
   async #release(step: ServiceStep): Promise<Service> {

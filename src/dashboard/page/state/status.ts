@@ -33,23 +33,13 @@ export const compareNames: (a: string, b: string) => number = new Intl.Collator(
 export const sortedNodes = (cluster: Cluster): NodeView[] =>
   [...cluster.nodes.values()].sort((a, b) => compareNames(a.role, b.role) || compareNames(a.hostname, b.hostname))
 
-export function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>()
-  for (const item of items) {
-    const group = groups.get(keyOf(item))
-    if (group) group.push(item)
-    else groups.set(keyOf(item), [item])
-  }
-  return groups
-}
-
 /**
  * The tasks without their history: the active ones, those that are still stopping on a node that is up, and the last
  * failure of each slot in which nothing runs. That failure stands for a replacement that waits for the restart delay.
  */
 export function currentTasks({ tasks, nodes }: Cluster): TaskView[] {
   const isStopping = (t: TaskView): boolean => t.state === 'running' && nodes.get(t.nodeId)?.state === 'ready'
-  return [...groupBy(tasks.values(), slotOf).values()].flatMap((slot) => {
+  return [...Map.groupBy(tasks.values(), slotOf).values()].flatMap((slot) => {
     const present = slot.filter((t) => isActive(t) || isStopping(t))
     if (present.some((t) => t.state === 'running' && isActive(t))) return present
     const last = slot.filter(hasEnded).sort((a, b) => b.sinceMs - a.sinceMs)[0]

@@ -9,7 +9,6 @@ import { Statement } from '../components/values.js'
 import { clockTime, dayText, matcher } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { href } from '../state/route.js'
-import { groupBy } from '../state/status.js'
 
 const PAGE_EVENTS = 100
 const LEVELS = ['All', 'Warnings and errors'] as const
@@ -41,7 +40,7 @@ export function EventsPage({ cluster }: { cluster: Cluster }): VNode {
       ) : (
         events.length === 0 && <Empty icon="search" title="No event matches the filter" />
       )}
-      {[...groupBy(events.slice(0, limit), (event) => dayText(event.timeMs))].map(([day, ofDay]) => (
+      {[...Map.groupBy(events.slice(0, limit), (event) => dayText(event.timeMs))].map(([day, ofDay]) => (
         <Section key={day} title={day}>
           <ol class="card timeline">
             {ofDay.map((event) => (

@@ -10,7 +10,7 @@ import { Badge, Link } from '../components/values.js'
 import { capitalized, counted, matcher } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { href } from '../state/route.js'
-import { compareNames, currentTasks, groupBy, nodeStatus, sortedNodes, taskName, taskStatus } from '../state/status.js'
+import { compareNames, currentTasks, nodeStatus, sortedNodes, taskName, taskStatus } from '../state/status.js'
 import { useTaskAnimation } from './task-animation.js'
 
 /** With more tasks or nodes than these, tasks are shown without their names at first. */
@@ -34,7 +34,7 @@ export function NodeColumns({ cluster }: { cluster: Cluster }): VNode {
   const shown = current
     .map((task) => ({ task, name: taskName(cluster, task) }))
     .filter(({ task, name }) => matches(name, task.state, cluster.nodes.get(task.nodeId)?.hostname ?? ''))
-  const byNode = groupBy(shown, ({ task }) => (cluster.nodes.has(task.nodeId) ? task.nodeId : ''))
+  const byNode = Map.groupBy(shown, ({ task }) => (cluster.nodes.has(task.nodeId) ? task.nodeId : ''))
   const nodes = sortedNodes(cluster).filter((node) => byNode.has(node.id) || matches(node.hostname, node.state))
   const density = chosen ?? (shown.length > NAMED_TASKS_MAX || nodes.length > NAMED_NODES_MAX ? 'Compact' : 'Names')
   const unscheduled = byNode.get('')

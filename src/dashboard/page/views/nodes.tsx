@@ -12,7 +12,7 @@ import { bytesText, capitalized, counted, matcher } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { userStore } from '../state/connection.js'
 import { href } from '../state/route.js'
-import { groupBy, isRunning, nodeStatus, sortedNodes } from '../state/status.js'
+import { isRunning, nodeStatus, sortedNodes } from '../state/status.js'
 import { useStore } from '../state/store.js'
 import { Problems, problemsOf } from './problems.js'
 import { TaskTable } from './task-table.js'
@@ -34,7 +34,7 @@ export function NodesPage({ cluster }: { cluster: Cluster }): VNode {
   const all = sortedNodes(cluster)
   const managers = all.filter((node) => node.role === 'manager').length
   const rows = all.filter((n) => matches(n.hostname, n.address, n.role, nodeStatus(n).label, ...labelTags(n.labels)))
-  const running = groupBy([...cluster.tasks.values()].filter(isRunning), (task) => task.nodeId)
+  const running = Map.groupBy([...cluster.tasks.values()].filter(isRunning), (task) => task.nodeId)
   return (
     <Page
       title="Nodes"

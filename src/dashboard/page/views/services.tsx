@@ -8,7 +8,7 @@ import { Table } from '../components/table.js'
 import { Badge, Link, Meter, Tags } from '../components/values.js'
 import { counted, matcher } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
-import { compareNames, groupBy, type ServiceStatus, serviceStatus } from '../state/status.js'
+import { compareNames, type ServiceStatus, serviceStatus } from '../state/status.js'
 
 export interface ServiceRow {
   readonly service: ServiceView
@@ -17,7 +17,7 @@ export interface ServiceRow {
 
 /** All services, by name. */
 export function serviceRows(cluster: Cluster): ServiceRow[] {
-  const tasks = groupBy(cluster.tasks.values(), (task) => task.serviceId)
+  const tasks = Map.groupBy(cluster.tasks.values(), (task) => task.serviceId)
   return [...cluster.services.values()]
     .sort((a, b) => compareNames(a.name, b.name))
     .map((service) => ({ service, status: serviceStatus(service, tasks.get(service.id) ?? [], cluster.problems) }))
@@ -29,7 +29,7 @@ export function ServicesPage({ cluster }: { cluster: Cluster }): VNode {
   const all = serviceRows(cluster)
   const stackCount = new Set(all.flatMap(({ service }) => service.stack || [])).size
   const shown = all.filter(({ service, status }) => matches(service.name, service.image, status.label))
-  const stacks = [...groupBy(shown, ({ service }) => service.stack)].sort(([a], [b]) => Number(!a) - Number(!b))
+  const stacks = [...Map.groupBy(shown, ({ service }) => service.stack)].sort(([a], [b]) => Number(!a) - Number(!b))
   return (
     <Page
       title="Services"

@@ -10,7 +10,7 @@ import { capitalized, counted } from '../format.js'
 import { failedVerification, type Job } from '../state/backups.js'
 import type { Cluster } from '../state/cluster.js'
 import { incidentsOf } from '../state/incidents.js'
-import { groupBy, type Status, serviceStatus } from '../state/status.js'
+import { type Status, serviceStatus } from '../state/status.js'
 import type { Loaded } from '../state/use-engine.js'
 import type { Stack } from '../state/use-stack.js'
 import { DEPLOYMENT_STATUSES, DeploymentSummary, isInProgress } from './deployment.js'
@@ -27,7 +27,7 @@ export function stackStatus(cluster: Cluster, { services, problems, deployments 
   const isCritical = problems.some(({ severity }) => severity === 'critical')
   if (problems.length > 0)
     return { tone: isCritical ? 'error' : 'warning', label: counted(incidentsOf(problems).length, 'problem') }
-  const tasks = groupBy(cluster.tasks.values(), (task) => task.serviceId)
+  const tasks = Map.groupBy(cluster.tasks.values(), (task) => task.serviceId)
   const statuses = services.map((service) => serviceStatus(service, tasks.get(service.id) ?? []))
   const worst = ['error', 'warning', 'progress', 'ok'].flatMap((tone) => statuses.find((s) => s.tone === tone) ?? [])
   return worst[0] ?? statuses[0]!
@@ -222,7 +222,7 @@ function HostFailures({ forecast, stack }: { forecast: Forecast; stack: string }
   if (impacts.some(({ Outcome }) => Outcome === 'not serving'))
     return <span class="muted">No forecast while a service is down</span>
   return (
-    <List items={[...groupBy(impacts, impactText)]} empty="No service runs">
+    <List items={[...Map.groupBy(impacts, impactText)]} empty="No service runs">
       {([text, group]) => {
         const [outcome, loss] = text.split('; ')
         return (

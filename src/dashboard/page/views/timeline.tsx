@@ -17,7 +17,6 @@ import { clockTime, counted, dayText } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { groupEntries } from '../state/incidents.js'
 import { incidentLogsHref } from '../state/log-search.js'
-import { groupBy } from '../state/status.js'
 import { SINCE, TIME_RANGES, type TimeRange } from '../state/time-range.js'
 import { useEngine } from '../state/use-engine.js'
 import { useHistoryState } from '../state/use-history-state.js'
@@ -63,17 +62,17 @@ function Entries({ query, version }: { query: string; version: number }): VNode 
       {(value) => (
         <>
           {value.Entries.length === 0 && <Empty icon="search" title="No entry matches the filters" />}
-          {[...groupBy(groupEntries(value.Entries).toReversed(), ({ entry }) => dayText(Date.parse(entry.Time)))].map(
-            ([day, entries]) => (
-              <Section key={day} title={day}>
-                <ol class="card timeline">
-                  {entries.map(({ entry, details }) => (
-                    <Entry key={entry.ID} entry={entry} related={details} />
-                  ))}
-                </ol>
-              </Section>
-            ),
-          )}
+          {[
+            ...Map.groupBy(groupEntries(value.Entries).toReversed(), ({ entry }) => dayText(Date.parse(entry.Time))),
+          ].map(([day, entries]) => (
+            <Section key={day} title={day}>
+              <ol class="card timeline">
+                {entries.map(({ entry, details }) => (
+                  <Entry key={entry.ID} entry={entry} related={details} />
+                ))}
+              </ol>
+            </Section>
+          ))}
           {value.Truncated && (
             <p>
               {limit < TIMELINE_LIMIT_MAX ? (

@@ -107,8 +107,7 @@ export class RevisionRecorder {
       }
     const changed = new Map<string, Service[]>()
     for (const event of commit.events)
-      for (const stack of revisedStacks(event))
-        changed.set(stack, [...(changed.get(stack) ?? []), event.object as Service])
+      for (const stack of revisedStacks(event)) changed.getOrInsert(stack, []).push(event.object as Service)
     for (const [stack, services] of changed) {
       if (runningDeployment(view, stack) || this.#isAmended(stack, view)) continue
       const ids = services.map((s) => s.id)
@@ -159,7 +158,7 @@ export class RevisionRecorder {
 
   #addAuthors(stack: string, authors: readonly string[]): void {
     for (const author of authors)
-      if (author !== '') this.#authors.set(stack, (this.#authors.get(stack) ?? new Set<string>()).add(author))
+      if (author !== '') this.#authors.getOrInsertComputed(stack, () => new Set<string>()).add(author)
   }
 
   #takeAuthors(stack: string): string[] {

@@ -82,8 +82,7 @@ function volumeMounts(specs: Specs): Map<string, { labels: Labels; target: strin
   const mounts = new Map<string, { labels: Labels; target: string; spec: ServiceSpec }[]>()
   for (const spec of specs)
     for (const { type, source, target, volumeLabels: labels } of mountsOf(spec))
-      if (type === MountType.VOLUME && source !== '')
-        mounts.set(source, [...(mounts.get(source) ?? []), { labels, target, spec }])
+      if (type === MountType.VOLUME && source !== '') mounts.getOrInsert(source, []).push({ labels, target, spec })
   return mounts
 }
 
@@ -101,8 +100,7 @@ function protectingMounts(specs: Specs): Map<string, { labels: Labels; group: st
   const byVolume = new Map<string, typeof all>()
   for (const name of groups) {
     const mounts = all.filter(({ group }) => group === name)
-    for (const mount of name === '' ? mounts : decidingMounts(mounts))
-      byVolume.set(mount.name, [...(byVolume.get(mount.name) ?? []), mount])
+    for (const mount of name === '' ? mounts : decidingMounts(mounts)) byVolume.getOrInsert(mount.name, []).push(mount)
   }
   return byVolume
 }

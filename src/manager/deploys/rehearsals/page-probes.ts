@@ -108,8 +108,7 @@ export async function requestPages(
     const limits = failures.map((failure) => {
       const { path } = failure
       const limitMs = retryMs(failure, unasked.has(path) ? 0 : startingWaitMs, knownRootStatus)
-      const sinceMs = firstFailures.get(limitMs + path) ?? clock.monotonic()
-      firstFailures.set(limitMs + path, sinceMs)
+      const sinceMs = firstFailures.getOrInsertComputed(limitMs + path, () => clock.monotonic())
       return { limitMs, isOver: clock.monotonic() - sinceMs >= limitMs }
     })
     if (failures.length === 0 || (attempt >= ATTEMPTS_MIN && limits.every(({ isOver }) => isOver)))

@@ -42,10 +42,7 @@ export class EndpointClaims {
 
   constructor(steps: readonly DeploymentStep[]) {
     for (const { spec, name: service } of steps.filter((step) => step.action !== StepAction.STEP_KEEP))
-      for (const claim of claimsOf(spec)) {
-        if (!this.#byName.has(claim.name)) this.#byName.set(claim.name, [])
-        this.#byName.get(claim.name)!.push({ claim, service })
-      }
+      for (const claim of claimsOf(spec)) this.#byName.getOrInsert(claim.name, []).push({ claim, service })
   }
 
   /** What these steps take from the service of `holder` while that has `spec`. */

@@ -25,8 +25,7 @@ export class Message {
       }
       const length = type === BYTES ? varint() : type === FIXED64 ? 8 : type === FIXED32 ? 4 : -1
       if (length < 0 || at + length > data.length) throw new Error('invalid field')
-      if (!this.#bytes.has(field)) this.#bytes.set(field, [])
-      this.#bytes.get(field)!.push(data.subarray(at, at + length))
+      this.#bytes.getOrInsert(field, []).push(data.subarray(at, at + length))
       at += length
     }
   }
