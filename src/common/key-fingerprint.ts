@@ -1,7 +1,4 @@
-import { createHash, type KeyObject } from 'node:crypto'
+import { hash, type KeyObject } from 'node:crypto'
 
 /** The SHA-256 of a public key's SubjectPublicKeyInfo, in hex. */
-export const keyFingerprint = (key: KeyObject): string =>
-  createHash('sha256')
-    .update(key.export({ type: 'spki', format: 'der' }))
-    .digest('hex')
+export const keyFingerprint = (key: KeyObject): string => hash('sha256', key.export({ type: 'spki', format: 'der' }))

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { compareVersions } from '../common/version-order.js'
 import { COMPOSE_VERSION } from './labels.js'
 import { SERVICE_FIELDS, type Service } from './model.js'
@@ -94,9 +94,7 @@ export function configHash(
     return v.type !== 'bind' && v.bind ? { ...v, bind: { create_host_path: false, ...v.bind } } : v
   })
   const pre_start = s.pre_start?.map((hook) => ({ ...hook, image: hook.image || s.image }))
-  return createHash('sha256')
-    .update(schema.json({ ...s, deploy: s.deploy && deploy, label_file: s.labelFiles, volumes, pre_start }))
-    .digest('hex')
+  return hash('sha256', schema.json({ ...s, deploy: s.deploy && deploy, label_file: s.labelFiles, volumes, pre_start }))
 }
 
 /** Whether the hash of a service depends on the version of docker compose. */

@@ -1,5 +1,5 @@
 // Chooses the cgroup parent of a daemon that was given none, so that several daemons can run on one host.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Clock, isKind, isOutOfSpace } from '../common/index.js'
@@ -35,7 +35,7 @@ export async function claimDefaultCgroup(
   clock: Clock,
 ): Promise<string> {
   if (isSlice(usual)) return usual
-  const derived = `${usual}-${createHash('sha256').update(realpathSync(dataRoot)).digest('hex').slice(0, 8)}`
+  const derived = `${usual}-${hash('sha256', realpathSync(dataRoot)).slice(0, 8)}`
   const before = chosenCgroupParent(stateDir)
   // Earlier versions did not record their choice: their containers are in the usual parent.
   const isOurs = before === usual || (before === null && (await runDirOwners(stateDir)).length > 0)

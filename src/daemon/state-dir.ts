@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Logger } from '../common/index.js'
@@ -78,7 +78,7 @@ export async function networkNameOf(stateDir: string): Promise<string> {
   const isFree =
     before === DEFAULT_NAME || (before === '' && !(await isInstanceInUse({ instance: DEFAULT_NAME, runDir })))
   const isOurs = isFree && native().tryLock(openSync('/proc/self/ns/net', 'r'))
-  const name = isOurs ? DEFAULT_NAME : `s${createHash('sha256').update(stateDir).digest('hex').slice(0, 4)}`
+  const name = isOurs ? DEFAULT_NAME : `s${hash('sha256', stateDir).slice(0, 4)}`
   if (name !== before) writeFileSync(file, name)
   return name
 }

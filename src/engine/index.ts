@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { join } from 'node:path'
 import { stringifyJson } from '../common/exact-json.js'
 import {
@@ -98,9 +98,10 @@ export function createEngine(options: EngineOptions, modules: EngineModules): En
         capabilities,
       ),
     // The profile is hashed with every condition met and with none, so a changed rule shows in one of them.
-    seccompVersion: createHash('sha256')
-      .update(JSON.stringify([FILTER_COMPILER, defaultSeccompProfile(CAPABILITIES), defaultSeccompProfile([])]))
-      .digest('hex'),
+    seccompVersion: hash(
+      'sha256',
+      JSON.stringify([FILTER_COMPILER, defaultSeccompProfile(CAPABILITIES), defaultSeccompProfile([])]),
+    ),
   })
 }
 export { resolveUser } from './spec/user.js'

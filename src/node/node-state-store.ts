@@ -1,4 +1,4 @@
-import { createHash, generateKeyPair } from 'node:crypto'
+import { generateKeyPair, hash } from 'node:crypto'
 import { readdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -231,8 +231,7 @@ function unlessMissing(e: NodeJS.ErrnoException): void {
   if (e.code !== 'ENOENT') throw e
 }
 
-const pendingKeyFile = (cert: string): string =>
-  `${FILES.key}-${createHash('sha256').update(cert).digest('hex').slice(0, 16)}`
+const pendingKeyFile = (cert: string): string => `${FILES.key}-${hash('sha256', cert).slice(0, 16)}`
 
 const isSame = (a: Uint8Array | null, b: Uint8Array | null): boolean =>
   a === b || (a !== null && b !== null && Buffer.compare(a, b) === 0)

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { LogLine, NodeDescription, type Task, TaskUsage, UsageReport } from '#proto'
 import { type Clock, unimplemented } from '../common/index.js'
 import { FEATURES } from '../common/rules/features.js'
@@ -59,7 +59,7 @@ export class SimulatedExecutor implements Executor {
 
   controller({ id, nodeId, serviceId, jobIteration }: Task): TaskController {
     const { running, clock, node } = this
-    const containerId = createHash('sha256').update(id).digest('hex')
+    const containerId = hash('sha256', id)
     const stop = async (): Promise<void> => void running.delete(id)
     return {
       prepare: async () => {},

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import { isKind, stringifyJson } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
@@ -32,7 +32,7 @@ export function registerComposeState(app: FastifyInstance, { engine }: ApiModule
       ...own.map((c) => ['container', c.id, c.name, c.state.status]).sort(),
       ...networks.networks().flatMap((n) => (names.includes(n.name) ? [['network', n.id, n.name]] : [])),
     ]
-    const State = createHash('sha256').update(stringifyJson(all)).digest('hex')
+    const State = hash('sha256', stringifyJson(all))
     reply.header('ETag', `"${State}"`)
     if (request.headers['if-none-match'] === `"${State}"`) return reply.code(304).send()
     return { State }

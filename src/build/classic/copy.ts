@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
 import { chmod, chown, lstat, mkdir, readdir, stat, utimes } from 'node:fs/promises'
 import { basename, join, posix, relative } from 'node:path'
@@ -137,7 +137,7 @@ async function fetchSource(url: string, destination: string, o: CopyTools): Prom
 export function sourcesDigest(items: readonly CopyItem[]): string {
   if (items.length === 1) return items[0]!.digest
   const all = items.map((i) => i.digest).join(',')
-  return `multi:${createHash('sha256').update(all).digest('hex')}`
+  return `multi:${hash('sha256', all)}`
 }
 
 /** Where a step copies to. A slash at the end, which means a directory, stays. */

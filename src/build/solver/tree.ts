@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { stringifyJson } from '../../common/exact-json.js'
 import type { TreeLayer } from '../../runtime/index.js'
 
@@ -16,7 +16,7 @@ export interface Tree {
 export const EMPTY: Tree = { id: '', layers: [], isSource: false }
 
 /** The SHA-256 digest of a value's JSON, in hexadecimal. The order of keys matters. */
-export const digestOfJson = (value: unknown): string => createHash('sha256').update(stringifyJson(value)).digest('hex')
+export const digestOfJson = (value: unknown): string => hash('sha256', stringifyJson(value))
 
 /** A tree with one more layer. */
 export const onTop = (base: Tree, layer: TreeLayer): Tree => ({

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, realpathSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
@@ -274,6 +274,4 @@ function cacheOption(flag: 'cache-from' | 'cache-to', text: string): CacheOption
 }
 
 const sharedKeyOf = (input: BuildInput, path: string): string =>
-  createHash('sha256')
-    .update([hostname(), input.folders.get('context') ?? path].join('\0'))
-    .digest('hex')
+  hash('sha256', [hostname(), input.folders.get('context') ?? path].join('\0'))

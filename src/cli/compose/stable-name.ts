@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 
 const SLUG_LENGTH_MAX = 40
 
@@ -9,5 +9,5 @@ const SLUG_LENGTH_MAX = 40
 export function stableName(text: string): string {
   const words = text.toLowerCase().match(/[a-z0-9]+/g) ?? ['path']
   const slug = words.join('-').slice(-SLUG_LENGTH_MAX).replace(/^-/, '')
-  return `${slug}-${createHash('sha256').update(text).digest('hex').slice(0, 8)}`
+  return `${slug}-${hash('sha256', text).slice(0, 8)}`
 }

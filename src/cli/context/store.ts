@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { readJsonFile } from '../../common/json-file.js'
@@ -15,7 +15,7 @@ export interface ContextMeta {
 
 /** The two directories of a context, named by the digest of its name. */
 export function contextDirs(name: string): { meta: string; tls: string } {
-  const id = createHash('sha256').update(name).digest('hex')
+  const id = hash('sha256', name)
   return { meta: join(configDir(), 'contexts/meta', id), tls: join(configDir(), 'contexts/tls', id) }
 }
 

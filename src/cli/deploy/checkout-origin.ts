@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { statSync } from 'node:fs'
 import { hostname } from 'node:os'
 
@@ -12,7 +12,7 @@ export interface CheckoutOrigin {
 /** Identifies a checkout by its directory's inode and birth time. A laptop's host name can change with its network. */
 export function checkoutOrigin(directory: string): CheckoutOrigin {
   const { ino, birthtimeMs } = statSync(directory)
-  const digest = (text: string): string => createHash('sha256').update(text).digest('hex')
+  const digest = (text: string): string => hash('sha256', text)
   const formerOrigin = digest(`${hostname()} ${ino} ${birthtimeMs}`)
   // Without a birth time, two machines may well have the same inode number.
   return { origin: birthtimeMs > 0 ? digest(`${ino} ${birthtimeMs}`) : formerOrigin, formerOrigin }

@@ -1,6 +1,6 @@
 // Sends the read-only paths of a project to the cluster, where each version of a path is an image.
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { basename, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { unlessAborted } from '../../common/abort.js'
@@ -70,9 +70,7 @@ async function checksumsOf(source: FilesSource, local: LocalSource, options: Sca
     : []
   return Promise.all(
     [local, ...whole].map(async (scan) =>
-      createHash('sha256')
-        .update([await scan.digest(), scan.permissionsDigest, scan.ownersKey].filter(Boolean).join(' '))
-        .digest('hex'),
+      hash('sha256', [await scan.digest(), scan.permissionsDigest, scan.ownersKey].filter(Boolean).join(' ')),
     ),
   )
 }

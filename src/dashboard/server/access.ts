@@ -1,5 +1,5 @@
 // Who may use the server. Any web page in the user's browser, and any user of this machine, can reach its port.
-import { createHash, timingSafeEqual } from 'node:crypto'
+import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { HttpError } from './engine-calls.js'
 
@@ -44,7 +44,7 @@ export function tokenOf(headers: IncomingHttpHeaders, isWebSocket: boolean): str
 
 /** Compares in constant time. @throws HttpError 401 */
 export function checkToken(given: string, token: string): void {
-  const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
+  const digest = (text: string): Buffer => hash('sha256', text, 'buffer')
   if (!timingSafeEqual(digest(given), digest(token)))
     throw new HttpError(401, 'missing or wrong token: open the link that shoal dashboard has printed')
 }

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { readlinkSync } from 'node:fs'
 import { type FileHandle, open, stat } from 'node:fs/promises'
 import { Readable } from 'node:stream'
@@ -84,7 +84,7 @@ export abstract class LogFile {
       for (const line of splitter.push(block.subarray(block.lastIndexOf(0, block.indexOf(NEWLINE)) + 1))) {
         const entry = parseEntry(line)
         if (!entry) continue
-        const fileId = createHash('sha256').update(line).digest().readUIntBE(0, 6)
+        const fileId = hash('sha256', line, 'buffer').readUIntBE(0, 6)
         return { fileId, timeMs: Math.floor(parseTime(entry.time)) || 0 }
       }
     return null

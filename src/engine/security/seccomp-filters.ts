@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c, type Logger, stringifyJson, writeSynced } from '../../common/index.js'
@@ -27,9 +27,7 @@ export class SeccompFilters {
 
   filter(profile: 'default' | 'unconfined' | object, capabilities: readonly string[]): Promise<Uint8Array | null> {
     if (profile === 'unconfined') return Promise.resolve(null)
-    const key = createHash('sha256')
-      .update(stringifyJson([this.version, profile, [...capabilities].sort()]))
-      .digest('hex')
+    const key = hash('sha256', stringifyJson([this.version, profile, [...capabilities].sort()]))
     const cached = this.#cache.get(key)
     if (cached) {
       // Move it to the end, so that the first entry is the least recently used.

@@ -1,5 +1,5 @@
 // Sends an alert through an SMTP server.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { connect, isIP, type Socket } from 'node:net'
 import { hostname } from 'node:os'
 import { createSecureContext } from 'node:tls'
@@ -53,7 +53,7 @@ async function submit(request: EmailRequest, signal: AbortSignal, clock: Clock):
     text: request.body,
     // Mail servers and clients recognize a retry by it.
     ...(request.identity && {
-      messageId: `<${createHash('sha256').update(request.identity).digest('hex').slice(0, 32)}@${domainOf(from)}>`,
+      messageId: `<${hash('sha256', request.identity).slice(0, 32)}@${domainOf(from)}>`,
     }),
     // Suppresses out-of-office replies (RFC 3834).
     headers: { 'Auto-Submitted': 'auto-generated' },

@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from 'node:crypto'
+import { hash, randomBytes } from 'node:crypto'
 import { posix } from 'node:path'
 import { BackupRepository, type BackupTarget } from '#proto'
 import { invalid, notFound, type ShoalError } from '../../common/index.js'
@@ -149,7 +149,7 @@ export function accessOf(view: ReadView, { url, key, credentialsSecret: name }: 
 function repository({ url, key, credentials }: TargetAccess, path: string, host: string): BackupRepository {
   return BackupRepository.create({
     url: `${url}/${path}`,
-    password: createHash('sha256').update(`${path}:${key}`).digest('hex'),
+    password: hash('sha256', `${path}:${key}`),
     credentials: { ...credentials },
     host,
     targetUrl: url,

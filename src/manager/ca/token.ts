@@ -1,4 +1,4 @@
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
+import { hash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { invalid } from '../../common/index.js'
 
 /** The number of digits of a SHA-256 in base 36, and of 16 random bytes. */
@@ -8,7 +8,7 @@ const SECRET_LENGTH = 25
 const toBase36 = (hex: string, length: number): string => BigInt(`0x${hex}`).toString(36).padStart(length, '0')
 
 /** SHA-256 of the root certificate's PEM text, hexadecimal: what join tokens pin. */
-export const rootDigest = (rootPem: string | Uint8Array): string => createHash('sha256').update(rootPem).digest('hex')
+export const rootDigest = (rootPem: string | Uint8Array): string => hash('sha256', rootPem)
 
 /** SWMTKN-1-<digest of the root>-<16 random bytes>, both in base 36. */
 export const newJoinToken = (rootPem: string | Uint8Array): string =>

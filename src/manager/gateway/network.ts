@@ -1,5 +1,5 @@
 // The overlay network between gateways and tasks, and the gateways' addresses on it.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import {
   Annotations,
   Driver,
@@ -119,7 +119,7 @@ export function reconcileAttachments(tx: Transaction): void {
     if (offset >= sizeOf(gateways)) return
     const addresses = [addressAt(gateways, offset++)]
     // The node replaces its container without the managers, so this only identifies the endpoint.
-    const containerId = createHash('sha256').update(`${GATEWAY_NAME} ${nodeId}`).digest('hex')
+    const containerId = hash('sha256', `${GATEWAY_NAME} ${nodeId}`)
     tx.create(
       'task',
       Task.create({

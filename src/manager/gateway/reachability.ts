@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { Resolver } from 'node:dns/promises'
 import { get } from 'node:http'
 import { connectionFailure } from '../../common/index.js'
@@ -11,7 +11,7 @@ const RESPONSE_BYTES_MAX = 1024
 export type { Probe, Reachability }
 
 /** What a gateway puts into its health responses. Unlike the node's id, it is of no use to the public. */
-export const healthIdOf = (nodeId: string): string => createHash('sha256').update(nodeId).digest('hex').slice(0, 16)
+export const healthIdOf = (nodeId: string): string => hash('sha256', nodeId).slice(0, 16)
 
 /** Returns the name by which a domain is looked up. Any name that a wildcard matches has its DNS records. */
 export const probedName = (domain: string): string => domain.replace('*', 'shoal-check')

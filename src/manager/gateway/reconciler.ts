@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { Domain, DomainFailure, type Timestamp } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -153,7 +153,7 @@ function dnsDigest(view: ReadView): string {
     spec.resolvers,
     Object.keys(legoErrors).sort(),
   ]
-  return createHash('sha256').update(JSON.stringify(settings)).digest('hex').slice(0, 16)
+  return hash('sha256', JSON.stringify(settings)).slice(0, 16)
 }
 
 function nextDomain(view: ReadView, name: string, desired: PlannedDomain | null, now: Timestamp): Domain | null {

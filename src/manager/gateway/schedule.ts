@@ -1,7 +1,7 @@
 // When certificates are ordered, renewed and retried. Pure. The times of a certificate are wall times, and backoffs and
 // rate limits are in cluster time.
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import {
   type Domain,
   type DomainCertificate,
@@ -51,7 +51,7 @@ export function sourceFor(domain: Domain, { spec }: GatewayState): string | null
 export function settingsOf({ tls }: Pick<Domain, 'tls'>, { spec, eabHmacKey }: GatewayState): string {
   const settings = [tls, spec?.acmeDirectory, spec?.acmeCa, spec?.acmeProfile, spec?.email]
   if (spec?.acmeEabKeyId) settings.push(spec.acmeEabKeyId, eabHmacKey)
-  return createHash('sha256').update(JSON.stringify(settings)).digest('hex').slice(0, 16)
+  return hash('sha256', JSON.stringify(settings)).slice(0, 16)
 }
 
 /** The domain's order in progress; null if it has none with the present CA and account. */

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { type HistoryRecord, Segment } from '#proto'
 import { type Clock, Mutex, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -20,7 +20,7 @@ export interface SegmentStoreModules {
 }
 
 export const digestOf = (content: Uint8Array | string): string =>
-  createHash('sha256').update(content).digest().toString('base64url', 0, 12)
+  hash('sha256', content, 'buffer').toString('base64url', 0, 12)
 
 /** This manager's copy of the history. Only the segments' digests are in memory. Errors of the disk are logged, not thrown. */
 export class SegmentStore {

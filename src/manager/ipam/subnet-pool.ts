@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { type Cidr, covers, formatCidr, overlaps, parseCidr, sizeOf } from './cidr.js'
 
 /** The shortest prefix of an automatic ingress subnet. */
@@ -99,7 +99,7 @@ export class SubnetPool {
    * cluster's id. Null if all are in use.
    */
   allocateUniqueLocal(seed: string): string | null {
-    const prefix = createHash('sha256').update(seed).digest('hex').slice(0, 10)
+    const prefix = hash('sha256', seed).slice(0, 10)
     const block = BigInt(`0xfd${prefix}`) << 80n
     for (let i = 0n; i < 65_536n; i++) {
       const subnet = formatCidr({ bits: 128, base: block | (i << 64n), prefix: 64 })

@@ -1,5 +1,5 @@
 // The constant host name of a project's service with one replica (docs/reference/projects.md, "What a restart keeps"). Pure.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { Service, ServiceSpec, Task, TaskSpec } from '#proto'
 import { isGeneratedHostname } from '../../common/rules/generated-hostname.js'
 import { isOfProject } from '../../common/rules/listening.js'
@@ -41,8 +41,7 @@ function presentHostname(tasks: readonly Task[]): string | undefined {
 }
 
 /** Derives a host name from the service's name, so that it is the same after `stack rm` and in another swarm. */
-export const derivedHostname = (serviceName: string): string =>
-  createHash('sha256').update(serviceName).digest('hex').slice(0, 12)
+export const derivedHostname = (serviceName: string): string => hash('sha256', serviceName).slice(0, 12)
 
 /**
  * Returns a task's specification with a constant host name, or for "" without one. A container with the host name of a copy's

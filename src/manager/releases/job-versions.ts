@@ -1,5 +1,5 @@
 // Identifies the versions of a project's jobs, and reads whether they have completed. Pure.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { CompletedJob, Service, ServiceSpec } from '#proto'
 import { runAtOnce } from '../../common/index.js'
 import { SOURCE_LABEL } from '../../common/rules/source-label.js'
@@ -15,7 +15,7 @@ export function jobDigest(spec: ServiceSpec): string {
     configs.map(({ configId }) => configId).sort(),
   ]
   const text = JSON.stringify([image, command, args, env.toSorted(), user, files])
-  return createHash('sha256').update(text).digest('base64url').slice(0, 27)
+  return hash('sha256', text, 'base64url').slice(0, 27)
 }
 
 /** Returns the entry of this version of a job, if it has completed. */

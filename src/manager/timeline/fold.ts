@@ -1,5 +1,5 @@
 // How occurrences become the entries of one hour. Pure.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { type HistoryRecord, TimelineEntry } from '#proto'
 import { truncated } from '../../common/printable.js'
 import { redactSecrets } from '../../common/redact.js'
@@ -93,10 +93,7 @@ function entryOf({ failedTask: _, ...occurrence }: Occurrence): TimelineEntry {
       redactSecrets(occurrence.message),
       occurrence.incident ? SUMMARY_LENGTH_MAX : MESSAGE_LENGTH_MAX,
     ),
-    repeatKey: createHash('sha256')
-      .update(occurrence.repeatKey ?? occurrence.message)
-      .digest('base64url')
-      .slice(0, 8),
+    repeatKey: hash('sha256', occurrence.repeatKey ?? occurrence.message, 'base64url').slice(0, 8),
   })
 }
 

@@ -1,5 +1,5 @@
 // What an incident means for the timeline. Pure.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { type Incident, TimelineIncident } from '#proto'
 import { millis } from '../objects/index.js'
 import { hasSummary, isDown, POWER_FAILURE_KEY, RESOLVE_DELAY_MS, summaryLines } from '../problems/index.js'
@@ -17,7 +17,7 @@ export function summaryOccurrence(incident: Incident, nowMs: number): Occurrence
   const services = outages.filter((outage) => outage.subjectType === 'service')
   const unique = (names: readonly string[]): string[] => [...new Set(names)].filter(Boolean).slice(0, NAMES_MAX)
   return {
-    id: `incident.${createHash('sha256').update(key).digest('hex').slice(0, 8)}`,
+    id: `incident.${hash('sha256', key).slice(0, 8)}`,
     // It is listed before the entry of its first problem.
     timeMs: outages.reduce((ms, outage) => Math.min(ms, outage.fromMs), incident.beganMs) - 1,
     kind: 'incident',

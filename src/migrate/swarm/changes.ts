@@ -1,5 +1,5 @@
 // What was changed in one engine too late for the other. `switch` and `revert` list it, and do not import it.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { stringifyJson } from '../../common/exact-json.js'
 import type { EngineApi } from './engine-api.js'
 import type { Payload, Service } from './objects.js'
@@ -43,9 +43,7 @@ function digestsOfObjects(objects: Objects): Digests {
   const digests: Record<string, string> = {}
   for (const kind of ['service', 'secret', 'config'] as const)
     for (const { ID, Spec } of objects[`${kind}s`])
-      digests[`${kind} ${Spec.Name}`] = createHash('sha256')
-        .update(stringifyJson([ID, Spec]))
-        .digest('hex')
+      digests[`${kind} ${Spec.Name}`] = hash('sha256', stringifyJson([ID, Spec]))
   return digests
 }
 

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { OverlayContext } from '../context.js'
 
 /**
@@ -8,7 +8,7 @@ import type { OverlayContext } from '../context.js'
 export const linkAlias = (
   { options: { instance, runDir } }: { readonly options: Pick<OverlayContext['options'], 'instance' | 'runDir'> },
   what: string,
-): string => `${instance}:${createHash('sha256').update(runDir).digest('hex').slice(0, 8)}:${what}`
+): string => `${instance}:${hash('sha256', runDir).slice(0, 8)}:${what}`
 
 /** Whether the alias is that of a daemon with this name, whatever data root it has. */
 export const isShoalLink = ({ options: { instance } }: OverlayContext, alias: string): boolean =>

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ClusterMember } from '#proto'
@@ -85,7 +85,7 @@ export class Tunnels {
 
   /** The name contains the run directory's hash, because wireguard-go shares one socket directory among namespaces. */
   #link(slot: Slot): string {
-    const own = createHash('sha256').update(this.ctx.options.runDir).digest('hex').slice(0, 5)
+    const own = hash('sha256', this.ctx.options.runDir).slice(0, 5)
     return `${this.ctx.options.instance}wg${own}${slot}`
   }
 

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { forbidden, invalid, unavailable } from '../../common/index.js'
 import { BRIDGE_OPTION, egressBridge } from '../bridge-options.js'
 import type { OverlayContext } from '../context.js'
@@ -161,7 +161,7 @@ const reservesSubnets = (n: NetworkRecord): boolean => !n.configOnly && n.ipam.d
 
 /** The block fdXX:XXXX:XXXX::/48 (RFC 4193) of this seed. It is always the same. */
 function uniqueLocalBlock(seed: string): string {
-  const hex = createHash('sha256').update(seed).digest('hex').slice(0, 10)
+  const hex = hash('sha256', seed).slice(0, 10)
   return `${formatIp({ bits: 128, value: BigInt(`0xfd${hex}`) << 80n })}/48`
 }
 

@@ -1,4 +1,4 @@
-import { createCipheriv, createDecipheriv, createHash, hkdfSync } from 'node:crypto'
+import { createCipheriv, createDecipheriv, hash, hkdfSync } from 'node:crypto'
 import { newerFormat, unauthorized } from '../../common/index.js'
 import { damaged } from './damage.js'
 import type { Disk } from './disk.js'
@@ -30,7 +30,7 @@ interface KeysFile {
 
 type Random = (length: number) => Uint8Array
 const hex = (b: Uint8Array): string => Buffer.from(b).toString('hex')
-const checksum = (body: string): string => createHash('sha256').update(body).digest('hex')
+const checksum = (body: string): string => hash('sha256', body)
 const wrappingKey = (kek: Uint8Array, salt: Uint8Array): Buffer =>
   Buffer.from(hkdfSync('sha256', kek, salt, 'shoal raft data key', 32))
 

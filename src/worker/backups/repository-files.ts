@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { lstat, mkdir, readdir, readFile, realpath, rename, stat, statfs } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type { BackupRepository } from '#proto'
@@ -158,7 +158,7 @@ class S3Files implements RepositoryFiles {
       url: address,
       service: 's3',
       // Buckets with an object lock require it.
-      headers: body ? { 'content-md5': createHash('md5').update(body).digest('base64') } : {},
+      headers: body ? { 'content-md5': hash('md5', body, 'base64') } : {},
       accessKeyId: AWS_ACCESS_KEY_ID,
       secretAccessKey: AWS_SECRET_ACCESS_KEY,
       ...(AWS_SESSION_TOKEN && { sessionToken: AWS_SESSION_TOKEN }),

@@ -1,6 +1,6 @@
 // The equivalent of `restic repair packs`, which restic 0.14 lacks. The format is that of restic's design document,
 // "Pack Format" and "Keys, Encryption and MAC". Blobs are copied as they are, so only the header is encrypted here.
-import { createCipheriv, createHash, createHmac } from 'node:crypto'
+import { createCipheriv, createHmac, hash } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
 
 /** The output of `restic cat masterkey`, in base64. */
@@ -30,7 +30,7 @@ const TYPE_TREE = 1
 const TYPE_COMPRESSED = 2
 
 /** The name that a file with this content has in a repository. */
-export const storageId = (content: Buffer): string => createHash('sha256').update(content).digest('hex')
+export const storageId = (content: Buffer): string => hash('sha256', content)
 
 /** Returns the size of a pack's file: its blobs, the encrypted header with an entry for each, and the header's length. */
 export function packBytes({ blobs }: IndexedPack): number {

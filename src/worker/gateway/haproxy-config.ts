@@ -1,5 +1,5 @@
 // HAProxy's files for a state. Managers have validated every name, path and number in it. Pure.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
 import { ACCESS_RULES, accessSections, clientAddressRules, DOT_DOT, NORMALIZED_PATH_RULES } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
@@ -48,8 +48,7 @@ export const serverOptions = ({ isH2c, isH2cOnly }: Pick<Route, 'isH2c' | 'isH2c
   `pool-purge-delay 1s pool-max-conn -1${isH2c ? ` proto h2 ws ${isH2cOnly ? 'h2' : 'h1'}` : ''}`
 
 /** Returns the path of a certificate's file. It is named by a hash, since a domain can be longer than a file name. */
-export const certificateFile = (name: string): string =>
-  `${CERTIFICATES_DIR}/${createHash('sha256').update(name).digest('hex').slice(0, 32)}.pem`
+export const certificateFile = (name: string): string => `${CERTIFICATES_DIR}/${hash('sha256', name).slice(0, 32)}.pem`
 
 /** The host's line in the certificate list. */
 export const certificateEntry = ({ name, excluded = [] }: Host): string =>

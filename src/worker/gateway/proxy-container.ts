@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { GatewayAssignment } from '#proto'
@@ -54,7 +54,7 @@ export class ProxyContainer {
     const { containers, networks } = this.engine
     await networks.ensureSwarmNetwork(spec.assignment.network!)
     const body = containerBody(spec, await this.#ensureBridge())
-    const digest = createHash('sha256').update(JSON.stringify(body)).digest('hex').slice(0, 16)
+    const digest = hash('sha256', JSON.stringify(body)).slice(0, 16)
     const old = this.find()
     if (old?.config.Labels?.[GATEWAY_LABEL] !== digest || !isConnected(old)) {
       await this.#removeContainer()

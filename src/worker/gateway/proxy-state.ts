@@ -1,5 +1,5 @@
 // What the proxy serves, as plain data, and how that follows from the managers' state. Pure.
-import { createHash, X509Certificate } from 'node:crypto'
+import { hash, X509Certificate } from 'node:crypto'
 import {
   type DomainRoute,
   type GatewayAssignment,
@@ -106,8 +106,7 @@ const digests = new WeakMap<ServedDomain, string>()
 
 /** Identifies the domain's certificate; "" if it has none. */
 export function certificateDigest(domain: ServedDomain): string {
-  const digest =
-    digests.get(domain) ?? (domain.pem && createHash('sha256').update(domain.pem).digest('hex').slice(0, 32))
+  const digest = digests.get(domain) ?? (domain.pem && hash('sha256', domain.pem).slice(0, 32))
   digests.set(domain, digest)
   return digest
 }

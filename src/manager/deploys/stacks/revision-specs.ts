@@ -1,5 +1,5 @@
 // How the specifications of revisions are stored, and how many of them (docs/internals/deployments.md, "Large stacks").
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { RevisionSpec, ServiceSpec, type StackRevision } from '#proto'
 import { DEPLOYMENT_LIMITS } from '../../../common/api/deployment.js'
 import { binarySize } from '../../../common/size.js'
@@ -25,7 +25,7 @@ function digestOf(spec: ServiceSpec): { readonly id: string; readonly bytes: num
   if (!digests.has(spec)) {
     const encoded = ServiceSpec.encode(spec)
     digests.set(spec, {
-      id: createHash('sha256').update(encoded).digest('base64url').slice(0, 27),
+      id: hash('sha256', encoded, 'base64url').slice(0, 27),
       bytes: encoded.length,
     })
   }

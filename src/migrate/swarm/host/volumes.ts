@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readlink, realpath, rename, rm, stat, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
@@ -103,7 +103,7 @@ export class VolumeCopier {
     const isDone = present?.Status?.InheritedFrom === origin
     if (present && !isDone) await this.#requireUnused(name)
     const { DockerRootDir } = await shoal.get<Info>('/info')
-    const digest = createHash('sha256').update(name).digest('hex')
+    const digest = hash('sha256', name)
     return {
       source: join(dockerRoot, 'volumes', name, '_data'),
       stagingPrefix: join(DockerRootDir, 'volumes', `${STAGING_PREFIX}${digest}-`),
