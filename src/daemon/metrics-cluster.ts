@@ -94,5 +94,5 @@ export function collectCertificates(
     registers: [registry],
   })
   for (const [type, pem] of Object.entries({ node: cert, ca }))
-    if (pem) expiry.set({ type }, Date.parse(new X509Certificate(pem).validTo) / 1000)
+    if (pem) expiry.set({ type }, new X509Certificate(pem).validToDate.getTime() / 1000)
 }

@@ -94,7 +94,7 @@ async function hasLockedOutNodes(api: Api): Promise<boolean> {
 }
 
 const isExpired = (root: string, now: string): boolean =>
-  Date.parse(new X509Certificate(root).validTo) <= Date.parse(now)
+  new X509Certificate(root).validToDate.getTime() <= Date.parse(now)
 
 async function waitForRecovery(api: Api, cli: Cli): Promise<void> {
   const deadline = performance.now() + DEADLINE_MS

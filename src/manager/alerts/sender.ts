@@ -44,22 +44,14 @@ export class Sender {
     const { clock, transport = systemTransport } = this.modules
     this.signal.throwIfAborted()
     cancelled?.throwIfAborted()
-    const abort = new AbortController()
-    const stop = (): void => abort.abort(this.signal.reason ?? cancelled?.reason)
+    const timeout = new AbortController()
     const timeoutMs = 'email' in request ? EMAIL_TIMEOUT_MS : REQUEST_TIMEOUT_MS
-    const timer = clock.after(timeoutMs, () =>
-      abort.abort(unavailable('webhookFailed', `no response within ${timeoutMs / 1000} s`)),
+    using _timer = clock.after(timeoutMs, () =>
+      timeout.abort(unavailable('webhookFailed', `no response within ${timeoutMs / 1000} s`)),
     )
-    this.signal.addEventListener('abort', stop)
-    cancelled?.addEventListener('abort', stop)
-    try {
-      // A connection attempt does not end with the signal.
-      await unlessAborted(transport(request, abort.signal, clock), abort.signal)
-    } finally {
-      timer.cancel()
-      this.signal.removeEventListener('abort', stop)
-      cancelled?.removeEventListener('abort', stop)
-    }
+    const signal = AbortSignal.any([this.signal, timeout.signal, ...(cancelled ? [cancelled] : [])])
+    // A connection attempt does not end with the signal.
+    await unlessAborted(transport(request, signal, clock), signal)
   }
 
   /**

@@ -22,7 +22,7 @@ export function isStillManager(peer: Peer, known: KnownNodes): boolean {
   const node = known.node(peer.nodeId)
   if (!node || node.role === NodeRole.MANAGER || node.certificate.length === 0) return true
   const last = new X509Certificate(Buffer.from(node.certificate))
-  return peer.serialNumber !== last.serialNumber && peer.issuedMs >= Date.parse(last.validFrom)
+  return peer.serialNumber !== last.serialNumber && peer.issuedMs >= last.validFromDate.getTime()
 }
 
 /**

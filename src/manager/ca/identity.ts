@@ -19,8 +19,8 @@ export function readIdentity(files: {
     nodeId: part('CN'),
     clusterId: part('O'),
     role: unit === 'swarm-manager' ? 'manager' : 'worker',
-    validFromMs: Date.parse(leaf.validFrom),
-    expiresAtMs: Date.parse(leaf.validTo),
+    validFromMs: leaf.validFromDate.getTime(),
+    expiresAtMs: leaf.validToDate.getTime(),
     rootExpiresAtMs: issuerExpiryMs(leaf, files.ca),
   }
 }

@@ -8,7 +8,7 @@ export function rootExpiryMs(cert: Uint8Array | undefined): number {
   if (!cert?.length) return Number.POSITIVE_INFINITY
   if (!expiries.has(cert))
     try {
-      expiries.set(cert, Date.parse(new X509Certificate(cert).validTo))
+      expiries.set(cert, new X509Certificate(cert).validToDate.getTime())
     } catch {
       expiries.set(cert, Number.POSITIVE_INFINITY)
     }

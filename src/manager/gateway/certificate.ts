@@ -96,7 +96,7 @@ function checkSecurityLevel({ chain, key }: KeyPair): void {
 /** @throws invalid `badCertificate` if the leaf, or each certificate of its issuer, is not valid at this time */
 function checkValidity([leaf, ...others]: KeyPair['chain'], nowMs: number): void {
   const whyInvalid = (certificate: X509Certificate): string => {
-    const [notBeforeMs, notAfterMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)]
+    const [notBeforeMs, notAfterMs] = [certificate.validFromDate.getTime(), certificate.validToDate.getTime()]
     if (notAfterMs <= nowMs) return `expired at ${timeText(notAfterMs)}`
     return notBeforeMs > nowMs + CLOCK_SKEW_MS ? `is not valid before ${timeText(notBeforeMs)}` : ''
   }
@@ -144,7 +144,7 @@ export function toDomainCertificate(
     const names = leaf.subjectAltName?.replaceAll('DNS:', '') ?? 'no subject alternative name'
     throw badCertificate(`its certificate is for ${printable(names, 200)}, not for ${name}`)
   }
-  const notAfterMs = Date.parse(leaf.validTo)
+  const notAfterMs = leaf.validToDate.getTime()
   if (notAfterMs <= nowMs) throw badCertificate(`its certificate expired at ${timeText(notAfterMs)}`)
   const issuerField = (field: string): string | undefined => new RegExp(`^${field}=(.*)$`, 'm').exec(leaf.issuer)?.[1]
   return DomainCertificate.create({
@@ -153,7 +153,7 @@ export function toDomainCertificate(
     source,
     issuer: printable([issuerField('O'), issuerField('CN')].filter(Boolean).join(' '), 100),
     serial: leaf.serialNumber.toLowerCase(),
-    notBeforeMs: Date.parse(leaf.validFrom),
+    notBeforeMs: leaf.validFromDate.getTime(),
     notAfterMs,
     obtainedMs: Math.floor(nowMs),
   })

@@ -119,7 +119,7 @@ export async function checkDocker(clock: Pick<Clock, 'now'>, dockerRoot: string,
   const path = join(dockerRoot, 'swarm/certificates/swarm-node.crt')
   const pem = await readIfExists(path)
   if (pem === null) throw conflict('noDocker', `${path} is missing: restore Docker's data root from a backup`)
-  const expiry = new Date(new X509Certificate(pem).validTo)
+  const expiry = new X509Certificate(pem).validToDate
   if (expiry.getTime() < clock.now() + CERTIFICATE_MARGIN_MS)
     throw conflict(
       'certificateExpired',
