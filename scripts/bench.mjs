@@ -1,10 +1,10 @@
 // npm run bench -- NAME [args]: one benchmark of bench/NAME.mjs; prints its figures.
 import { spawnSync } from 'node:child_process'
-import { globSync } from './glob.mjs'
+import { globSync } from 'node:fs'
 import { hostEnv } from './host-path.mjs'
 
 const [name, ...args] = process.argv.slice(2)
-const all = globSync('bench', /^bench\/(?!lib\.|layers\.)[^/]+\.mjs$/)
+const all = globSync('bench/*.mjs', { exclude: ['bench/{lib,layers}.mjs'] }).sort()
 const of = (f) => f.slice('bench/'.length, -'.mjs'.length)
 const file = all.find((f) => of(f) === name)
 if (!file) {

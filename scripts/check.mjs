@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process'
 const steps = [
   ['imported packages are declared', ['scripts/check-imports.mjs']],
   ['types and import directions', ['node_modules/typescript/bin/tsc', '-b']],
+  ["functions of the dashboard's browsers", ['scripts/check-browsers.mjs']],
   [
     'lint and import cycles',
     [
@@ -19,7 +20,10 @@ const steps = [
       'examples',
     ],
   ],
-  ['floating promises', ['node_modules/oxlint/bin/oxlint', '--type-aware', 'src', 'test']],
+  [
+    'floating promises, and functions that Node.js lacks',
+    ['node_modules/oxlint/bin/oxlint', '--type-aware', 'src', 'test'],
+  ],
 ]
 let failed = 0
 for (const [name, args] of steps) {

@@ -1,9 +1,8 @@
 // Runs clang-tidy on the C and C++ sources that native/clang-tidy-exempt.txt does not list.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { globSync } from './glob.mjs'
 
 const C_FLAGS = ['-std=gnu11', '-D_GNU_SOURCE', '-iquote', 'native/runtime']
 const CXX_FLAGS = [
@@ -24,7 +23,9 @@ if (deleted.length > 0) {
   console.error(`remove from native/clang-tidy-exempt.txt, since they no longer exist: ${deleted.join(' ')}`)
   process.exit(1)
 }
-const queue = globSync('native', /\.cc?$/).filter((file) => !exempt.includes(file))
+const queue = globSync('native/**/*.{c,cc}')
+  .sort()
+  .filter((file) => !exempt.includes(file))
 await Promise.all(Array.from({ length: availableParallelism() }, checkQueuedFiles))
 
 async function checkQueuedFiles() {

@@ -1,14 +1,13 @@
 // npm run soak -- NAME [args]: a test's full counts. Each soak is a program build/test/**/NAME.soak.js.
 import { spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { TestRun } from '../build/test/runner/test-run.js'
-import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
 import { SIMULATION_FLAGS } from './simulation-flags.mjs'
 import { stagedFor } from './staged.mjs'
 
 const [name, ...args] = process.argv.slice(2)
-const all = globSync('build/test', /\.soak\.js$/)
+const all = globSync('build/test/**/*.soak.js').sort()
 const of = (f) => f.slice(f.lastIndexOf('/') + 1, -'.soak.js'.length)
 const file = all.find((f) => of(f) === name)
 if (!file) {
@@ -24,7 +23,7 @@ if (/^import test from ['"]ava['"]/m.test(readFileSync(file, 'utf8'))) {
   }
   const logFile = 'build/soak.log'
   const run = new TestRun({ isStrict: true, logFile, env, print: console.log })
-  await run.run({ files: [file], concurrency: 1 })
+  await run.run({ files: [file], concurrency: 1, timeoutMs: 480_000 })
   console.log(`the output is in ${logFile}\n${run.summary()}`)
   process.exit(run.isSuccess ? 0 : 1)
 }

@@ -12,6 +12,7 @@ import {
   appendFileSync,
   cpSync,
   existsSync,
+  globSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -33,7 +34,6 @@ import { run as runToEnd } from '../build/test/support/run.js'
 import { testSeed } from '../build/test/support/seed.js'
 import { findPrograms } from '../build/test/support/skip.js'
 import { bundleAvaWorker, bundleTests } from './bundle-tests.mjs'
-import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
 import { bundle, LOADER } from './package/bundle.mjs'
 import { stagedFor, warmDaemon } from './staged.mjs'
@@ -66,9 +66,9 @@ if (flags['record-times'] && (!isFull || shard.count > 1))
 const isCi = process.env.CI === 'true' || process.env.CI === '1'
 const sourceOf = (file) => file.replace(/^build\//, '').replace(/\.js$/, '.ts')
 // The compiler leaves the output of deleted sources behind.
-const matching = globSync('build/test', /\.test\.js$/).filter(
-  (file) => existsSync(sourceOf(file)) && (words.length === 0 || words.some((word) => file.includes(word))),
-)
+const matching = globSync('build/test/**/*.test.js')
+  .sort()
+  .filter((file) => existsSync(sourceOf(file)) && (words.length === 0 || words.some((word) => file.includes(word))))
 const selected = filesOfShard(isShort ? matching.filter(isInShortRun) : matching, shard)
 const unitFiles = selected.filter((file) => !isSystemTest(file))
 const systemFiles = isQuick ? [] : longestFirst(selected.filter((file) => !unitFiles.includes(file)))

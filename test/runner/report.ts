@@ -67,6 +67,7 @@ export class FileReport {
       case 'internal-error':
       case 'missing-ava-import':
       case 'process-exit':
+      case 'hung':
         this.fail(type, detail)
         break
       case 'worker-failed':

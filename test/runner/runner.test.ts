@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
@@ -51,6 +51,30 @@ test.serial('however a file fails, it is counted, the others run, and their outp
   t.regex(printed.join('\n'), /FAILED: syscall\.js: it\n.*ENOENT/s)
   t.notRegex(printed.join('\n'), /daemon started/)
   t.regex(log(), /^good\.js: daemon started$/m)
+})
+
+const isRunning = (pid: string) =>
+  /^\d+ \(.*\) [^Z]/.test(existsSync(`/proc/${pid}`) ? readFileSync(`/proc/${pid}/stat`, 'utf8') : '')
+
+test.serial('a hung client fails its file, is killed, and holds neither the teardown nor the run', async (t) => {
+  const imports = "import { spawnSync } from 'node:child_process'\n"
+  const { cwd, run, printed, failed } = project(t, false, {
+    'client.js': `${imports}test.after.always(() => fs.writeFileSync('cleaned', ''))
+      test('it', (t) => { spawnSync('sh', ['-c', 'echo $$ >client; exec sleep 600']); t.pass() })`,
+    'blocked.js': "test('it', () => { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0) })",
+    'orphan.js': `${imports}test('it', (t) => {
+      spawnSync('sh', ['-c', 'sleep 600 & echo $! >orphan'], { stdio: 'inherit' }); t.pass() })`,
+    'slow.js':
+      "test('it', async (t) => { t.timeout(120_000); await new Promise((r) => setTimeout(r, 21_000)); t.pass() })",
+  })
+  await run.run({ files: ['client.js', 'blocked.js', 'orphan.js', 'slow.js'], concurrency: 4, timeoutMs: 20_000 })
+  const pidIn = (file: string) => readFileSync(join(cwd, file), 'utf8').trim()
+  t.true(isRunning(pidIn('orphan')))
+  process.kill(Number(pidIn('orphan')))
+  t.deepEqual(failed(), ['client.js', 'blocked.js'])
+  t.regex(printed.join('\n'), /FAILED: client\.js: hung\n.*\n +killed: sleep 600/)
+  t.false(isRunning(pidIn('client')))
+  t.true(existsSync(join(cwd, 'cleaned')))
 })
 
 test.serial('the stack trace of a failure in a bundle has the position in the source', async (t) => {

@@ -25,8 +25,11 @@ export interface Batch {
   /** Tells a second run of the same files from the first, in reports. */
   readonly label?: string
   readonly env?: NodeJS.ProcessEnv
+  /** A file fails if none of its tests ends for this time, unless one has a longer `t.timeout`. */
+  readonly timeoutMs?: number
 }
 
+const TIMEOUT_MS = 300_000
 const AVA = fileURLToPath(new URL('../../../scripts/ava.mjs', import.meta.url))
 
 /** Runs batches of test files with ava, also concurrently, and adds up their results. */
@@ -53,12 +56,13 @@ export class TestRun {
   }
 
   async run(batch: Batch): Promise<void> {
-    const { concurrency, root = '.', label, env } = batch
+    const { concurrency, root = '.', label, env, timeoutMs = TIMEOUT_MS } = batch
     const groups = batch.files.map((group) => [group].flat())
     const files = groups.flat()
     if (files.length === 0) return
     const reports = new Map(files.map((file) => [file, this.#newReport(label ? `${file} (${label})` : file)]))
-    const args = ['--concurrency', String(concurrency), '--root', root, ...groups.map((group) => group.join(','))]
+    const flags = ['--concurrency', String(concurrency), '--timeout', String(timeoutMs), '--root', root]
+    const args = [...flags, ...groups.map((group) => group.join(','))]
     const ava = spawn(process.execPath, [AVA, ...args], {
       cwd: this.options.cwd,
       env: { ...this.options.env, ...env, FORCE_COLOR: '0' },

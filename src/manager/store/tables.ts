@@ -258,8 +258,7 @@ export function freeze<T>(value: T): T {
 }
 
 /**
- * A frozen copy with other metadata. It is not made by a spread: Node.js 20 would give each frozen copy a hidden class of its own, which
- * takes memory and slows down every reader.
+ * A frozen copy with other metadata. The codec gives it the hidden class of all objects of its kind, which keeps readers fast.
  */
 export function withMeta<K extends Kind>(kind: K, object: Tables[K], meta: Meta): Tables[K] {
   const copy = TABLES[kind].codec.create(object)
