@@ -12,6 +12,28 @@ export interface CommonCommand {
 /** In the order in which a new user needs them. */
 export const COMMON_COMMANDS: readonly CommonCommand[] = [
   {
+    name: 'lab',
+    summary: 'Run a test cluster of simulated hosts on this host',
+    examples: ['shoal lab up --swarm', 'shoal lab kill w1', 'shoal lab down'],
+    guide: 'lab.md',
+  },
+  {
+    name: 'swarm',
+    summary: 'Initialize a swarm, or join this host to one',
+    examples: ['shoal swarm init --advertise-addr 192.0.2.11', 'shoal swarm join --token SWMTKN-1-... 192.0.2.11:2377'],
+    guide: 'cluster.md',
+  },
+  {
+    name: 'service',
+    summary: 'Create, scale and update services',
+    examples: [
+      'shoal service create --name web --publish 8080:80 nginx',
+      'shoal service scale web=6',
+      'shoal service ps web',
+    ],
+    guide: 'services.md',
+  },
+  {
     name: 'swarm create',
     summary: 'Install Shoal on hosts over SSH, and form a swarm',
     examples: ['shoal swarm create root@192.0.2.11'],

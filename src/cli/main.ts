@@ -19,7 +19,9 @@ function usage(program: Command): string {
       .filter(([, e]) => !e.hidden)
       .map(([name, e]) => `  ${name.padEnd(12)}${e.text}\n`)
       .join('')
-  const common = COMMON_COMMANDS.map(({ name, summary }) => `  ${name.padEnd(16)}${summary}\n`).join('')
+  const common = COMMON_COMMANDS.filter(({ name }) => !(IS_CLI_ONLY && NOUNS[name]?.needsHost))
+    .map(({ name, summary }) => `  ${name.padEnd(16)}${summary}\n`)
+    .join('')
   const options = helpText(program).split('\nOptions:\n')[1] ?? ''
   return `Usage:  shoal [OPTIONS] COMMAND\n\nContainers on this host, and on a swarm of hosts\n\nCommon Commands:\n${common}\nCommands:\n${rows(WORDS)}\nManagement Commands:\n${rows(NOUNS)}\nGlobal Options:\n${options}\nRun 'shoal COMMAND --help' for more information on a command.\n`
 }

@@ -12,6 +12,7 @@ import { checkMachine, checkSubnet } from './preflight.js'
 import { isAlive } from './record.js'
 import { applySimulated, startSimulated } from './simulated.js'
 import { formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
+import { settleAll } from './wait.js'
 import {
   checkStacks,
   configureGateway,
@@ -19,6 +20,7 @@ import {
   deployStacks,
   imagesToCopy,
   loadImages,
+  loadWebImage,
   removeStacks,
   type SourceEngine,
 } from './workloads.js'
@@ -85,7 +87,7 @@ export async function createLab(
     const lab = await Lab.create({ plan, engine: { path: engine, flags: [] }, isIncomplete: true }, clock, print)
     await lab.exclusive(async () => {
       try {
-        if (plan.swarm) await formSwarm(lab, plan, print)
+        await settleAll([loadWebImage(plan.hosts), ...(plan.swarm ? [formSwarm(lab, plan, print)] : [])])
         await applySimulated(lab, print)
         if (plan.images?.length) await loadImages(currentManager(lab), plan.images, session.sourceEngine, print)
         await lab.changeFaults((faults) => declareLinks(faults, links, plan.hosts))
@@ -160,6 +162,7 @@ export async function updateLab(lab: Lab, { plan, links }: Desired, session: Com
   await applySimulated(lab, print)
 
   await lab.changeFaults((faults) => declareLinks(faults, links, plan.hosts))
+  await loadWebImage(plan.hosts)
   if (plan.images?.length) await loadImages(currentManager(lab), plan.images, session.sourceEngine, print)
   await configureGateway(plan, before, print)
   await createSecrets(plan, print)

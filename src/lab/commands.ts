@@ -42,7 +42,8 @@ import {
   parsePublish,
   parseRole,
 } from './values.js'
-import { loadImages, looksLikeFile } from './workloads.js'
+import { WEB_IMAGE } from './web-image.js'
+import { loadImages, loadWebImage, looksLikeFile } from './workloads.js'
 
 type Print = (line: string) => void
 
@@ -186,7 +187,9 @@ function printNextSteps({ plan }: Lab, context: string | undefined, print: Print
   const shoal = shoalCommand()
   const first = plan.hosts.find((h) => h.role === 'manager')!
   print('')
-  if (!plan.internet) print('These hosts reach nothing but each other: bring images to them with "shoal lab load".')
+  print(`Each host has the image ${WEB_IMAGE}, which serves a page on port 80.`)
+  if (!plan.internet)
+    print('These hosts reach nothing but each other: bring other images to them with "shoal lab load".')
   if (plan.simulated)
     print(
       'Simulated workers run no containers: keep a service off them with --constraint engine.labels.shoal.simulated!=true.',
@@ -315,10 +318,13 @@ export async function add(name: string, hostName: string, f: AddFlags, terminal:
     const host = plan.hosts.at(-1)!
     await checkMachine(plan, [host], { ...terminal, before })
     await lab.replan(plan)
-    await lab.start(host).catch(async (e: unknown) => {
+    try {
+      await lab.start(host)
+      await loadWebImage([host])
+    } catch (e) {
       await lab.replan(before)
       throw e
-    })
+    }
     terminal.print(`${host.name} answers at ${host.address}`)
     if (joins) await formSwarm(lab, before, terminal.print, host)
   })

@@ -14,7 +14,8 @@ import { ProbeClient } from './probe-client.js'
 import { lastLines } from './processes.js'
 import { formSwarm } from './swarm.js'
 import { until as waitUntil } from './wait.js'
-import { WEB_CHANGES, webRootfs } from './web-image.js'
+import { WEB_IMAGE } from './web-image.js'
+import { loadWebImage } from './workloads.js'
 
 const PORT = 8080
 /** How much of each daemon's log a failure prints. A stack trace has to fit. */
@@ -129,8 +130,9 @@ class Demo {
 
   async run({ once, serveDashboard }: DemoOptions): Promise<void> {
     try {
-      await this.steps.run(`image: a web page and its server, imported on m1 and pushed as ${this.#image}`, () =>
-        this.#push(),
+      await this.steps.run(
+        `image: a web page and its server, loaded as ${WEB_IMAGE} and pushed as ${this.#image}`,
+        () => this.#push(),
       )
       await this.steps.run('swarm: m1 makes it, m2 m3 join as managers, w1 w2 as workers', () => this.#swarm())
       const link = once ? null : await serveDashboard(this.#m1.socket)
@@ -174,13 +176,8 @@ class Demo {
 
   async #push(): Promise<void> {
     const repository = `${this.lab.plan.registry}/web`
-    const changes = WEB_CHANGES.map((c) => `changes=${encodeURIComponent(c)}`).join('&')
-    await call(
-      this.#m1.socket,
-      'POST',
-      `/images/create?fromSrc=-&repo=${encodeURIComponent(repository)}&tag=1&${changes}`,
-      { stream: webRootfs() },
-    )
+    await loadWebImage(this.#hosts)
+    await call(this.#m1.socket, 'POST', `/images/${WEB_IMAGE}/tag?repo=${encodeURIComponent(repository)}&tag=1`)
     await call(this.#m1.socket, 'POST', `/images/${repository}/push?tag=1`, { headers: { 'X-Registry-Auth': 'e30=' } })
     const path = `/distribution/${this.#image}/json`
     const pushed = await call<{ Descriptor: { digest: string } }>(this.lab.host('w1').socket, 'GET', path)

@@ -1,8 +1,13 @@
 import { execFileSync } from 'node:child_process'
+import { hash } from 'node:crypto'
 import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs'
 import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { pack } from 'tar-stream'
+
+/** The name of the image on the hosts of a lab. Without a registry in it, the name would belong to Docker Hub. */
+export const WEB_IMAGE = 'localhost/web'
 
 /** The path at which a host's busybox is expected. */
 export const BUSYBOX = '/bin/busybox'
@@ -21,13 +26,14 @@ const WHO = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\nhostname\
 export function webRootfs(
   busybox: string | null = isStatic(BUSYBOX) ? BUSYBOX : null,
   documentRoot = DOCUMENT_ROOT,
+  mtime?: Date,
 ): Readable {
   const tar = pack()
   const dir = (name: string, mode = 0o755): void => {
-    tar.entry({ name: `${name}/`, type: 'directory', mode })
+    tar.entry({ name: `${name}/`, type: 'directory', mode, mtime })
   }
   const file = (name: string, data: string | Buffer, mode: number): void => {
-    tar.entry({ name, mode }, data)
+    tar.entry({ name, mode, mtime }, data)
   }
   for (const d of ['bin', 'dev', 'etc', 'proc', 'sys', 'root']) dir(d)
   const site = documentRoot.slice(1)
@@ -37,7 +43,8 @@ export function webRootfs(
   if (busybox) {
     file('bin/busybox', readFileSync(busybox), 0o755)
     for (const applet of execFileSync(busybox, ['--list'], { encoding: 'utf8' }).split('\n')) {
-      if (applet && applet !== 'busybox') tar.entry({ name: `bin/${applet}`, type: 'symlink', linkname: 'busybox' })
+      if (applet && applet !== 'busybox')
+        tar.entry({ name: `bin/${applet}`, type: 'symlink', linkname: 'busybox', mtime })
     }
   } else file('bin/httpd', readFileSync(HTTPD), 0o755)
   file('etc/passwd', 'root:x:0:0:root:/root:/bin/sh\n', 0o644)
@@ -48,9 +55,37 @@ export function webRootfs(
   return Readable.from(tar)
 }
 
+const serverCommand = (documentRoot: string): string[] => ['httpd', '-f', '-p', '80', '-h', documentRoot]
+
+/** The image as an archive for `docker load`. Its times are fixed, so a host that is added later gets the same image ID. */
+export async function webArchive(): Promise<Buffer> {
+  const created = new Date(0)
+  const layer = await buffer(webRootfs(undefined, DOCUMENT_ROOT, created))
+  const config = {
+    created,
+    os: 'linux',
+    architecture: process.arch === 'x64' ? 'amd64' : process.arch,
+    // As process 1, httpd ignores SIGTERM, and each stop would take the whole grace period.
+    config: {
+      Cmd: serverCommand(DOCUMENT_ROOT),
+      Env: ['PATH=/bin'],
+      ExposedPorts: { '80/tcp': {} },
+      StopSignal: 'SIGKILL',
+    },
+    rootfs: { type: 'layers', diff_ids: [`sha256:${hash('sha256', layer)}`] },
+  }
+  const manifest = [{ Config: 'config.json', RepoTags: [`${WEB_IMAGE}:latest`], Layers: ['layer.tar'] }]
+  const tar = pack()
+  tar.entry({ name: 'manifest.json' }, JSON.stringify(manifest))
+  tar.entry({ name: 'config.json' }, JSON.stringify(config))
+  tar.entry({ name: 'layer.tar' }, layer)
+  tar.finalize()
+  return buffer(tar)
+}
+
 /** The changes for `docker import` that turn this file system into a web server. */
 export function webChanges(documentRoot: string): string[] {
-  return [`CMD ["httpd", "-f", "-p", "80", "-h", "${documentRoot}"]`, 'ENV PATH=/bin', 'EXPOSE 80']
+  return [`CMD ${JSON.stringify(serverCommand(documentRoot))}`, 'ENV PATH=/bin', 'EXPOSE 80']
 }
 
 /** The changes for the default document root. */

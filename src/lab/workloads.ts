@@ -3,13 +3,15 @@ import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createReadStream, readFileSync } from 'node:fs'
-import type { Readable } from 'node:stream'
+import { Readable } from 'node:stream'
 import type { ApiError, EngineClient } from '../common/api/engine-client.js'
 import { notFound, unavailable } from '../common/errors.js'
 import { call } from './api-client.js'
 import { SHOAL } from './binaries.js'
 import type { Lab } from './lab.js'
 import { type LabHost, type LabPlan, labSocket } from './plan.js'
+import { settleAll } from './wait.js'
+import { WEB_IMAGE, webArchive } from './web-image.js'
 
 type Print = (line: string) => void
 /** The engine of the machine. It is only asked if an image is given by its name. */
@@ -58,6 +60,25 @@ export async function imagesToCopy(
   return names
 }
 
+async function loadArchive(host: LabHost, what: string, stream: Readable): Promise<void> {
+  const failed = new Promise<never>((_, reject) => stream.on('error', reject))
+  const loaded = call(host.socket, 'POST', '/images/load?quiet=1', { stream, timeoutMs: LOAD_TIMEOUT_MS })
+  await Promise.race([loaded, failed]).catch((e: Error) => {
+    throw unavailable('loadFailed', `failed to load ${what}: ${e.message}`)
+  })
+}
+
+/** Loads the demonstration's web image into each of these hosts that has no image of its name. */
+export async function loadWebImage(hosts: readonly LabHost[]): Promise<void> {
+  const archive = await webArchive()
+  await settleAll(
+    hosts.map(async (host) => {
+      if (await imageIdOn(host, WEB_IMAGE)) return
+      await loadArchive(host, `${WEB_IMAGE} on ${host.name}`, Readable.from(archive))
+    }),
+  )
+}
+
 /** Loads archives, and images of the machine's engine, into a host. The other nodes of its swarm fetch them from there. */
 export async function loadImages(
   host: LabHost,
@@ -66,11 +87,7 @@ export async function loadImages(
   print: Print,
 ): Promise<void> {
   const load = async (what: string, stream: Readable): Promise<void> => {
-    const failed = new Promise<never>((_, reject) => stream.on('error', reject))
-    const loaded = call(host.socket, 'POST', '/images/load?quiet=1', { stream, timeoutMs: LOAD_TIMEOUT_MS })
-    await Promise.race([loaded, failed]).catch((e: Error) => {
-      throw unavailable('loadFailed', `failed to load ${what}: ${e.message}`)
-    })
+    await loadArchive(host, what, stream)
     print(`loaded ${what} on ${host.name}`)
   }
   for (const file of images.filter(isArchive)) await load(file, createReadStream(file))

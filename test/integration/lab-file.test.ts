@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { killAll, netnsPath, removeCgroup, startTicks, unmountBelow } from '../../src/lab/kernel.js'
+import { WEB_IMAGE } from '../../src/lab/web-image.js'
 import { bitsPerSecond, delivered } from '../lab/measure.js'
 import { LabCommand } from '../lab/support.js'
 import { freePort } from '../support/free-port.js'
@@ -22,6 +23,8 @@ const page = async (): Promise<string> => (await run('curl', ['-sS', '-m', '60',
 const isServed = (): Promise<boolean> => until('the port is served', 120, async () => /It swims/.test(await page()))
 const hostnames = async (): Promise<string[]> =>
   (await ok(host('m1'), 'node', 'ls', '--format', '{{.Hostname}}')).split('\n')
+const webImageId = async (name: string): Promise<string> =>
+  (await call<{ Id: string }>(host(name).socket, 'GET', `/images/${WEB_IMAGE}/json`)).Id
 
 function writeLabFile(hosts: string, more = ''): void {
   const text = `subnet: ${command.subnet}\npublish: ['${port}:8080']\nshared: [/mnt/nfs, 'source:/srv/source']\nhosts:\n${hosts}\n${more}`
@@ -103,6 +106,7 @@ test.serial(
     writeLabFile(`${M1}${w1}  w2: {}`, stacks)
     await command.ok('up', '--file', 'lab.yaml')
     t.deepEqual(await hostnames(), ['m1', 'w1', 'w2'])
+    t.is(await webImageId('w2'), await webImageId('m1'))
     t.is(await ok(host('m1'), 'node', 'inspect', '-f', '{{json .Spec.Labels}}', 'w1'), '{"disk":"hdd","site":"b"}')
     t.is(await ok(host('m1'), 'secret', 'ls', '--format', '{{.Name}}'), 'key')
     t.is(command.daemonPid('w1'), daemon)
@@ -127,6 +131,7 @@ test.serial(
 test.serial('the port is served while the host that it used is off; hosts that start at once are all up', async (t) => {
   await command.ok('add', 'w2', '--label', 'disk=nvme')
   t.is(await ok(host('m1'), 'node', 'inspect', '-f', '{{.Spec.Labels.disk}}', 'w2'), 'nvme')
+  t.is(await webImageId('w2'), await webImageId('m1'))
   await command.ok('kill', 'w2')
   await command.ok('kill', 'm1')
   t.regex(await page(), /It swims/)
@@ -169,6 +174,7 @@ test.serial('a snapshot brings back files, objects and faults; the lab starts af
   await command.ok('heal')
   await command.ok('restore', 'one')
   t.is(await on('w1', 'cat /srv/labfile /mnt/nfs/file'), 'w1\nboth')
+  t.is(await webImageId('w1'), await webImageId('m1'))
 
   // A reboot ends processes, mounts and cgroups without the lab's knowledge.
   await killAll(`/shoal-lab/${command.name}`, clock)

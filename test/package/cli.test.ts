@@ -82,6 +82,11 @@ test('it reaches a registry without the daemon', async (t) => {
   t.true(paths.includes('/v2/a/manifests/1'), stderr)
 })
 
+test('the common commands of its help have swarm and service, and no lab', async (t) => {
+  const [, common] = (await shoal('--help').done).stdout.split(/^(?:Common )?Commands:$/m)
+  t.deepEqual(common!.match(/(?<=^ {2})(lab|swarm|service)(?= {2})/gm), ['swarm', 'service'])
+})
+
 test('commands that need a host say so by name', async (t) => {
   for (const command of ['lab up', 'migrate docker'])
     t.like(await shoal(...command.split(' ')).done, {
