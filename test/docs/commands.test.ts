@@ -7,6 +7,7 @@ import { COMMON_COMMANDS } from '../../src/cli/common-commands.js'
 import { parseOptions } from '../../src/daemon/options.js'
 import { checkCommand, checkScript, findCommand } from './command-line.js'
 import { fits } from './expected-output.js'
+import { laptopCommands } from './laptop-commands.js'
 import { commandsOf, HOSTS, kindOf } from './marks.js'
 import { allPages, type Block, manualPages, readPage } from './pages.js'
 import { blocksWithSetup, SETUP_PAGE } from './setup.js'
@@ -60,6 +61,23 @@ test('the examples of the help are commands, and its guides name them', async (t
     for (const words of examples.flatMap(shellCommands)) await checkCommand(words)
     t.true(readFileSync(`docs/manual/${guide}`, 'utf8').includes(`shoal ${name}`), `${guide} lacks ${name}`)
   }
+})
+
+test("the README's project has only commands and output of the guides", (t) => {
+  const ofGuides = ['docs/manual/install.md', 'docs/manual/deploy.md']
+    .flatMap((page) => readPage(page).blocks)
+    .flatMap(({ text }) => text.split('\n').map((line) => line.replace(/^\$ /, '')))
+  const shown = laptopCommands('README.md').flatMap(({ command, lines }) => [command, ...lines])
+  t.deepEqual(
+    shown.filter((line) => !ofGuides.includes(line)),
+    [],
+  )
+  // The soak `readme` adds its own steps after these.
+  for (const start of ['shoal swarm create', 'shoal node add'])
+    t.true(
+      shown.some((line) => line.startsWith(start)),
+      start,
+    )
 })
 
 test('the trial on machines types what the manual says', (t) => {

@@ -126,15 +126,3 @@ test.serial('hooks, links, a fixed address, a shared namespace and a final exit 
   t.regex(await app.shell('m1', 'shoal stack status keys'), /keys_once +0\/1 +complete.*No problems found/s)
   t.notRegex(await app.shell('m1', 'shoal node what-if m2 || true'), /not serving|unknown|Usage/)
 })
-
-test('the README shows only commands and output of the guide, which has run', (t) => {
-  const linesOf = (page: string, languages: readonly string[]): string[] =>
-    readPage(page)
-      .blocks.filter(({ language }) => languages.includes(language))
-      .flatMap(({ text }) => text.split('\n').map((line) => line.replace(/^\$ /, '')))
-  const ofGuide = linesOf('docs/manual/deploy.md', ['console', 'sh'])
-  t.deepEqual(
-    linesOf('README.md', ['console']).filter((line) => !ofGuide.includes(line)),
-    [],
-  )
-})

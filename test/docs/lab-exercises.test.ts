@@ -29,13 +29,8 @@ test('the five exercises do what the manual says', async (t) => {
   mkdirSync(join(exercises.dir, 'new/usr/bin'), { recursive: true })
   symlinkSync(SHOALD, join(exercises.dir, 'new/usr/bin/shoald'))
   const port = await freePort()
-  // Name, subnet and port of the page may be in use on this machine.
   const adapt = (text: string): string =>
-    text
-      .replace(/shoal lab up\b/, `DOCKER_HOST=unix://${socket} $& --subnet ${exercises.subnet}`)
-      .replace(/shoal lab \w+/g, `$& --name ${exercises.name}`)
-      .replace('context use lab', `context use ${exercises.name}`)
-      .replace(/(127\.0\.0\.1:|')8080/, `$1${port}`)
+    exercises.adapt(text, port).replace(/shoal lab up\b/, `DOCKER_HOST=unix://${socket} $&`)
   const env = { ...exercises.env, DOCKER_HOST: '', PATH: `${dirname(SHOAL)}:${process.env.PATH}` }
   const page = readPage('docs/manual/lab.md')
   t.is(page.titles.slice(page.titles.indexOf('Exercises') + 1).length, 5)

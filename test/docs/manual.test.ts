@@ -1,4 +1,4 @@
-// Runs the manual: every command of README.md, docs/manual/ and docs/reference/ that a lab can take, in the order of the pages, on one cluster.
+// Runs the manual: every command of docs/manual/ and docs/reference/ that a lab can take, in the order of the pages, on one cluster.
 import { join } from 'node:path'
 import test from 'ava'
 import { clock } from '../integration/support.js'

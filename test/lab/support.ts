@@ -30,6 +30,15 @@ export class LabCommand {
     return [program!, rest]
   }
 
+  /** Makes a page's commands or lab file use this lab and `port`. The page's name, subnet and port may be in use on this machine. */
+  adapt(text: string, port: number): string {
+    return text
+      .replace(/shoal lab up\b/, `$& --subnet ${this.subnet}`)
+      .replace(/shoal lab \w+/g, `$& --name ${this.name}`)
+      .replace('context use lab', `context use ${this.name}`)
+      .replace(/(?<=127\.0\.0\.1:)8080|8080(?=:8080)/g, String(port))
+  }
+
   run(verb: string, ...args: string[]): Promise<Result> {
     return run(...this.words(verb, ...args), { env: this.env, cwd: this.dir, timeout: 900_000 })
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { fits } from '../docs/expected-output.js'
-import { readPage } from '../docs/pages.js'
+import { laptopCommands } from '../docs/laptop-commands.js'
 import { applyRaftSettings, bootHosts, lengthenTimeouts } from './cloud-hosts.js'
 import { DOMAIN, HOSTS, SERVICES, WEBHOOK_HOST } from './cloud-network.js'
 import { hostChangeSteps } from './host-changes.js'
@@ -72,7 +72,7 @@ function installationSteps(context: ReadmeContext, previous: string | null): Ste
   const commands = commandSteps(laptop, join(previous ?? '.', 'README.md'))
   const indexOf = (command: string): number => {
     const index = commands.findIndex(({ name }) => name.startsWith(command))
-    assert.ok(index >= 0, `the README has no command "${command}" before its first subheading`)
+    assert.ok(index >= 0, `the README has no command "${command}" in a block that is marked "check"`)
     return index
   }
   const [create, add] = ['shoal swarm create', 'shoal node add'].map(indexOf)
@@ -89,24 +89,17 @@ function installationSteps(context: ReadmeContext, previous: string | null): Ste
   ]
 }
 
-/** A step for each of the laptop's commands before a README's first subheading. */
+/** A step for each of the laptop's commands in a README. */
 function commandSteps(laptop: Laptop, readme: string): Step[] {
-  const { blocks, titles } = readPage(readme)
-  return blocks
-    .filter((block) => block.section === titles[0])
-    .flatMap((block) => block.text.split(block.language === 'console' ? /^\$ /m : '\n'))
-    .filter((entry) => /^(npm install|shoal) /.test(entry))
-    .map((entry) => {
-      const [line, ...lines] = entry.trim().split('\n')
-      const name = line!.replace(/ +#.*/, '')
-      // This project prints further lines, such as those of its build.
-      const expected = ['...', ...lines.flatMap((text) => (text === '...' ? [] : [text, '...']))].join('\n')
-      const needsPackages = /^(npm|shoal swarm|shoal node) /.test(name)
-      const run = async (): Promise<void> => {
-        const flags = name.startsWith('shoal gateway enable') ? ` ${ACME_FLAGS}` : ''
-        const output = await laptop.run(`${needsPackages ? '' : 'cd shop; '}${name}${flags}`)
-        assert.ok(fits(expected, output), `the README shows other output:\n${expected}`)
-      }
-      return { name, run }
-    })
+  return laptopCommands(readme).map(({ command: name, lines }) => {
+    // This project prints further lines, such as those of its build.
+    const expected = ['...', ...lines.flatMap((text) => [text, '...'])].join('\n')
+    const needsPackages = /^(npm|shoal swarm|shoal node) /.test(name)
+    const run = async (): Promise<void> => {
+      const flags = name.startsWith('shoal gateway enable') ? ` ${ACME_FLAGS}` : ''
+      const output = await laptop.run(`${needsPackages ? '' : 'cd shop; '}${name}${flags}`)
+      assert.ok(fits(expected, output), `the README shows other output:\n${expected}`)
+    }
+    return { name, run }
+  })
 }
