@@ -8,7 +8,7 @@ import { run } from '../support/run.js'
 import { kindOf } from './marks.js'
 import { readPage } from './pages.js'
 
-const lab = new LabCommand('readme', '10.93.57')
+const lab = new LabCommand('readme', '10.93.157')
 
 test.serial.before(requireRoot)
 test.after.always(() => lab.close())
