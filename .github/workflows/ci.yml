@@ -49,7 +49,7 @@ jobs:
           name: test-${{ matrix.shard }}.log
           path: build/test.log
 
-  # The README's first command, with only what the README names.
+  # The packages, built with only what the README names.
   packages:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
