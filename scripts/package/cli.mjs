@@ -1,18 +1,23 @@
 // The npm package with only the command. It is the same file for every platform, and is built with Node.js alone.
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { moduleLicenses } from './copyright.mjs'
 import { pack } from './npm.mjs'
 import { stageCommand, writeVersion } from './stage.mjs'
 
+const COMPILE_CACHE = 'build/src/cli/compile-cache.cjs'
+/** Where the bundle's relative paths start. Node's compile cache only covers what `require` loads. */
+const BUNDLE = 'build/src/cli/shoal.cjs'
+
 /**
  * Both a shell script and JavaScript. Without "--" Node takes --env-file for its own, but BusyBox has no `env -S` to pass
- * it. Node resolves npm's link, since older macOS has no `readlink -f`.
+ * it. Node resolves npm's link, since older macOS has no `readlink -f`. An old Node.js has to parse this file too.
  */
 const LAUNCHER = `#!/bin/sh
 ':' //; exec node --no-warnings -- "$0" "$@"
-const { compile, run } = require('../build/src/cli/start.cjs')
-run(compile())
+require('../build/src/common/node-version.cjs')
+require('../${COMPILE_CACHE}')(require('../package.json').version)
+require('../${BUNDLE}')
 `
 
 /**
@@ -26,6 +31,8 @@ export async function cliPackage({ build, out }) {
   writeFileSync(join(root, 'bin/shoal.cjs'), LAUNCHER, { mode: 0o755 })
   writeVersion(root, { ...build, isCliOnly: true })
   writeFileSync(join(root, 'THIRD-PARTY-LICENSES'), moduleLicenses(await stageCommand(root)))
+  renameSync(join(root, 'build/cli/shoal.cjs'), join(root, BUNDLE))
+  cpSync(COMPILE_CACHE, join(root, COMPILE_CACHE))
   for (const name of ['README.md', 'LICENSE', 'NOTICE']) cpSync(name, join(root, name))
   const { engines, license } = JSON.parse(readFileSync('package.json', 'utf8'))
   const manifest = {

@@ -1,7 +1,19 @@
 // The package with only the command, as npm installs it. This file also runs on macOS.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -23,8 +35,18 @@ const UNPRIVILEGED = [
   'sh',
 ]
 const prefix = spawnSync('env', [...UNPRIVILEGED, 'node', '-v']).status === 0 ? UNPRIVILEGED : []
-const shoal = (...args: string[]): Running =>
-  start('env', [...prefix, join(dir, 'bin/shoal'), ...args], { cwd: dir, env: { PATH: process.env.PATH, HOME: dir } })
+const shoalWith = (env: NodeJS.ProcessEnv, ...args: string[]): Running =>
+  start('env', [...prefix, join(dir, 'bin/shoal'), ...args], { cwd: dir, env: { PATH: process.env.PATH, ...env } })
+const shoal = (...args: string[]): Running => shoalWith({ HOME: dir }, ...args)
+
+/** Creates a directory that belongs to the user who runs the command. */
+function ownDirectory(name: string, mode = 0o755): string {
+  const path = join(dir, name)
+  mkdirSync(path)
+  chmodSync(path, mode)
+  if (prefix.length > 0) chownSync(path, 65534, 65534)
+  return path
+}
 
 test.before(async () => {
   chmodSync(dir, 0o755)
@@ -85,6 +107,50 @@ test('it reaches a registry without the daemon', async (t) => {
 test('the common commands of its help have swarm and service, and no lab', async (t) => {
   const [, common] = (await shoal('--help').done).stdout.split(/^(?:Common )?Commands:$/m)
   t.deepEqual(common!.match(/(?<=^ {2})(lab|swarm|service)(?= {2})/gm), ['swarm', 'service'])
+})
+
+test('the second run takes the command from the compile cache', async (t) => {
+  const HOME = ownDirectory('home')
+  const ps = () => shoalWith({ HOME, NODE_DEBUG_NATIVE: 'COMPILE_CACHE' }, '-H', `unix://${socket}`, 'ps').done
+  const accepted = /cli\/shoal\.cjs was accepted/
+  t.notRegex((await ps()).stderr, accepted)
+  const { stdout, stderr } = await ps()
+  t.regex(stderr, accepted)
+  t.regex(stdout, /^CONTAINER ID/)
+  t.is(statSync(join(HOME, '.cache/shoal/compile-cache')).mode & 0o777, 0o700)
+})
+
+test('the compile cache keeps the four newest versions, below XDG_CACHE_HOME', async (t) => {
+  const XDG_CACHE_HOME = ownDirectory('xdg')
+  ownDirectory('xdg/shoal')
+  const root = ownDirectory('xdg/shoal/compile-cache')
+  for (const day of [3, 1, 5, 2, 4]) utimesSync(ownDirectory(`xdg/shoal/compile-cache/0.${day}`), 0, day * 86_400)
+  await shoalWith({ XDG_CACHE_HOME }, '--version').done
+  t.deepEqual(readdirSync(root).sort(), ['0.3', '0.4', '0.5', `1.2.3-node-${process.versions.node}`])
+})
+
+test('without a home of its own the command runs, and writes no cache', async (t) => {
+  const TMPDIR = ownDirectory('shared', 0o1777)
+  const readOnly = ownDirectory('read-only', 0o555)
+  const missing = join(TMPDIR, 'missing')
+  const environments = [{}, { HOME: TMPDIR }, { XDG_CACHE_HOME: TMPDIR }, { HOME: missing }, { HOME: readOnly }]
+  for (const env of environments)
+    t.deepEqual(await shoalWith({ TMPDIR, ...env }, '--version').done, {
+      status: 0,
+      stdout: 'Shoal version 1.2.3\n',
+      stderr: '',
+    })
+  t.deepEqual(readdirSync(TMPDIR), [])
+})
+
+test('an older Node.js gets one line, before the cache is created', async (t) => {
+  const HOME = ownDirectory('old-node')
+  const preload = join(HOME, 'version.cjs')
+  writeFileSync(preload, "Object.defineProperty(process.versions, 'node', { value: '24.16.0' })")
+  const { status, stderr } = await shoalWith({ HOME, NODE_OPTIONS: `-r "${preload}"` }, 'ps').done
+  t.is(status, 1)
+  t.regex(stderr, /^Shoal needs Node\.js \d+ or newer, and .* is 24\.16\.0: install one from nodejs\.org\n$/)
+  t.false(existsSync(join(HOME, '.cache')))
 })
 
 test('commands that need a host say so by name', async (t) => {
