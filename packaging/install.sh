@@ -20,7 +20,7 @@ case $prefix in *[!A-Za-z0-9/._+-]*) fail "--prefix \"$prefix\": units cannot na
 [ "$(id -u)" = 0 ] || fail "run this as root: it installs units and starts the daemon"
 lib=$prefix/lib/shoal
 [ "$prefix" = /usr ] || [ ! -e /usr/lib/shoal/bin/shoald ] || fail "Shoal is installed by a package in /usr/lib/shoal: remove that first, its data stays"
-error=$(usr/lib/shoal/runtime/node --version 2>&1 >/dev/null) || fail "this is for Linux on @MACHINE@ with glibc 2.31 or newer: $error"
+error=$(usr/lib/shoal/runtime/node --version 2>&1 >/dev/null) || fail "this is for Linux on @MACHINE@ with libstdc++ and glibc 2.31 or newer: $error"
 
 getent group docker >/dev/null || {
   groupadd --system docker

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fail, parseOptions } from './options.mjs'
 import { checkCopyrightFiles } from './package/copyright.mjs'
 import { nodeRelease } from './package/node-release.mjs'
-import { chooseRuntime, DEBIAN_ARCHITECTURES, runtime, runtimeSources, SYSTEM_NODE } from './package/runtime.mjs'
+import { chooseRuntime, DEBIAN_ARCHITECTURES, runtimeSources, TRIPLETS } from './package/runtime.mjs'
 import { buildVersion, isVersion } from './version.mjs'
 
 const FORMATS = ['deb', 'tar', 'npm', 'cli']
@@ -52,36 +52,22 @@ function removeDevelopmentBuilds(pattern) {
   for (const name of readdirSync(out)) if (/[~-]dev\b/.test(name) && pattern.test(name)) rmSync(join(out, name))
 }
 
-/** Installs the build tools and fetches Node.js. Returns `release` as stage() takes it. */
+/** Installs the build tools, and returns the Node.js that the packages bring. */
 function prepareHostBuild() {
   if (process.platform !== 'linux' || isMissing('dpkg-deb'))
     fail('packages for hosts are built on Debian or Ubuntu; for only the command, run: npm run package -- --format cli')
-  const triplet = `${{ arm64: 'aarch64', x64: 'x86_64' }[arch]}-linux-gnu`
-  if (arch !== process.arch && isMissing(`${triplet}-g++`))
-    fail(`--arch ${values.arch} needs a cross compiler: apt install g++-${triplet.replace('_', '-')}`)
-  try {
-    const { release, warning } = values.node ? { release: values.node } : chooseRuntime(runtimeSources(arch))
-    if (release === SYSTEM_NODE && values.format?.includes('tar'))
-      fail(`--format tar needs a Node.js for ${arch} to bundle: name its archive with --node FILE`)
-    run('sh', 'scripts/setup.sh', '--build-tools')
-    checkCopyrightFiles()
-    if (values.node && release !== SYSTEM_NODE)
-      return nodeRelease({ path: values.node, arch, scratch: join(out, `node-${arch}`) })
-    if (warning) console.error(`warning: ${warning}`)
-    if (!release) runtime(arch)
-    return release
-  } catch (e) {
-    return fail(
-      e.status ? 'failed to fetch Node.js from conda-forge: name an archive of it with --node FILE' : e.message,
-    )
-  }
+  const found = values.node ? null : chooseRuntime(runtimeSources(arch), arch)
+  if (arch !== process.arch && isMissing(`${TRIPLETS[arch]}-g++`))
+    fail(`--arch ${values.arch} needs a cross compiler: apt install g++-${TRIPLETS[arch].replace('_', '-')}`)
+  run('sh', 'scripts/setup.sh', '--build-tools')
+  checkCopyrightFiles()
+  // This needs readelf, which is among the build tools.
+  return found ?? nodeRelease({ path: values.node, arch, scratch: join(out, `node-${arch}`) })
 }
 
-if (hostFormats.length > 0) {
-  const release = prepareHostBuild()
-  const usesSystemNode = release === SYSTEM_NODE
-  // An archive cannot declare a dependency.
-  const possibleFormats = hostFormats.filter((format) => format !== 'tar' || !usesSystemNode)
+async function buildHostPackages() {
+  const source = prepareHostBuild()
+  console.log(`the packages bring Node.js ${source.version}, from ${values.node ?? source.program ?? 'conda-forge'}`)
   run('sh', 'scripts/setup.sh', '--build-only')
   run('make', '-s', '-C', 'native', '-j2', `ARCH=${architecture}`, 'all')
   const writers = {
@@ -90,13 +76,17 @@ if (hostFormats.length > 0) {
     npm: (await import('./package/npm.mjs')).npmPackage,
   }
   const tree = `${out}/tree-${arch}`
-  const setVersion = await (await import('./package/stage.mjs')).stage({ arch, out: tree, release })
+  const setVersion = await (await import('./package/stage.mjs')).stage({ arch, out: tree, source })
   removeDevelopmentBuilds(new RegExp(`^shoal[_-].*[_-](${architecture}\\.deb|${arch}\\.(tar\\.gz|tgz))$`))
   for (const version of versions) {
     await setVersion({ ...build, version })
-    for (const format of possibleFormats)
-      report(writers[format]({ tree, arch, version, out, compression, level: Number(values.level), usesSystemNode }))
+    for (const format of hostFormats)
+      report(writers[format]({ tree, arch, version, out, compression, level: Number(values.level) }))
   }
+}
+
+if (hostFormats.length > 0) {
+  await buildHostPackages().catch((e) => fail(e.message))
 } else {
   if (values.node) fail('--node does not apply to --format cli, which brings no Node.js: omit it')
   run('sh', 'scripts/setup.sh', '--npm-only')

@@ -1,11 +1,10 @@
-// npm run release -- --key KEY --site URL --out DIR [--arch ARCH]... [--node ARCHIVE]... [--package FILE]...
+// npm run release -- --key KEY --site URL --out DIR [--arch ARCH]... [--node FILE]... [--package FILE]...
 // Adds this version, or the given packages, to a signed static site (packaging/README.md, "Releases").
 import { spawnSync } from 'node:child_process'
 import { readdirSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { fail, parseOptions } from './options.mjs'
-import { SYSTEM_NODE } from './package/runtime.mjs'
 import { findOutdated } from './release/outdated.mjs'
 import { openSigner } from './release/signer.mjs'
 import { artifactsOf, checksumsOf, publish } from './release/site.mjs'
@@ -52,7 +51,7 @@ function buildPackages(out) {
   rmSync(dir, { recursive: true, force: true })
   for (const [i, architecture] of architectures.entries()) {
     const args = ['scripts/package.mjs', '--arch', architecture, '--version', version, '--out', dir]
-    if (values.node) args.push('--node', values.node[i] === SYSTEM_NODE ? SYSTEM_NODE : resolve(values.node[i]))
+    if (values.node) args.push('--node', resolve(values.node[i]))
     // It has printed its own error.
     if (spawnSync(process.execPath, args, { cwd: top, stdio: 'inherit' }).status !== 0) process.exit(1)
   }

@@ -21,7 +21,7 @@ stamp=build/.setup
 missing=''
 # A program or file that shows a package is there, the package, what it is for.
 while read -r file package use; do
-  case ${1-} in --build-*) [ "$use" = build ] || continue ;; esac
+  case ${1-} in --build-*) [ "$use" = build ] || [ "$use" = package ] || continue ;; esac
   [ -e "$file" ] || missing="$missing $package"
 done <scripts/packages.txt
 if [ -n "$missing" ] && [ "${1-}" != --npm-only ]; then

@@ -2,6 +2,9 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { NODE_MAJOR } from '../node-version.mjs'
+
+export const GCC_RUNTIME_LICENSE = 'GPL-3.0-or-later WITH GCC-exception-3.1'
 
 /**
  * Debian's packages that native/Makefile links statically. libstdc++6 stands for GCC's runtime libraries, which also come
@@ -19,7 +22,7 @@ export const LINKED_LICENSES = {
   'libseccomp-dev': 'LGPL-2.1-only',
   'musl-dev': 'MIT',
   'libc6-dev': 'LGPL-2.1-or-later',
-  'libstdc++6': 'GPL-3.0-or-later WITH GCC-exception-3.1',
+  'libstdc++6': GCC_RUNTIME_LICENSE,
 }
 export const LINKED = Object.keys(LINKED_LICENSES)
 /** What is compiled into the addons, besides the npm packages that the bundles import. */
@@ -41,7 +44,7 @@ export function checkCopyrightFiles(docDir = DOC_DIR) {
   const missing = LINKED.map((name) => copyrightFile(docDir, name)).find((file) => !existsSync(file))
   if (missing)
     throw new Error(
-      `the packages must bring the licence ${missing}, which is missing: build on a system whose dpkg has no path-exclude for it, such as the image node:24`,
+      `the packages must bring the licence ${missing}, which is missing: build on a system whose dpkg has no path-exclude for it, such as the image node:${NODE_MAJOR}`,
     )
 }
 
@@ -67,22 +70,26 @@ export function moduleLicenses(modules) {
   return parts.join(LINE)
 }
 
+/** The copyright file of an installed Debian package, below a line that names its source and its `usage`. */
+function debianLicense(name, usage) {
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own fields
+  const sources = execFileSync('dpkg-query', ['-W', '-f', '${source:Package} ${source:Version}\n', name], {
+    encoding: 'utf8',
+  })
+  const text = readFileSync(copyrightFile(DOC_DIR, name), 'utf8')
+  return `Debian source package ${sources.split('\n')[0]}: ${usage}\n\n${text}`
+}
+
 /**
  * The licences of all other software in a package.
- * @param {{ modules: ReadonlySet<string>, node: string | null }} of directories of npm packages, the runtime's LICENSE
+ * @param {{ modules: ReadonlySet<string>, runtime: import('./runtime.mjs').Runtime }} of `modules`: directories of npm packages
  */
-export function thirdPartyLicenses({ modules, node }) {
+export function thirdPartyLicenses({ modules, runtime }) {
   const parts = [moduleLicenses(modules)]
   for (const [name, file] of Object.entries(COMPILED)) parts.push(`${name}\n\n${readFileSync(file, 'utf8')}`)
-  for (const name of LINKED) {
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own fields
-    const source = execFileSync('dpkg-query', ['-W', '-f', '${source:Package} ${source:Version}', name], {
-      encoding: 'utf8',
-    })
-    const text = readFileSync(copyrightFile(DOC_DIR, name), 'utf8')
-    parts.push(`Debian source package ${source}: its library is linked statically\n\n${text}`)
-  }
-  if (node) parts.push(`Node.js and its libraries: runtime\n\n${readFileSync(node, 'utf8')}`)
+  for (const name of LINKED) parts.push(debianLicense(name, 'its library is linked statically'))
+  parts.push(`Node.js and its libraries: runtime\n\n${runtime.license}`)
+  if (runtime.libatomic) parts.push(debianLicense(runtime.libatomic, 'its libatomic is in runtime/lib'))
   for (const name of COMMON) {
     const file = `/usr/share/common-licenses/${name}`
     if (existsSync(file)) parts.push(`${name}\n\n${readFileSync(file, 'utf8')}`)

@@ -6,32 +6,32 @@ import { join, relative } from 'node:path'
 import { FORMAT, ROLLBACK_MIN } from '../../build/src/daemon/data-root-format.js'
 import { toDebianVersion } from '../version.mjs'
 import { libraryPackages } from './libraries.mjs'
-import { DEBIAN_ARCHITECTURES, NODE_DEPENDENCY } from './runtime.mjs'
+import { DEBIAN_ARCHITECTURES } from './runtime.mjs'
 
 // No Recommends: apt would have to fetch them, and the package installs on hosts without a network.
-const control = ({ version, architecture, kib, libraries, usesSystemNode }) => `Package: shoal
+const control = ({ version, architecture, kib, libraries }) => `Package: shoal
 Version: ${version}
 Architecture: ${architecture}
 Maintainer: ${process.env.DEBFULLNAME ?? 'Shoal maintainers'} <${process.env.DEBEMAIL ?? 'root@localhost'}>
 Installed-Size: ${kib}
 Section: admin
 Priority: optional
-Depends: ${['init-system-helpers (>= 1.54~)', ...libraries, 'passwd', ...(usesSystemNode ? [NODE_DEPENDENCY] : [])].join(', ')}
+Depends: ${['init-system-helpers (>= 1.54~)', ...libraries, 'passwd'].join(', ')}
 Suggests: apparmor, btrfs-progs, docker-cli, git, haproxy (>= 2.6), lego, restic
 Shoal-Data-Format: ${FORMAT}
 Shoal-Rollback-Min: ${toDebianVersion(ROLLBACK_MIN)}
 Description: containers on one host and on a cluster of hosts, with Docker's commands
  Shoal makes Linux hosts into one cluster that runs containers. Its daemon
  speaks the Docker Engine API, so that the docker command, Compose and client
- libraries drive it; its own command is shoal. It ${usesSystemNode ? 'runs on' : 'brings its own'} Node.js and
+ libraries drive it; its own command is shoal. It brings its own Node.js and
  needs no containerd, runc, iptables or nft.
 `
 
 /**
  * The default compression is xz, because dpkg of Debian 11 reads no zstd.
- * @param {{ tree: string, arch: 'x64' | 'arm64', version: string, out: string, level: number, compression?: string, usesSystemNode?: boolean }} options
+ * @param {{ tree: string, arch: 'x64' | 'arm64', version: string, out: string, level: number, compression?: string }} options
  */
-export function deb({ tree, arch, version: semanticVersion, out, level, compression = 'xz', usesSystemNode }) {
+export function deb({ tree, arch, version: semanticVersion, out, level, compression = 'xz' }) {
   const version = toDebianVersion(semanticVersion)
   const architecture = DEBIAN_ARCHITECTURES[arch]
   const root = join(out, `deb-${arch}`)
@@ -42,10 +42,7 @@ export function deb({ tree, arch, version: semanticVersion, out, level, compress
   const dir = join(root, 'DEBIAN')
   mkdirSync(dir)
   const kib = execFileSync('du', ['-sk', '--apparent-size', tree], { encoding: 'utf8' }).split('\t')[0]
-  writeFileSync(
-    join(dir, 'control'),
-    control({ version, architecture, kib, libraries: libraryPackages(tree), usesSystemNode }),
-  )
+  writeFileSync(join(dir, 'control'), control({ version, architecture, kib, libraries: libraryPackages(tree) }))
   writeFileSync(
     join(dir, 'conffiles'),
     filesOf(tree)

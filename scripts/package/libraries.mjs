@@ -3,20 +3,21 @@ import { execFileSync } from 'node:child_process'
 import { closeSync, openSync, readdirSync, readSync } from 'node:fs'
 import { basename, join } from 'node:path'
 
-/** Debian packages by the libraries that they have, the same on all supported releases of Debian and Ubuntu. */
+/**
+ * The libraries that a package may need from the host, with their Debian packages. apt itself needs these, so every host
+ * has them. Add no other: `swarm upgrade` installs a package without apt's sources.
+ */
 const PACKAGES = [
   [/^(lib(c|m|dl|rt|pthread|util|resolv)|ld-linux[\w-]*)\.so\./, 'libc6 (>= 2.31)'],
-  [/^libatomic\.so\.1$/, 'libatomic1'],
   [/^libgcc_s\.so\.1$/, 'libgcc-s1'],
   [/^libstdc\+\+\.so\.6$/, 'libstdc++6'],
-  [/^libz\.so\.1$/, 'zlib1g'],
 ]
 
 /**
  * The packages with the libraries that the tree's programs need, and that it does not bring itself.
  * @param {string} tree
  * @returns {string[]}
- * @throws if a library's package is unknown
+ * @throws if a program needs a library that hosts may lack
  */
 export function libraryPackages(tree) {
   const entries = readdirSync(tree, { recursive: true, withFileTypes: true })
@@ -31,7 +32,7 @@ export function libraryPackages(tree) {
       const [, name] = PACKAGES.find(([pattern]) => pattern.test(library)) ?? []
       if (!name)
         throw new Error(
-          `${basename(program)} needs ${library}, whose Debian package is unknown: add it to scripts/package/libraries.mjs`,
+          `${basename(program)} needs ${library}, which hosts may lack: link it statically, or bundle it in scripts/package/runtime.mjs`,
         )
       packages.add(name)
     }

@@ -1,4 +1,4 @@
-// The Node.js that a package brings: an official build, or conda-forge's with its shared libraries. Or a link to the host's.
+// The Node.js that a package brings: an official build with libatomic, or conda-forge's with its shared libraries.
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
   chmodSync,
@@ -7,101 +7,178 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname, join, relative, resolve } from 'node:path'
+import { dirname, isAbsolute, join, relative, resolve } from 'node:path'
+import { NODE_MAJOR } from '../node-version.mjs'
 import { neededLibraries } from './libraries.mjs'
+import { runningRelease } from './node-release.mjs'
 
-const { node: VERSION } = JSON.parse(readFileSync(new URL('../../packaging/runtime.json', import.meta.url), 'utf8'))
+/** @typedef {import('./node-release.mjs').NodeRelease | { version: string }} RuntimeSource without `program` for conda-forge's */
+
+/**
+ * @typedef {object} Runtime
+ * @property {string} license the text of Node.js's licence, and of those of its libraries
+ * @property {object[]} packages the conda packages that its files come from
+ * @property {string} [libatomic] the Debian package that its libatomic comes from
+ */
+
 /** The installation path. OpenSSL reads its configuration below it, so only root may write there. */
 const INSTALLED = '/usr/lib/shoal/runtime'
+/** Has conda-forge's builds as VERSION-ARCH. */
+const CACHE = 'build/package/runtime'
+const LIBATOMIC = 'libatomic.so.1'
+const LICENSE_HEADING = 'Node.js is licensed for use as follows'
 export const PLATFORMS = { x64: 'linux-64', arm64: 'linux-aarch64' }
 /** Maps Node's architecture names to those of the Makefile and Debian. */
 export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' }
-const LINE = Number.parseInt(VERSION, 10)
-const CONDA_SPEC = `nodejs>=${VERSION},<${LINE + 1}`
-const { engines } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
-/** The value of --node for a package that brings no Node.js, and depends on the distribution's. */
-export const SYSTEM_NODE = 'system'
-export const NODE_DEPENDENCY = `nodejs (${engines.node.replace('>=', '>= ')})`
+/** The prefixes of Debian's compilers and binutils. */
+export const TRIPLETS = { x64: 'x86_64-linux-gnu', arm64: 'aarch64-linux-gnu' }
 
-const findProgram = (names) =>
-  names.find((name) => process.env.PATH.split(':').some((dir) => existsSync(join(dir, name))))
-const cacheDir = (arch) => join('build/package/runtime', `${VERSION}-${arch}`)
-/** In an archive of Node.js, and in NodeSource's packages. */
-const licenseOf = (prefix) => ['LICENSE', 'share/doc/nodejs/LICENSE'].map((f) => join(prefix, f)).find(existsSync)
+/** conda itself cannot relocate an environment, so it is not among them. */
+const findInstaller = () =>
+  ['micromamba', 'mamba'].find((name) => process.env.PATH.split(':').some((dir) => existsSync(join(dir, name))))
 
 export function installer() {
-  const found = findProgram(['micromamba', 'mamba', 'conda'])
+  const found = findInstaller()
   if (found) return found
   throw new Error('micromamba is not on the PATH: install it (https://mamba.readthedocs.io)')
 }
 
-/** Whether conda-forge has answered that it has no such Node.js. A failed download must not change what a package brings. */
-function isMissingInConda(arch) {
-  const args = ['create', '--dry-run', '--json', '-y', '-p', resolve(`${cacheDir(arch)}.plan`), '-c', 'conda-forge']
-  const { stdout } = spawnSync(installer(), [...args, '--platform', PLATFORMS[arch], CONDA_SPEC], { encoding: 'utf8' })
-  return /"solver_problems"/.test(stdout) && !/download error|not loaded/i.test(stdout)
+const condaArguments = (arch, prefix) => [
+  ...['create', '-y', '-p', resolve(prefix)],
+  ...['-c', 'conda-forge', '--platform', PLATFORMS[arch]],
+]
+
+/** The version of conda-forge's newest Node.js for `arch`, or null. Warns if conda-forge cannot be read. */
+function newestInConda(arch) {
+  const args = [...condaArguments(arch, join(CACHE, 'plan')), '--dry-run', '--json', `nodejs=${NODE_MAJOR}`]
+  const { status, stdout } = spawnSync(installer(), args, { encoding: 'utf8', timeout: 300_000, maxBuffer: 1 << 26 })
+  if (status === 0) return JSON.parse(stdout).actions.LINK.find(({ name }) => name === 'nodejs').version
+  if (!/"solver_problems"/.test(stdout) || /download error|not loaded/i.test(stdout))
+    console.error(`warning: failed to ask conda-forge for its newest Node.js ${NODE_MAJOR}`)
+  return null
 }
 
-/** The sources of a Node.js for `arch` on this machine, for `chooseRuntime`. */
+const cachedNames = (arch) => (existsSync(CACHE) ? readdirSync(CACHE) : []).filter((name) => name.endsWith(`-${arch}`))
+
+/**
+ * The builds of Node.js for `arch` that this machine has or can fetch. The official one is first, since it starts faster.
+ * @returns {RuntimeSource[]}
+ */
 export function runtimeSources(arch) {
-  const prefix = dirname(dirname(process.execPath))
-  // A distribution's build needs that distribution's libraries.
-  const isShared = Object.entries(process.config.variables).some(([k, v]) => k.startsWith('node_shared') && v === true)
-  const isPortable = arch === process.arch && !isShared && licenseOf(prefix)
-  return {
-    // conda itself cannot relocate an environment.
-    hasConda:
-      existsSync(cacheDir(arch)) || (findProgram(['micromamba', 'mamba']) !== undefined && !isMissingInConda(arch)),
-    isCrossBuild: arch !== process.arch,
-    running: isPortable ? { prefix, version: process.versions.node } : null,
-  }
+  const running = arch === process.arch ? runningRelease() : null
+  const inConda = [...cachedNames(arch).map((name) => name.split('-')[0]), findInstaller() && newestInConda(arch)]
+  return [running, ...inConda.map((version) => version && { version })].filter(Boolean)
 }
 
 /**
- * Chooses the Node.js that runs the build if it is a newer one of the line in runtime.json, or if there is no other.
- * A cross build without conda-forge's depends on the distribution's.
- * @param {{ hasConda: boolean, isCrossBuild?: boolean, running: { prefix: string, version: string } | null }} sources
- * @returns {{ release?: string, warning?: string }} without `release` for conda-forge's
+ * Chooses the newest release of the major version that packages bring, and the first among equal ones.
+ * @param {RuntimeSource[]} sources
+ * @param {'x64' | 'arm64'} arch
+ * @returns {RuntimeSource}
  */
-export function chooseRuntime({ hasConda, isCrossBuild, running }) {
-  const remedy = `run this with the newest Node.js ${LINE} from nodejs.org, or name its archive with --node FILE`
-  if (!running) {
-    if (hasConda) return {}
-    if (isCrossBuild)
-      return {
-        release: SYSTEM_NODE,
-        warning: `found no Node.js ${LINE} for this architecture, so the Debian package depends on ${NODE_DEPENDENCY}, which Debian 13 has, and no .tar.gz is made: for other hosts, name an archive from nodejs.org with --node FILE`,
-      }
-    throw new Error(`the packages bring Node.js, and this build of it would not run on the hosts: ${remedy}`)
-  }
-  const { prefix: release, version } = running
-  if (version.startsWith(`${LINE}.`) && version.localeCompare(VERSION, 'en', { numeric: true }) >= 0) return { release }
-  return hasConda ? {} : { release, warning: `the packages bring Node.js ${version}; for production, ${remedy}` }
+export function chooseRuntime(sources, arch) {
+  const [newest] = sources
+    .filter(({ version }) => Number.parseInt(version, 10) === NODE_MAJOR)
+    .toSorted((a, b) => b.version.localeCompare(a.version, 'en', { numeric: true }))
+  if (newest) return newest
+  throw new Error(
+    `found no Node.js ${NODE_MAJOR} for ${arch} that the packages can bring: download node-v${NODE_MAJOR}.X.Y-linux-${arch}.tar.xz from nodejs.org, and name it with --node FILE`,
+  )
 }
 
 /**
- * Copies `bin/node` and those libraries of `from` that it needs; the package depends on the rest.
- * Returns the copied paths.
+ * Writes a runtime to the directory `to`: `bin/node`, its libraries in `lib`, and the link `node`.
+ * @param {{ arch: 'x64' | 'arm64', source: RuntimeSource, to: string }} options
+ * @returns {Runtime}
  */
-function copyProgram(from, to, strip) {
-  const waiting = ['bin/node']
-  const done = new Set()
-  for (let file = waiting.pop(); file; file = waiting.pop()) {
-    if (done.has(file)) continue
-    done.add(file)
-    const target = join(to, file)
-    mkdirSync(dirname(target), { recursive: true })
-    execFileSync(strip, ['--strip-unneeded', '-o', target, join(from, file)])
-    chmodSync(target, /\.so[.\d]*$/.test(target) ? 0o644 : 0o755)
-    for (const name of neededLibraries(target)) if (existsSync(join(from, 'lib', name))) waiting.push(join('lib', name))
-  }
+export function writeRuntime({ arch, source, to }) {
+  const runtime = source.program ? copyRelease(arch, source, to) : copyCondaBuild(arch, source.version, to)
   symlinkSync('bin/node', join(to, 'node'))
-  return done
+  return runtime
+}
+
+/**
+ * The official build needs libatomic, which a minimal host lacks and an upgrade cannot fetch. The program finds the bundled
+ * copy by its RUNPATH: LD_LIBRARY_PATH would also apply to every program that the daemon starts.
+ */
+function copyRelease(arch, { program, prefix }, to) {
+  const node = join(to, 'bin/node')
+  copyStripped(arch, program, node)
+  // In an archive of Node.js, and in NodeSource's packages.
+  const files = ['LICENSE', 'share/doc/nodejs/LICENSE'].map((file) => join(prefix, file)).filter(existsSync)
+  const license = nodeLicense(files.map((file) => readFileSync(file, 'utf8')))
+  if (!neededLibraries(node).includes(LIBATOMIC)) return { license, packages: [] }
+  const { file, owner } = findLibatomic(arch)
+  copyStripped(arch, file, join(to, 'lib', LIBATOMIC))
+  execFileSync('patchelf', ['--set-rpath', '$ORIGIN/../lib', node])
+  return { license, packages: [], libatomic: owner }
+}
+
+/** The libatomic of the compiler for `arch`, and the Debian package that owns it. */
+function findLibatomic(arch) {
+  const compiler = `${TRIPLETS[arch]}-g++`
+  const path = execFileSync(compiler, [`-print-file-name=${LIBATOMIC}`], { encoding: 'utf8' }).trim()
+  if (!isAbsolute(path))
+    throw new Error(`Node.js needs ${LIBATOMIC}, which ${compiler} does not have: reinstall that compiler with apt`)
+  const file = realpathSync(path)
+  return { file, owner: execFileSync('dpkg-query', ['--search', file], { encoding: 'utf8' }).split(':')[0] }
+}
+
+/**
+ * Returns the first of `texts` that has Node.js's licence, or else the copy in packaging/: a prefix such as /usr/local may
+ * have no LICENSE, or another program's. Adds the licence of libffi, which Node.js contains and its file omits.
+ */
+function nodeLicense(texts) {
+  const copyOf = (name) => readFileSync(new URL(`../../packaging/licenses/${name}.txt`, import.meta.url), 'utf8')
+  return `${texts.find((text) => text.includes(LICENSE_HEADING)) ?? copyOf('node')}\n${copyOf('libffi')}`
+}
+
+function copyStripped(arch, from, to) {
+  mkdirSync(dirname(to), { recursive: true })
+  execFileSync(`${TRIPLETS[arch]}-strip`, ['--strip-unneeded', '-o', to, from])
+  chmodSync(to, /\.so[.\d]*$/.test(to) ? 0o644 : 0o755)
+}
+
+function copyCondaBuild(arch, version, to) {
+  const cached = join(CACHE, `${version}-${arch}`)
+  if (!existsSync(cached)) fetchCondaBuild(arch, version, cached)
+  for (const part of ['bin', 'lib']) cpSync(join(cached, part), join(to, part), { recursive: true })
+  const read = (name) => readFileSync(join(cached, name), 'utf8')
+  return { license: nodeLicense([read('LICENSE')]), packages: JSON.parse(read('packages.json')) }
+}
+
+/** Writes `bin`, `lib`, `LICENSE` and `packages.json` to `cached`, and removes other versions from the cache. */
+function fetchCondaBuild(arch, version, cached) {
+  const work = resolve(`${cached}.new`)
+  rmSync(work, { recursive: true, force: true })
+  mkdirSync(work, { recursive: true })
+  const root = join(work, 'root')
+  const tree = join(work, 'tree')
+  const args = [...condaArguments(arch, tree), '-q', '--relocate-prefix', INSTALLED, `nodejs==${version}`]
+  const { status } = spawnSync(installer(), args, {
+    env: { ...process.env, MAMBA_ROOT_PREFIX: root, CONDA_PKGS_DIRS: join(root, 'pkgs') },
+    stdio: ['ignore', 'ignore', 'inherit'],
+  })
+  if (status !== 0)
+    throw new Error(`failed to fetch Node.js ${version} from conda-forge: name an archive of it with --node FILE`)
+  // A Set's iterator also visits the entries that the loop adds.
+  const files = new Set(['bin/node'])
+  for (const file of files) {
+    copyStripped(arch, join(tree, file), join(work, file))
+    for (const name of neededLibraries(join(work, file)))
+      if (existsSync(join(tree, 'lib', name))) files.add(join('lib', name))
+  }
+  writeFileSync(join(work, 'packages.json'), JSON.stringify(packagesOf(tree, files)))
+  writeFileSync(join(work, 'LICENSE'), licences(join(root, 'pkgs')))
+  for (const dir of [root, tree, ...cachedNames(arch).map((name) => join(CACHE, name))])
+    rmSync(dir, { recursive: true })
+  renameSync(work, cached)
 }
 
 /** The packages of a conda environment that own any of `files`, for the SBOM. */
@@ -121,39 +198,4 @@ function licences(packages) {
     .map((e) => join(e.parentPath, e.name))
     .sort()
   return texts.map((f) => `${relative(packages, f)}\n\n${readFileSync(f, 'utf8')}`).join('\n\n')
-}
-
-/**
- * Directory with `node`, `bin`, `lib`, `LICENSE` and `packages.json`; kept from one packaging to the next.
- * @param {'x64' | 'arm64'} arch
- * @param {string} [release] an unpacked release of Node.js to take instead
- */
-export function runtime(arch, release) {
-  const kept = cacheDir(arch)
-  if (!release && existsSync(join(kept, 'packages.json'))) return kept
-  const work = resolve(`${kept}.new`)
-  rmSync(work, { recursive: true, force: true })
-  mkdirSync(work, { recursive: true })
-  const machine = { arm64: 'aarch64', x64: 'x86_64' }[arch]
-  const strip = arch === process.arch ? 'strip' : `${machine}-linux-gnu-strip`
-  if (release) {
-    copyProgram(resolve(release), work, strip)
-    cpSync(licenseOf(release), join(work, 'LICENSE'))
-    writeFileSync(join(work, 'packages.json'), '[]')
-    return work
-  }
-  const root = join(work, 'root')
-  const tree = join(work, 'tree')
-  const words = ['create', '-y', '-q', '-p', tree, '-c', 'conda-forge', '--platform', PLATFORMS[arch]]
-  execFileSync(installer(), [...words, '--relocate-prefix', INSTALLED, CONDA_SPEC], {
-    env: { ...process.env, MAMBA_ROOT_PREFIX: root, CONDA_PKGS_DIRS: join(root, 'pkgs') },
-    stdio: ['ignore', 'ignore', 'inherit'],
-  })
-  const files = copyProgram(tree, work, strip)
-  writeFileSync(join(work, 'packages.json'), JSON.stringify(packagesOf(tree, files)))
-  writeFileSync(join(work, 'LICENSE'), licences(join(root, 'pkgs')))
-  for (const dir of [root, tree]) rmSync(dir, { recursive: true })
-  rmSync(kept, { recursive: true, force: true })
-  renameSync(work, kept)
-  return kept
 }

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { LINKED, LINKED_LICENSES } from './copyright.mjs'
+import { GCC_RUNTIME_LICENSE, LINKED_LICENSES } from './copyright.mjs'
 
 /** The SBOM's place in the staged tree. */
 export const SBOM_PATH = 'usr/share/shoal/sbom.cdx.json'
@@ -23,8 +23,8 @@ const CONDA_NAMES = {
 
 /** The components that come without package metadata, by licence: Node.js, its libraries, and those of the addons. */
 const LICENSES = {
-  MIT: 'node acorn ada amaro ares brotli cjs_module_lexer llhttp merve nbytes ncrypto nghttp2 nghttp3 ngtcp2 simdutf undici uv uvwasi',
-  'Apache-2.0': 'openssl simdjson',
+  MIT: 'node acorn ada amaro ares brotli libffi llhttp merve nbytes ncrypto nghttp2 nghttp3 ngtcp2 simdutf undici uv uvwasi',
+  'Apache-2.0': 'lief openssl simdjson',
   'BSD-3-Clause': 'leveldb snappy v8 zstd',
   'Unicode-3.0': 'icu',
   Zlib: 'zlib',
@@ -77,7 +77,7 @@ function runtimeComponents({ packages, versions }) {
     const purl = `pkg:conda/${name}@${version}?build=${build}&channel=conda-forge&subdir=${subdir}`
     return component({ name, version, license, usage, purl })
   })
-  if (packages.length === 0 && versions.node) components.push(generic('node', versions.node, usage))
+  if (packages.length === 0) components.push(generic('node', versions.node, usage))
   for (const [name, version] of Object.entries(versions)) {
     const isListed = packages.some((p) => p.name === (CONDA_NAMES[name] ?? name))
     if (version && !isListed && !NOT_LIBRARIES.includes(name)) components.push(generic(name, version, usage))
@@ -92,19 +92,15 @@ export function hostDistribution() {
   return { id, distro: number ? `${id}-${number}` : id }
 }
 
-/** The build host's packages. A cross build links the same packages of the other architecture. */
-function linkedComponents(architecture) {
+/** A package of the build host. A cross build links the same packages of the other architecture. */
+function debianComponent({ name, architecture, license, usage }) {
   const { id, distro } = hostDistribution()
-  return LINKED.map((name) => {
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own fields
-    const fields = execFileSync('dpkg-query', ['-W', '-f', '${Version} ${source:Package}\n', name], {
-      encoding: 'utf8',
-    })
-    const [version, source] = fields.split(/\s/)
-    const qualifiers = `arch=${architecture}&distro=${distro}&upstream=${source}`
-    const purl = `pkg:deb/${id}/${name}@${encodeURIComponent(version)}?${qualifiers}`
-    return component({ name, version, purl, license: LINKED_LICENSES[name], usage: 'statically linked' })
-  })
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own fields
+  const fields = execFileSync('dpkg-query', ['-W', '-f', '${Version} ${source:Package}\n', name], { encoding: 'utf8' })
+  const [version, source] = fields.split(/\s/)
+  const qualifiers = `arch=${architecture}&distro=${distro}&upstream=${source}`
+  const purl = `pkg:deb/${id}/${name}@${encodeURIComponent(version)}?${qualifiers}`
+  return component({ name, version, purl, license, usage })
 }
 
 /** What is compiled into the addons. */
@@ -126,12 +122,17 @@ function compiledComponents() {
  * @param {import('../version.mjs').BuildVersion} of.build
  * @param {string} of.architecture Debian's name
  * @param {ReadonlySet<string>} of.modules directories of the bundled npm packages
- * @param {{ packages: object[], versions: Record<string, string> }} of.runtime its conda packages and `process.versions`
+ * @param {import('./runtime.mjs').Runtime & { versions: Record<string, string> }} of.runtime with its `process.versions`
  */
 export function sbom({ build, architecture, modules, runtime }) {
   const all = [
     ...runtimeComponents(runtime),
-    ...linkedComponents(architecture),
+    ...(runtime.libatomic
+      ? [debianComponent({ name: runtime.libatomic, architecture, license: GCC_RUNTIME_LICENSE, usage: 'runtime' })]
+      : []),
+    ...Object.entries(LINKED_LICENSES).map(([name, license]) =>
+      debianComponent({ name, architecture, license, usage: 'statically linked' }),
+    ),
     ...compiledComponents(),
     ...[...modules].sort().map((dir) => npmComponent(dir, 'bundled')),
   ]

@@ -16,8 +16,9 @@ import { bundleCli, keepCliCode } from '../bundle.mjs'
 import { bundleDashboard } from '../bundle-dashboard.mjs'
 import { bundle, bundleScript, copyLevelAddon, LOADER, modulesOf, writeCodeCache } from './bundle.mjs'
 import { copyright, thirdPartyLicenses } from './copyright.mjs'
+import { libraryPackages } from './libraries.mjs'
 import { writeManuals } from './man.mjs'
-import { DEBIAN_ARCHITECTURES, runtime, SYSTEM_NODE } from './runtime.mjs'
+import { DEBIAN_ARCHITECTURES, writeRuntime } from './runtime.mjs'
 import { SBOM_PATH, sbom } from './sbom.mjs'
 
 /** Programs of build/native that run on hosts; the others there serve tests. */
@@ -69,14 +70,6 @@ export function writeVersion(lib, build) {
   const manifest = { name, version: build.version, sourceVersion: build.sourceVersion, description, license, engines }
   put(join(lib, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
   put(join(lib, 'build/src/version.json'), JSON.stringify(build))
-}
-
-/** `process.versions` of a runtime. Where nothing here can run it, only the version of Node.js, from its headers. */
-function runtimeVersions(node, release) {
-  if (node) return JSON.parse(execFileSync(node[0], [...node.slice(1), '-p', 'JSON.stringify(process.versions)']))
-  if (!release) return {}
-  const header = readFileSync(join(release, 'include/node/node_version.h'), 'utf8')
-  return { node: [...header.matchAll(/define NODE_(?:MAJOR|MINOR|PATCH)_VERSION (\d+)/g)].map((m) => m[1]).join('.') }
 }
 
 /**
@@ -133,33 +126,29 @@ export async function stageProgram({ arch, lib, node }) {
   return new Set([...commandModules, ...modulesOf(files)])
 }
 
-/** Stages `lib`/runtime. Returns `node` as stageProgram takes it, the licence file, and the facts for the SBOM. */
-function stageRuntime({ arch, lib, release }) {
-  if (release === SYSTEM_NODE) {
-    mkdirSync(join(lib, 'runtime'), { recursive: true })
-    symlinkSync('../../../bin/node', join(lib, 'runtime/node'))
-    // A code cache fits only one version of Node.js.
-    return { node: null, license: null, packages: [], versions: {} }
-  }
-  const own = runtime(arch, release)
-  for (const part of ['bin', 'lib', 'node'])
-    if (existsSync(join(own, part))) copy(join(own, part), join(lib, 'runtime', part))
+/** Stages `lib`/runtime. Returns `node` as stageProgram takes it, and the runtime with its `process.versions`. */
+function stageRuntime({ arch, lib, source }) {
+  const runtime = writeRuntime({ arch, source, to: join(lib, 'runtime') })
+  // Throws if hosts could not run it. An archive has no dependencies that would show that.
+  libraryPackages(lib)
   const run = runner(arch)
   if (!run) console.log(`no emulator for ${arch} here (qemu-user-static): the package starts slower than it could`)
   const node = run && [...run, join(lib, 'runtime/node')]
-  const packages = JSON.parse(readFileSync(join(own, 'packages.json'), 'utf8'))
-  return { node, license: join(own, 'LICENSE'), packages, versions: runtimeVersions(node, release) }
+  const versions = node
+    ? JSON.parse(execFileSync(node[0], [...node.slice(1), '-p', 'JSON.stringify(process.versions)']))
+    : { node: source.version }
+  return { node, runtime: { ...runtime, versions } }
 }
 
 /**
  * Returns a function that completes the tree for a version: with the version itself, the manual pages and the SBOM.
- * @param {{ arch: 'x64' | 'arm64', out: string, release?: string }} options `release` as runtime() takes it, or SYSTEM_NODE
+ * @param {{ arch: 'x64' | 'arm64', out: string, source: import('./runtime.mjs').RuntimeSource }} options
  * @returns {Promise<(build: import('../version.mjs').BuildVersion) => Promise<void>>}
  */
-export async function stage({ arch, out, release }) {
+export async function stage({ arch, out, source }) {
   rmSync(out, { recursive: true, force: true })
   const lib = join(out, 'usr/lib/shoal')
-  const { node, license, packages, versions } = stageRuntime({ arch, lib, release })
+  const { node, runtime } = stageRuntime({ arch, lib, source })
   const modules = await stageProgram({ arch, lib, node })
   copy('packaging/end.sh', join(lib, 'bin/end'))
   chmodSync(join(lib, 'bin/end'), 0o755)
@@ -176,11 +165,11 @@ export async function stage({ arch, out, release }) {
   const doc = join(out, 'usr/share/doc/shoal')
   for (const page of ['README.md', 'LICENSE', 'NOTICE', 'docs']) copy(page, join(doc, page))
   put(join(doc, 'copyright'), copyright())
-  put(join(doc, 'THIRD-PARTY-LICENSES'), thirdPartyLicenses({ modules, node: license }))
+  put(join(doc, 'THIRD-PARTY-LICENSES'), thirdPartyLicenses({ modules, runtime }))
   return async (build) => {
     writeVersion(lib, build)
     await writeManuals(join(out, 'usr/share/man'), build.version)
-    const bom = sbom({ build, architecture: DEBIAN_ARCHITECTURES[arch], modules, runtime: { packages, versions } })
+    const bom = sbom({ build, architecture: DEBIAN_ARCHITECTURES[arch], modules, runtime })
     put(join(out, SBOM_PATH), `${JSON.stringify(bom, null, 2)}\n`)
   }
 }

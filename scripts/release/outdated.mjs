@@ -25,7 +25,7 @@ const SOURCES = [
     name: 'conda-forge',
     purls: /^pkg:(conda\/|generic\/node@)/,
     newest: newestInConda,
-    remedy: (c) => (isNode(c) ? 'raise it in packaging/runtime.json, or use --node' : 'remove build/package/runtime'),
+    remedy: (c) => (isNode(c) ? 'build with a newer one, or use --node' : 'remove build/package/runtime'),
   },
   { name: 'apt', purls: /^pkg:deb\//, newest: newestInApt, remedy: () => 'upgrade it, and remove build/native*' },
 ]

@@ -208,12 +208,12 @@ test('the SBOM names the runtime, its OpenSSL, and every library that native/Mak
     architecture: 'amd64',
     modules: new Set(['node_modules/@grpc/grpc-js']),
     runtime: {
-      packages: [openssl, { ...openssl, name: 'nodejs', version: '24.16.0' }],
-      versions: { node: '24.16.0', openssl: '3.5.0', llhttp: '9.4.1', napi: '10' },
+      packages: [openssl, { ...openssl, name: 'nodejs', version: '26.10.0' }],
+      versions: { node: '26.10.0', openssl: '3.5.0', llhttp: '9.4.1', napi: '10' },
     },
   })
   const versionsOf = (name: string): string[] => components.filter((c) => c.name === name).map((c) => c.version)
-  t.deepEqual(['nodejs', 'openssl', 'llhttp', 'napi'].map(versionsOf), [['24.16.0'], ['3.6.5'], ['9.4.1'], []])
+  t.deepEqual(['nodejs', 'openssl', 'llhttp', 'napi'].map(versionsOf), [['26.10.0'], ['3.6.5'], ['9.4.1'], []])
   t.is(components[0]!.cpe, 'cpe:2.3:a:openssl:openssl:3.6.5:*:*:*:*:*:*:*')
   t.true(components.some((c) => c.purl.startsWith('pkg:npm/%40grpc/grpc-js@1.')))
   for (const { name, version } of components) t.regex(version, /^\d+[.:]\d/, name)
@@ -237,7 +237,7 @@ test('the SBOM names the runtime, its OpenSSL, and every library that native/Mak
 test('a release names what is outdated in it, and what it failed to check', async (t) => {
   const { distro } = (await import(resolve('scripts/package/sbom.mjs'))).hostDistribution()
   const linked = (name: string, version: string) => ({ name, version, purl: `pkg:deb/d/${name}@1?distro=${distro}` })
-  const node = { name: 'nodejs', version: '24.9.0', purl: 'pkg:conda/nodejs@24.9.0?subdir=linux-64' }
+  const node = { name: 'nodejs', version: '26.9.0', purl: 'pkg:conda/nodejs@26.9.0?subdir=linux-64' }
   const file = makePackage('0.3.0', {
     components: [node, linked('libssl-dev', '3.0.9-1'), linked('musl-dev', '1.2-1')],
   })
@@ -246,7 +246,7 @@ test('a release names what is outdated in it, and what it failed to check', asyn
   const index = put(join(root, 'source/Packages'), offer('libssl-dev', '3.0.22-1') + offer('musl-dev', '1.2-1'))
   put(join(root, 'etc/apt/sources.list'), `deb [trusted=yes] copy:${root}/source ./\n`)
   const APT_CONFIG = put(join(root, 'apt.conf'), `Dir "${root}"; APT::Sandbox::User "root";\n`)
-  const plan = JSON.stringify({ actions: { LINK: [{ name: 'nodejs', version: '24.16.0' }] } })
+  const plan = JSON.stringify({ actions: { LINK: [{ name: 'nodejs', version: '26.10.0' }] } })
   writeFileSync(join(root, 'micromamba'), `#!/bin/sh\necho '${plan}'\n`, { mode: 0o755 })
   const out = join(dir, 'outdated')
   const args = [
@@ -263,7 +263,7 @@ test('a release names what is outdated in it, and what it failed to check', asyn
   const options = { env: { ...env, APT_CONFIG, PATH: `${root}:${env.PATH}` } }
 
   const strict = await run(process.execPath, [...args, '--fail-on-outdated'], options)
-  t.regex(strict.stderr, /nodejs 24\.9\.0 is outdated, conda-forge has 24\.16\.0/)
+  t.regex(strict.stderr, /nodejs 26\.9\.0 is outdated, conda-forge has 26\.10\.0/)
   t.regex(strict.stderr, /libssl-dev 3\.0\.9-1 is outdated, apt has 3\.0\.22-1/)
   t.notRegex(strict.stderr, /musl/)
   t.is(strict.status, 1)
@@ -273,17 +273,4 @@ test('a release names what is outdated in it, and what it failed to check', asyn
   const offline = await run(process.execPath, args, options)
   succeeded(t, offline)
   t.regex(offline.stderr, /failed to check libssl-dev, musl-dev in apt/)
-})
-
-test('an archive of Node.js is unpacked, unless it is damaged or for another architecture', async (t) => {
-  const { nodeRelease } = await import(resolve('scripts/package/node-release.mjs'))
-  put(join(dir, 'node-v24/bin/node'), readFileSync('/bin/true'))
-  put(join(dir, 'node-v24/LICENSE'), 'MIT')
-  const options = { path: join(dir, 'node.tar.gz'), arch: process.arch, scratch: join(dir, 'unpacked') }
-  execFileSync('tar', ['-C', dir, '-czf', options.path, 'node-v24'])
-  t.true(existsSync(join(nodeRelease(options), 'bin/node')))
-  const arch = process.arch === 'x64' ? 'arm64' : 'x64'
-  t.throws(() => nodeRelease({ ...options, arch }), { message: /it is not for Linux on/ })
-  put(options.path, readFileSync(options.path).subarray(0, 200))
-  t.throws(() => nodeRelease(options), { message: /^--node .*: specify node-VERSION/ })
 })

@@ -61,12 +61,6 @@ test('a package has what hosts run, and nothing that serves development', (t) =>
   for (const tool of ['kill-at', 'old-kernel', 'cgroup-values']) t.false(files.includes(`build/native/${tool}`), tool)
 })
 
-test('the Node.js that packages bring is of a line that gets security fixes', (t) => {
-  const { node } = JSON.parse(readFileSync('packaging/runtime.json', 'utf8')) as { node: string }
-  const line = Number.parseInt(node, 10)
-  t.true(line >= 24 && line % 2 === 0, `Node.js ${node}: odd lines and those before 24 get none, or not for long`)
-})
-
 test('programs may be executed by all, and changed by nobody but their owner', (t) => {
   for (const f of filesIn(lib)) {
     const mode = statSync(join(lib, f)).mode & 0o777
@@ -199,9 +193,9 @@ test('the package depends on the libraries that its programs need and it does no
       ...flags,
     ])
   link('libown.so')
-  link('node', '-lown', '-latomic', '-lstdc++')
+  link('node', '-lown', '-lstdc++')
   const { libraryPackages } = await script<{ libraryPackages(tree: string): string[] }>('libraries.mjs')
-  t.deepEqual(libraryPackages(tree), ['libatomic1', 'libc6 (>= 2.31)', 'libstdc++6'])
-  rmSync(join(tree, 'libown.so'))
-  t.throws(() => libraryPackages(tree), { message: /^node needs libown\.so, whose Debian package is unknown/ })
+  t.deepEqual(libraryPackages(tree), ['libc6 (>= 2.31)', 'libstdc++6'])
+  link('node', '-latomic')
+  t.throws(() => libraryPackages(tree), { message: /^node needs libatomic\.so\.1, which hosts may lack: / })
 })

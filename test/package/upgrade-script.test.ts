@@ -358,17 +358,12 @@ test("an installation over SSH waits for dpkg's lock, and keeps an existing daem
   t.is(readFileSync(settings, 'utf8'), '{"debug":true}')
 })
 
-test('an installation over SSH names the remedy if the host has no Node.js for the package', async (t) => {
-  const host = new Host(t)
-  const tree = join(host.root, 'without-node')
-  const fields = 'Package: shoal\nVersion: 9\nArchitecture: all\nMaintainer: test\nDescription: test'
-  put(join(tree, 'DEBIAN/control'), `${fields}\nDepends: nodejs (>= 20.19)\n`)
-  execFileSync('dpkg-deb', ['--build', tree])
-  const script = host.shell(installScript('shoal.deb'))
-  script.stdin.end(readFileSync(`${tree}.deb`))
+test('an installation over SSH fails with the name of a dependency that the host cannot get', async (t) => {
+  const script = new Host(t).shell(installScript('shoal.deb'))
+  script.stdin.end(readFileSync(join(pool, '0.2.5.deb')))
   const [output, [status]] = await Promise.all([script.stderr.toArray(), once(script, 'close')])
   t.is(status, 1)
-  t.regex(output.join(''), /brings no Node\.js.* --arch \w+ --node FILE\n$/)
+  t.regex(output.join(''), /Depends: libmissing/)
 })
 
 for (const lock of ['var/lib/apt/lists/lock', 'var/cache/apt/archives/lock'])

@@ -1,8 +1,8 @@
-// npm run soak -- arm64 [PACKAGE.deb] [4] [16]: boots the ARM64 package with pages of 4 and of 16 KiB. The emulated machine
+// npm run soak -- arm64 PACKAGE.deb [4] [16]: boots the ARM64 package with pages of 4 and of 16 KiB. The emulated machine
 // joins a lab's x86-64 host as a worker, so that tasks, packets and snapshots go between both architectures.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
@@ -205,19 +205,14 @@ async function check(o: { deb: string; pageKib: string; dir: string }): Promise<
   }
 }
 
-function buildPackage(out: string): string {
-  const options = ['--arch', 'arm64', '--format', 'deb', '--compression', 'none', '--out', out]
-  execFileSync(process.execPath, ['scripts/package.mjs', ...options], { stdio: 'inherit' })
-  return join(out, readdirSync(out).find((name) => name.endsWith('.deb'))!)
-}
-
 const args = process.argv.slice(2)
+const deb = args.find((arg) => arg.endsWith('.deb'))
+assert.ok(deb, 'specify a .deb: npm run package -- --arch arm64 --format deb --node FILE builds it')
 const sizes = args.filter((arg) => !arg.endsWith('.deb'))
 for (const size of sizes) assert.ok(size in KERNELS, `${size}: specify a .deb, or a page size of 4 or 16`)
 assert.equal(process.arch, 'x64', 'run this soak on an x86-64 machine')
 const dir = mkdtempSync(join(tmpdir(), 'shoal-arm64-'))
 try {
-  const deb = args.find((arg) => arg.endsWith('.deb')) ?? buildPackage(dir)
   for (const pageKib of sizes.length > 0 ? sizes : Object.keys(KERNELS)) await check({ deb, pageKib, dir })
 } finally {
   rmSync(dir, { recursive: true })

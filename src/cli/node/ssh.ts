@@ -35,8 +35,6 @@ const WAITING_APT_GET = `apt_get() {
 /** apt refuses to run while dpkg's journal has entries. If another dpkg is writing them, this fails, and apt waits. */
 const RESUME_DPKG = `[ -z "$(ls /var/lib/dpkg/updates)" ] ||
   $as_root env DEBIAN_FRONTEND=noninteractive dpkg --force-confdef --force-confold --configure -a >/dev/null 2>&1`
-const NO_NODE_MESSAGE =
-  "the package brings no Node.js, and the host's apt sources have none that is new enough: use Debian 13, or bundle an archive from nodejs.org with: npm run package -- --arch $(dpkg --print-architecture) --node FILE"
 const DEB = `${PREPARE}
 cat >"$dir/shoal.deb" || exit 1
 dpkg-deb --contents "$dir/shoal.deb" >/dev/null 2>&1 || { echo "the package is damaged: copy or build it again" >&2; exit 1; }
@@ -44,10 +42,7 @@ ${RESUME_DPKG}
 ${WAITING_APT_GET}
 # A new host has no package lists, which a missing dependency needs.
 $as_root apt-get --simulate install "$dir/shoal.deb" >/dev/null 2>&1 || apt_get update >/dev/null
-chmod 755 "$dir"; (unattended apt_get install -y "$dir/shoal.deb") || {
-  ! grep -q 'shoal.* Depends: nodejs' "$dir/apt.log" || echo "${NO_NODE_MESSAGE}" >&2
-  exit 1
-}`
+chmod 755 "$dir"; unattended apt_get install -y "$dir/shoal.deb"`
 const TAR = `${PREPARE}
 cat >"$dir/shoal.tar.gz" && tar -C "$dir" -xzf "$dir/shoal.tar.gz" && unattended $as_root "$dir"/shoal-*/install.sh`
 
