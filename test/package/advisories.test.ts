@@ -1,8 +1,14 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import test from 'ava'
+
+const cache = mkdtempSync(join(tmpdir(), 'shoal-advisories-'))
+test.after.always(() => rmSync(cache, { recursive: true }))
 
 /** `npm run advisories` with a registry of the test's own. */
 async function advisories(registry: RequestListener): Promise<{ readonly status: number; readonly said: string }> {
@@ -11,7 +17,7 @@ async function advisories(registry: RequestListener): Promise<{ readonly status:
   try {
     const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
     const p = spawn(process.execPath, ['scripts/advisories.mjs'], {
-      env: { ...process.env, npm_config_registry: address, npm_config_cache: '/nonexistent/cache' },
+      env: { ...process.env, npm_config_registry: address, npm_config_cache: cache },
     })
     let said = ''
     p.stdout.on('data', (b) => {
