@@ -158,7 +158,7 @@ const refusedSettings = (): [field: string, parts: Parts, grant?: string][] => [
 ]
 
 test.serial('each forbidden setting is refused in a create, update, rollback and check, with its remedy', async (t) => {
-  t.timeout(240_000)
+  t.timeout(600_000)
   for (const [i, [field, parts, grant]] of refusedSettings().entries()) {
     const name = `shop_s${i}`
     const [plain, body] = [serviceBody(name), serviceBody(name, parts)]

@@ -25,6 +25,7 @@ export const ALWAYS_RUN: readonly string[] = [
   'manager/deploys/deployments/deployments',
   'manager/volumes/groups',
   'manager/volumes/unknown-copies',
+  'package/deb',
   'raft/log/durable-log',
   'simulation/cluster/address-job',
   'simulation/cluster/barriers',
