@@ -11,7 +11,7 @@ import {
   Alerts,
   Empty,
 } from '#proto'
-import { conflict, invalid, newObjectId, notFound, ShoalError } from '../../common/index.js'
+import { conflict, invalid, newObjectId, notFound } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import type { AlertApi } from '../contract.js'
@@ -19,9 +19,9 @@ import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import type { StatusSource } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { checkedEmailSettings } from './email-settings.js'
-import { type Notification, requestFor } from './message.js'
+import { type AlertRequest, type Notification, requestFor } from './message.js'
 import { ACKNOWLEDGED_MAX, EMAIL_TIMEOUT_MS, RECEIVERS_MAX } from './options.js'
-import type { Sender } from './sender.js'
+import type { Channel, Sender } from './sender.js'
 import { newSilence, withoutExpiredSilences, withoutSilence, withSilence } from './silences.js'
 import { alertState, changeState, pendingEvents, withAcknowledgement, withoutReceiver, withReceiver } from './state.js'
 import { checkUrl, hostOf } from './webhook.js'
@@ -161,7 +161,9 @@ export class AlertReceivers implements AlertApi {
       emailTo: receiver.email?.to ?? [],
       pending: pendingEvents(state, receiver).length,
       error: Object.entries({
-        ...(receiver.email ? { email: receiver.error } : { webhook: sender.error(receiver, 'webhook') }),
+        ...(receiver.email
+          ? { email: receiver.error || sender.error(receiver, 'webhook') }
+          : { webhook: sender.error(receiver, 'webhook') }),
         heartbeat: sender.error(receiver, 'heartbeat'),
       })
         .flatMap(([what, error]) => (error ? `${what}: ${error}` : []))
@@ -173,19 +175,16 @@ export class AlertReceivers implements AlertApi {
   async #test(name: string): Promise<Empty> {
     const { store, sender, origin } = this.modules
     const receiver = find(alertState(store.view()), name)
-    const requests = Object.entries({
-      [receiver.email ? 'SMTP server' : 'webhook']: requestFor(receiver, { ...origin(), events: [], dropped: 0 }),
-      heartbeat: { url: receiver.heartbeatUrl },
-    }).filter(([, request]) => request.url !== '')
-    const failures = await Promise.all(
-      requests.map(([what, request]) =>
-        sender.send(request).then(
-          () => [],
-          (e: unknown) => [`the ${what} at ${hostOf(request.url)} failed: ${ShoalError.from(e).message}`],
-        ),
-      ),
-    )
-    const text = failures.flat().join('; ')
+    const test = async (channel: Channel, what: string, request: AlertRequest): Promise<string> => {
+      const error = request.url && (await sender.test(receiver, channel, request))
+      return error && `the ${what} at ${hostOf(request.url)} failed: ${error}`
+    }
+    const message = requestFor(receiver, { ...origin(), events: [], dropped: 0 })
+    const failures = await Promise.all([
+      test('webhook', receiver.email ? 'SMTP server' : 'webhook', message),
+      test('heartbeat', 'heartbeat', { url: receiver.heartbeatUrl }),
+    ])
+    const text = failures.filter(Boolean).join('; ')
     if (text)
       throw conflict('testFailed', `alert receiver ${name}, called from ${printable(origin().manager)}: ${text}`)
     return Empty.create()

@@ -1,5 +1,5 @@
 import type { AlertReceiver } from '#proto'
-import { type Clock, unavailable, unlessAborted } from '../../common/index.js'
+import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { sendEmail } from './email.js'
 import type { AlertRequest } from './message.js'
@@ -22,6 +22,8 @@ interface Attempts {
   /** In ms of the monotonic clock. */
   notBeforeMs: number
   error: string
+  /** Why the last test failed, until a request succeeds. */
+  testError: string
 }
 
 /** Sends requests in the background: one at a time for each receiver and channel, with a timeout and backoff. */
@@ -60,12 +62,11 @@ export class Sender {
    */
   attempt(receiver: AlertReceiver, channel: Channel, deliver: () => Promise<void>, intervalMs = 0): void {
     const { clock, logger } = this.modules
-    const channels = this.#attempts.get(receiver.id) ?? new Map<Channel, Attempts>()
-    const state = channels.get(channel) ?? { running: null, failures: 0, notBeforeMs: 0, error: '' }
-    this.#attempts.set(receiver.id, channels.set(channel, state))
+    const state = this.#attemptsOf(receiver, channel)
     if (this.#isStopping || state.running || clock.monotonic() < state.notBeforeMs) return
     const succeeded = (): void => {
-      Object.assign(state, { running: null, failures: 0, notBeforeMs: clock.monotonic() + intervalMs, error: '' })
+      const notBeforeMs = clock.monotonic() + intervalMs
+      Object.assign(state, { running: null, failures: 0, notBeforeMs, error: '', testError: '' })
     }
     const failed = ({ message: error }: Error): void => {
       if (error !== state.error && !this.#isStopping)
@@ -76,9 +77,25 @@ export class Sender {
     state.running = deliver().then(succeeded, failed)
   }
 
-  /** Why the last attempt failed; "" if it did not. */
+  /** Sends a test now, without a retry. Resolves with the reason of its failure, or with "". */
+  async test(receiver: AlertReceiver, channel: Channel, request: AlertRequest): Promise<string> {
+    const error = await this.send(request).then(
+      () => '',
+      (caught: unknown) => ShoalError.from(caught).message,
+    )
+    this.#attemptsOf(receiver, channel).testError = error
+    return error
+  }
+
+  /** Why the last attempt or test failed; "" if neither did. */
   error(receiver: AlertReceiver, channel: Channel): string {
-    return this.#attempts.get(receiver.id)?.get(channel)?.error ?? ''
+    const state = this.#attempts.get(receiver.id)?.get(channel)
+    return state?.error || state?.testError || ''
+  }
+
+  #attemptsOf(receiver: AlertReceiver, channel: Channel): Attempts {
+    const channels = this.#attempts.getOrInsertComputed(receiver.id, () => new Map())
+    return channels.getOrInsert(channel, { running: null, failures: 0, notBeforeMs: 0, error: '', testError: '' })
   }
 
   /** Forgets all other receivers. */

@@ -109,7 +109,10 @@ test('receivers are managed through a follower, and their URLs are never returne
   t.like(JSON.parse(received.find((r) => r.line === 'POST /token')!.body), { status: 'test', receiver: 'ops' })
   t.true(received.some((r) => r.line === 'GET /ping-token'))
   await t.throwsAsync(alerts.test('broken'), { message: /the webhook at [\d.:]+ failed: HTTP status 404$/ })
-  t.like(await alerts.list(), [{ name: 'ops', webhookHost: host, heartbeatHost: host }, { name: 'broken' }])
+  t.like(await alerts.list(), [
+    { name: 'ops', webhookHost: host, heartbeatHost: host, error: '' },
+    { name: 'broken', error: 'webhook: HTTP status 404' },
+  ])
   t.notRegex(JSON.stringify(await alerts.list()), /token/)
 
   t.is(await codeOf(add('ops', { webhookUrl: `http://${host}/` })), 'nameInUse')
