@@ -183,6 +183,10 @@ const unattended = (print: Print): Terminal => ({
   sourceEngine: () => Promise.reject(notFound('noEngine', 'no engine to copy images from: give archives')),
 })
 
+/** A command for this lab, as the user would type it. */
+const labCommand = (words: string, name: string): string =>
+  `${shoalCommand()} lab ${words}${name === DEFAULT_NAME ? '' : ` --name ${name}`}`
+
 function printNextSteps({ plan }: Lab, context: string | undefined, print: Print): void {
   const shoal = shoalCommand()
   const first = plan.hosts.find((h) => h.role === 'manager')!
@@ -194,8 +198,9 @@ function printNextSteps({ plan }: Lab, context: string | undefined, print: Print
     print(
       'Simulated workers run no containers: keep a service off them with --constraint engine.labels.shoal.simulated!=true.',
     )
-  if (!plan.swarm) print(`${shoal} -H unix://${first.socket} swarm init --advertise-addr ${first.address}`)
-  else print(`${shoal} ${context ? `--context ${context}` : `-H unix://${labSocket(plan.name)}`} node ls`)
+  const init = `${labCommand('exec', plan.name)} ${first.name} ${shoal} swarm init`
+  const list = `${shoal} ${context ? `--context ${context}` : `-H unix://${labSocket(plan.name)}`} node ls`
+  print(plan.swarm ? `To list the nodes: ${list}` : `To form a swarm, begin with: ${init}`)
 }
 
 /** Removes the lab if its `up` has ended before it was complete. Returns whether it did. */
@@ -237,10 +242,11 @@ const exitStatus = (child: ChildProcess): Promise<number> =>
   })
 
 /** Runs a command on a host. Resolves with its exit status. A lab without a host `client` has one on its switch. */
-export async function exec(name: string, hostName: string, command: readonly string[]): Promise<number> {
+export async function exec(name: string, hostName: string, command: readonly string[], warn: Print): Promise<number> {
   const lab = openRunning(name)
   const { plan } = lab
   const host = hostName === 'client' && !plan.hosts.some((h) => h.name === 'client') ? null : lab.host(hostName)
+  const isOff = host !== null && !lab.isPoweredOn(host)
   const steps = hostSteps(plan, host, { detachesOthers: false })
   const address = `unix://${host?.socket ?? labSocket(name)}`
   // The outermost `lab exec` stays in the machine's namespaces.
@@ -257,6 +263,7 @@ export async function exec(name: string, hostName: string, command: readonly str
   const joining = cgroup ? createCgroup(cgroup).flatMap((file) => ['cgroup', file]) : []
   const status = await exitStatus(spawn(ENTER, [...joining, ...steps, '--', ...command], { stdio: 'inherit', env }))
   if (cgroup && processesIn(cgroup).length === 0) await removeCgroup(cgroup, lab.clock)
+  if (isOff && status !== 0) warn(`host ${hostName} is off; start it with: ${labCommand(`start ${hostName}`, name)}`)
   return status
 }
 

@@ -133,6 +133,8 @@ test.serial('the port is served while the host that it used is off; hosts that s
   t.is(await ok(host('m1'), 'node', 'inspect', '-f', '{{.Spec.Labels.disk}}', 'w2'), 'nvme')
   t.is(await webImageId('w2'), await webImageId('m1'))
   await command.ok('kill', 'w2')
+  t.regex(await command.refused('exec', 'w2', 'shoal', 'ps'), /host w2 is off; start it with: .* lab start w2 --name /)
+  t.is(await command.refused('exec', 'm1', 'false'), '')
   await command.ok('kill', 'm1')
   t.regex(await page(), /It swims/)
   await Promise.all(['m1', 'w2'].map((name) => command.ok('start', name)))

@@ -268,6 +268,6 @@ function registerInspection({ cli, named, print }: Scope): void {
     .argument('<command...>')
     .stopAtFirstArgument('HOST COMMAND [ARG...]')
     .action(async (host: string, command: string[], o: Named) => {
-      throw new Exit(await (await commands()).exec(o.name, host, command))
+      throw new Exit(await (await commands()).exec(o.name, host, command, (text) => cli.err(`WARNING: ${text}\n`)))
     })
 }
