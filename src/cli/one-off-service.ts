@@ -106,7 +106,9 @@ export async function prepareOneOffService(
 
   const files = await abortOnInterrupt(interrupt, async () => {
     const spec = withInheritedMounts(planned.plan.services[0]!.spec, stack, definition.project, request.service)
-    if (!request.flags.yes && reachesData(spec, planned.existing)) await confirmDataAccess(deploy, stack, request)
+    // The data of a sealed copy can be copied again.
+    const needsConfirmation = !request.flags.yes && !definition.copy && reachesData(spec, planned.existing)
+    if (needsConfirmation) await confirmDataAccess(deploy, stack, request)
     await confirmCopies(deploy, plan)
     await sendSources(deploy, project(scanned), scanned.sources, { ...plan, Takeover: null })
     return sendProjectFiles(deploy, stack.name, scanned.files, plan)

@@ -78,6 +78,8 @@ export const CHECKOUT = {
   Origin: 'string',
   FullyTrackedPaths: 'string[]',
   ChangedPaths: 'string[]',
+  CompletePaths: 'string[]',
+  IncompletePaths: 'string[]',
   CodeNotes: 'map',
   VolumeLabels: 'map',
   Services: [

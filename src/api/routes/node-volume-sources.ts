@@ -35,6 +35,7 @@ const BODY = {
   IsReceived: 'boolean',
   Parts: 'string[]',
   RemovedParts: 'string[]',
+  TrackedParts: 'string[]',
 } as const
 /** A version's record has to fit into an extended attribute. */
 const INFO_BYTES_MAX = 2048
@@ -57,7 +58,8 @@ export function registerNodeVolumeSources(app: FastifyInstance, m: ApiModules): 
 
   app.post<P>('/shoal/node/volume-sources/:name/:id/commit', async (request) => {
     const body = object<Body>(request.body, BODY, 'version')
-    const [info, parts] = [versionInfo(body), { Parts: body.Parts ?? [], RemovedParts: body.RemovedParts ?? [] }]
+    const info = versionInfo(body)
+    const parts = { Parts: body.Parts ?? [], RemovedParts: body.RemovedParts ?? [], TrackedParts: body.TrackedParts }
     const names = [...parts.Parts, ...parts.RemovedParts]
     checkPartNames(names)
     await withVersion(m, request, (version) =>

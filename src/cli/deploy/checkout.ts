@@ -2,29 +2,16 @@
 
 import { resolve } from 'node:path'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
-import { isDesktopFile } from '../../common/rules/desktop-files.js'
-import { isWithin } from '../../common/rules/mount-paths.js'
-import type { ProjectFilesJson } from '../../common/rules/project-files.js'
-import { isPlaceholder } from '../../common/rules/project-files.js'
 import { SHOAL_FILE } from '../../common/rules/project-labels.js'
-import { hasSameBytes, listFiles, sizeOfDigest } from '../../common/rules/source-files.js'
-import { SMALL_SOURCE_BYTES } from '../../common/rules/volume-source.js'
 import { addManagerCommand } from '../add-manager-command.js'
-import { isBackupKeyFile } from '../backup-key-files.js'
 import type { Context } from '../compose/context.js'
 import { socketOf } from '../dial.js'
-import { stackPath } from '../stack/history.js'
-import { checkoutOrigin } from './checkout-origin.js'
-import { FILES_ROOT } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import { findPath, findSource } from './data.js'
-import type { ScannedSource } from './data-source.js'
 import type { Definition } from './definition.js'
-import { isFullyTracked } from './git.js'
-import { resolveSource } from './local-source.js'
+import { describeDeletions } from './deletions.js'
 import { declaredNames } from './manifest.js'
 import { describeMounts, type ScannedMounts } from './mounts.js'
-import type { ScannedFiles } from './project-files.js'
 
 /** Describes this machine's files and the flags for the leader's plan. */
 export async function checkoutOf(
@@ -67,64 +54,3 @@ export const namesPath = (context: Context, values: readonly string[] | undefine
   (values ?? []).some((given) =>
     [resolve(context.workingDirectory, given), resolve(context.projectFiles().directory, given)].includes(path),
   )
-
-/**
- * Returns the fields that tell the leader whether the files that this checkout lacks were deleted here. An older
- * manager would refuse them.
- */
-async function describeDeletions(
-  deploy: DeployContext,
-  definition: Definition,
-  { files, sources }: ScannedMounts,
-): Promise<Pick<CheckoutJson, 'Origin' | 'FullyTrackedPaths' | 'ChangedPaths'>> {
-  const { directory } = definition.project
-  const directories = [...files, ...sources].filter(({ source, local }) => local?.exists && source.fileName === null)
-  const ChangedPaths = sources.flatMap(changedWritablePaths)
-  for (const scanned of files)
-    if (await hasShrunkAndChanged(deploy, definition, scanned)) ChangedPaths.push(scanned.json.Path)
-  return {
-    Origin: checkoutOrigin(directory).origin,
-    FullyTrackedPaths: directories.flatMap(({ source, json }) => (isFullyTracked(source.path) ? json.Path : [])),
-    ChangedPaths,
-  }
-}
-
-/** Returns the writable path and those of its followed paths that have a new or changed file. */
-function changedWritablePaths({ json: { Path, Parts, Followed } }: ScannedSource): string[] {
-  const changed = Parts.filter(
-    ({ Name, Reason, Digest, SentDigest }) => Reason !== 'replace' && isChange(Name, Digest, SentDigest),
-  )
-  return [{ Name: '', Path }, ...Followed]
-    .filter(({ Name }) => changed.some((part) => Name === '' || isWithin(part.Name, Name)))
-    .map((directory) => directory.Path)
-}
-
-/** Whether a read-only directory has less than half of its deployed size, and a new or changed file. */
-async function hasShrunkAndChanged(
-  { api, signal }: DeployContext,
-  { project, record }: Definition,
-  { source, json }: ScannedFiles,
-): Promise<boolean> {
-  const { Version, SizeBytes = 0 } = record?.Manifest.Paths.find(({ Source }) => Source === json.Repository) ?? {}
-  if (json.FileName !== '' || json.FileCount === 0 || 2 * json.SizeBytes >= SizeBytes) return false
-  const { Files } = await api.get<{ Files: ProjectFilesJson[] }>(`${stackPath(project.name)}/files`, {
-    contents: Version,
-  })
-  const sent = new Map(Files.flatMap(({ Contents = [] }) => Contents))
-  const tree = {
-    ...source,
-    path: resolveSource(source, project.directory),
-    excludes: isDesktopFile,
-    excludesFile: isBackupKeyFile,
-  }
-  const own = await listFiles(tree, signal)
-  // A directory with too many files to compare has more than a clone's placeholders.
-  return !own || [...own].some(([name, digest]) => isChange(name, digest, sent.get(`${FILES_ROOT}/${name}`) ?? ''))
-}
-
-/** Compares a local file's digest with the one that was sent. That of a large file has its time, which differs in each clone. */
-function isChange(name: string, digest: string, sent: string): boolean {
-  const size = sizeOfDigest(digest)
-  if (digest === '' || isPlaceholder(name)) return false
-  return size > SMALL_SOURCE_BYTES ? size !== sizeOfDigest(sent) : !hasSameBytes(digest, sent)
-}

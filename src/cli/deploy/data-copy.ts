@@ -58,6 +58,7 @@ export async function uploadSource(deploy: DeployContext, given: ScannedSource, 
       Replaces: replaces,
       Parts: named('send', 'empty_file', 'empty_directory'),
       RemovedParts: named('remove'),
+      TrackedParts: (plan.Parts ?? []).flatMap(({ Name, IsTracked }) => (IsTracked ? Name : [])),
     }
     await deploy.api.post(`${path}/commit`, { body })
   })

@@ -12,7 +12,8 @@ import { Exit } from '../command.js'
 import { type CheckoutOrigin, checkoutOrigin } from './checkout-origin.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { newVersionId, sourceStatus } from './data-volumes.js'
-import { type LocalSource, resolveSource, scanSource, Unreadable } from './local-source.js'
+import { NOT_TRACKED, type TrackedDirectory } from './git.js'
+import { type LocalSource, resolveSource, scanSource, trackedSource, Unreadable } from './local-source.js'
 import { comparedPermissions, sentForm } from './sent-form.js'
 import { describeParts, type PartRequests } from './source-parts.js'
 
@@ -33,8 +34,7 @@ export interface ScannedSource {
   readonly json: CheckoutSource
   /** Whether its volume has neither data nor a service yet. */
   readonly isNew: boolean
-  /** Whether a container has written to its volume, or the home cannot tell. */
-  readonly mayHaveData: boolean
+  readonly git: TrackedDirectory
   /** Whether `json.Parts` has each text file that may have changed. */
   readonly hasAllTextFiles: boolean
 }
@@ -87,11 +87,12 @@ export async function describeSource(
     (local.sizeBytes <= SMALL_SOURCE_BYTES ||
       (local.sizeBytes === sent?.SizeBytes && local.fingerprint !== sent.LocalFingerprint))
   const isData = contents?.State === 'data'
+  const git = scanned ? trackedSource(source, project.directory) : NOT_TRACKED
   const { hasAllTextFiles, ...parts } =
     source.path === '' || !(scanned || hasRequests)
       ? { Parts: [], Followed: [], HasFileList: false, hasAllTextFiles: true }
       : await describeParts(deploy, project, {
-          ...{ source, ...requests, sent: contents?.Sent, isData },
+          ...{ source, ...requests, sent: contents?.Sent, isData, isFullyTracked: git.isFullyTracked },
           kept: isData ? requests.kept : [],
           mayHaveOtherChanges:
             !replaces && contents?.State !== 'empty' && local?.fingerprint !== version?.LocalFingerprint,
@@ -117,7 +118,7 @@ export async function describeSource(
     IsSent: false,
     ...parts,
   }
-  return { source, local: scanned, json, isNew, mayHaveData: status === null || isData, hasAllTextFiles }
+  return { source, local: scanned, json, isNew, git, hasAllTextFiles }
 }
 
 /** Scans a local path, and reads none of its files. */

@@ -17,8 +17,11 @@ export const newVersionId = (): string => randomBytes(8).toString('hex')
 
 export const sourcePath = (volume: string): string => `/shoal/volumes/${encodeURIComponent(volume)}/source`
 
-export const sourceStatus = ({ api }: DeployContext, volume: string, files = false): Promise<SourceStatus> =>
-  api.get<SourceStatus>(sourcePath(volume), { files })
+export const sourceStatus = (
+  { api }: Pick<DeployContext, 'api'>,
+  volume: string,
+  files = false,
+): Promise<SourceStatus> => api.get<SourceStatus>(sourcePath(volume), { files })
 
 /** Has the leader give the project's groups a home. `nodeId` is "" if the leader chooses it. */
 export async function createVolumes({ api }: DeployContext, project: Project, nodeId: string): Promise<void> {

@@ -44,7 +44,7 @@ import { mountLine } from './mount-lines.js'
 import { type ScannedMounts, scanMounts, withPlan } from './mounts.js'
 import { checkMovedTags } from './moved-tags.js'
 import { planLines } from './plan-lines.js'
-import { checkTakenOverPorts } from './port-defaults.js'
+import { checkTakenOverPorts, hasTakenOverOverridePort } from './port-defaults.js'
 import { ProjectCode } from './project-code.js'
 import { sendProjectFiles } from './project-files.js'
 import { projectRehearses, protectionLabels } from './protection.js'
@@ -151,7 +151,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   projectUpdates(definition.project)
   migrationPatterns(definition.project)
   checkSettingsPlace(definition.project)
-  print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
+  if (!flags.takenOver) print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 
   const code = projectRehearses(definition.project) ? new ProjectCode(run, definition.project) : null
@@ -177,7 +177,11 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
     const { Code, CodeNotes } = await code.describe(mounts.classified, definition.record?.Manifest.Code ?? [])
     body = { ...body, Manifest: { ...Manifest, Code }, Checkout: { ...body.Checkout, CodeNotes } }
   }
-  checkTakenOverPorts(definition.project, translation.restrictedPorts, layout.Takeover?.Containers ?? [])
+  const takenOver = layout.Takeover?.Containers ?? []
+  checkTakenOverPorts(definition.project, translation.restrictedPorts, takenOver)
+  // The ports were chosen before the containers were known.
+  if (hasTakenOverOverridePort(definition.project, translation.restrictedPorts, takenOver))
+    return prepare(context, { ...flags, takenOver }, output)
   checkLocalWriters(mounts.classified.project, mounts.sources, layout)
   await warnOfAccess(deploy, mounts.sources, layout)
   const planned = await planServices(run, withPlan(mounts, layout))
@@ -188,7 +192,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
     for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   const plan = await askLeader(planned.request!)
   // A failed rehearsed deploy restores the data, and that of a copy can be copied again.
-  if (!plan.Rehearsal?.RestoresData && !definition.copy) checkMovedTags(run, planned, mounts.sources)
+  if (!plan.Rehearsal?.RestoresData && !definition.copy) await checkMovedTags(run, planned, definition.project)
   return { run, deploy, interrupt, definition, translation, mounts, body, layout, planned, plan }
 }
 

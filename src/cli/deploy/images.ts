@@ -6,6 +6,7 @@ import type { Existing } from '../../compose/stack/index.js'
 import { inBuildOrder } from '../compose/build.js'
 import type { StackDeploy } from '../stack/deploy.js'
 import { isBuildOfCopy, keepImages } from './kept-images.js'
+import { keepMovedImages } from './moved-tags.js'
 import { ProjectBuilds } from './project-builds.js'
 
 /**
@@ -23,26 +24,31 @@ export async function prepareImages(
   const named = Object.entries(p.services).filter(([, s]) => s.image)
   if (flags.requiresDigests) images.loginStack = p.name
   await images.resolveAll({ ...p, services: Object.fromEntries(named) }, existing.services)
-  const withBases = await withNeededBases(run, p)
+  const withBases = await withNeededBases(run, p, recorded)
   const buildable = buildableServices(run, withBases)
   const builds = new ProjectBuilds(run, withBases, { images: recorded, services: existing.services })
   const lines: string[] = []
+  const pulled = new Set<string>()
   // A build may begin with an image of the project that this deploy does not build.
   for (const image of buildable.length > 0 && !flags.dryRun ? recorded : []) {
     if (buildable.some((name) => imageOf(withBases, name) === image.Name)) continue
     await builds.restoreTag(image, (builtFor) => isBuildOfCopy(run, { stack: p.name, record }, image.Name, builtFor))
   }
   for (const name of inBuildOrder(withBases, buildable)) {
-    const line = (await needsBuild(run, withBases, name))
-      ? await builds.ensure(name)
-      : `Image ${imageOf(withBases, name)}: exists, and is built only with --build`
+    if (!(await needsBuild(run, withBases, name, recorded))) pulled.add(name)
+    const line = pulled.has(name)
+      ? `Image ${imageOf(withBases, name)}: exists, and is built only with --build`
+      : await builds.ensure(name)
     if (line) lines.push(line)
   }
   lines.push(...(await keepImages(run, p, { existing: existing.services, record, builds })))
+  if (!record?.Copy) lines.push(...(await keepMovedImages(run, p, existing.services)))
   // An earlier build stays valid for its inputs, also after --no-build or without the service's profile.
   const skipped = recorded.filter(
     ({ Service }) =>
-      (p.services[Service] ?? p.disabled[Service])?.build && !builds.images.some((image) => image.Service === Service),
+      (p.services[Service] ?? p.disabled[Service])?.build &&
+      !pulled.has(Service) &&
+      !builds.images.some((image) => image.Service === Service),
   )
   const built = [...builds.images, ...skipped]
   images.isResolvedByLeader = built.length + images.keepsImage.size > 0
@@ -53,19 +59,25 @@ const buildableServices = ({ flags }: StackDeploy, p: Project): string[] =>
   Object.keys(p.services).filter((name) => p.services[name]!.build && flags.build !== false)
 
 /** Adds the base services of the images that have to be built. They are built too, but not deployed. */
-async function withNeededBases(run: StackDeploy, p: Project): Promise<Project> {
+async function withNeededBases(run: StackDeploy, p: Project, recorded: readonly ProjectImageJson[]): Promise<Project> {
   const built: string[] = []
-  for (const name of buildableServices(run, p)) if (await needsBuild(run, p, name)) built.push(name)
+  for (const name of buildableServices(run, p)) if (await needsBuild(run, p, name, recorded)) built.push(name)
   return withBaseServices(p, built)
 }
 
 /**
  * Whether a service's image has to be built. As in Compose, a published image is not built from a checkout that may
- * have another version.
+ * have another version, unless the stack has built it. `recorded` are the stack's builds.
  */
-async function needsBuild({ images, flags }: StackDeploy, p: Project, name: string): Promise<boolean> {
+async function needsBuild(
+  { images, flags }: StackDeploy,
+  p: Project,
+  name: string,
+  recorded: readonly ProjectImageJson[],
+): Promise<boolean> {
   const { image, pull_policy: policy } = p.services[name]!
   if (!image || flags.build || policy === 'build' || policy === 'never') return true
+  if (policy !== 'always' && recorded.some(({ Name }) => Name === image)) return true
   if (images.lookupOf(image) === undefined) await images.resolveDigest(image)
   const found = images.lookupOf(image)
   // A deployer loads the images of its stack, since it may not build.

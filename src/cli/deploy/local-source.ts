@@ -16,6 +16,7 @@ import { isSystemPath, isWithin } from '../../common/rules/mount-paths.js'
 import { isPlaceholder } from '../../common/rules/project-files.js'
 import { isBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
+import { NOT_TRACKED, type TrackedDirectory, trackedDirectory } from './git.js'
 import { accessWarnings, type Ownership, ownershipOf, type PathUser } from './local-owners.js'
 import { type ArchiveOptions, archiveTree } from './tree-archive.js'
 
@@ -140,6 +141,14 @@ export function resolveSource(source: SourcePath, projectDirectory: string): str
       `${source.displayPath} leaves the project through a symbolic link, to ${real}: move the files into the project, or mount them as ${relative(project, real)} to send them`,
     )
   return real
+}
+
+/** Asks git about the files of a directory that a deploy sends. */
+export function trackedSource(source: SourcePath, projectDirectory: string): TrackedDirectory {
+  if (source.fileName) return NOT_TRACKED
+  const isLeftOut = (name: string): boolean =>
+    isFinderSettings(name) || (source.mountPoints ?? []).some((point) => isWithin(name, point.name))
+  return trackedDirectory(resolveSource(source, projectDirectory), realPath(projectDirectory), isLeftOut)
 }
 
 /** Resolves the symbolic links in a path as realpath(3) does, but allows its last components to be missing. */

@@ -14,6 +14,7 @@ import {
   whyUnpublished,
 } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
+import type { OverrideOfPort } from './override-ports.js'
 import { EXTENSION } from './path-settings.js'
 
 /** What the defaults depend on, beside the project's files. */
@@ -22,6 +23,9 @@ export interface PortFacts {
   readonly areDomainsServed: boolean
   /** The stack's present services. */
   readonly deployed: readonly ServiceSpec[]
+  /** The names of the containers of `compose up` that the deploy takes over. */
+  readonly containers?: readonly string[] | undefined
+  readonly overrideOf?: OverrideOfPort
 }
 
 /** A port of the files that other machines will not reach. */
@@ -34,6 +38,8 @@ export interface RestrictedPort {
   readonly isLocal: boolean
   /** Whether the user has asked to close it: by `--close-port all`, or by a new domain that replaces it. */
   readonly isRequested: boolean
+  /** Whether it is restricted only since an override file adds it. */
+  readonly isOfOverride?: boolean
 }
 
 /** Reads the project's settings for ports. @throws Exit with the line of a mistake */
@@ -72,23 +78,25 @@ type ServicePort = Pick<RestrictedPort, 'service' | 'port'>
 function restrictionOf(
   project: Project,
   { service: name, port }: ServicePort,
-  { areDomainsServed, deployed, closesAll }: PortFacts & PortSettings,
+  { areDomainsServed, deployed, containers = [], overrideOf, closesAll }: PortFacts & PortSettings,
 ): Omit<RestrictedPort, keyof ServicePort> | null {
   if (closesAll) return { reason: 'the project closes all ports', isLocal: false, isRequested: true }
   const service = project.services[name]!
   const labels = { ...service.labels, ...service.deploy?.labels }
   const published = publishedPort(port)
+  const spec = deployedSpec(project, name, deployed)
   if (isRouted(labels, published)) {
-    const spec = deployedSpec(project, name, deployed)
     const wasRouted = isRouted({ ...(spec?.TaskTemplate.ContainerSpec.Labels as object), ...spec?.Labels }, published)
     // Without a gateway, the port must neither bypass access rules nor open again.
     if (areDomainsServed || labels[ALLOW_LABEL] || labels[AUTH_LABEL] || (wasRouted && !isOpenIn(spec, port)))
       return { reason: 'its domain replaces it', isLocal: false, isRequested: areDomainsServed && !wasRouted }
   }
   const store = exposedStore(imageOf(project, name), published)
-  return store
-    ? { reason: `it would expose ${store.name}`, isLocal: fitsLoopback(service, port), isRequested: false }
-    : null
+  const isLocal = fitsLoopback(service, port)
+  if (store) return { reason: `it would expose ${store.name}`, isLocal, isRequested: false }
+  const override = overrideOf?.(name, port)
+  if (!override || isPublishedIn(spec, port) || hasContainer(project, name, containers)) return null
+  return { reason: `only ${override} adds it`, isLocal, isRequested: false, isOfOverride: true }
 }
 
 /** Whether the port can move to 127.0.0.1. Only one task on a node can have it there, unlike in the routing mesh. */
@@ -105,6 +113,20 @@ const isOpenIn = (spec: ServiceSpec | undefined, { target, protocol = 'tcp' }: P
   (spec?.EndpointSpec?.Ports ?? []).some(
     ({ TargetPort, Protocol = 'tcp', HostIP }) =>
       TargetPort === Number(target) && Protocol === protocol && !isLoopback(HostIP as string | undefined),
+  )
+
+/** Whether other machines reach the port under the same number. The swarm chooses the number of a port without one. */
+function isPublishedIn(spec: ServiceSpec | undefined, port: Port): boolean {
+  const number = Number(port.published)
+  const Ports = (spec?.EndpointSpec?.Ports ?? []).filter(({ PublishedPort }) => !number || PublishedPort === number)
+  return isOpenIn(spec && { ...spec, EndpointSpec: { Ports } }, port)
+}
+
+const hasContainer = (project: Project, service: string, containers: readonly string[]): boolean =>
+  containers.some(
+    (name) =>
+      name === project.services[service]!.container_name ||
+      ['-', '_'].some((separator) => name.replace(/\d+$/, '') === [project.name, service, ''].join(separator)),
   )
 
 const entryOf = ({ service, port }: ServicePort): string => `${service}=${portName(publishedPort(port))}`
@@ -138,17 +160,18 @@ export function checkTakenOverPorts(
   restricted: readonly RestrictedPort[],
   containers: readonly string[],
 ): void {
-  const hasContainer = ({ service }: ServicePort): boolean =>
-    containers.some(
-      (name) =>
-        name === project.services[service]!.container_name ||
-        ['-', '_'].some((separator) => name.replace(/\d+$/, '') === [project.name, service, ''].join(separator)),
-    )
-  refuseToClose(restricted.filter(hasContainer))
+  refuseToClose(restricted.filter(({ service }) => hasContainer(project, service, containers)))
 }
 
+/** Whether the containers that a takeover replaces have a port of an override file, which then has to stay open. */
+export const hasTakenOverOverridePort = (
+  project: Project,
+  restricted: readonly RestrictedPort[],
+  containers: readonly string[],
+): boolean => restricted.some(({ service, isOfOverride }) => isOfOverride && hasContainer(project, service, containers))
+
 function refuseToClose(open: readonly RestrictedPort[]): void {
-  const ports = open.filter(({ isRequested }) => !isRequested)
+  const ports = open.filter(({ isRequested, isOfOverride }) => !isRequested && !isOfOverride)
   if (ports.length === 0) return
   const names = listOf([...new Set(ports.map((port) => `port ${subjectOf(port)} (${port.reason})`))])
   const close = protectCommand(ports.map((port) => `--${port.isLocal ? 'local' : 'close'}-port ${entryOf(port)}`))

@@ -2,10 +2,11 @@
 import { type Project, selectServices } from '../../compose/index.js'
 import type { ServiceSpec } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
-import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import { getGateway } from '../gateway/summary.js'
+import type { StackDeploy } from '../stack/deploy.js'
 import { routesOf } from './domain-flags.js'
+import { overridePorts } from './override-ports.js'
 import { checkDeployedPorts, gatewayPortsOf, withPortDefaults } from './port-defaults.js'
 
 /**
@@ -14,7 +15,7 @@ import { checkDeployedPorts, gatewayPortsOf, withPortDefaults } from './port-def
  * @throws Exit if the deploy would close an open port unasked, or leave the gateway without its ports
  */
 export async function choosePorts(
-  api: Api,
+  { api, context, flags }: StackDeploy,
   declared: Project,
   { names, deployed }: { readonly names: readonly string[]; readonly deployed: readonly ServiceSpec[] },
 ): Promise<ReturnType<typeof withPortDefaults>> {
@@ -23,7 +24,8 @@ export async function choosePorts(
   const holders = gateway?.WaitsFor ?? []
   const own = names.map((name) => swarmServiceName(declared, name))
   const areDomainsServed = gateway?.Enabled === true && holders.every(({ Service }) => own.includes(Service))
-  const { project, restricted: all } = withPortDefaults(declared, { areDomainsServed, deployed })
+  const facts = { areDomainsServed, deployed, containers: flags.takenOver, overrideOf: overridePorts(context) }
+  const { project, restricted: all } = withPortDefaults(declared, facts)
   const restricted = all.filter(({ service }) => names.includes(service))
   checkDeployedPorts(declared, restricted, deployed)
   const kept = areDomainsServed && holders.length > 0 ? gatewayPortsOf(selectServices(project, names, false)) : []

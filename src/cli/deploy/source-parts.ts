@@ -15,7 +15,7 @@ import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'
 import { readError, resolveSource } from './local-source.js'
 
-/** How many changed files the leader compares with the cluster's. */
+/** How many files that were never sent the leader compares with the cluster's, unless git tracks them. */
 const CHANGES_MAX = 100
 
 export const MISSING_PART =
@@ -62,6 +62,7 @@ interface PartsInput extends PartRequests {
   readonly mayHaveOtherChanges: boolean
   /** Whether a container has written to the volume. */
   readonly isData: boolean
+  readonly isFullyTracked: boolean
 }
 
 /** The result of comparing a writable path with the files that were sent. */
@@ -74,7 +75,7 @@ export interface ComparedParts extends Pick<CheckoutSource, 'Parts' | 'Followed'
 export async function describeParts(
   { flags, signal }: DeployContext,
   project: Project,
-  { source, sent, replaced, followed, kept, mayHaveOtherChanges, isData }: PartsInput,
+  { source, sent, replaced, followed, kept, mayHaveOtherChanges, isData, isFullyTracked }: PartsInput,
 ): Promise<ComparedParts> {
   const sentDigests = new Map(sent?.Files.filter(([name]) => !isDesktopFile(name)))
   const path = resolveSource(source, project.directory)
@@ -132,11 +133,14 @@ export async function describeParts(
   const others = [...parts.values()]
     .slice(requested)
     .filter(({ Name }) => ![...replaced, ...kept].some((part) => isBelow(Name, part)))
-  // Text files and deleted files come first, so that the limit does not hide one behind caches or uploads.
-  const texts = new Set(others.filter(({ Name }) => isTextFile(source.fileName ? path : join(path, Name))))
-  const ordered = new Set([...texts, ...others.filter(({ IsRemoved }) => IsRemoved), ...others])
+  const isListed = ({ SentDigest }: CheckoutPart): boolean =>
+    SentDigest !== '' || (isFullyTracked && Boolean(sent?.IsComplete))
+  const added = others.filter((part) => !isListed(part))
+  // Text files come first, so that the limit does not hide one behind caches or uploads.
+  const texts = new Set(added.filter(({ Name }) => isTextFile(source.fileName ? path : join(path, Name))))
+  const limited = [...new Set([...texts, ...added])].slice(0, CHANGES_MAX)
   return {
-    Parts: [...[...parts.values()].slice(0, requested), ...[...ordered].slice(0, CHANGES_MAX)],
+    Parts: [...[...parts.values()].slice(0, requested), ...others.filter(isListed), ...limited],
     Followed,
     HasFileList: Boolean(sent?.IsComplete) && (all !== null || !mayHaveOtherChanges),
     hasAllTextFiles: !mayHaveOtherChanges || (all !== null && texts.size <= CHANGES_MAX),

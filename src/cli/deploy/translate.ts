@@ -41,7 +41,7 @@ export async function buildAndTranslate(
   // Refusals come before the builds, which take long.
   const checked = select(translateProject(input, swarm).project)
   const names = Object.keys(declared.services).filter((name) => serviceKey(declared, name) in checked.services)
-  const ports = await choosePorts(api, input, { names, deployed: existing.services.map(({ Spec }) => Spec) })
+  const ports = await choosePorts(run, input, { names, deployed: existing.services.map(({ Spec }) => Spec) })
   const own = selectServices(declared, names, false)
   const { lines: imageLines, builtImages } = await prepareImages(run, own, existing, record)
   await images.resolveAll(checked, existing.services)

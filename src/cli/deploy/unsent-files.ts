@@ -16,22 +16,28 @@ import { isBelow, isTextFile, type SourcePart, shownPart, typeAt } from './sourc
 const command = (flag: string, values: readonly string[]): string =>
   `"shoal protect ${[...new Set(values)].map((value) => `${flag} ${shellWord(value)}`).join(' ')}"`
 
-/** Checks that the plan sends each added, changed or deleted text file, unless x-shoal.keep_paths has it. @throws Exit */
+/**
+ * Checks that the plan sends each added, changed or deleted text file, and each binary file that has changed only here, unless
+ * x-shoal.keep_paths has it. @throws Exit
+ */
 export function checkUnsentFiles({ classified, sources }: ScannedMounts, { Paths }: PlanJson): void {
   const kept = keptParts(classified)
   const unsent: (SourcePart & { readonly followed: string })[] = []
   const unknown: string[] = []
   let hasFileLists = true
   for (const { source, json, hasAllTextFiles } of sources) {
-    const { UnsentFiles } = Paths.find(({ Source }) => Source === json.Volume) ?? {}
+    const { UnsentFiles, LocalOnlyChanges = [] } = Paths.find(({ Source }) => Source === json.Volume) ?? {}
     const isKept = (name: string): boolean =>
       kept.some((part) => part.source.volumeKey === source.volumeKey && isBelow(name, part.name))
     if (!UnsentFiles || isKept('') || json.Followed.some(({ Name }) => Name === '')) continue
     if (!hasAllTextFiles) unknown.push(source.displayPath)
     const root = resolveSource(source, classified.project.directory)
-    for (const name of UnsentFiles.map((file) => (source.fileName ? '' : file))) {
+    const localOnly = new Set(LocalOnlyChanges)
+    for (const file of UnsentFiles) {
+      const name = source.fileName ? '' : file
       const isDeleted = !typeAt(root, name)
-      if (isPlaceholder(name) || isKept(name) || !(isDeleted || isTextFile(join(root, name)))) continue
+      if (isPlaceholder(name) || isKept(name) || !(isDeleted || localOnly.has(file) || isTextFile(join(root, name))))
+        continue
       // A deploy deletes a file only in a followed directory that exists here.
       const followed = isDeleted ? (parentsOf(name).findLast((parent) => typeAt(root, parent)) ?? '') : name
       unsent.push({ source, name, followed: shownPart({ source, name: followed }) })

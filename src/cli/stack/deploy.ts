@@ -26,7 +26,7 @@ import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
 import { labelWarnings, standbyWarnings } from './label-warnings.js'
 import { orphanWriterWarnings } from './orphan-writers.js'
-import { projectWarning } from './over-project.js'
+import { confirmLostProtection, fetchProjectManifest, projectWarning } from './over-project.js'
 import { checkPermissions, plannedChanges, stackNetwork } from './permissions.js'
 import { checkDefinitions } from './preflight.js'
 import { servicesWithHealth } from './queries.js'
@@ -57,8 +57,12 @@ export interface DeployFlags {
   readonly runJobs?: boolean
   readonly pull?: boolean
   readonly rollbackOnFailure?: boolean
+  /** The containers of `compose up` that the deploy replaces, once a plan has found them. No flag sets this. */
+  readonly takenOver?: readonly string[]
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
+  /** Whether removals are accepted without a confirmation. */
+  readonly yes?: boolean
 }
 
 /** What the steps of one deploy share. */
@@ -96,11 +100,12 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   const checking = begin(checkStack(run, declared))
   // This warning is printed before the checks end, since it explains their refusal of the project's network, for
   // example.
-  const overProject = await projectWarning(run.api, declared.name)
-  if (overProject) run.warn(overProject)
+  const manifest = await fetchProjectManifest(run.api, declared.name)
+  if (manifest) run.warn(projectWarning(declared.name, manifest))
   const checked = await checking
   await buildImages(run, checked)
   const planned = await planChanges(run, checked)
+  if (manifest) await confirmLostProtection(run, planned, manifest)
   if (!f.dryRun) return applyChanges(run, planned)
   await validateChanges(run, planned)
   context.cli.out(dryRunText(planned, f))

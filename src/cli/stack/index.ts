@@ -53,6 +53,7 @@ export function registerStack(parent: Command, cli: Cli): void {
     .argument('[stack]')
     .option('--build', 'build the images of services with a build section, even if they exist')
     .option('--rollback-on-failure', 'roll back the whole stack if a service fails')
+    .option('-y, --yes', 'confirm that a project of "shoal deploy" loses its protection')
     .action(async (name: string | undefined, f: DeployFlags & FileFlags & ProgressFlags, command: Command) => {
       const flags = checkDeployFlags(f, command)
       const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))

@@ -24,6 +24,13 @@ export interface Stored {
   }
 }
 
+/** A version of a secret or config. A list has the oldest first. */
+interface PayloadVersion {
+  readonly ID: string
+  readonly Version: number
+  readonly Deployed: boolean
+}
+
 /** A secret or config of the project, and the object in the swarm that has its content or is to be created. */
 export interface FileStep {
   readonly kind: Kind
@@ -132,19 +139,39 @@ async function choose(
       return {
         ...step(own.Spec.Name),
         isUpdate: true,
-        warning: writesVersions ? await overwriteWarning(api, kind, key, own) : '',
+        warning: writesVersions ? await overwriteWarning(api, { kind, key, data: Data }, own) : '',
       }
   }
   return step(versions[0] ? `${f.name}.v${versions[0].version + 1}` : f.name)
 }
 
-/** Warns if the file replaces a value that no deploy has set. */
-async function overwriteWarning(api: Api, kind: Kind, key: string, { ID, Spec }: Stored): Promise<string> {
-  const versions = await api.get<{ ID: string; Version: number; Deployed: boolean }[]>(`/shoal/${kind}s/${ID}/versions`)
+/** Warns if the file brings back an earlier value, in place of one that no deploy has set. */
+async function overwriteWarning(
+  api: Api,
+  { kind, key, data }: { readonly kind: Kind; readonly key: string; readonly data: string },
+  { ID, Spec }: Stored,
+): Promise<string> {
+  const versions = await api.get<PayloadVersion[]>(`/shoal/${kind}s/${ID}/versions`)
   const current = versions.find((v) => v.ID === ID)
   if (!current || current.Deployed || versions.length === 1) return ''
+  if (!(await mayBeEarlierValue(api, kind, versions, data))) return ''
   const command = current === versions.at(-1) ? 'update' : 'rollback'
   return `${kind} ${Spec.Name}: the stack's ${kind} ${key} replaces version ${current.Version}, which "${kind} ${command}" has set. To keep that value, put it into the stack's files and deploy again`
+}
+
+/** Whether a version has this content, or one that has been removed since the last deploy's may have had it. */
+async function mayBeEarlierValue(
+  api: Api,
+  kind: Kind,
+  versions: readonly PayloadVersion[],
+  data: string,
+): Promise<boolean> {
+  const deployed = versions.findLast(({ Deployed }) => Deployed)?.Version ?? 0
+  const later = versions.filter(({ Version }) => Version > deployed)
+  if (later.some(({ Version }, i) => Version !== deployed + i + 1)) return true
+  for (const { ID } of versions)
+    if (await hasContent(api, kind, await api.get<Stored>(`/${kind}s/${ID}`), data)) return true
+  return false
 }
 
 /**

@@ -117,6 +117,8 @@ export interface CapabilitiesJson {
   readonly RehearseSetting?: boolean
   /** Whether this manager accepts `Origin` in a deployment's `Checkout`. */
   readonly CheckoutOrigins?: boolean
+  /** Whether it accepts `CompletePaths` and `IncompletePaths` there. */
+  readonly CompletePaths?: boolean
   /** Whether the managers can force a cancel. */
   readonly ForcedCancel?: boolean
 }

@@ -31,8 +31,15 @@ export interface CheckoutJson {
   readonly Origin?: string
   /** The mounted directories in which git tracks every file, as it does after a clone or `git clean`. */
   readonly FullyTrackedPaths?: readonly string[]
-  /** The directories that are known to have a new or changed file other than a placeholder. Only those that have shrunk matter. */
+  /** The directories that are known to have a new or changed file other than a placeholder. Only those that lack files matter. */
   readonly ChangedPaths?: readonly string[]
+  /**
+   * Those of `FullyTrackedPaths` that git has checked out completely, with their submodules. This field and the next need the
+   * capability `CompletePaths`.
+   */
+  readonly CompletePaths?: readonly string[]
+  /** The directories that lack a file that was sent, since the checkout is sparse or lacks a submodule. */
+  readonly IncompletePaths?: readonly string[]
   /**
    * What the plan says if the code of a service decides the method, by the name of the swarm's service: the migration file that
    * has changed since the last deploy, or why none is recognized. It is sent with `Manifest.Code`.
@@ -110,8 +117,8 @@ export interface CheckoutPart {
   /** The part's path, relative to the writable path. */
   readonly Name: string
   /**
-   * Why the part is listed. With `follow` it is in a followed path. With `changed` it is in none, and only the first
-   * such parts are listed.
+   * Why the part is listed. With `follow` it is in a followed path. With `changed` it is in none. Of those that were
+   * never sent and that git does not track, only the first are listed.
    */
   readonly Reason: 'replace' | 'follow' | 'changed'
   /** The `fileDigest` here, and when it was sent; "" if it is or was no file. */
@@ -216,7 +223,7 @@ export interface Removal {
   readonly Kind: 'backup' | 'standby' | 'failover' | 'restore_points' | 'dump' | 'domain' | 'access_rule' | 'data'
   /** The text that follows the word "Remove" in the plan. */
   readonly Message: string
-  /** Whether a flag or a setting names the data that is replaced, so that a script needs no `--yes`. */
+  /** Whether a flag or a setting names what is replaced or removed, so that a script needs no `--yes`. */
   readonly IsRequested?: boolean
 }
 
@@ -247,11 +254,15 @@ export interface PathPlan {
    * deploy is known to leave out no change.
    */
   readonly UnsentFiles?: readonly string[]
+  /** Those of `UnsentFiles` that the volume has as they were sent. */
+  readonly LocalOnlyChanges?: readonly string[]
 }
 
 export interface PartPlan {
   readonly Name: string
   readonly Action: 'send' | 'remove' | 'empty_file' | 'empty_directory'
+  /** Whether only git has chosen it, so that it must not replace what a container writes meanwhile. */
+  readonly IsTracked?: boolean
 }
 
 /** What a deploy does with an imported path. */

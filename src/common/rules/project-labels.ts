@@ -8,3 +8,6 @@ export const HOST_PATH_LABEL = 'shoal.host-path'
 export const DATA_GROUP = 'data'
 /** The file with a project's settings for the swarm, which `shoal protect` writes. */
 export const SHOAL_FILE = 'compose.shoal.yaml'
+
+/** Whether a file has the name of an override file, which Compose reads without `-f`. */
+export const isOverrideFile = (path: string): boolean => /(^|\/)(docker-)?compose\.override\.ya?ml$/.test(path)

@@ -25,6 +25,9 @@ export const isPartName = (name: string): boolean =>
 /** The directories above a relative path, the outermost first. */
 export const parentsOf = (name: string): string[] => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))
 
+/** The name of SQLite's write-ahead log for a file. It may have all changes of the database. */
+export const walOf = (name: string): string => `${name}-wal`
+
 /** Identifies a file or link: its size, its contents, and "x" if it is executable. Of a large file, the time counts. */
 export async function fileDigest(entry: TreeEntry): Promise<string> {
   const hash = createHash('sha256').update(entry.target, 'latin1')
@@ -42,6 +45,12 @@ export const sizeOfDigest = (digest: string): number => Number.parseInt(digest, 
 
 /** Compares two digests without the permission to execute, which entrypoints change. */
 export const hasSameBytes = (a: string, b: string): boolean => a.replace(/x$/, '') === b.replace(/x$/, '')
+
+/** Whether a checkout's file is known to differ from the one that was sent. The time of a large file differs in each clone. */
+export function hasOtherBytes(digest: string, sent: string): boolean {
+  const size = sizeOfDigest(digest)
+  return size > SMALL_SOURCE_BYTES ? size !== sizeOfDigest(sent) : !hasSameBytes(digest, sent)
+}
 
 /** Returns the digests of a tree's files and links by their relative paths; null if it is above the limits. */
 export async function listFiles(tree: Tree, signal?: AbortSignal): Promise<Map<string, string> | null> {

@@ -31,6 +31,8 @@ export interface VersionInfo {
 export interface VersionParts {
   readonly Parts: readonly string[]
   readonly RemovedParts: readonly string[]
+  /** Those of both that have to be as they were sent. If a container has changed one, the version is not installed. */
+  readonly TrackedParts?: readonly string[] | undefined
 }
 
 /** The files that checkouts have sent to a volume: relative paths, each with its `fileDigest`. */

@@ -1,6 +1,7 @@
 // The migrations of a project's own code, and the services that can reach its data (docs/internals/rehearsals.md, "The method"). Pure.
 import { hash } from 'node:crypto'
 import { MountType, type ProjectCode, type ProjectManifest, type ServiceSpec } from '#proto'
+import { containerWords } from '../../common/rules/container-words.js'
 import { SOURCE_LABEL } from '../../common/rules/source-label.js'
 import { networksOf, specName } from '../objects/index.js'
 
@@ -61,10 +62,9 @@ export function namesAnyOf(
   manifest?: ProjectManifest | null,
 ): boolean {
   const { env, command, args } = spec.task!.container!
-  const texts = [...env.map((variable) => variable.slice(variable.indexOf('=') + 1)), ...command, ...args]
   const dependencies = manifest?.services.find(({ service }) => service === specName(spec))?.dependsOn ?? []
   const words = new Set([
-    ...texts.flatMap((text) => text.toLowerCase().match(/[\w-]+/g) ?? []),
+    ...containerWords(env, [...command, ...args]),
     ...dependencies.map(({ service }) => service.toLowerCase()),
   ])
   const isNamed = (other: ServiceSpec): boolean =>

@@ -30,6 +30,8 @@ interface PartsRecord {
   readonly Base: string
   /** Each path, with the digest that it has in the volume unless a container has changed it. */
   readonly Parts: readonly (readonly [name: string, digest: string])[]
+  /** As in `VersionParts`. */
+  readonly TrackedParts?: readonly string[] | undefined
   /** Whether it has the volume's former files, and not those of a checkout. */
   readonly IsFormer: boolean
   readonly SizeBytes: number
@@ -61,7 +63,7 @@ export class SourceParts {
   }
 
   /** Makes an upload a stored version that applies to the installed one. */
-  async commit(id: string, info: VersionInfo, { Parts, RemovedParts }: VersionParts): Promise<void> {
+  async commit(id: string, info: VersionInfo, { Parts, RemovedParts, TrackedParts }: VersionParts): Promise<void> {
     const upload = this.directory.partialPath(id)
     const names = new Set([...Parts, ...RemovedParts])
     const wrong =
@@ -80,6 +82,7 @@ export class SourceParts {
       Version: { ...UNRECORDED, ...info, ID: id, Digest: '', LocalFingerprint, IsData: true, Replaces: false },
       Base: (await this.directory.installed())?.ID ?? NO_VERSION,
       Parts: [...names].map((name) => [name, digests.get(name) ?? '']),
+      TrackedParts,
       IsFormer: false,
     })
   }
@@ -103,6 +106,12 @@ export class SourceParts {
   /** Whether the parts would replace a directory or a binary file that a container has changed. */
   async replacesData(stored: StoredParts): Promise<boolean> {
     return (await this.#changedTypes(stored)).some((type) => type !== 'text')
+  }
+
+  /** Whether a container has changed a part that may only be replaced as it was sent. */
+  async replacesTrackedPart({ Parts, TrackedParts }: StoredParts): Promise<boolean> {
+    const tracked = new Set(TrackedParts)
+    return (await this.#changedTypes({ Parts: Parts.filter(([name]) => tracked.has(name)) })).length > 0
   }
 
   /** Replaces the parts in a volume without users. `retire` gets the former files, if a container has changed any. */
@@ -183,7 +192,7 @@ export class SourceParts {
   }
 
   /** The types of the paths that exist, and that a container has changed. */
-  async #changedTypes({ Parts }: StoredParts): Promise<string[]> {
+  async #changedTypes({ Parts }: Pick<StoredParts, 'Parts'>): Promise<string[]> {
     const types: string[] = []
     for (const [name, digest] of Parts) {
       const { Type, Digest } = await comparablePart(this.directory.root, name)

@@ -381,9 +381,12 @@ interface Choice {
   readonly next: StoredVersion | StoredParts | null
 }
 
-/** Whether parts must not be installed. Only a deploy replaces data, and never a rollback. */
-const isKeptOut = async (parts: SourceParts, step: StoredParts, wanted: WantedVersion): Promise<boolean> =>
-  (step.IsFormer || Boolean(wanted.revertedVersion)) && !(await parts.interrupted()) && parts.replacesData(step)
+/** Whether parts must not be installed. Only a deploy replaces data, where a flag or a setting names it, and never a rollback. */
+async function isKeptOut(parts: SourceParts, step: StoredParts, wanted: WantedVersion): Promise<boolean> {
+  const isRollback = step.IsFormer || Boolean(wanted.revertedVersion)
+  if ((!isRollback && !step.TrackedParts?.length) || (await parts.interrupted())) return false
+  return isRollback ? parts.replacesData(step) : parts.replacesTrackedPart(step)
+}
 
 /** Compares a volume with its wanted version. */
 async function choose(directory: SourceDirectory, parts: SourceParts, wanted: WantedVersion): Promise<Choice> {

@@ -266,6 +266,7 @@ export class StackHistory {
       ProjectImages: true,
       CancelByID: true,
       CheckoutOrigins: true,
+      CompletePaths: true,
       ForcedCancel: true,
       RehearseSetting: true,
     }

@@ -1,26 +1,33 @@
 // The rule "absence is no decision" (docs/reference/project-record.md). Pure.
-import { basename } from 'node:path'
 import { type DeploymentStep, type ProjectManifest, type ProjectPath, StepAction } from '#proto'
 import type { CheckoutJson, LocalPathJson, Removal } from '../../../common/api/project-plan.js'
 import { listOf } from '../../../common/list-of.js'
-import { SHOAL_FILE } from '../../../common/rules/project-labels.js'
+import { isOverrideFile, SHOAL_FILE } from '../../../common/rules/project-labels.js'
 import { shellWord } from '../../../common/shell-word.js'
 import { serviceNamed } from '../stacks/steps.js'
 import { type PlanContext, refusal } from './contract.js'
 
 /** The size above which a single file can count as most of a directory. Configuration files are smaller. */
 const LARGE_FILE_BYTES = 100_000
-const OVERRIDE_FILE = /^(docker-)?compose\.override\.ya?ml$/
 /** How many checkouts a record keeps for each path. */
 const ORIGINS_MAX = 5
 const SHRUNK = 'has lost most of its bytes here'
+const INCOMPLETE = 'is incomplete here, as in a sparse checkout or without a submodule'
 
-/** The contents that a path had when it was sent. */
-export interface SentContents {
-  readonly sizeBytes: number
-  readonly fileCount: number
+/** What is known about the files of a path that were sent, and that the checkout lacks. */
+export interface MissingFiles {
   /** Whether this checkout had those files, so that their absence is a deletion. */
   readonly isOwn: boolean
+  /** Whether git tracked all of them, and has checked out all that it tracks now. Then it has deleted them, in any clone. */
+  readonly isTracked?: boolean
+  /** Whether git has not checked out some of them. */
+  readonly isIncomplete?: boolean
+}
+
+/** The contents that a path had when it was sent. */
+export interface SentContents extends MissingFiles {
+  readonly sizeBytes: number
+  readonly fileCount: number
 }
 
 /** The part of a path's record that describes the checkouts that have had its version. */
@@ -33,13 +40,23 @@ export const isSender = (
   { origins, isFullyTracked }: Senders,
 ): boolean => origins.includes(Origin) && (isFullyTracked || !FullyTrackedPaths.includes(path))
 
+/** Returns what git says about the missing files of a directory. `sent` is its record. */
+export const gitDeletions = (
+  { CompletePaths = [], IncompletePaths = [] }: Pick<CheckoutJson, 'CompletePaths' | 'IncompletePaths'>,
+  path: string,
+  sent: Pick<ProjectPath, 'isFullyTracked'> | undefined,
+): Omit<MissingFiles, 'isOwn'> => ({
+  isTracked: Boolean(sent?.isFullyTracked) && CompletePaths.includes(path),
+  isIncomplete: IncompletePaths.includes(path),
+})
+
 /**
  * Returns the senders of a path whose files this checkout has completely. `earlier` are the senders of the same
  * version.
  */
 export const withSender = (checkout: CheckoutJson, path: string, earlier: Senders | undefined): Senders => ({
   origins: withOrigin(checkout, earlier?.origins ?? []),
-  isFullyTracked: checkout.FullyTrackedPaths?.includes(path) ?? false,
+  isFullyTracked: Boolean(earlier?.isFullyTracked || checkout.FullyTrackedPaths?.includes(path)),
 })
 
 /** Returns the checkouts that have deployed the Compose files of a new manifest. */
@@ -51,9 +68,11 @@ const withOrigin = ({ Origin }: CheckoutJson, earlier: readonly string[]): strin
 
 /** Says how a local path lacks what was sent of it, as a clause. Null if the path decides. */
 export function absenceOf(local: LocalPathJson, sent: SentContents): string | null {
+  if (sent.isTracked) return null
   if (!local.Exists) return 'is missing here'
   if (local.FileName !== '') return null
   if (local.FileCount === 0 && sent.fileCount > 0) return 'has only placeholders here'
+  if (sent.isIncomplete) return INCOMPLETE
   if (sent.isOwn) return null
   const lostFiles = sent.fileCount - local.FileCount
   const lostBytes = sent.sizeBytes - local.SizeBytes
@@ -67,9 +86,10 @@ export function keepPath(
   { Path, Exists }: LocalPathJson,
   absence: string,
 ): void {
-  if (absence === SHRUNK && checkout.ChangedPaths?.includes(Path))
+  const lack = absence === SHRUNK ? 'lacks most of the bytes that were deployed' : absence
+  if ([SHRUNK, INCOMPLETE].includes(absence) && checkout.ChangedPaths?.includes(Path))
     throw refusal(
-      `${Path} has changed files, but lacks most of the bytes that were deployed.\nRestore what is missing, or deploy without it: shoal deploy --allow-missing ${shellWord(Path)}`,
+      `${Path} has changed files, but ${lack}.\nRestore what is missing, or deploy without it: shoal deploy --allow-missing ${shellWord(Path)}`,
     )
   kept.push({ Kind: 'path', Name: Path, Message: `${Path} as it was deployed, since it ${absence}` })
   if (Exists)
@@ -105,7 +125,7 @@ export function checkDefinition(
   const isDeletion =
     record.manifest!.origins.includes(checkout.Origin ?? '') &&
     checkout.KeptFiles.length === 0 &&
-    missing.every(({ path }) => isOverride(path))
+    missing.every(({ path }) => isOverrideFile(path))
   if (isDeletion)
     for (const { path } of missing)
       warnings.push({ Code: 'file_deleted', Message: `${path} was deleted here, so the deploy removes its settings` })
@@ -123,8 +143,6 @@ export function checkDefinition(
       Message: `the last deploy had ${listOf(unset.map(({ name }) => name))} in its environment, and this one has not`,
     })
 }
-
-const isOverride = (path: string): boolean => OVERRIDE_FILE.test(basename(path))
 
 function missingFiles(
   { manifest, checkout, record }: PlanContext,
@@ -145,7 +163,7 @@ function missingFiles(
   const files = last.files.slice(1).filter((path) => {
     if (manifest.files.includes(path)) return false
     if (path === last.shoalFile) return manifest.shoalFile === ''
-    return !checkout.NamesFiles && !(isOverride(path) && manifest.files.some(isOverride))
+    return !checkout.NamesFiles && !(isOverrideFile(path) && manifest.files.some(isOverrideFile))
   })
   const unset = last.variables.filter((v) => v.isFromFile && checkout.UnsetVariables.includes(v.name))
   const envFiles = unset.length > 0 ? last.envFiles.filter((path) => !manifest.envFiles.includes(path)) : []

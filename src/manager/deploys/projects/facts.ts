@@ -5,7 +5,7 @@ import type { ComposeHost, ComposeResources } from '../../../common/api/compose-
 import type { CheckoutJson, CheckoutSource, HostPathJson } from '../../../common/api/project-plan.js'
 import { conflict, ShoalError } from '../../../common/index.js'
 import { nameInCopy } from '../../../common/rules/sealed-copy.js'
-import type { PartState } from '../../../common/rules/source-files.js'
+import { type PartState, walOf } from '../../../common/rules/source-files.js'
 import type { SourceContents, SourceStatus } from '../../../common/rules/volume-source.js'
 import { hostnameOf, isLostNode } from '../../objects/index.js'
 import { isRestricted } from '../../stack-policy/index.js'
@@ -83,7 +83,7 @@ async function inspectHostPath(
   return { ...found, node }
 }
 
-/** Asks the home about the parts, and with `--replace` about the whole volume. Null if it is not asked. */
+/** Asks the home about the parts and the write-ahead logs of binary ones, and with `--replace` about the whole volume. Null if it is not asked. */
 async function describeParts(
   modules: NodeModules,
   view: ReadView,
@@ -93,12 +93,17 @@ async function describeParts(
   const node = names.length > 0 && !IsSent ? locateSource(view, Volume).node : null
   if (!node) return null
   const request = { nodeId: node.id, path: `${sourcePath(Volume)}/parts`, timeoutMs: COMPARE_TIMEOUT_MS }
-  const answer = await askNode<{ Parts: PartState[] }>(modules, { ...request, body: { Parts: names } }).catch(
-    ({ message }: Error) => {
-      throw conflict('volumeUnavailable', `failed to read volume ${Volume} on ${hostnameOf(node)}: ${message}`)
-    },
-  )
-  return new Map(names.map((name, i) => [name, answer.Parts[i]!]))
+  const ask = async (asked: readonly string[]): Promise<(readonly [string, PartState])[]> => {
+    const answer = await askNode<{ Parts: PartState[] }>(modules, { ...request, body: { Parts: asked } }).catch(
+      ({ message }: Error) => {
+        throw conflict('volumeUnavailable', `failed to read volume ${Volume} on ${hostnameOf(node)}: ${message}`)
+      },
+    )
+    return asked.map((name, i) => [name, answer.Parts[i]!])
+  }
+  const states = await ask(names)
+  const logs = states.flatMap(([name, { Type }]) => (Type === 'other' && name !== '' ? walOf(name) : []))
+  return new Map([...states, ...(logs.length > 0 ? await ask(logs) : [])])
 }
 
 /** The facts for a new copy: its writable paths have the contents of the source's. @throws conflict; forbidden */

@@ -7,9 +7,9 @@ import { labelledVersion, NO_VERSION } from '../../../common/rules/source-label.
 import { SMALL_SOURCE_BYTES, type SourceStatus } from '../../../common/rules/volume-source.js'
 import { humanSize } from '../../../common/size.js'
 import { servicesOf } from '../stacks/steps.js'
-import { absenceOf, isSender, keepPath, type Senders, withSender } from './absence.js'
+import { absenceOf, gitDeletions, isSender, keepPath, type MissingFiles, type Senders, withSender } from './absence.js'
 import { type PlanContext, refusal } from './contract.js'
-import { mountsOf } from './record.js'
+import { mountsOf, projectRecord } from './record.js'
 import { type Decision, decide } from './source-decision.js'
 import { conflictWarning, partPlans, planParts, selectParts, unsentFiles } from './source-parts.js'
 import type { HostCopy } from './takeover-mounts.js'
@@ -40,9 +40,9 @@ export function planFiles(context: PlanContext, local: CheckoutFiles): PlannedPa
   const same = SameVersions.find((version) => version === deployed) ?? SameVersions[0] ?? ''
   // The record of an earlier version has no sizes.
   const sent = last?.version === deployed && last.digest ? last : ProjectPath.create({ fileCount: 1 })
-  const isOwn = isSender(checkout, Path, sent)
+  const missing = { isOwn: isSender(checkout, Path, sent), ...gitDeletions(checkout, Path, sent) }
   const absence =
-    deployed && deployed !== same && !checkout.AllowMissing.includes(Path) && absenceOf(local, { ...sent, isOwn })
+    deployed && deployed !== same && !checkout.AllowMissing.includes(Path) && absenceOf(local, { ...sent, ...missing })
   const common = { Path, Kind: 'files', Source: Repository } as const
   const stored = { path: Path, kind: 'files', source: Repository }
   if (absence) {
@@ -93,7 +93,7 @@ export function planSource(context: PlanContext, request: SourceRequest): Planne
   const partBytes = request.local.Parts.reduce((sum, p) => sum + (sent.has(p.Name) ? p.SizeBytes : 0), 0)
   const uploadBytes = Action === 'parts' ? partBytes : DiskBytes
   const contents = { sizeBytes: SizeBytes, fileCount: FileCount, digest: localDigest(request.local) }
-  const senders = sendersAfter(context, request.local, { version, isCompared: !(status instanceof ShoalError) })
+  const senders = sendersAfter(context, request.local, { version, status })
   return {
     plan: { Path, Kind: 'volume', Source: Volume, ...planned },
     stored: ProjectPath.create({
@@ -115,17 +115,32 @@ export function planSource(context: PlanContext, request: SourceRequest): Planne
  */
 function sendersAfter(
   context: PlanContext,
-  { Path, Volume, Exists, MissingFile, Parts }: CheckoutSource,
-  { version, isCompared }: { readonly version: string; readonly isCompared: boolean },
+  local: CheckoutSource,
+  { version, status }: { readonly version: string; readonly status: SourceStatus | ShoalError },
 ): Senders {
   const { checkout } = context
-  const { origins, isFullyTracked, version: lastVersion } = lastPath(context, Volume) ?? ProjectPath.create()
-  const earlier = { isFullyTracked, origins: origins.filter((o) => version === lastVersion || o === checkout.Origin) }
-  const hasAll = isCompared && Exists && MissingFile === '' && !Parts.some(({ IsRemoved }) => IsRemoved)
-  return hasAll ? withSender(checkout, Path, earlier) : earlier
+  const { Path, Volume, Exists, MissingFile, Parts } = local
+  const last = lastPath(context, Volume) ?? ProjectPath.create()
+  const origins = last.origins.filter((origin) => version === last.version || origin === checkout.Origin)
+  if (status instanceof ShoalError) return { origins, isFullyTracked: last.isFullyTracked }
+  const hasAll = Exists && MissingFile === '' && !Parts.some(({ IsRemoved }) => IsRemoved)
+  const wasTracked = Boolean(installedPath(context, local, status)?.isFullyTracked)
+  const isTracked = checkout.FullyTrackedPaths?.includes(Path) ?? false
+  const isNew = version === local.NewVersion
+  const decision = decide(local, status.Contents, { ...checkout, ...missingFilesOf(context, local, status) })
+  const isSentWhole = isNew && decision.action !== 'keep' && local.Followed.length === 0
+  const isUnchanged = decision.action === 'keep' && decision.reason === 'unchanged'
+  const coversSent = isSentWhole || isUnchanged || (hasAll && local.HasFileList)
+  return {
+    origins: hasAll ? withSender(checkout, Path, { origins, isFullyTracked: false }).origins : origins,
+    isFullyTracked: isTracked ? wasTracked || coversSent : wasTracked && !isNew,
+  }
 }
 
-type SourcePlan = Pick<PathPlan, 'Action' | 'Version' | 'FileName' | 'Message' | 'Parts' | 'UnsentFiles'>
+type SourcePlan = Pick<
+  PathPlan,
+  'Action' | 'Version' | 'FileName' | 'Message' | 'Parts' | 'UnsentFiles' | 'LocalOnlyChanges'
+>
 
 const localDigest = ({ Digest, Fingerprint, Permissions, SizeBytes }: CheckoutSource): string =>
   `${(SizeBytes <= SMALL_SOURCE_BYTES && Digest) || Fingerprint} ${Permissions}`
@@ -164,19 +179,21 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
   if (local.IsSent) return { Action: 'keep', Version: NewVersion, FileName, Message: 'sent' }
   // A database's directory often belongs to the container's user.
   if (local.Error && (local.Replaces || contents?.State !== 'data')) throw refusal(local.Error)
-  const isOwn = isSourceSender(context, local, status)
+  const missing = missingFilesOf(context, local, status)
   const decision: Decision = local.Error
     ? { action: 'keep', reason: 'data' }
-    : decide(local, contents, { ...context.checkout, isOwn })
+    : decide(local, contents, { ...context.checkout, ...missing })
   // The local path cannot tell whether it is a file, if it is missing.
   const storedName = contents?.Version?.FileName ?? (contents?.OnlyFile === basename(Path) ? contents.OnlyFile : '')
   const isData = contents?.State === 'data'
-  const parts = hasFiles && storedName === FileName ? selectParts(context, local, { decision, isOwn }) : []
-  if (decision.action === 'keep') noteKeptPath(context, local, { ...decision, isData, hasParts: parts.length > 0 })
+  const parts = hasFiles && storedName === FileName ? selectParts(context, local, { decision, missing, isData }) : []
+  const sentNames = new Set(parts.map(({ Name }) => Name))
+  const rest = { ...local, Parts: local.Parts.filter(({ Name }) => !sentNames.has(Name)) }
+  if (decision.action === 'keep') noteKeptPath(context, rest, { ...decision, isData, hasParts: parts.length > 0 })
   // Without the list of the sent files, only the project's record shows that the checkout is unchanged.
   const isAsDeployed = !local.HasFileList && lastPath(context, local.Volume)?.digest === localDigest(local)
   const mayOmitChanges = decision.action === 'keep' && decision.conflict && !isAsDeployed
-  const unsent = mayOmitChanges ? { UnsentFiles: unsentFiles(context, local, isOwn) } : {}
+  const unsent = mayOmitChanges ? unsentFiles(context, rest, missing) : {}
   if (parts.length > 0) {
     const Message = planParts(context, { local, parts, status })
     return {
@@ -216,6 +233,25 @@ function withHome(context: PlanContext, { local, from }: SourceRequest, status: 
     Message: isUnchanged ? 'unchanged' : kept,
     ...unsent,
   }
+}
+
+const missingFilesOf = (context: PlanContext, local: CheckoutSource, status: SourceStatus): MissingFiles => ({
+  isOwn: isSourceSender(context, local, status),
+  ...gitDeletions(context.checkout, local.Path, installedPath(context, local, status)),
+})
+
+/** Returns the record of the version that a writable path's volume has. A sealed copy begins with that of its source. */
+function installedPath(
+  context: PlanContext,
+  { Path, Volume }: CheckoutSource,
+  { Contents, WantedVersion }: SourceStatus,
+): ProjectPath | undefined {
+  const { view, request, record } = context
+  const source = request.project?.copy?.source || record?.copy?.source
+  const copied = source ? projectRecord(view, source)?.manifest?.paths.find(({ path }) => path === Path) : undefined
+  return [lastPath(context, Volume), copied].find(
+    (path) => path && [Contents?.Version?.ID, WantedVersion].includes(path.version),
+  )
 }
 
 /** Whether this checkout has had what was sent of a writable path. Without origins in the record, the volume tells. */

@@ -193,16 +193,15 @@ const planOfServices = (steps: readonly DeploymentStep[], Removals: readonly Rem
 })
 
 function plannedRemovals(
-  { view, request: { stack, project }, record }: Pick<PlanInput, 'view' | 'request' | 'record'>,
+  { view, request: { stack, project, prune, options }, record }: Pick<PlanInput, 'view' | 'request' | 'record'>,
   steps: readonly DeploymentStep[],
   imports: readonly PlannedImport[] = [],
 ): Removal[] {
   const before = servicesOf(view, stack).map(({ spec }) => spec!)
   const recorded = before.length === 0 && !project?.isPartial ? record?.manifest?.paths : []
-  return removalsOf(
-    { before, after: specsWith(view, stack, steps, 'spec'), imports, hostnames: hostnamesOf(view, stack) },
-    recorded,
-  )
+  const after = specsWith(view, stack, steps, 'spec')
+  const pruned = prune && !options?.rollbackTo ? steps.flatMap(({ name, spec }) => (spec ? [] : name)) : []
+  return removalsOf({ before, after, imports, pruned, hostnames: hostnamesOf(view, stack) }, recorded)
 }
 
 function pendingLabelsOf({ view, stack, checkout, warnings }: PlanContext): readonly string[] {

@@ -26,6 +26,8 @@ export interface StackChange {
   readonly imports?: readonly { readonly path: string }[] | undefined
   /** The host names of nodes by their IDs: see `hostnamesOf`. */
   readonly hostnames?: ReadonlyMap<string, string>
+  /** The names of the services that `--prune` removes. */
+  readonly pruned?: readonly string[]
 }
 
 const isSet = (value: string | undefined): boolean => !['', 'none'].includes(value?.trim() ?? '')
@@ -59,8 +61,21 @@ export const hostnamesOf = (view: ReadView, stack: string): Map<string, string> 
     ...view.list('node').map((node) => [node.id, hostnameOf(node)] as const),
   ])
 
-/** What a change takes from a stack. `recorded` are the paths that it had before `stack rm`. */
+/**
+ * What a change takes from a stack. `recorded` are the paths that it had before `stack rm`. What only pruned services had is
+ * requested, except for the protection of data and domains that remain.
+ */
 export function removalsOf(change: StackChange, recorded: readonly ProjectPath[] = []): Removal[] {
+  const { before, pruned = [] } = change
+  const all = listRemovals(change, recorded)
+  if (pruned.length === 0) return all
+  const others = listRemovals({ ...change, before: before.filter((spec) => !pruned.includes(nameOf(spec))) }, recorded)
+  const isRequested = ({ ID, Kind }: Removal): boolean =>
+    ['data', 'dump', 'domain'].includes(Kind) && !others.some((other) => other.ID === ID)
+  return all.map((found) => (isRequested(found) ? { ...found, IsRequested: true } : found))
+}
+
+function listRemovals(change: StackChange, recorded: readonly ProjectPath[]): Removal[] {
   const all = [
     ...protectionRemovals(change),
     ...dumpRemovals(change),

@@ -2,7 +2,7 @@
 import type { CheckoutJson, CheckoutSource } from '../../../common/api/project-plan.js'
 import { isPlaceholder } from '../../../common/rules/project-files.js'
 import { SMALL_SOURCE_BYTES, type SourceContents, type SourceVersion } from '../../../common/rules/volume-source.js'
-import { absenceOf } from './absence.js'
+import { absenceOf, type MissingFiles } from './absence.js'
 
 export type Decision =
   /** The first copy, a later version, --replace, and --data empty. */
@@ -19,12 +19,12 @@ export type Decision =
 
 /**
  * Decides what a deploy does with a writable path, from its local and its deployed contents. `contents` is null for a
- * volume that does not exist. `isOwn` is as in `SentContents`.
+ * volume that does not exist.
  */
 export function decide(
   local: CheckoutSource,
   contents: SourceContents | null,
-  { Data: data, AllowMissing, isOwn }: Pick<CheckoutJson, 'Data' | 'AllowMissing'> & { readonly isOwn: boolean },
+  { Data: data, AllowMissing, ...missing }: Pick<CheckoutJson, 'Data' | 'AllowMissing'> & MissingFiles,
 ): Decision {
   if (local.Replaces) return { action: data === 'empty' ? 'empty' : 'replace' }
   if (contents === null || contents.State === 'empty') {
@@ -42,11 +42,11 @@ export function decide(
   // A single file cannot be mounted if it does not exist.
   if (AllowMissing.includes(local.Path) && (local.Exists || version.FileName === '')) return { action: 'update' }
   const fileCount = contents.Paths.filter((path) => !isPlaceholder(path)).length
-  const absence = absenceOf(local, { sizeBytes: version.SizeBytes, fileCount, isOwn })
+  const absence = absenceOf(local, { ...missing, sizeBytes: version.SizeBytes, fileCount })
   if (absence) return { action: 'keep', reason: 'missing', absence }
   if (data === 'empty' && local.SizeBytes > SMALL_SOURCE_BYTES && version.SizeBytes <= SMALL_SOURCE_BYTES)
     return { action: 'keep', reason: 'data' }
-  if (local.Origin === version.Origin || local.MissingFile === '') return { action: 'update' }
+  if (missing.isTracked || local.Origin === version.Origin || local.MissingFile === '') return { action: 'update' }
   return { action: 'keep', reason: 'data', conflict: `lacks ${local.MissingFile}, which another checkout has sent` }
 }
 

@@ -1,13 +1,14 @@
 // Plans which files and subdirectories of a writable path a deploy replaces (docs/reference/projects.md, "Settings beside data"). Pure.
 
-import type { CheckoutPart, CheckoutSource, PartPlan } from '../../../common/api/project-plan.js'
+import type { CheckoutPart, CheckoutSource, PartPlan, PathPlan } from '../../../common/api/project-plan.js'
+import { ShoalError } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
 import { isWithin } from '../../../common/rules/mount-paths.js'
-import { hasSameBytes, type PartState, parentsOf } from '../../../common/rules/source-files.js'
+import { hasOtherBytes, hasSameBytes, type PartState, parentsOf, walOf } from '../../../common/rules/source-files.js'
 import type { SourceStatus } from '../../../common/rules/volume-source.js'
 import { shellWord } from '../../../common/shell-word.js'
 import { humanSize } from '../../../common/size.js'
-import { absenceOf, keepPath } from './absence.js'
+import { absenceOf, keepPath, type MissingFiles } from './absence.js'
 import { type PlanContext, refusal } from './contract.js'
 import type { Decision } from './source-decision.js'
 
@@ -27,13 +28,17 @@ function namesText(local: CheckoutSource, parts: readonly CheckoutPart[]): strin
 }
 
 /**
- * Returns the parts that `--replace` names, and the changed files of the followed paths that the checkout has. There
- * are none if the path is sent whole, as one without data is when other files have changed too.
+ * Returns the parts that `--replace` names, the changed files of the followed paths that the checkout has, and beside data
+ * the changes of tracked files. There are none if the path is sent whole, as one without data is when other files have changed too.
  */
 export function selectParts(
   context: PlanContext,
   local: CheckoutSource,
-  { decision, isOwn }: { readonly decision: Decision; readonly isOwn: boolean },
+  {
+    decision,
+    missing,
+    isData,
+  }: { readonly decision: Decision; readonly missing: MissingFiles; readonly isData: boolean },
 ): CheckoutPart[] {
   const has = (reason: CheckoutPart['Reason']): boolean => local.Parts.some(({ Reason }) => Reason === reason)
   const isEmptying = has('replace') && context.checkout.Data === 'empty'
@@ -43,19 +48,60 @@ export function selectParts(
       : decision.action !== 'update' || has('changed') || !local.HasFileList
   if (local.Replaces || (isWhole && !isEmptying)) return []
   const absent = local.Followed.filter((followed) => {
-    const sent = { sizeBytes: followed.SentBytes, fileCount: followed.SentCount, isOwn }
+    const sent = {
+      ...{ sizeBytes: followed.SentBytes, fileCount: followed.SentCount },
+      // Beside data, a followed path that is missing as a whole may have become a container's.
+      ...{ isOwn: missing.isOwn || Boolean(missing.isTracked), isTracked: Boolean(missing.isTracked) && !isData },
+    }
     const absence = !context.checkout.AllowMissing.includes(followed.Path) && absenceOf(followed, sent)
     if (absence && sent.fileCount > 0 && !context.kept.some(({ Name }) => Name === followed.Path))
       keepPath(context, followed, absence)
     return absence
   })
-  const selected = local.Parts.filter(({ Name, Reason, Digest, SentDigest }) => {
-    if (Reason !== 'follow') return Reason === 'replace'
+  const tracked = new Set(isData && missing.isTracked ? trackedChanges(context, local) : [])
+  const keepsMissing = missing.isIncomplete && !context.checkout.AllowMissing.includes(local.Path)
+  const selected = local.Parts.filter((part) => {
+    const { Name, Reason, Digest, SentDigest, IsRemoved } = part
+    if (Reason !== 'follow') return Reason === 'replace' || tracked.has(part)
+    if (IsRemoved && keepsMissing) return false
     if (absent.some((followed) => followed.Name === '' || isWithin(Name, followed.Name))) return false
     return SentDigest !== '' || local.HasFileList || !hasSameBytes(Digest, stateOf(context, local, Name).Digest)
   })
   const names = new Set(selected.map(({ Name }) => Name))
   return selected.filter(({ Name }) => !parentsOf(Name).some((parent) => names.has(parent)))
+}
+
+/** Whether a file differs from the one that was sent. The time of a large one counts only in the checkout that has sent it. */
+function isEdited({ facts }: PlanContext, local: CheckoutSource, { Digest, SentDigest }: CheckoutPart): boolean {
+  const status = facts.sources.get(local.Volume)
+  const isSender = !(status instanceof ShoalError) && status?.Contents?.Version?.Origin === local.Origin
+  return isSender ? !hasSameBytes(Digest, SentDigest) : hasOtherBytes(Digest, SentDigest)
+}
+
+/** Whether the volume has a file as it was sent, or lacks one that was never sent. */
+function isAsSent(context: PlanContext, local: CheckoutSource, { Name, SentDigest }: CheckoutPart): boolean {
+  const { Type, Digest } = stateOf(context, local, Name)
+  if (SentDigest === '') return Type === 'missing'
+  return hasSameBytes(Digest, SentDigest) && stateOf(context, local, walOf(Name)).SizeBytes === 0
+}
+
+/** Whether the volume has what the checkout has at a path. */
+function isAsLocal(context: PlanContext, local: CheckoutSource, { Name, Digest, IsRemoved }: CheckoutPart): boolean {
+  const state = stateOf(context, local, Name)
+  return IsRemoved ? state.Type === 'missing' : Digest !== '' && hasSameBytes(Digest, state.Digest)
+}
+
+/**
+ * Returns the changes of tracked files that a deploy sends beside data. Files may belong together, as those of a database do. So
+ * no change is sent if a container has changed one of the edited files, and no deletion if it has changed one of the deleted.
+ */
+function trackedChanges(context: PlanContext, local: CheckoutSource): CheckoutPart[] {
+  if (!local.HasFileList || !context.facts.parts.has(local.Volume)) return []
+  const all = local.Parts.filter((part) => part.Reason === 'changed' && isEdited(context, local, part))
+  const conflicts = all.filter((part) => !isAsSent(context, local, part) && !isAsLocal(context, local, part))
+  if (conflicts.some(({ IsRemoved }) => !IsRemoved)) return []
+  const sent = conflicts.length > 0 ? all.filter(({ IsRemoved }) => !IsRemoved) : all
+  return sent.every((part) => isAsLocal(context, local, part)) ? [] : sent
 }
 
 /** Adds a removal for what a container has written to the parts. Returns the plan's message. @throws conflict */
@@ -109,15 +155,23 @@ const isEmptied = ({ checkout }: PlanContext, { Reason }: CheckoutPart): boolean
 export const partPlans = (context: PlanContext, local: CheckoutSource, parts: readonly CheckoutPart[]): PartPlan[] =>
   parts.map((part) => {
     const { Name, IsRemoved } = part
-    if (!isEmptied(context, part)) return { Name, Action: IsRemoved ? 'remove' : 'send' }
+    const isTracked = part.Reason === 'changed' && isAsSent(context, local, part)
+    if (!isEmptied(context, part))
+      return { Name, Action: IsRemoved ? 'remove' : 'send', ...(isTracked && { IsTracked: true }) }
     const isFile = ['text', 'other'].includes(stateOf(context, local, Name).Type)
     return { Name, Action: isFile ? 'empty_file' : 'empty_directory' }
   })
 
-/** Returns the text files outside the followed paths that the checkout lacks, although they were sent and the cluster has them. */
-const missingTextFiles = (context: PlanContext, local: CheckoutSource): CheckoutPart[] =>
+/**
+ * Returns the files outside the followed paths that the checkout lacks, although they were sent and the cluster has them. A
+ * binary file that a container has changed is left out.
+ */
+const missingFiles = (context: PlanContext, local: CheckoutSource): CheckoutPart[] =>
   local.Parts.filter(
-    ({ Name, Reason, IsRemoved }) => Reason === 'changed' && IsRemoved && stateOf(context, local, Name).Type === 'text',
+    (part) =>
+      part.Reason === 'changed' &&
+      part.IsRemoved &&
+      (stateOf(context, local, part.Name).Type === 'text' || isAsSent(context, local, part)),
   )
 
 /** Returns the files outside the followed paths that the checkout has added or changed, and that differ from the cluster's. */
@@ -127,16 +181,28 @@ const changedFiles = (context: PlanContext, local: CheckoutSource): CheckoutPart
       Reason === 'changed' && Digest !== '' && !hasSameBytes(Digest, stateOf(context, local, Name).Digest),
   )
 
-/** Returns the local changes that a deploy leaves out. A missing file counts as deleted only in a checkout that had it (`isOwn`). */
-export const unsentFiles = (context: PlanContext, local: CheckoutSource, isOwn: boolean): string[] =>
-  [...changedFiles(context, local), ...(isOwn ? missingTextFiles(context, local) : [])].map(({ Name }) => Name)
+/** Returns the local changes that a deploy leaves out. A missing file counts only if it is known to be deleted. */
+export function unsentFiles(
+  context: PlanContext,
+  local: CheckoutSource,
+  { isOwn, isTracked, isIncomplete }: MissingFiles,
+): Pick<PathPlan, 'UnsentFiles' | 'LocalOnlyChanges'> {
+  // A file that git no longer tracks, and that a container has changed, is data.
+  const isDeleted = (part: CheckoutPart): boolean =>
+    isTracked ? isAsSent(context, local, part) : isOwn && !isIncomplete
+  const unsent = [...changedFiles(context, local), ...missingFiles(context, local).filter(isDeleted)]
+  const localOnly = unsent.filter(
+    (part) => part.SentDigest !== '' && isEdited(context, local, part) && isAsSent(context, local, part),
+  )
+  return { UnsentFiles: unsent.map(({ Name }) => Name), LocalOnlyChanges: localOnly.map(({ Name }) => Name) }
+}
 
 /** Returns the warning about a path that has changed on both sides, or null if the cluster has all local changes. */
 export function conflictWarning(context: PlanContext, local: CheckoutSource): string | null {
   if (local.Followed.some(({ Name }) => Name === '')) return null
   const changed = changedFiles(context, local)
   if (local.HasFileList && changed.length === 0) {
-    const missing = missingTextFiles(context, local)
+    const missing = missingFiles(context, local)
     return missing.length > 0 ? `this checkout lacks ${namesText(local, missing)}, so the cluster keeps its own` : null
   }
   // A database's file must not be proposed.

@@ -1,11 +1,12 @@
 // Which ports of a project are open, and how a domain replaces one.
+import { rmSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import type { ChecklistJson } from '../../../../src/common/api/checklist.js'
 import { Checkout } from '../operator/checkout.js'
 import { simulate } from '../run.js'
 import type { Simulation } from '../simulation.js'
 import { publishImages } from './containers.js'
-import { composeFile, type Project } from './project.js'
+import { composeFile, type Project, REPOSITORY } from './project.js'
 
 type Script = (t: ExecutionContext, sim: Simulation, project: Checkout) => Promise<void>
 
@@ -46,6 +47,31 @@ testWith(
     t.deepEqual([ports(sim, 'db'), await check()], [[':5432'], 'unknown'])
   },
 )
+
+const override = (services: object) => ({ 'compose.override.yaml': JSON.stringify({ services }) })
+
+testWith({ web: { port: 80 } }, 'a new port that only the override file adds is local', async (t, sim, project) => {
+  const mail = { image: `${REPOSITORY}:1`, restart: 'always', ports: ['8025:8025'] }
+  project.write(override({ web: { ports: ['80:80', '9229:9229', '8080:80', '9000:9000'] }, mail }))
+  await project.succeed('protect --close-port web=9000')
+  t.regex(await project.succeed('deploy'), /Port 8025 of mail is only on 127.0.0.1, since only compose.override.yaml/)
+  t.deepEqual(ports(sim, 'web').sort(), ['127.0.0.1:8080', '127.0.0.1:9229', ':80'])
+  await project.succeed('protect --open-port mail=8025')
+  await project.succeed('deploy')
+  t.deepEqual(ports(sim, 'mail'), [':8025'])
+
+  rmSync(`${project.directory}/compose.shoal.yaml`)
+  await project.succeed('deploy --allow-missing compose.shoal.yaml')
+  t.deepEqual(ports(sim, 'mail'), [':8025'], 'an open port stays')
+  t.true(ports(sim, 'web').includes('127.0.0.1:9000'))
+})
+
+testWith({ web: {} }, 'a takeover leaves the ports of the override file open', async (t, sim, project) => {
+  project.write(override({ web: { ports: ['8080:80'] } }))
+  await project.succeed('compose up -d')
+  t.is((await project.succeed('deploy')).match(/^Project shop/gm)!.length, 1)
+  t.deepEqual(ports(sim, 'web'), [':8080'])
+})
 
 testWith(
   { web: { port: 80 } },

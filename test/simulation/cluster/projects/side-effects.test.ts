@@ -48,7 +48,10 @@ testOn('m1', 'a data store keeps its image, and no edit upgrades data that canno
 
   publish('c')
   edit('2')
-  t.regex(await refusal(t, project, 'deploy'), /give shop_app another image .* --pull .*protect --updates notify"$/m)
+  t.regex(
+    await refusal(t, project, 'deploy'),
+    /give shop_app another image .* --pull .*pull_policy: always.*protect --updates notify"$/m,
+  )
   t.is(releases(), 'abb')
   await project.succeed('deploy --pull')
   t.is(releases(), 'ccc')
@@ -68,6 +71,119 @@ testOn('m1', 'a data store keeps its image, and no edit upgrades data that canno
   await project.succeed('stack rm shop')
   t.regex(await project.succeed('deploy'), /stays in shop_db$/m)
   t.is(releases(), 'dee')
+})
+
+testOn(
+  'm1',
+  'a service that uses a data store keeps its image beside a new one, or the deploy refuses',
+  async (t, sim) => {
+    const [THIRD, PROXY] = ['third:latest', 'proxy:2'].map((name) => REPOSITORY.replace(/[^/]+$/, name)) as [
+      string,
+      string,
+    ]
+    const publish = (release: string): void => {
+      for (const image of [THIRD, PROXY]) sim.registry.publish(image, { files: { '/release': release } })
+    }
+    const releases = (): string =>
+      ['app', 'worker', 'proxy'].map((name) => task(sim, name).files.read('/release')).join('')
+    const project = new Checkout(sim, 'shop', { Dockerfile: `FROM ${APP}\nCOPY code /code`, code: '1' })
+    const edit = (web: object, app: object = { depends_on: ['db'] }): void =>
+      project.write(
+        file({
+          db: { ...SERVER, image: POSTGRES, volumes: ['db:/db'] },
+          app: { ...SERVER, image: THIRD, ...app },
+          worker: { ...SERVER, image: THIRD },
+          proxy: { ...SERVER, image: PROXY },
+          web: { ...SERVER, ...web },
+        }),
+      )
+    sim.registry.publish(POSTGRES, {})
+    publish('a')
+    edit({})
+    await project.succeed('deploy')
+    publish('b')
+    edit({ environment: { SENDER: 'b' } })
+    t.regex(await refusal(t, project, 'deploy'), /give shop_app another image of \S+third:latest,/)
+
+    const byVariable = { environment: { DATABASE_URL: 'postgres://db/app' } }
+    const kept = /^Image \S+third:latest: --pull would deploy \w{12}, and \w{12} stays in shop_app, shop_worker, since/m
+    edit({ image: `${REPOSITORY}:2` }, { ...byVariable, depends_on: ['db'] })
+    t.regex(await project.succeed('deploy'), kept)
+    t.is(releases(), 'aab')
+    edit({ image: undefined, build: '.' }, byVariable)
+    await project.succeed('deploy')
+    project.write({ code: '2' })
+    for (const line of ['deploy --dry-run', 'deploy']) t.regex(await project.succeed(line), kept)
+    t.deepEqual([releases(), task(sim, 'web').files.read('/code')], ['aab', '2'])
+
+    edit({ image: undefined, build: '.', environment: { SENDER: 'c' } }, byVariable)
+    t.regex(await refusal(t, project, 'deploy'), /give shop_app another image/, 'nothing is built')
+    edit({ image: undefined, build: '.', environment: { SENDER: 'c' } }, { ...byVariable, pull_policy: 'always' })
+    await project.succeed('deploy')
+    t.is(releases(), 'bbb')
+  },
+)
+
+testOn('m1', 'an image that the stack has built is built again, although a registry has its name', async (t, sim) => {
+  const image = REPOSITORY.replace(/[^/]+$/, 'own:latest')
+  const project = new Checkout(sim, 'shop', { Dockerfile: `FROM ${APP}\nCOPY code /code`, '.dockerignore': '*.yaml' })
+  const deploy = async (code: string, keys: object = {}, flags = ''): Promise<string | null> => {
+    project.write({ code, ...file({ web: { ...SERVER, image, build: '.', ...keys } }) })
+    await project.succeed(`deploy${flags}`)
+    return task(sim, 'web').files.read('/code')
+  }
+  t.is(await deploy('1'), '1')
+  const hide = async (): Promise<void> => {
+    await project.run(`rmi --force ${image}`)
+    sim.registry.publish(image, { files: { '/code': 'pushed' } })
+  }
+  await hide()
+  t.is(await deploy('2'), '2')
+  t.is(await deploy('2', {}, ' --pull'), '2')
+  await hide()
+  t.is(await deploy('3', { pull_policy: 'always' }), 'pushed')
+  t.is(await deploy('4'), 'pushed', 'the stack no longer has a build of its own')
+})
+
+testOn('m1', '--prune removes a service with data, and confirms nothing that another service loses', async (t, sim) => {
+  const web = { ...SERVER, volumes: ['data:/data'] }
+  const old = {
+    ...SERVER,
+    volumes: ['db:/db', 'data:/data', '/srv/old:/old'],
+    deploy: { labels: { 'shoal.dump': 'x' } },
+  }
+  const project = new Checkout(sim, 'shop', file({ web, old }))
+  await project.succeed('deploy')
+  project.write(file({ web: SERVER }))
+  t.regex(await refusal(t, project, 'deploy --prune'), /would remove a mount of data, and there is no terminal/)
+  project.write(file({ web }))
+  t.regex(await project.succeed('deploy --prune'), /^Remove the mount at \/db of shop_old, whose data stays/m)
+  t.regex(await project.succeed('volume ls -q'), /^shop_db$/m)
+})
+
+testOn('m1', 'stack deploy takes the protection of a project away only with --yes', async (t, sim) => {
+  const networks = { default: { driver: 'overlay', attachable: true } }
+  const project = new Checkout(sim, 'shop')
+  const write = (ports: string[]): void =>
+    project.write({
+      'compose.yaml': JSON.stringify({ name: 'shop', networks, services: { web: { ...SERVER, ports } } }),
+    })
+  const line = 'stack deploy -c compose.yaml shop'
+  write(['5432:5432'])
+  await project.succeed('deploy')
+  t.regex(await refusal(t, project, line), /would lose:\n {2}the restriction of port 5432 of shop_web.*add --yes/s)
+
+  write(['8080:80'])
+  await project.succeed('gateway enable')
+  await project.succeed('protect --domain web=shop.internal:80 --updates notify')
+  await project.succeed('deploy')
+  const { id } = task(sim, 'web')
+  const lost = /would lose:\n {2}the domain shop.internal .*settings of compose.shoal.yaml.*port 8080/s
+  t.regex(await refusal(t, project, line), lost)
+  t.regex(await project.succeed(`${line} --dry-run`), lost)
+  t.is(task(sim, 'web').id, id)
+  await project.succeed(`${line} --yes`)
+  t.is(sim.service('shop_web')!.spec!.endpoint!.ports.length, 1)
 })
 
 testOn('m1', 'an edited text file is sent or refused, and the choice is made once', async (t, sim) => {
@@ -258,4 +374,9 @@ testOn('m1', 'a deploy does not undo a secret update unasked', async (t, sim) =>
   t.is(token(), 'rotated')
   await project.succeed('deploy --yes')
   t.is(token(), 'leaked')
+
+  await project.succeed('secret update shop_token rotated')
+  project.write({ token: 'third' })
+  t.notRegex(await project.succeed('deploy'), /WARNING/)
+  t.is(token(), 'third')
 })

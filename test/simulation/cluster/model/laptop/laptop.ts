@@ -5,6 +5,8 @@ import { Command } from './command.js'
 
 export class SimulatedLaptop implements Laptop {
   readonly home: string
+  /** For each checkout of `GitCheckout`, the real directory that has its repository. */
+  readonly repositories = new Map<string, string>()
   readonly #directory: string
 
   constructor(

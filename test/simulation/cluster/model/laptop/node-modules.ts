@@ -1,10 +1,12 @@
 // The modules of Node.js as one command sees them: with its working directory, its laptop's files and its connections.
+import { type SpawnSyncOptions, spawnSync } from 'node:child_process'
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import { createRequire } from 'node:module'
 import { isAbsolute, relative, resolve } from 'node:path'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { parseJson, stringifyJson } from '../../../../../src/common/index.js'
+import { isWithin } from '../../../../../src/common/rules/mount-paths.js'
 import { partialModel, unmodelled } from '../unmodelled.js'
 import type { Command } from './command.js'
 import { SHARED_PACKAGES } from './command-bundle.js'
@@ -58,6 +60,8 @@ function load(command: Command, name: string): unknown {
     }
     case 'os':
       return changed({ homedir: () => laptop.home, hostname: () => laptop.name, tmpdir: () => laptop.pathOf('/tmp') })
+    case 'child_process':
+      return partialModel(sim, `the command's ${name}`, { spawnSync: runGit })
     case 'timers':
       return changed({ ...command.timers })
     case 'timers/promises':
@@ -80,6 +84,14 @@ function load(command: Command, name: string): unknown {
       () => value,
       (cause) => Promise.reject(aborted(cause)),
     )
+  }
+
+  /** Runs the real git in the directory that has the same files as the checkout. */
+  function runGit(program: string, args: readonly string[], given: SpawnSyncOptions): unknown {
+    const cwd = String(given.cwd)
+    const found = [...laptop.repositories].find(([directory]) => isWithin(cwd, directory))
+    if (program !== 'git' || !found) return unmodelled(sim, `running ${program} in ${cwd}`)
+    return spawnSync(program, args, { ...given, cwd: found[1] + cwd.slice(found[0].length) })
   }
 
   function connect({ host: hostname }: { host?: string }): unknown {

@@ -1,0 +1,113 @@
+// Tells the leader whether the files that a checkout lacks were deleted (docs/reference/project-record.md, "Missing files").
+import type { CapabilitiesJson } from '../../common/api/deployment.js'
+import type { CheckoutJson } from '../../common/api/project-plan.js'
+import { isDesktopFile } from '../../common/rules/desktop-files.js'
+import { isPlaceholder, type ProjectFilesJson } from '../../common/rules/project-files.js'
+import { hasOtherBytes, listFiles, parentsOf } from '../../common/rules/source-files.js'
+import { isBackupKeyFile } from '../backup-key-files.js'
+import { stackPath } from '../stack/history.js'
+import { checkoutOrigin } from './checkout-origin.js'
+import { FILES_ROOT } from './classify-mounts.js'
+import type { DeployContext } from './contract.js'
+import type { ScannedSource } from './data-source.js'
+import type { Definition } from './definition.js'
+import type { TrackedDirectory } from './git.js'
+import { resolveSource, trackedSource } from './local-source.js'
+import type { ScannedMounts } from './mounts.js'
+import type { ScannedFiles } from './project-files.js'
+import { isBelow } from './source-parts.js'
+
+/** A mounted directory, compared with what was sent of it. */
+interface ComparedDirectory extends TrackedDirectory {
+  readonly path: string
+  /** Whether git has not checked out a file that was sent. */
+  readonly isIncomplete: boolean
+  /** As in `CheckoutJson.ChangedPaths`. */
+  readonly changedPaths: readonly string[]
+}
+
+type Deletions = Pick<
+  CheckoutJson,
+  'Origin' | 'FullyTrackedPaths' | 'ChangedPaths' | 'CompletePaths' | 'IncompletePaths'
+>
+
+/** Returns the fields of the checkout that are about deleted files. */
+export async function describeDeletions(
+  deploy: DeployContext,
+  definition: Definition,
+  { files, sources }: ScannedMounts,
+): Promise<Deletions> {
+  const { name, directory } = definition.project
+  const all = sources.map(compareWritable)
+  for (const scanned of files)
+    if (scanned.source.fileName === null) all.push(await compareReadOnly(deploy, definition, scanned))
+  const paths = (has: (compared: ComparedDirectory) => boolean): string[] => all.filter(has).map(({ path }) => path)
+  const CompletePaths = paths(({ isFullyTracked, notCheckedOut }) => isFullyTracked && notCheckedOut.length === 0)
+  const IncompletePaths = paths(({ isIncomplete }) => isIncomplete)
+  const isAccepted =
+    CompletePaths.length + IncompletePaths.length > 0 &&
+    (await deploy.api.get<CapabilitiesJson>(`${stackPath(name)}/capabilities`)).CompletePaths
+  return {
+    Origin: checkoutOrigin(directory).origin,
+    FullyTrackedPaths: paths(({ isFullyTracked }) => isFullyTracked),
+    ChangedPaths: all.flatMap(({ changedPaths }) => changedPaths),
+    ...(isAccepted && { CompletePaths, IncompletePaths }),
+  }
+}
+
+function compareWritable({ json, git }: ScannedSource): ComparedDirectory {
+  const { Path, Parts, Followed, MissingFile, HasFileList, Exists } = json
+  const changed = Parts.filter(
+    ({ Name, Reason, Digest, SentDigest }) => Reason !== 'replace' && isChange(Name, Digest, SentDigest),
+  )
+  const missing = Parts.flatMap(({ Name, IsRemoved }) => (IsRemoved ? Name : []))
+  // Without the list of the sent files, any of them may be among those that git has not checked out.
+  const isUnknown = !HasFileList && (MissingFile !== '' || !Exists)
+  return {
+    ...git,
+    path: Path,
+    isIncomplete: isUnknown ? git.notCheckedOut.length > 0 : lacksAny(git, missing),
+    changedPaths: [{ Name: '', Path }, ...Followed]
+      .filter(({ Name }) => changed.some((part) => isBelow(part.Name, Name)))
+      .map((followed) => followed.Path),
+  }
+}
+
+/** The files are compared only if the directory has less than half of its deployed size, or git has not checked out all of it. */
+async function compareReadOnly(
+  { api, signal }: DeployContext,
+  { project, record }: Definition,
+  { source, json }: ScannedFiles,
+): Promise<ComparedDirectory> {
+  const git = trackedSource(source, project.directory)
+  const uncompared = { ...git, path: json.Path, isIncomplete: false, changedPaths: [] }
+  const { Version, SizeBytes = 0 } = record?.Manifest.Paths.find(({ Source }) => Source === json.Repository) ?? {}
+  const hasShrunk = json.FileCount > 0 && 2 * json.SizeBytes < SizeBytes
+  if (!Version || json.SameVersions.includes(Version) || (!hasShrunk && git.notCheckedOut.length === 0))
+    return uncompared
+  const { Files } = await api.get<{ Files: ProjectFilesJson[] }>(`${stackPath(project.name)}/files`, {
+    contents: Version,
+  })
+  const sent = new Map(
+    Files.flatMap(({ Contents = [] }) => Contents).map(([path, digest]) => [path.slice(FILES_ROOT.length + 1), digest]),
+  )
+  const path = resolveSource(source, project.directory)
+  const own = await listFiles({ ...source, path, excludes: isDesktopFile, excludesFile: isBackupKeyFile }, signal)
+  // A directory with too many files to compare has more than a clone's placeholders.
+  const hasChanged = !own || [...own].some(([name, digest]) => isChange(name, digest, sent.get(name) ?? ''))
+  const missing = [...sent.keys()].filter((name) => !own?.has(name))
+  return {
+    ...uncompared,
+    isIncomplete: sent.size === 0 ? git.notCheckedOut.length > 0 : lacksAny(git, missing),
+    changedPaths: hasChanged ? [json.Path] : [],
+  }
+}
+
+/** Whether one of these files is missing since git has not checked it out. */
+function lacksAny({ notCheckedOut }: TrackedDirectory, names: readonly string[]): boolean {
+  const paths = new Set(notCheckedOut)
+  return names.some((name) => ['', ...parentsOf(name), name].some((path) => paths.has(path)))
+}
+
+const isChange = (name: string, digest: string, sent: string): boolean =>
+  digest !== '' && !isPlaceholder(name) && hasOtherBytes(digest, sent)
