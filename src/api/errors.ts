@@ -1,3 +1,4 @@
+import { STACK_BUSY, STACK_BUSY_STATUS } from '../common/api/deployment.js'
 import { type ErrorKind, isOutOfSpace, redactSecrets, ShoalError, unavailable } from '../common/index.js'
 
 const STATUS: Record<ErrorKind, number> = {
@@ -24,7 +25,7 @@ const isOutOfSequence = (caught: unknown): boolean => caught instanceof ShoalErr
 /** The one place where an error becomes an HTTP status. */
 export function httpStatus(caught: unknown): number {
   if (isOutOfSequence(caught)) return 500
-  if (caught instanceof ShoalError) return STATUS[caught.kind]
+  if (caught instanceof ShoalError) return caught.code === STACK_BUSY ? STACK_BUSY_STATUS : STATUS[caught.kind]
   const status = (caught as { statusCode?: unknown })?.statusCode
   // For dockerd's clients, an unknown media type is like any other bad request.
   if (status === 415) return 400

@@ -79,6 +79,9 @@ export const CHECKOUT = {
   FullyTrackedPaths: 'string[]',
   ChangedPaths: 'string[]',
   CodeNotes: 'map',
+  CommitTime: 'uint64',
+  ComparedCommits: 'string[]',
+  VariableDigests: 'map',
   VolumeLabels: 'map',
   Services: [
     { Name: 'string', Constraints: 'string[]', Mounts: [{ Source: 'string', Target: 'string', Subpath: 'string' }] },
@@ -166,7 +169,8 @@ export function projectRequestFrom(json: Partial<ManifestJson>, checkout: Partia
     shoalFileText: json.ShoalFileText ?? null,
   }
   const given = ProjectManifest.create(fields)
-  const manifest = { ...given, code: given.code.map((code) => ({ ...code, codeDigest: '' })) }
+  const variables = given.variables.map((variable) => ({ ...variable, valueDigest: '' }))
+  const manifest = { ...given, variables, code: given.code.map((code) => ({ ...code, codeDigest: '' })) }
   if (!isObjectText(manifest.settings || '{}'))
     throw invalid('badBody', 'deployment.Manifest.Settings: give a JSON object')
   // The names of the services follow from the stack's in nearly all cases, so a very large project does without them.

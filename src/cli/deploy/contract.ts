@@ -27,6 +27,8 @@ export interface DataFlags extends CopyFlags {
   readonly takeOver?: readonly string[]
   /** Files and paths of the last deploy that this one does without. */
   readonly allowMissing?: readonly string[]
+  /** Whether the checkout may lack a commit that another has deployed. */
+  readonly allowStale?: boolean
   /** Whether removals are accepted without a confirmation. */
   readonly yes?: boolean
   /** Whether to rehearse the deploy. If the flag is absent, the project's setting decides. */

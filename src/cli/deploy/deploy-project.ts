@@ -10,6 +10,7 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { nameList } from '../polling.js'
+import { requireNoRunningJobs, retryWhileBusy } from '../stack/busy-stack.js'
 import type { DeploymentBody } from '../stack/capabilities.js'
 import { checkUnattendedRemovals, confirm, removalLines } from '../stack/confirm.js'
 import {
@@ -22,7 +23,8 @@ import {
   planChanges,
   type StackDeploy,
 } from '../stack/deploy.js'
-import { fetchPlan } from '../stack/deployment.js'
+import { fetchPlan, StackBusy } from '../stack/deployment.js'
+import { type ChangedVariable, changedVariables, variableLines } from '../stack/variable-lines.js'
 import { isInteractive } from '../stdin.js'
 import { requireBackupCoverage } from './backup-coverage.js'
 import { checkoutOf, namesPath } from './checkout.js'
@@ -51,6 +53,14 @@ import { projectRehearses, protectionLabels } from './protection.js'
 import { type RefusedDeploy, reportRefusal } from './refusal-report.js'
 import { renamedProjectWarnings } from './renamed-project.js'
 import { selected } from './selection.js'
+import {
+  confirmMissingCommits,
+  describeHistory,
+  findMissingCommits,
+  type MissingCommit,
+  variableDigests,
+  withSameCommit,
+} from './stale-checkout.js'
 import { withStartFirst } from './start-first.js'
 import { stoppedServicesText } from './stopped-services.js'
 import { buildAndTranslate } from './translate.js'
@@ -82,19 +92,36 @@ interface PreparedDeploy {
   readonly layout: PlanJson
   readonly planned: PlannedStack
   readonly plan: PlanJson
+  readonly missingCommits: readonly MissingCommit[]
 }
 
 /** Deploys a Compose project as a stack. No data is sent and nothing is stopped until all checks have passed. */
 export async function deployProject(context: Context, flags: ProjectDeployFlags, progress: Progress): Promise<void> {
   const output = createOutput(context, flags, progress)
+  const attempt = withSameCommit(
+    () => context.projectFiles().directory,
+    () => planAndDeploy(context, flags, output),
+  )
+  await retryWhileBusy({ context, progress, timeoutSeconds: flags.waitTimeout }, attempt).catch(
+    async (error: unknown) => {
+      if (output.target && error instanceof StackBusy) await reportRefusal(output.target, error)
+      throw error
+    },
+  )
+}
+
+/** @throws StackBusy if the deploy has to wait, and has changed no service */
+async function planAndDeploy(context: Context, flags: ProjectDeployFlags, output: Output): Promise<void> {
   const { print } = output
   const refuse = async (error: unknown): Promise<never> => {
-    if (output.target) await reportRefusal(output.target, error)
+    if (output.target && !(error instanceof StackBusy)) await reportRefusal(output.target, error)
     throw error
   }
   let prepared = await prepare(context, flags, output).catch(refuse)
   printPlan(prepared, output)
-  if (flags.dryRun) return context.cli.out(dryRunOutput(prepared, output))
+  if (flags.dryRun) context.cli.out(dryRunOutput(prepared, output))
+  await confirmCommits(prepared).catch(refuse)
+  if (flags.dryRun) return
   await confirmPlan(prepared).catch(refuse)
 
   if (copiesDataFirst(flags, prepared.layout)) {
@@ -167,12 +194,22 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   let body = { Manifest, Checkout: await checkoutOf(deploy, definition, mounts), Copy }
   const askLeader = async (request: DeploymentBody): Promise<PlanJson> => {
     const plan = (await fetchPlan(run.api, name, { ...request, ...body }, run.warn))!
+    if (!flags.dryRun) requireNoRunningJobs(plan, name, { ...request, ...body })
     checkUnsentFiles(mounts, plan)
     warnings.push(...plan.Warnings.filter(({ Message }) => !warnings.some((known) => known.Message === Message)))
     for (const { Message } of plan.Warnings) run.warn(Message)
     return plan
   }
   const layout = await askLeader({ Services: [] })
+  // These lines come before the leader's refusals, which a stale checkout can explain.
+  const local = { ...Manifest, directory: definition.project.directory }
+  const missingCommits = findMissingCommits(local, layout.DeployedCommits ?? [])
+  for (const { line } of missingCommits)
+    (flags.json || (progress.style === 'quiet' && !flags.dryRun) ? run.warn : print)(line)
+  if (layout.RecordsCheckout) {
+    const VariableDigests = variableDigests(name, definition.manifest.Variables, context.projectFiles().lookup)
+    body = { ...body, Checkout: { ...body.Checkout, ...describeHistory(local, layout), VariableDigests } }
+  }
   if (code && layout.ComparesMigrations) {
     const { Code, CodeNotes } = await code.describe(mounts.classified, definition.record?.Manifest.Code ?? [])
     body = { ...body, Manifest: { ...Manifest, Code }, Checkout: { ...body.Checkout, CodeNotes } }
@@ -189,7 +226,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   const plan = await askLeader(planned.request!)
   // A failed rehearsed deploy restores the data, and that of a copy can be copied again.
   if (!plan.Rehearsal?.RestoresData && !definition.copy) checkMovedTags(run, planned, mounts.sources)
-  return { run, deploy, interrupt, definition, translation, mounts, body, layout, planned, plan }
+  return { run, deploy, interrupt, definition, translation, mounts, body, layout, planned, plan, missingCommits }
 }
 
 function printPlan(prepared: PreparedDeploy, { print, progress }: Output): void {
@@ -205,6 +242,7 @@ function printPlan(prepared: PreparedDeploy, { print, progress }: Output): void 
     ...planLines(plan),
     ...translation.lines,
     ...changedImageLines(planned.plan, run.images.built),
+    ...variableLines(variablesOf(planned, plan)),
   )
   if (progress.style === 'quiet' && !run.flags.dryRun) for (const line of removalLines(plan)) run.warn(line)
   else print(...removalLines(plan))
@@ -214,6 +252,12 @@ function printPlan(prepared: PreparedDeploy, { print, progress }: Output): void 
       `the project no longer has ${orphans.map(({ Spec }) => Spec.Name).join(', ')}: add --prune to remove such services`,
     )
   if (run.flags.dryRun) warnOfStoppedServices(prepared)
+}
+
+/** Returns the variables that the deploy changes. Those of the Compose files do not count if they change nothing. */
+function variablesOf({ plan: { services }, files }: PlannedStack, { ChangedVariables }: PlanJson): ChangedVariable[] {
+  const hasChanges = services.some((step) => step.old && step.do !== 'keep') || files.some(({ isUpdate }) => isUpdate)
+  return changedVariables(services, hasChanges ? ChangedVariables : [])
 }
 
 /** Names the services that stay stopped. It is the last line of a deploy, where a script's log ends. */
@@ -277,6 +321,14 @@ async function planServices(run: StackDeploy, project: Project): Promise<Planned
   )
 }
 
+/** Asks a person before a commit of another checkout is undone. A sealed copy is there to try any commit. @throws Exit */
+async function confirmCommits({ deploy, interrupt, definition, missingCommits }: PreparedDeploy): Promise<void> {
+  const { allowStale, yes, dryRun } = deploy.flags
+  if (allowStale || definition.copy || missingCommits.length === 0) return
+  const ask = async (question: string): Promise<boolean> => dryRun || confirm(deploy, question)
+  await abortOnInterrupt(interrupt, () => confirmMissingCommits(missingCommits, isInteractive() && !yes ? ask : null))
+}
+
 /**
  * Asks a person before a removal, the replacement of a value that `secret update` has set, a rehearsed deploy that could not
  * restore the data, and a large first copy. @throws Exit
@@ -314,6 +366,7 @@ const planJson = (plan: PlanJson, planned: PlannedStack, Warnings: readonly Plan
     ...step,
     Changes: planned.plan.services.find(({ spec }) => spec.Name === step.Name)?.changes ?? [],
   })),
+  ChangedVariables: variablesOf(planned, plan),
   Warnings,
 })
 

@@ -23,6 +23,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
   deployFlags(projectFlags(deploy))
     .argument('[service...]', 'deploy only these services and what they depend on')
     .option('--allow-missing <path>', 'deploy without a file or path that the last deploy had', collect)
+    .option('--allow-stale', 'deploy although this checkout lacks a commit that another has deployed')
     .option('--build', 'build services with a build section even if their image is published')
     .option('--copy-of <stack>', "make the stack a sealed copy, with that stack's present data")
     .option(

@@ -50,7 +50,7 @@ export interface DeployFlags {
   readonly rehearse?: boolean
   /** Whether to deploy by the cutover alone. Only `shoal deploy` has this flag. */
   readonly skipCopy?: boolean
-  /** Whether a cutover stops running jobs instead of waiting for them. Only `shoal deploy` has this flag. */
+  /** Whether to stop running jobs instead of waiting for them. Only `shoal deploy` has this flag. */
   readonly interruptJobs?: boolean
   /** The choice for data on which another release's job has run. Only `shoal deploy` has these flags. */
   readonly keepData?: boolean

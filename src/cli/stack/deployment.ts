@@ -5,6 +5,7 @@ import {
   exceededStackLimit,
   LARGE_ACCEPT_TIMEOUT_MS,
   SINGLE_CALL_LIMITS,
+  STACK_BUSY_STATUS,
 } from '../../common/api/deployment.js'
 import { isUnknownRoute } from '../../common/api/engine-client.js'
 import type { PlanJson } from '../../common/api/project-plan.js'
@@ -21,6 +22,20 @@ import { stackPath } from './history.js'
 /** How long the leader may take for the plan of a project, in ms. Nodes compare their volumes meanwhile. */
 const PLAN_TIMEOUT_MS = 3 * 60_000
 
+const UNCHANGED = 'No service was removed or changed.'
+
+/** The error of a project's deploy or rollback that has to wait, and then to plan again. */
+export class StackBusy extends Exit {
+  constructor(
+    readonly reason: string,
+    readonly stackName: string,
+    /** A dry run of this request tells whether the reason still holds. */
+    readonly request: DeploymentBody,
+  ) {
+    super(1, `${reason}\n${UNCHANGED}`)
+  }
+}
+
 export const isInProgress = ({ State }: DeploymentJson): boolean => State === 'running' || State === 'rolling_back'
 
 /** Returns the deployment's id. With that id the request can be repeated, as after an election. */
@@ -31,7 +46,7 @@ export async function startDeployment(
   warn: (text: string) => void,
 ): Promise<string> {
   const body = { ID: randomUUID(), ...request }
-  await submit((path) => api.post(path, { body }), `${stackPath(stack)}/deployments`, body, warn)
+  await submit((path) => api.post(path, { body }), { stack, route: 'deployments' }, body, warn)
   return body.ID
 }
 
@@ -50,7 +65,7 @@ export async function dryRunDeployment(
       if (isUnknownRoute(e)) return { Warnings: [] }
       throw e
     })
-  return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, body, warn)).Validated ?? false
+  return (await submit(post, { stack, route: 'deployments/dry-run' }, body, warn)).Validated ?? false
 }
 
 /** Returns the leader's plan for a project's stack, and changes nothing. Undefined for any other stack. */
@@ -62,7 +77,7 @@ export async function fetchPlan(
 ): Promise<PlanJson | undefined> {
   const post = (path: string): Promise<Answer> =>
     api.post<Answer>(path, { body }).then((answer) => ({ Warnings: [], Plan: answer.Plan }))
-  return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, body, warn)).Plan
+  return (await submit(post, { stack, route: 'deployments/dry-run' }, body, warn)).Plan
 }
 
 /** The warning of a dry run that the managers have not validated. */
@@ -77,10 +92,11 @@ interface Answer {
 
 async function submit(
   post: (path: string) => Promise<Answer>,
-  path: string,
+  { stack, route }: Record<'stack' | 'route', string>,
   body: DeploymentBody,
   warn: (text: string) => void,
 ): Promise<Answer> {
+  const path = `${stackPath(stack)}/${route}`
   const timeoutMs = exceededStackLimit('', sizeOf(body), SINGLE_CALL_LIMITS)
     ? LARGE_ACCEPT_TIMEOUT_MS
     : body.Checkout && PLAN_TIMEOUT_MS
@@ -89,7 +105,9 @@ async function submit(
     for (const warning of answer.Warnings) warn(warning)
     return answer
   } catch (e) {
-    throw e instanceof ApiError ? new Exit(1, `${e.message}\nNo service was removed or changed.`) : e
+    if (!(e instanceof ApiError)) throw e
+    if (e.status === STACK_BUSY_STATUS) throw new StackBusy(e.message, stack, body)
+    throw new Exit(1, `${e.message}\n${UNCHANGED}`)
   }
 }
 

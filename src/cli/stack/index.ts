@@ -176,6 +176,7 @@ function registerOperations(parent: Command, cli: Cli): void {
     .argument('[revision]')
     .option('--with-data', "also return the volumes to that revision's restore point, which discards later writes")
     .option('--keep-data', 'keep the present data, although a later release has run on it or its undo is blocked')
+    .option('--interrupt-jobs', "stop a project's running jobs instead of waiting for them")
     .option(
       '--max-age <duration>',
       'with --with-data, the oldest restore point to accept, such as 3d (default with --force: the retention)',

@@ -1,6 +1,7 @@
 import { checkStackSize } from '../../common/api/deployment.js'
 import type { PlanJson } from '../../common/api/project-plan.js'
 import { printable } from '../../common/printable.js'
+import type { DataRollbackJson } from '../../common/rules/restore-points.js'
 import {
   isJob,
   planRollback,
@@ -17,10 +18,18 @@ import { Poller } from '../polling.js'
 import { isInteractive } from '../stdin.js'
 import { confirmPointRestore } from '../volume/points.js'
 import { awaitStandby } from '../volume/restore-deployment.js'
+import { busyReason, requireNoRunningJobs, retryWhileBusy, runningJobsText } from './busy-stack.js'
 import { cancelDeployment, endUndoWithoutData } from './cancel.js'
 import { canSubmitDeployment, type DeploymentBody, sizeOf } from './capabilities.js'
 import { checkUnattendedRemovals, confirm, removalLines } from './confirm.js'
-import { dryRunDeployment, fetchPlan, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
+import {
+  dryRunDeployment,
+  fetchPlan,
+  requestedServices,
+  StackBusy,
+  startDeployment,
+  UNVALIDATED_WARNING,
+} from './deployment.js'
 import { rollBackFromClient } from './fallback/deploy.js'
 import { fetchRevisions, type Revision, stackPath } from './history.js'
 import { authHeader } from './images.js'
@@ -29,6 +38,7 @@ import { checkReplacements } from './preflight.js'
 import { stackFilter } from './queries.js'
 import { checkDataFlags, checkPointAge, fetchDataRollback, printDataRollback, undoText } from './rollback-data.js'
 import { imagesOfSpec } from './spec-mounts.js'
+import { changedVariables, variableLines } from './variable-lines.js'
 import { followDeployment } from './wait.js'
 
 /** The networks that every host has. Services refer to them by name. */
@@ -39,6 +49,7 @@ export interface RollbackFlags {
   readonly detach?: boolean
   readonly dryRun?: boolean
   readonly force?: boolean
+  readonly interruptJobs?: boolean
   readonly withData?: boolean
   readonly keepData?: boolean
   readonly maxAge?: string
@@ -46,21 +57,71 @@ export interface RollbackFlags {
   readonly withRegistryAuth?: boolean
 }
 
+/** Where a rollback goes. */
+interface Target {
+  readonly stack: string
+  /** The revision that the command names. */
+  readonly number: string | undefined
+  /** The stack's last revision and the default one, as the command has found them before it had to wait. */
+  first?: { readonly last: Revision; readonly number: number }
+}
+
 /** Returns a stack's services to a revision, by default the last that worked. That makes a new revision. */
 export async function restoreRevision(
   context: Context,
-  { stack, number }: { readonly stack: string; readonly number: string | undefined },
+  { stack, number }: Omit<Target, 'first'>,
   f: RollbackFlags,
   progress: Progress,
 ): Promise<void> {
   checkDataFlags(f)
+  const target: Target = { stack, number }
+  await retryWhileBusy({ context, progress, timeoutSeconds: f.waitTimeout }, () =>
+    rollBack(context, target, f, progress),
+  )
+}
+
+/**
+ * Returns the revision that the command names, or has meant before its wait. The default one would be a step too far if the awaited
+ * deploy has been rolled back. It applies only if that deploy had no revision yet, and has one now.
+ */
+function meantRevision({ stack, number, first }: Target, revisions: readonly Revision[]): Revision | undefined {
+  if (number !== undefined) return chooseRevision(stack, revisions, number)
+  if (!first) return undefined
+  const { Revision: last, Description } = revisions.at(-1)!
+  const isDeployed = first.last.Outcome === 'succeeded' && last > first.last.Revision && Description === 'deploy'
+  return isDeployed ? undefined : chooseRevision(stack, revisions, String(first.number))
+}
+
+/** Asks what a rollback with data would restore. @throws StackBusy instead of a refusal, if the stack is closed */
+async function planData(
+  api: Api,
+  target: Target,
+  revisions: readonly Revision[],
+  named?: Revision,
+): Promise<DataRollbackJson> {
+  const { stack } = target
+  try {
+    return await fetchDataRollback(api, stack, named?.Revision)
+  } catch (error) {
+    const revision = named ?? revisions.find(({ RollbackTarget }) => RollbackTarget)
+    const request = { Services: [], RollbackTo: revision?.Revision, InterruptJobs: true }
+    const reason = revision && (await busyReason(api, stack, request))
+    if (!reason) throw error
+    target.first ??= { last: revisions.at(-1)!, number: revision.Revision }
+    throw new StackBusy(reason, stack, request)
+  }
+}
+
+async function rollBack(context: Context, target: Target, f: RollbackFlags, progress: Progress): Promise<void> {
+  const { stack, number } = target
   const api = await context.api()
   if (f.keepData && number === undefined && (await endUndoWithoutData(context.cli, stack, f))) return
   const revisions = await fetchRevisions(api, stack)
-  const named = number === undefined ? undefined : chooseRevision(stack, revisions, number)
-  const data = f.withData ? await fetchDataRollback(api, stack, named?.Revision) : null
+  const named = meantRevision(target, revisions)
+  const data = f.withData ? await planData(api, target, revisions, named) : null
   const revision = named ?? chooseRevision(stack, revisions, data ? String(data.Revision) : undefined)
-  if (number === undefined && revision !== revisions.at(-2))
+  target.first ??= { last: revisions.at(-1)!, number: revision.Revision }
+  if (!named && revision !== revisions.at(-2))
     context.warn(`returning to revision ${revision.Revision}, the last that worked: see shoal stack history ${stack}`)
   const hasDeployments = await canSubmitDeployment(api, stack)
   const services = await api.get<Service[]>('/services', { filters: stackFilter(stack) })
@@ -93,8 +154,12 @@ export async function restoreRevision(
     throw new Exit(1, '--force needs --with-data: a rollback of the services alone does not ask')
   const hasPlan = isProject && hasDeployments && !isEmpty
   const ofLeader = hasPlan ? await fetchPlan(api, stack, request, context.warn) : undefined
+  if (!f.dryRun) requireNoRunningJobs(ofLeader, stack, request)
+  else if (runningJobsText(ofLeader)) context.warn(runningJobsText(ofLeader))
   const removals = ofLeader ? removalLines(ofLeader) : []
-  context.cli.out(removals.map((line) => `${printable(line)}\n`).join(''))
+  const showsVariables = isProject && (f.dryRun || progress.style !== 'quiet')
+  const variables = showsVariables ? variableLines(changedVariables(plan.services)) : []
+  context.cli.out([...variables, ...removals].map((line) => `${printable(line)}\n`).join(''))
   // The leader repeats them as warnings, for clients that do not read its plan.
   const warn = (text: string): void => (removals.includes(text) ? undefined : context.warn(text))
   if (f.dryRun) {
@@ -170,6 +235,7 @@ function rollbackRequest(
     Retain: revision.Services.map((spec) => spec.Name).filter((name) => !removed.has(name)),
     RollbackTo: revision.Revision,
     ...(f.keepData && { KeepData: true }),
+    ...(f.interruptJobs && { InterruptJobs: true }),
     TimeoutSeconds: f.waitTimeout,
   }
 }

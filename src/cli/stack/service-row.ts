@@ -35,6 +35,7 @@ export class ServiceRow {
     const { stack, isRollback, showsWrites, showsTasks } = this.style
     const { last } = this
     this.last = step
+    if (State === 'pending' && Message) this.#report(printable(Message), nowMs)
     if (last?.State === State && State !== 'applied') return
     if (last?.State !== State) this.#firstMs = this.#shownMs = nowMs
     const report = (text: string): void => this.#report(text, nowMs)

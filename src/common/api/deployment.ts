@@ -33,6 +33,12 @@ export const LARGE_ACCEPT_TIMEOUT_MS = 15 * 60_000
 /** How long a deployment waits for a service that is blocked, in ms. A node may be about to return. */
 export const BLOCKED_TIMEOUT_MS = 30_000
 
+/** How long a deploy or rollback without a timeout waits for running jobs or a closed stack, in ms. */
+export const JOB_WAIT_MS = 10 * 60_000
+/** The code and the HTTP status of the error with which a project's deploy or rollback has to wait, and then to plan again. */
+export const STACK_BUSY = 'stackBusy'
+export const STACK_BUSY_STATUS = 423
+
 /** The last line of the error of a deployment that has failed only because a port is still closed. */
 export const STILL_STARTING = 'nothing is stopped or rolled back, since the task may be in a migration'
 

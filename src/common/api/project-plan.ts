@@ -38,6 +38,12 @@ export interface CheckoutJson {
    * has changed since the last deploy, or why none is recognized. It is sent with `Manifest.Code`.
    */
   readonly CodeNotes?: Readonly<Record<string, string>>
+  /** The committer date of the checkout's commit, in seconds since 1970. This field and the next two need a plan with `RecordsCheckout`. */
+  readonly CommitTime?: number
+  /** The checkout's own commit, and those of `DeployedCommits`. If another one has been deployed since, the deployment gets 423. */
+  readonly ComparedCommits?: readonly string[]
+  /** A digest of the value of each of `Manifest.Variables`, by its name. */
+  readonly VariableDigests?: Readonly<Record<string, string>>
   /** The labels of x-shoal.volume_labels. */
   readonly VolumeLabels: Labels
   readonly Services: readonly CheckoutService[]
@@ -202,6 +208,7 @@ export type WarningCode =
   | 'volume_not_restored'
   | 'clients_may_write'
   | 'one_off_running'
+  | 'job_running'
   | 'failover_disarmed'
 
 export interface PlanWarning {
@@ -226,6 +233,22 @@ export interface Kept {
   readonly Name: string
   /** The text that follows the word "Keep" in the plan. */
   readonly Message: string
+}
+
+/** A commit that another checkout has deployed. */
+export interface DeployedCommit {
+  readonly Commit: string
+  readonly IsDirty: boolean
+  /** Its committer date, in seconds since 1970; 0 if that is not recorded. */
+  readonly CommitTime: number
+  /** The user who has deployed it, or a text such as "an admin on m1". "" if that is not recorded. */
+  readonly User: string
+  readonly IsInProgress: boolean
+}
+
+export interface VariableChange {
+  readonly Name: string
+  readonly Change: 'added' | 'changed' | 'removed'
 }
 
 /** What a deploy does with a local path. */
@@ -349,6 +372,12 @@ export interface PlanJson {
   readonly Method?: { readonly Name: DeployMethod; readonly Cause: string; readonly RollingCause?: string | undefined }
   /** Whether the request should describe the project's own code, in `Manifest.Code`. */
   readonly ComparesMigrations?: boolean
+  /** Whether the request should have `Checkout.CommitTime` and the two fields after it. */
+  readonly RecordsCheckout?: boolean
+  /** The commits of other checkouts that the deploy replaces: the one that runs, and one whose deploy is in progress. */
+  readonly DeployedCommits?: readonly DeployedCommit[]
+  /** The variables of the Compose files whose values differ from those of the last deploy. */
+  readonly ChangedVariables?: readonly VariableChange[]
   /** Why the setting `rehearse` does not apply to this deploy of a new image. It follows the word "since". */
   readonly NotRehearsed?: string
   /** The protection of this update if it is rehearsed, or of later ones if the settings ask for rehearsals. */

@@ -7,6 +7,7 @@ const THIS_RELEASE = '0.9.0'
 
 /** The features of this release. Each has one line, which says what it stands for. A name is never reused. */
 const SINCE_0_9_0 = [
+  'checkout-records', // the date and the user of a project's commit, and the digests of its variables
   'copy-recovery', // the present version of a database, which recovers its files on the copy of a rehearsal
   'migration-digests', // the migrations of a project's own code, which choose the method of a deploy
   'partial-cutover', // the services that keep running in a cutover, and those that start after it

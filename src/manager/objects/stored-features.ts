@@ -22,6 +22,14 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('service').some(({ hasBeenHealthy }) => hasBeenHealthy),
   },
   {
+    feature: 'checkout-records',
+    what: "the dates of projects' commits and the digests of their variables",
+    isInUse: (view) =>
+      view
+        .list('projectRecord')
+        .some(({ manifest }) => manifest?.gitCommitTime || manifest?.variables.some(({ valueDigest }) => valueDigest)),
+  },
+  {
     feature: 'migration-digests',
     what: "the digests of projects' migrations",
     isInUse: (view) => view.list('projectRecord').some(({ manifest }) => manifest?.code.length),

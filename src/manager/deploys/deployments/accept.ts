@@ -56,6 +56,7 @@ import { revisionsOf, specsOf } from '../stacks/revisions.js'
 import { changedOutside, inRecordedOrder } from '../stacks/rollback.js'
 import { nameOf, serviceNamed, servicesOf, stepTo, storeSteps, tracksJobs } from '../stacks/steps.js'
 import { haveSameDefinitions, storedSpec } from '../stacks/stored-spec.js'
+import { requireNoStoppedJobs, requireNotClosed, stoppedJobsText, withJobWarning } from './busy-stack.js'
 import { beginDataRestore } from './data-rollback.js'
 import { requireOpen, supersedeCurrent } from './end.js'
 import { withUpdateSafety } from './pending-safety.js'
@@ -90,6 +91,7 @@ export async function acceptDeployment(
   if (known?.stack === stack) return { warnings: [], plan: null }
   if (known) throw conflict('exists', `another stack has a deployment ${id}: choose another ID`)
   const { warnings, plan } = await validateDeployment(modules, request, planner)
+  requireNoStoppedJobs(plan?.json.Warnings.find(({ Code }) => Code === 'job_running')?.Message ?? '')
 
   const author = caller?.user ?? ''
   const isCancelled = (view: ReadView): boolean => view.get('deployment', id)?.stack === stack
@@ -123,7 +125,9 @@ export async function acceptDeployment(
     if (!haveSameDefinitions(specsOf(view, stack), specsOf(tx, stack)))
       throw unavailable('stackChanged', `stack ${stack} has changed during the request: try again`)
     requireNoTakeover(tx, stack)
+    requireNotClosed(tx, request)
     requireOpen(tx, stack)
+    requireNoStoppedJobs(stoppedJobsText(tx, { request, steps, plan }))
     if (plan?.takeover) updateRecord(tx, stack, { takeover: plan.takeover })
     if (phaseNamed(deployment, 'standby')) updateRecord(tx, stack, { hasBarriers: true })
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
@@ -210,6 +214,7 @@ export async function validateDeployment(
   checkRequest(request)
   const tx = store.dryRun()
   requireFeatures(tx, writer, request)
+  requireNotClosed(tx, request)
   requireOpen(tx, stack)
   requireNoTakeover(tx, stack)
   checkCopy(tx, request)
@@ -228,6 +233,7 @@ export async function validateDeployment(
   const steps = stepsFor(tx, request)
   warnings.push(...checkData(tx, request, steps))
   const plan = copyPlan ?? planner(tx, steps)
+  const stoppedJobs = stoppedJobsText(tx, { request, steps, plan })
   recordCopy(tx, request, { isDryRun: true })
   const conversions = plan?.deployment?.conversions ?? []
   // The checks of the services must not ask for what the deployment does itself.
@@ -255,7 +261,7 @@ export async function validateDeployment(
     )
   return {
     warnings: [...warnings, ...historyWarnings(stack, specsOf(tx, stack))],
-    plan: withUpdateSafety(tx, request, plan),
+    plan: withJobWarning(withUpdateSafety(tx, request, plan), stoppedJobs),
   }
 }
 

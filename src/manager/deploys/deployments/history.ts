@@ -42,6 +42,7 @@ import { deployStepsOf, runningDeployment } from '../stacks/steps.js'
 import { haveSameDefinitions } from '../stacks/stored-spec.js'
 import { ImageUpdater } from '../updates/updater.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
+import { requireNotClosed } from './busy-stack.js'
 import { describeDataRollback } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
 import { PathReconciler } from './path-reconciler.js'
@@ -183,6 +184,8 @@ export class StackHistory {
     // A dry run needs the loops too: only then has this manager applied all earlier commits.
     const { runner } = this.#leader()
     requireStack(request.caller, request.stack)
+    // A command that waits repeats its dry run, which then need not ask the nodes.
+    if (isDryRun) requireNotClosed(this.modules.store.view(), request)
     const planner = await preparePlan(this.modules, request, isDryRun)
     const { warnings, plan } = await (isDryRun
       ? validateDeployment(this.modules, request, planner)

@@ -10,6 +10,7 @@ import { type MeasuredMemory, readMeasuredMemory } from '../../usage/index.js'
 import { checkCopyTarget, withCopy } from '../copies/plan.js'
 import { refusal } from '../projects/contract.js'
 import { copiesData } from '../projects/copy-record.js'
+import { requireComparedCommits, withCheckoutChanges } from '../projects/deployed-checkouts.js'
 import { checkRollbackMounts, gatherCopyFacts, gatherFacts } from '../projects/facts.js'
 import type { NodeModules } from '../projects/nodes.js'
 import { type ProjectPlan, planProject, planWithoutCheckout } from '../projects/plan.js'
@@ -70,7 +71,9 @@ async function prepareSteps(modules: PlannerModules, request: DeployRequest, isD
   const facts = await gatherFacts(modules, { view: modules.store.view(), request, checkout, isDryRun })
   return (view, steps) => {
     const input = { view, request, manifest: project.manifest!, checkout, record: projectRecord(view, stack), facts }
-    const plan = planProject(input, steps, () => randomBytes(8).toString('hex'))
+    const planned = planProject(input, steps, () => randomBytes(8).toString('hex'))
+    const plan = withCheckoutChanges(input, planned)
+    if (!isDryRun) requireComparedCommits(plan, checkout)
     return isDryRun ? plan : withAcceptedRemovals(plan, checkout)
   }
 }
@@ -87,7 +90,7 @@ async function prepareCopyPlan(modules: PlannerModules, request: DeployRequest, 
     const input = { view, request, record: null }
     if (!checkout || !facts) return withCopy(view, request, planWithoutCheckout(input, steps), memory)
     const first = planProject({ ...input, manifest: manifest!, checkout, facts }, steps, () => '')
-    const plan = withCopy(view, request, first, memory)
+    const plan = withCheckoutChanges({ view, request, checkout }, withCopy(view, request, first, memory))
     return isDryRun ? plan : withAcceptedRemovals(plan, checkout)
   }
 }

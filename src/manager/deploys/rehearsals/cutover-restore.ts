@@ -44,15 +44,14 @@ export function isUndoBlocked(view: ReadView, deployment: Deployment): boolean {
   return cutover.restoreError !== '' || unrestoredVolumes(view, deployment).some((volume) => isUnknown(index, volume))
 }
 
+export const blockedUndoText = (stack: string): string =>
+  `stack ${stack} is closed until the data of a failed deploy is restored: see \`shoal status\`, or start the earlier revision on what that deploy has left with \`shoal stack rollback --keep-data ${stack}\``
+
 /** @throws conflict `cutoverInProgress` if the stack has a deployment that must not be superseded */
 export function requireNoCutover(view: ReadView, stack: string): void {
   const closing = closingDeployment(view, stack)
   if (!closing || !needsCompletion(closing)) return
-  if (isUndoBlocked(view, closing))
-    throw conflict(
-      'cutoverInProgress',
-      `stack ${stack} is closed until the data of a failed deploy is restored: see \`shoal status\`, or start the earlier revision on what that deploy has left with \`shoal stack rollback --keep-data ${stack}\``,
-    )
+  if (isUndoBlocked(view, closing)) throw conflict('cutoverInProgress', blockedUndoText(stack))
   const cancel =
     isRestorable(closing) && !activeCutover(closing)!.isRepeated
       ? `undo it with \`shoal stack cancel ${stack}\``

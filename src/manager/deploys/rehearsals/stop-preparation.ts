@@ -2,7 +2,8 @@
 //
 //   waiting <─> finishing jobs ─> stopping workers ─> the cutover begins
 
-import { type Deployment, type DeployRequest, PreparationState, StepAction, type Task } from '#proto'
+import { type Deployment, type DeployRequest, PreparationState, type Task } from '#proto'
+import { JOB_WAIT_MS } from '../../../common/api/deployment.js'
 import type { PlanWarning } from '../../../common/api/project-plan.js'
 import { secondsText } from '../../../common/index.js'
 import { listOf } from '../../../common/list-of.js'
@@ -22,13 +23,12 @@ import {
 import type { ReadView, Transaction } from '../../store/index.js'
 import { withPhase } from '../projects/phases.js'
 import { UPDATE_WAIT_MS, updateBlocker } from '../projects/update-waits.js'
-import { nameOf, servicesOf, stepsOf } from '../stacks/steps.js'
+import { workingTasks } from '../stacks/running-jobs.js'
+import { servicesOf } from '../stacks/steps.js'
 import { failedToStop, stopForCutover } from './cutover.js'
 import { withRehearsal } from './rehearsal-result.js'
 
 const { PREPARATION_WAITING, PREPARATION_FINISHING_JOBS, PREPARATION_STOPPING_WORKERS } = PreparationState
-/** How long a command without a timeout waits for jobs, in ms. */
-const JOB_WAIT_MS = 10 * 60_000
 /** A run that is this old no longer keeps other runs and backups from beginning, in ms. It may take hours. */
 const LONG_RUN_MS = 5 * 60_000
 
@@ -76,13 +76,11 @@ function awaitJobs(tx: Transaction, deployment: Deployment): Deployment {
   return withPhase(enter(isLong ? PREPARATION_WAITING : PREPARATION_FINISHING_JOBS), 'stop', { message })
 }
 
-/** Returns the stack's one-off tasks and runs of jobs. A job that the deployment runs again may be what it has to repair. */
-function awaitedRuns(view: ReadView, deployment: Deployment): Task[] {
-  const { stack } = deployment
-  const changed = stepsOf(view, deployment).flatMap(({ action, name }) => (action === StepAction.STEP_KEEP ? [] : name))
-  const jobs = servicesOf(view, stack).filter(
-    (service) => isScheduledProjectJob(service) || (runsOnce(service.spec!) && !changed.includes(nameOf(service.spec))),
-  )
-  const runs = jobs.flatMap(({ id }) => view.tasksOfService(id)).filter((task) => isRunInProgress(view, task))
+/** Returns the stack's one-off tasks and runs of jobs. A job that runs once and waits for its restart may be what the deployment has to repair. */
+function awaitedRuns(view: ReadView, { stack }: Deployment): Task[] {
+  const runs = servicesOf(view, stack).flatMap((service) => {
+    if (isScheduledProjectJob(service)) return view.tasksOfService(service.id).filter((t) => isRunInProgress(view, t))
+    return runsOnce(service.spec!) ? workingTasks(view, service) : []
+  })
   return [...runs, ...runningOneOffTasks(view, stack)]
 }

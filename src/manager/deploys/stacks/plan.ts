@@ -12,7 +12,7 @@ import {
   StepState,
   TaskState,
 } from '#proto'
-import { BLOCKED_TIMEOUT_MS, notAwaitedText } from '../../../common/api/deployment.js'
+import { BLOCKED_TIMEOUT_MS, JOB_WAIT_MS, notAwaitedText } from '../../../common/api/deployment.js'
 import { someOf } from '../../../common/list-of.js'
 import { isOfProject } from '../../../common/rules/listening.js'
 import type { ServiceCondition } from '../../../common/rules/service-condition.js'
@@ -40,8 +40,9 @@ import type { ReadView } from '../../store/index.js'
 import { type Conditions, judged } from './convergence.js'
 import { awaitedCheckText, dependencyHealth, excusedDependency, withUnverifiedWarning } from './health-checks.js'
 import { withRequestWarnings } from './request-notes.js'
+import { jobsText, runningJobs, stopsJob } from './running-jobs.js'
 import { checkPages, hasStartedOnCopy, lateStartError, startingTasks, withStartupWarning } from './starting-tasks.js'
-import { hasFailed, isApplied, isWaiting, serviceNamed } from './steps.js'
+import { deployStepsOf, hasFailed, isApplied, isWaiting, nameOf, serviceNamed } from './steps.js'
 import { unattendedLimitMs } from './time-limit.js'
 import { EndpointClaims } from './transfers.js'
 
@@ -153,6 +154,32 @@ export function planDeployment(input: PlanInput): Plan {
     const spec = hasMounts(step.previousSpec) ? null : (serviceNamed(view, deployment.stack, step.name)?.spec ?? null)
     if (never.takenFrom(spec, step).length > 0) skip(step)
     else if (later.takenFrom(spec, step).length === 0) ready.unshift(step)
+  }
+  return withoutStoppedJobs(input, { ended, ready })
+}
+
+/**
+ * Keeps the steps of a project's deploy or rollback waiting that would stop a job which they have not started. It has begun to run
+ * since the deployment was accepted.
+ */
+function withoutStoppedJobs({ view, deployment, steps, elapsedMs }: PlanInput, plan: Plan): Plan {
+  const { stack, project, options, dataRestore } = deployment
+  const waits = (project || options?.rollbackTo) && !options?.interruptsJobs
+  if (!waits || plan.ready.length === 0 || dataRestore || activeCutover(deployment)) return plan
+  const isChange = (step: DeploymentStep): boolean => step.action !== StepAction.STEP_KEEP && isApplied(step)
+  const own = new Set([...deployStepsOf(view, deployment), ...steps].filter(isChange).map(({ name }) => name))
+  const limitMs = (isDeploy(deployment) ? options?.timeoutMs : null) ?? JOB_WAIT_MS
+  const others = runningJobs(view, stack).filter(({ spec }) => !own.has(nameOf(spec)))
+  const [ended, ready] = [[...plan.ended], [] as DeploymentStep[]]
+  for (const step of plan.ready) {
+    const jobs = others.filter((job) => stopsJob(view, stack, step, job))
+    const text = jobsText(view, stack, jobs)
+    const stored = view.get('deploymentStep', step.id)
+    if (jobs.length === 0) ready.push(step.action === StepAction.STEP_REMOVE ? { ...step, message: '' } : step)
+    else if (elapsedMs > limitMs) {
+      const message = `timeout: it would stop ${text}: deploy again later, or add --interrupt-jobs`
+      ended.push({ ...step, state: StepState.STEP_SKIPPED, message })
+    } else if (stored?.message !== `Waiting for ${text}`) ended.push({ ...step, message: `Waiting for ${text}` })
   }
   return { ended, ready }
 }

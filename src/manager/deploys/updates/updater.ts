@@ -1,5 +1,6 @@
 // The leader's loop that checks the tags of projects, and starts their scheduled updates (docs/internals/updates.md).
 import { type ImageUpdates, type ProjectRecord, type ServiceSpec, TrackedTag } from '#proto'
+import { STACK_BUSY } from '../../../common/api/deployment.js'
 import { parseCron } from '../../../common/cron.js'
 import { isKind, newObjectId, ShoalError, type Timer } from '../../../common/index.js'
 import type { UpdateSettings } from '../../../common/rules/image-updates.js'
@@ -190,7 +191,7 @@ export class ImageUpdater {
       )
     } catch (caught) {
       const { code, message } = ShoalError.from(caught)
-      if (code === 'stackChanged') return
+      if (code === 'stackChanged' || code === STACK_BUSY) return
       if (isKind(caught, 'unavailable') || code === 'outOfSequence') throw caught
       if (code === 'notRehearsed' && runningUpdates(store.view()).length > 0) this.#refused.add(stack)
       else await skip(message)

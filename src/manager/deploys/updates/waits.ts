@@ -1,10 +1,11 @@
 // Decides whether a scheduled update that is due has to wait (docs/internals/updates.md, "A turn"). Pure.
 import type { Deployment, Timestamp } from '#proto'
 import { problemText } from '../../../common/rules/incidents.js'
-import { clusterMs, isDeploying, isScheduledUpdate } from '../../objects/index.js'
+import { clusterMs, isDeploying, isScheduledUpdate, runsOnce } from '../../objects/index.js'
 import type { ActiveProblem } from '../../problems/contract.js'
 import type { ReadView } from '../../store/index.js'
 import { updateBlocker } from '../projects/update-waits.js'
+import { jobsText, runningJobs } from '../stacks/running-jobs.js'
 
 /** The updates of different stacks begin at least this far apart while they overlap, in ms. */
 const START_INTERVAL_MS = 60_000
@@ -32,6 +33,8 @@ export function criticalObstacle(problems: readonly ActiveProblem[]): string {
 export function waitReason({ view, now, stack, problems, wasRefused }: WaitInput): string {
   const deployments = view.list('deployment').filter(isDeploying)
   if (deployments.some((deployment) => deployment.stack === stack)) return 'the stack is being deployed'
+  const jobs = runningJobs(view, stack).filter(({ spec }) => runsOnce(spec!))
+  if (jobs.length > 0) return `it would stop ${jobsText(view, stack, jobs)}`
   const mismatch = problems.find(({ kind, subject }) => kind === 'data_release_mismatch' && subject.name === stack)
   if (mismatch) return problemText(mismatch)
   const blocker = updateBlocker(view, stack, now)

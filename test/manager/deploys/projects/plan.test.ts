@@ -181,8 +181,8 @@ test('services do not change while a file that defined them is missing', (t) => 
     otherFiles: ['db.env'],
     origins: ['laptop'],
     variables: [
-      { name: 'PASSWORD', isFromFile: true },
-      { name: 'TAG', isFromFile: false },
+      { name: 'PASSWORD', isFromFile: true, valueDigest: '' },
+      { name: 'TAG', isFromFile: false, valueDigest: '' },
     ],
   })
   const deploy = (

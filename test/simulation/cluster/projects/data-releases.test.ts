@@ -244,13 +244,13 @@ testShop('a backup that lacks a job is restored only with a choice', async (t, s
   t.deepEqual(sim.view().get('projectRecord', 'shop')!.data!.restores, [])
 })
 
-testShop("a deploy is refused while a restore's job runs, so no server starts before its end", async (t, shop, sim) => {
+testShop("a deploy waits while a restore's job runs, so no server starts before its end", async (t, shop, sim) => {
   await backUpAndMigrate(shop)
   shop.jobMs = 10_000
   const restore = shop.start(`volume restore --force --run-jobs ${GROUP}`)
   await sim.until('the job runs', () => sim.containers('shop_migrate').length > 0, 60_000)
-  const { status, stderr } = await shop.at('3').run('deploy')
-  t.regex(stderr, /a restore is still updating stack shop.*shoal stack wait shop/)
+  const { status, stderr } = await shop.at('3').run('deploy --wait-timeout 2')
+  t.regex(stderr, /timeout after 2s: stack shop is closed while a restore.*shoal stack wait shop/)
   t.regex((await shop.run('service update --detach --env-add A=1 shop_migrate')).stderr, /a restore is still updating/)
   t.deepEqual([status, shop.starts], [1, []])
   t.is((await restore.ended).status, 0)

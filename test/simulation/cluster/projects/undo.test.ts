@@ -120,7 +120,10 @@ test.serial('an undo that cannot restore leaves the stack closed, until a rollba
     await points.remove(DATA, [sim.view().byName('volume', DATA)!.cutover!.id])
     t.regex((await command.ended).stderr, /Stack shop stays closed, since volume \S+ has lost its restore point/)
     t.regex(await shop.succeed('stack cancel --force shop'), /stays closed/)
-    t.regex((await shop.run('deploy')).stderr, /stack shop is closed until .*rollback --keep-data shop/)
+    t.regex(
+      (await shop.run('deploy --wait-timeout 5')).stderr,
+      /stack shop is closed until .*rollback --keep-data shop/,
+    )
     await sim.clock.sleep(MINUTE_MS)
     t.is(shop.state(), 'stopped')
     t.like(

@@ -18,6 +18,7 @@ import { Client } from './client.js'
 import { dataVolume, variableOf } from './database.js'
 import { DeploymentChecks, enumText, operationOf } from './deployment-checks.js'
 import { type CheckName, Findings } from './findings.js'
+import { checkJobStop } from './job-checks.js'
 import { Program } from './programs.js'
 import { domainOf, imageOf, type Project, RELEASE_FILE, type Release, type ReleaseContents } from './project.js'
 import { RowChecks } from './row-checks.js'
@@ -161,6 +162,7 @@ export class Application {
     if (kind === 'deployment' && object.stack === name && action !== 'remove') this.#onDeployment(object, old ?? null)
     if (kind === 'volume' && old && object.id === dataVolume(this.sim, name)?.id) this.#onVolume(object, old)
     if (kind === 'task' && old && object.serviceAnnotations?.name === `${name}_web`) this.#checkHeldStop(object, old)
+    if (kind === 'task' && old) checkJobStop(this, object, old)
     if (kind !== 'service' || stackOf(object.spec) !== name) return
     if (action === 'update' && equal([object.spec, object.halt], [old?.spec, old?.halt])) return
     this.deployments.onServiceChange()

@@ -6,7 +6,7 @@ export const KNOWN_FAULTS_FILE = 'test/simulation/cluster/projects/generated/kno
 
 /** The checks of docs/internals/project-simulation.md, "Checks". */
 export type CheckName =
-  'rows' | 'schema' | 'writers' | 'isolation' | 'undo' | 'status' | 'outcome' | 'liveness' | 'twin' | 'holds'
+  'rows' | 'schema' | 'writers' | 'isolation' | 'undo' | 'status' | 'outcome' | 'liveness' | 'twin' | 'holds' | 'jobs'
 
 export interface Finding {
   readonly check: CheckName

@@ -29,8 +29,9 @@ export class Operator {
   constructor(
     readonly app: Application,
     public protection: Protection,
+    laptop = 'ann',
   ) {
-    this.#checkout = new Checkout(app.sim, app.project.name)
+    this.#checkout = new Checkout(app.sim, app.project.name, {}, app.sim.laptop(laptop))
     this.save()
   }
 

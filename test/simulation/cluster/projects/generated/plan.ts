@@ -2,6 +2,7 @@
 import { intBetween, type Rng, seededRng } from '../../../../../src/common/index.js'
 import { pick } from '../../../../integration/operations/generator.js'
 import { ACTIONS, type ActionName } from './actions.js'
+import { COLLEAGUE_COMMANDS, OVERLAP_EVENTS, type Overlap } from './colleague.js'
 import { CUTOVER_STATES, type Fault } from './faults.js'
 import { GOOD_RELEASE, type Project, type Protection, type ReleaseContents } from './project.js'
 
@@ -9,6 +10,8 @@ export interface Step {
   readonly action: ActionName
   readonly release: ReleaseContents
   readonly fault?: Fault | undefined
+  /** What a second client does meanwhile. */
+  readonly overlap?: Overlap | undefined
   /** If set, the next step begins this long after this one has begun, in ms. Otherwise it waits for all operations. */
   readonly nextAfterMs?: number | undefined
 }
@@ -79,6 +82,7 @@ export function drawPlan(seed: number): Plan {
   // Further generators keep these draws from changing the others.
   const extras = seededRng(seed ^ 0xca11)
   const code = seededRng(seed ^ 0xc0e0)
+  const team = seededRng(seed ^ 0x7ea3)
   const project = {
     ...drawProject(rng),
     fetchesOrders: chance(extras, 0.7),
@@ -101,10 +105,13 @@ export function drawPlan(seed: number): Plan {
     const release = failsLate ? { ...drawn, defect: 'worker exits' as const } : drawn
     const hasCutover = action === 'release' && protection.rehearsal !== 'none'
     const fault = chance(rng, rates.fault) ? drawFault(rng, protection, hasCutover ? release : null) : undefined
+    const mayOverlap = action === 'release' && project.migration === 'job' && protection.rehearsal !== 'schedule'
+    const overlap = mayOverlap && chance(team, 0.3) ? drawOverlap(team) : undefined
     return {
       action,
-      release,
+      release: overlap ? { ...release, migrationMs: 20_000 } : release,
       fault,
+      overlap,
       nextAfterMs: chance(rng, rates.overlap) ? intBetween(rng, 3000, 40_000) : undefined,
     }
   })
@@ -148,6 +155,13 @@ function drawRelease(rng: Rng): ReleaseContents {
     : pick(rng, ['migration fails', 'migration fails', 'server exits', 'server answers 500'] as const)
   return { defect, isOnlyInProduction: chance(rng, 0.75), migrationMs: pick(rng, [2000, 2000, 20_000]) }
 }
+
+const drawOverlap = (rng: Rng): Overlap => ({
+  command: chance(rng, 0.4) ? 'deploy' : pick(rng, COLLEAGUE_COMMANDS),
+  isSimultaneous: chance(rng, 0.25),
+  event: pick(rng, OVERLAP_EVENTS),
+  interruptsJobs: chance(rng, 0.15),
+})
 
 /** `release` is that of an action with a cutover. Most of its faults are in a state that this release reaches. */
 function drawFault(rng: Rng, protection: Protection, release: ReleaseContents | null): Fault {

@@ -45,6 +45,12 @@ export const PROJECT_PLANTS: Readonly<Record<string, CodeChange>> = {
     file: 'manager/volumes/promote-standby.js',
     replace: ['Math.ceil(maxLossMs)', 'Math.ceil(BUG ? maxLossMs / 10 : maxLossMs)'],
   },
+  stoppedJob: {
+    bug: "a deploy does not wait for another's job",
+    check: 'jobs',
+    file: 'manager/deploys/stacks/running-jobs.js',
+    replace: ['!task.oneOff &&', '!BUG && $&'],
+  },
   repeatedJob: {
     bug: 'a rollback runs the job of the earlier release',
     check: 'schema',

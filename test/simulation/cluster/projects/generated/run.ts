@@ -8,6 +8,7 @@ import { networks } from '../../workloads/networks.js'
 import { tasks } from '../../workloads/tasks.js'
 import { ACTIONS, type Action } from './actions.js'
 import { Application } from './application.js'
+import { runColleague } from './colleague.js'
 import { liveFile } from './database.js'
 import { placeFault } from './faults.js'
 import { Findings, type KnownFault } from './findings.js'
@@ -122,12 +123,13 @@ export async function runSteps(operator: Operator, steps: readonly Step[]): Prom
   return (await Promise.all(results)).at(-1) ?? true
 }
 
-async function runStep(operator: Operator, { action, release, fault }: Step): Promise<boolean> {
+async function runStep(operator: Operator, { action, release, fault, overlap }: Step): Promise<boolean> {
   const { sim } = operator.app
   sim.next('action')
   sim.log(`action: ${action}`)
   const stopWaiting = fault && placeFault(operator, fault)
-  const hasSucceeded = await (ACTIONS[action] as Action).run(operator, release)
+  const running = (ACTIONS[action] as Action).run(operator, release)
+  const [hasSucceeded] = await Promise.all([running, overlap && runColleague(operator, overlap, running)])
   stopWaiting?.()
   if (hasSucceeded) sim.state(Findings).reached.add(`action: ${action}`)
   return hasSucceeded

@@ -1,5 +1,6 @@
 // Runs seeds, and adds up their results.
 import { ACTIONS } from './actions.js'
+import { COLLEAGUE_COMMANDS, OVERLAP_EVENTS } from './colleague.js'
 import { CUTOVER_STATES } from './faults.js'
 import { DATA_TWINS, drawPlan, isTwinSeed } from './plan.js'
 import { type Result, type RunOptions, runPlan } from './run.js'
@@ -9,6 +10,8 @@ import { runTwins } from './twin.js'
 export const REQUIRED_STATES: readonly string[] = [
   ...Object.keys(ACTIONS).map((name) => `action: ${name}`),
   ...CUTOVER_STATES.map((state) => `power failure in state ${state}`),
+  ...COLLEAGUE_COMMANDS.map((command) => `colleague: ${command}`),
+  ...OVERLAP_EVENTS.map((event) => `overlap: ${event}`),
   ...['daemon crash', 'partition', 'cancel', 'SIGINT', 'SIGKILL'],
   ...['rehearsal: passed', 'rehearsal: failed', 'rehearsal: undone with data'],
   ...['deploy: succeeded', 'deploy: rolled back', 'rollback: succeeded', 'data rollback: succeeded'],
