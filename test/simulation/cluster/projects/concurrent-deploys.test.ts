@@ -1,6 +1,7 @@
 // Two clients deploy one project: what the second one waits for, and the variables that a plan names.
 import test, { type ExecutionContext } from 'ava'
 import { runningDeployment } from '../../../../src/manager/deploys/stacks/steps.js'
+import { waitReason } from '../../../../src/manager/deploys/updates/waits.js'
 import { closingDeployment } from '../../../../src/manager/objects/index.js'
 import { Checkout } from '../operator/checkout.js'
 import type { CommandOptions, CommandResult, RunningCommand } from '../operator/contract.js'
@@ -85,6 +86,7 @@ function testTeam(title: string, script: Script, { services = MIGRATED as object
       const team = new Team(sim)
       team.services = services
       const ann = team.checkout('ann')
+      await ann.succeed('access enable --ssh-only')
       for (const user of ['ann', 'bob']) await ann.succeed(`user create ${user} --role admin`)
       ann.write({ 'compose.yaml': JSON.stringify({ name: 'shop', services, volumes: { db: {} } }) })
       await ann.succeed('protect --size 256M --no-rehearse')
@@ -165,10 +167,20 @@ testTeam('deploys that start at about the same moment stop no job', async (t, te
   t.notRegex(team.runs.join(), /stopped/)
 })
 
+testTeam('a scheduled update waits for the job of a cancelled deploy', async (t, team, sim) => {
+  await team.beginMigration('2slow')
+  await outputOf(team.run('stack cancel shop'))
+  const reason = (): string =>
+    waitReason({ view: sim.view(), now: sim.leaderStore().now(), stack: 'shop', problems: [], wasRefused: false })
+  t.is(reason(), 'it would stop job shop_migrate of a deploy by ann')
+  await sim.clock.sleep(2 * MINUTE_MS)
+  t.notRegex(reason(), /would stop/)
+})
+
 const DB = { image: IMAGE, restart: 'always', volumes: ['db:/db'] }
-const withDatabase = (setting: string, db: object = {}): object => ({
-  db: { ...DB, environment: { SETTING: setting }, ...db },
-  migrate: { ...MIGRATED.migrate, volumes: [], depends_on: ['db'] },
+const withDatabase = (setting: string): object => ({
+  db: { ...DB, environment: { SETTING: setting }, healthcheck: { test: ['CMD', 'check'], start_period: '2m' } },
+  migrate: { ...MIGRATED.migrate, volumes: [], depends_on: { db: { condition: 'service_healthy' } } },
   web: { ...MIGRATED.web, volumes: [] },
 })
 
@@ -181,8 +193,8 @@ testTeam(
     await sim.until('the job runs again', () => team.runs.length === 3, MINUTE_MS)
     t.regex(await outputOf(team.deploy('bob', '2slow')), /would stop job shop_migrate\. To stop it/)
 
-    // The job's step waits for the database, which stops slowly.
-    sim.programs.unshift(({ service }) => (service === 'shop_db' ? { startMs: 20_000 } : undefined))
+    // The job's step waits for the database, which starts slowly.
+    sim.programs.unshift(({ service }) => (service === 'shop_db' ? { startMs: 20_000, hasHealthCheck: true } : undefined))
     team.services = withDatabase('c')
     const deploy = team.deploy('bob', '3')
     await sim.until('the deploy has begun', () => Boolean(runningDeployment(sim.view(), 'shop')), MINUTE_MS)
