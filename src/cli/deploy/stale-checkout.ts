@@ -60,7 +60,7 @@ export async function confirmMissingCommits(
   if (ask || !later) return
   throw new Exit(
     1,
-    `${later.line.replace(/^C/, 'c')}. This checkout's commit is older, so the deploy would undo it: pull that commit, or add --allow-stale`,
+    `this checkout is older than commit ${later.commit}, which another has deployed: pull that commit, or add --allow-stale to undo it`,
   )
 }
 

@@ -106,7 +106,8 @@ async function submit(
     return answer
   } catch (e) {
     if (!(e instanceof ApiError)) throw e
-    if (e.status === STACK_BUSY_STATUS) throw new StackBusy(e.message, stack, body)
+    if (e.status === STACK_BUSY_STATUS)
+      throw new StackBusy(e.message.replace(/^Error response from daemon: /, ''), stack, body)
     throw new Exit(1, `${e.message}\n${UNCHANGED}`)
   }
 }

@@ -123,7 +123,7 @@ test('a checkout that has not pulled is refused with the commit, its user and th
   const commit = team.commit('ann', 5)
   team.deploy('ann')
   t.deepEqual(await team.outcome('bob'), [missing(commit), 'asks', 'refuses'])
-  await t.throwsAsync(team.plan('bob').confirm(), { message: new RegExp(`${commit}: deployed by ann.*--allow-stale$`) })
+  await t.throwsAsync(team.plan('bob').confirm(), { message: new RegExp(`older than commit ${commit}.*--allow-stale`) })
   await t.notThrowsAsync(team.plan('bob').confirm(async () => true))
   team.git('bob', 'fetch')
   t.deepEqual(await team.outcome('bob'), [missing(commit), 'asks', 'refuses'])

@@ -252,6 +252,7 @@ testTeam('a rollback waits only for a job that it would stop', async (t, team) =
   t.deepEqual([team.runs.slice(2), team.release], [['+3hangs', '3hangs stopped'], '1'])
 
   await team.beginMigration('4slow')
+  await team.sim.clock.sleep(1000)
   t.notRegex(await outputOf(team.run('stack rollback --keep-data shop')), /Waiting for up to/)
   t.deepEqual(team.runs.slice(4), ['+4slow'])
 })
