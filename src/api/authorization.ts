@@ -98,6 +98,7 @@ const responsePayload = (authzRequest: AuthzRequest, reply: FastifyReply, payloa
 /** What is sent to and from these paths contains passwords or keys. */
 const isLogin = (request: FastifyRequest): boolean =>
   request.url.startsWith('/auth') ||
+  request.routeOptions.url === '/shoal/stacks/:name/env' ||
   (request.method === 'POST' && /^\/shoal\/backups\/(targets|rebuild)$/.test(request.routeOptions.url ?? ''))
 
 /**

@@ -56,6 +56,7 @@ import { registerPackages } from './routes/packages.js'
 import { registerPlugins } from './routes/plugins.js'
 import { registerProjectFiles } from './routes/project-files.js'
 import { registerQuotas } from './routes/quotas.js'
+import { registerStackEnv } from './routes/stack-env.js'
 import { registerRaftStatus } from './routes/raft-status.js'
 import { registerRebalance } from './routes/rebalance.js'
 import { registerRegistries } from './routes/registries.js'
@@ -271,6 +272,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStacks(app, modules)
   registerStackPolicy(app, modules)
   registerQuotas(app, modules)
+  registerStackEnv(app, modules)
   registerServiceForward(app, modules)
   registerContainerSave(app, modules)
   registerDomainCheck(app, modules)

@@ -91,6 +91,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
     text: 'Manage domains and their certificates',
     load: async () => (await import('./domain/index.js')).registerDomain,
   },
+  env: { text: "Manage a project's variables", load: async () => (await import('./env/index.js')).registerEnv },
   gateway: { text: 'Manage the HTTPS gateway', load: async () => (await import('./gateway/index.js')).registerGateway },
   image: { text: 'Manage images', load: async () => (await import('./image/index.js')).registerImage },
   lab: {

@@ -10,7 +10,7 @@ const registryName = (server: string | undefined): string =>
     : server.replace(/^https?:\/\//, '').replace(/\/$/, '')
 
 /** Reads a line from the terminal without showing it. */
-async function readHidden(cli: Cli, prompt: string): Promise<string> {
+export async function readHidden(cli: Cli, prompt: string): Promise<string> {
   cli.err(prompt)
   process.stdin.setRawMode(true)
   let text = ''

@@ -23,6 +23,12 @@ export interface ProjectRequest {
 export interface FoundProject extends Omit<ProjectOptions, 'warn'> {
   /** The files of variables that were read, such as .env. */
   readonly envFiles: readonly string[]
+  /** The variables of each local file that was read, by its path. */
+  readonly fileVariables: ReadonlyMap<string, ReadonlyMap<string, string>>
+  /** Whether --env-file or COMPOSE_ENV_FILES has chosen those files. */
+  readonly namesEnvFiles: boolean
+  /** Where the project's .env is, or would be. With COMPOSE_FILE, that is the working directory and the project's. */
+  readonly dotEnvPaths: readonly string[]
 }
 
 const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
@@ -52,21 +58,22 @@ export function findProject(disk: Files, r: ProjectRequest, warn: (text: string)
   const lookup = (name: string): string | undefined => environment[name] ?? own.get(name)
   const envFiles =
     r.envFiles.length > 0 ? r.envFiles : (environment.COMPOSE_ENV_FILES?.split(',').filter(Boolean) ?? [])
-  const readFiles = new Set<string>()
+  const fileVariables = new Map<string, ReadonlyMap<string, string>>()
   const readVariables = (directory: string): void => {
     if (envFiles.length === 0 && isTrue(environment.COMPOSE_DISABLE_ENV_FILE)) return
     for (const path of envFiles.length > 0 ? envFiles.map(here) : [posix.join(directory, '.env')]) {
       const bytes = disk.read(path)
       if (!bytes && envFiles.length > 0) throw composeError(`no such file: ${path} (--env-file)`)
       if (!bytes) continue
-      readFiles.add(path)
-      for (const [k, v] of parseEnvFile(bytes, path, lookup, warn)) own.set(k, v)
+      fileVariables.set(path, parseEnvFile(bytes, path, lookup, warn))
+      for (const [k, v] of fileVariables.get(path)!) own.set(k, v)
     }
   }
   let files = r.files.map(here)
   // The variables come first, because .env can name the files.
   readVariables(directoryOf(files))
   const named = lookup('COMPOSE_FILE')
+  const namedIn = files.length === 0 && named ? [directoryOf([])] : []
   if (files.length === 0 && named) files = named.split(lookup('COMPOSE_PATH_SEPARATOR') || ':').map(here)
   if (files.length === 0) {
     files = defaultFiles(disk, given ?? r.workingDirectory, warn)
@@ -75,7 +82,10 @@ export function findProject(disk: Files, r: ProjectRequest, warn: (text: string)
   const profiles = r.profiles.length > 0 ? r.profiles : (lookup('COMPOSE_PROFILES')?.split(',') ?? [])
   return {
     files,
-    envFiles: [...readFiles],
+    envFiles: [...fileVariables.keys()],
+    fileVariables,
+    namesEnvFiles: envFiles.length > 0,
+    dotEnvPaths: [...new Set([...namedIn, directoryOf(files)])].map((directory) => posix.join(directory, '.env')),
     directory: directoryOf(files),
     name: r.name ?? lookup('COMPOSE_PROJECT_NAME') ?? null,
     lookup,

@@ -124,6 +124,17 @@ export function parseRawEnvFile(bytes: Uint8Array, file: string, lookup: Lookup)
   return out
 }
 
+/** Writes variables so that `parseEnvFile` reads the same values. It quotes no more than it has to, for other programs. */
+export const envFileText = (variables: ReadonlyMap<string, string>): string =>
+  [...variables].map(([name, value]) => `${name}=${quoted(value)}\n`).join('')
+
+function quoted(value: string): string {
+  if (/^[\w@%+=:,./-]*$/.test(value)) return value
+  if (!/['\\\r\n]/.test(value)) return `'${value}'`
+  const escaped = value.replaceAll(/["$\\]/g, '\\$&')
+  return `"${escaped.replaceAll('\n', '\\n').replaceAll('\r', '\\r')}"`
+}
+
 function closingQuote(text: string, open: number): number {
   for (let i = open + 1; i < text.length; i++) {
     if (text[i] === '\\') i++

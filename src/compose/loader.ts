@@ -28,6 +28,8 @@ import {
 export interface Files {
   /** The content of a file; null if it does not exist. "-" is standard input. */
   read(path: string): Uint8Array | null
+  /** The variables of an `env_file` whose values are known, so that its format does not matter. */
+  readonly variablesOf?: ((path: string) => ReadonlyMap<string, string> | undefined) | undefined
   readonly home: string
 }
 

@@ -116,6 +116,13 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   }
 }
 
+/** Returns the name of a project, and reads no more of its files than that needs. @throws as `loadProject` */
+export function loadProjectName(files: Files, o: Omit<ProjectOptions, 'warn'>): string {
+  if (o.files.length === 0 && !o.name) throw noFile('no configuration file provided: not found')
+  const warn = (): void => {}
+  return nameOf(new Loader(files, { interpolates: true, resolvesPaths: true, isStack: false, warn }), { ...o, warn })
+}
+
 /** The sources that are relative, begin with ~, or are below `workingDirectory`, which is set if the files use $PWD. */
 function localSources({ bindSources }: Loader, workingDirectory: string | undefined): Map<string, string> {
   const local = bindSources.filter(
@@ -255,7 +262,8 @@ function withFiles(
     for (const [key, value] of raw ?? []) literal.set(key, value)
     try {
       const read =
-        format === 'raw' ? parseRawEnvFile(bytes, path, find) : parseEnvFile(bytes, path, find, warn, ownVariable)
+        files.variablesOf?.(path) ??
+        (format === 'raw' ? parseRawEnvFile(bytes, path, find) : parseEnvFile(bytes, path, find, warn, ownVariable))
       addAll(environment, read, at.env)
     } catch (e) {
       if (raw && e instanceof Error && e.message.startsWith(`${path}:`))

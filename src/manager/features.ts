@@ -3,7 +3,7 @@ import { audit } from './audit/index.js'
 import { availability } from './availability/index.js'
 import { backups } from './backups/index.js'
 import { stackWriter } from './control/index.js'
-import { copies, stacks, stoppedDeploys } from './deploys/index.js'
+import { copies, stackEnv, stacks, stoppedDeploys } from './deploys/index.js'
 import { failover } from './failover/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, LoopModules } from './feature/index.js'
 import { forecast } from './forecast/index.js'
@@ -52,6 +52,7 @@ const BY_NAME = {
   logRetention,
   stacks: stacks(({ store, clock }) => stackWriter(store, clock, ADMISSIONS)),
   stoppedDeploys,
+  stackEnv,
   stackPolicy,
   quotas,
   oneOff,

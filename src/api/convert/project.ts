@@ -70,6 +70,7 @@ export const CHECKOUT = {
   MissingFiles: 'string[]',
   KeptFiles: 'string[]',
   UnsetVariables: 'string[]',
+  EnvVersion: 'uint64',
   AllowMissing: 'string[]',
   Data: 'string',
   TakeOver: 'string[]',

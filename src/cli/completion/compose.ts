@@ -4,9 +4,10 @@ import type { Completion, CompletionSource } from './values.js'
 const SERVICES: CompletionSource = async (cli) => {
   const { Context } = await import('../compose/context.js')
   const quiet = { ...cli, err: () => {} }
-  const { services, disabled } = new Context(quiet, () => ({ ansi: 'never', progress: 'quiet' })).fullProject({
-    isChecked: false,
-  })
+  const context = new Context(quiet, () => ({ ansi: 'never', progress: 'quiet' }))
+  // A checkout of a project with stored variables has no .env.
+  if (context.projectFiles().envFiles.length === 0) context.useVariables(new Map())
+  const { services, disabled } = context.fullProject({ isChecked: false })
   return Object.entries({ ...services, ...disabled }).map(([name, s]): Completion => [name, s.image])
 }
 

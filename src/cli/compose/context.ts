@@ -1,21 +1,30 @@
+import { realpathSync } from 'node:fs'
+import { basename, dirname, resolve } from 'node:path'
 import type { DeployedJson } from '../../common/api/compose-host.js'
 import { ShoalError } from '../../common/errors.js'
 import { Limiter } from '../../common/mutex.js'
+import { ENV_FILE } from '../../common/rules/stack-env.js'
 import { disk } from '../../compose/host-files.js'
 import {
   type Container,
+  type Files,
   type FoundProject,
   findProject,
   isOneOff,
   isTrue,
   LABEL,
   loadProject,
+  loadProjectName,
   type Project,
   type ProjectOptions,
   projectName,
+  type StoredEnv,
   selectServices,
   withEnabled,
   withoutUnused,
+  withStoredFile,
+  withStoredMounts,
+  withStoredVariables,
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
@@ -52,6 +61,15 @@ function reading<T>(read: () => T): T {
   } catch (e) {
     if (!(e instanceof ShoalError) || e.code !== 'composeFile') throw e
     throw new Exit(e.kind === 'notFound' ? NO_FILE : INVALID_FILE, e.message)
+  }
+}
+
+/** Resolves the symbolic links in a directory's path, if it exists. */
+function realDirectory(path: string): string {
+  try {
+    return realpathSync(path)
+  } catch {
+    return resolve(path)
   }
 }
 
@@ -94,10 +112,47 @@ export class Context {
 
   #discovered: FoundProject | null = null
 
-  #discover(): FoundProject {
+  #discoverLocal(): FoundProject {
     this.#discovered ??= this.#find(this.workingDirectory, this.warn)
     return this.#discovered
   }
+
+  #discover(): FoundProject {
+    return this.#withStored(this.#discoverLocal())
+  }
+
+  #withStored(found: FoundProject): FoundProject {
+    return this.#stored ? { ...withStoredVariables(found, this.#stored, process.env), name: this.#stored.name } : found
+  }
+
+  /** The stored variables, with the name of their stack. They cannot change that name. */
+  #stored: (StoredEnv & { readonly name: string }) | null = null
+
+  /** Reads the project with these variables in place of its .env from now on, or with null, with the local file again. */
+  useVariables(variables: ReadonlyMap<string, string> | null): void {
+    this.#stored = variables && { variables, isEnvFile: this.isEnvFile, name: this.projectName() }
+    this.#fullProject = null
+  }
+
+  /** Whether an absolute path is that of the project's .env, also through a symbolic link to its directory. */
+  isEnvFile = (path: string): boolean =>
+    basename(path) === ENV_FILE &&
+    this.#discoverLocal().dotEnvPaths.some((own) => realDirectory(dirname(own)) === realDirectory(dirname(path)))
+
+  /** The files from which the project is read. */
+  get files(): Files {
+    return this.#stored ? withStoredFile(disk, this.#stored) : disk
+  }
+
+  /** The project's name. It is known also if the project cannot be read without its stored variables. */
+  projectName(): string {
+    const found = this.#discoverLocal()
+    if (found.files.length === 0 && found.name) return projectName(found.name)
+    return reading(() => loadProjectName(disk, found))
+  }
+
+  /** Says for which errors in the files `projectOrName` returns only the name. */
+  toleratesError: (error: unknown) => boolean = () => false
 
   #find(workingDirectory: string, warn: (text: string) => void): FoundProject {
     const f = this.flags()
@@ -166,6 +221,7 @@ export class Context {
     const other = new Context(cli, () => ({ ...this.flags(), profile }))
     other.#workingDirectory = this.workingDirectory
     other.#linkedName = this.#linkedName
+    other.#stored = this.#stored
     return other
   }
 
@@ -173,7 +229,8 @@ export class Context {
   #projectIn(directory: string): Project | null {
     const warn = (): void => {}
     try {
-      return reading(() => loadProject(disk, { ...this.#find(directory, warn), warn, isChecked: false }))
+      const found = this.#withStored(this.#find(directory, warn))
+      return reading(() => loadProject(this.files, { ...found, warn, isChecked: false }))
     } catch (error) {
       // The command reports it, if it needs the files.
       if (error instanceof Exit) return null
@@ -182,7 +239,7 @@ export class Context {
   }
 
   /** The Compose files and the files of variables that the flags choose, and the project's directory. */
-  projectFiles(): Pick<FoundProject, 'files' | 'envFiles' | 'directory' | 'lookup'> {
+  projectFiles(): FoundProject {
     return this.#discover()
   }
 
@@ -192,9 +249,11 @@ export class Context {
    * The project with all its services. Without `options`, the files are only read once, and a service may require one of an
    * inactive profile: that matters only to verbs that create services.
    */
-  fullProject(options?: Partial<ProjectOptions>, files = disk): Project {
-    const load = (given: Partial<ProjectOptions>): Project =>
-      reading(() => loadProject(files, { ...this.#discover(), warn: this.warn, ...given }))
+  fullProject(options?: Partial<ProjectOptions>, files = this.files): Project {
+    const load = (given: Partial<ProjectOptions>): Project => {
+      const project = reading(() => loadProject(files, { ...this.#discover(), warn: this.warn, ...given }))
+      return this.#stored ? withStoredMounts(project, this.#stored) : project
+    }
     if (options) return load(options)
     this.#fullProject ??= load({ checksProfiles: false })
     return this.#fullProject
@@ -218,12 +277,13 @@ export class Context {
   projectOrName(): { readonly name: string; readonly project: Project | null } {
     if (this.#fullProject) return { name: this.#fullProject.name, project: this.#fullProject }
     const found = this.#discover()
-    if (found.files.length > 0) {
-      const project = this.fullProject()
-      return { name: project.name, project }
+    try {
+      const project = found.files.length > 0 ? this.fullProject() : null
+      if (project) return { name: project.name, project }
+    } catch (error) {
+      if (!this.toleratesError(error)) throw error
     }
-    if (found.name) return { name: projectName(found.name), project: null }
-    throw new Exit(NO_FILE, 'no configuration file provided: not found')
+    return { name: this.projectName(), project: null }
   }
 
   /**
@@ -250,7 +310,7 @@ export class Context {
 
   /** Whether the project is deployed as a stack. */
   deployed(): Promise<DeployedJson> {
-    const { name } = this.projectOrName()
+    const name = this.projectName()
     this.#deployed ??= this.api().then((api) => fetchDeployed(api, name))
     return this.#deployed
   }

@@ -1,6 +1,7 @@
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { Context, INVALID_FLAG, type ProjectFlags } from './context.js'
 import { refuseForStack } from './deployed.js'
+import { useStoredEnvForVerb } from './stored-env.js'
 
 type RegisterSubcommands = (parent: Command, context: Context) => void
 
@@ -71,7 +72,11 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
     const context = new Context(cli, () => parent.opts() as ProjectFlags)
     for (const register of parts) register(parent, context)
     for (const command of parent.commands)
-      if (!WITHOUT_DAEMON.includes(command.name())) command.hook('preAction', () => context.keepResolvedDirectory())
+      if (!WITHOUT_DAEMON.includes(command.name())) 
+        command.hook('preAction', async () => {
+          await context.keepResolvedDirectory()
+          await useStoredEnvForVerb(context, command.name())
+        })
     for (const command of parent.commands)
       if (NO_DRY_RUN.includes(command.name()))
         command.hook('preAction', () => {

@@ -14,7 +14,7 @@ export async function volumeOfPath(cli: Cli, path: string): Promise<string> {
   if (context.projectFiles().files.length === 0)
     throw new Exit(1, `${printable(path)} is a path: run the command in its project's directory, or name the volume`)
   await context.keepResolvedDirectory()
-  const { name, directory } = context.fullProject({ warn: () => {}, checksProfiles: false })
+  const [name, { directory }] = [context.projectName(), context.projectFiles()]
   const { Volumes } = await (await cli.api()).get<ClusterVolumeListJson>('/shoal/volumes')
   const paths = Volumes.flatMap(({ Name, Labels }) => {
     const shown = (Labels[PATH_LABEL] ?? Labels[HOST_PATH_LABEL])?.replace(/(?<=.)\/$/, '')

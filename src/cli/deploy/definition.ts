@@ -4,10 +4,10 @@ import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import type { ManifestJson, ProjectRecordJson } from '../../common/api/project.js'
 import type { CheckoutJson } from '../../common/api/project-plan.js'
-import { disk } from '../../compose/host-files.js'
 import { type Project, withoutComments, withoutUnused } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
+import { useStoredEnv } from '../compose/stored-env.js'
 import { once } from '../stack/deploy.js'
 import type { DataFlags } from './contract.js'
 import { copySettings } from './copy.js'
@@ -17,6 +17,7 @@ import { shoalFilePath } from './load.js'
 import { findLostVariables } from './lost-variables.js'
 import { omittedOfProject } from './omitted-services.js'
 import { type CopySettings, sealedProject, sealLines } from './sealed-project.js'
+import { storedEnvLines } from './stored-env.js'
 import { withTestService } from './test-service.js'
 
 /** A project, and what the leader compares with its last deploy. */
@@ -27,11 +28,13 @@ export interface Definition {
   readonly record: ProjectRecordJson | null
   /** The variables of the last deploy's shell that are unset now, with the services that use them without a default. */
   readonly lostVariables: ReadonlyMap<string, readonly string[]>
+  /** The lines that tell the user of the stored variables. Empty if the project has none. */
+  readonly envLines: readonly string[]
   readonly manifest: Pick<
     ManifestJson,
     'Files' | 'EnvFiles' | 'OtherFiles' | 'Variables' | 'ShoalFile' | 'ShoalFileText'
   >
-  readonly checkout: Pick<CheckoutJson, 'NamesFiles' | 'MissingFiles' | 'KeptFiles' | 'UnsetVariables'>
+  readonly checkout: Pick<CheckoutJson, 'NamesFiles' | 'MissingFiles' | 'KeptFiles' | 'UnsetVariables' | 'EnvVersion'>
 }
 
 /** The keys whose values may be secrets, and the largest compose.shoal.yaml that a record keeps. */
@@ -50,7 +53,7 @@ export async function loadDefinition(
   isAllowedMissing: (path: string) => boolean,
   flags: DataFlags = {},
 ): Promise<Definition> {
-  const loaded = await loadFiles(context, fetchRecord, isAllowedMissing, flags.services ?? [])
+  const loaded = await loadFiles(context, fetchRecord, isAllowedMissing, flags)
   const settings = copySettings(loaded.project, loaded.record?.Copy ?? null, flags)
   if (!settings) return loaded
   const omitted = await findOmitted(context, loaded.project, settings)
@@ -77,12 +80,16 @@ async function loadFiles(
   context: Context,
   fetchRecord: (name: string) => Promise<ProjectRecordJson | null>,
   isAllowedMissing: (path: string) => boolean,
-  services: readonly string[],
+  { services = [], copyOf }: DataFlags,
 ): Promise<Definition> {
-  context.findPathsBehindLink()
   const warn = once(context.warn)
-  const path = shoalFilePath(context)
-  const present = existsSync(path) ? { path, text: null } : null
+  const localShoalFile = (): { path: string; text: null } | null => {
+    context.findPathsBehindLink()
+    const path = shoalFilePath(context)
+    return existsSync(path) ? { path, text: null } : null
+  }
+  const env = await useStoredEnv(context, () => read(context, warn, localShoalFile(), services), copyOf)
+  const present = localShoalFile()
   const found = read(context, warn, present, services)
   const record = await fetchRecord(found.project.name)
   const { ShoalFile = '', ShoalFileText: text = null } = record?.Manifest ?? {}
@@ -99,7 +106,10 @@ async function loadFiles(
     users.some((user) => user in files.project.disabled) ? { Name, IsFromFile: false } : [],
   )
   const manifest = { ...files.manifest, Variables: [...files.manifest.Variables, ...retained] }
-  return { ...files, manifest, record, lostVariables }
+  const used = files.usedVariables
+  // An older manager refuses the field, and has no stored variables.
+  const checkout = { ...files.checkout, ...(env.Version > 0 && { EnvVersion: env.Version }) }
+  return { project: files.project, manifest, checkout, record, lostVariables, envLines: storedEnvLines(context, env, used) }
 }
 
 /** Reads the files. Wherever the variable `assumed` has no default, it gets `ASSUMED_VALUE`. */
@@ -109,7 +119,7 @@ function read(
   shoalFile: { readonly path: string; readonly text: string | null } | null,
   services: readonly string[],
   assumed?: string,
-): Omit<Definition, 'record' | 'lostVariables'> {
+): Pick<Definition, 'project' | 'manifest' | 'checkout'> & { readonly usedVariables: readonly string[] } {
   const { files: given, envFiles, directory, lookup } = context.projectFiles()
   const files = shoalFile && given.length > 0 ? [...given.filter((f) => f !== shoalFile.path), shoalFile.path] : given
   const contents = new Map<string, Uint8Array | null>()
@@ -125,10 +135,10 @@ function read(
       },
     },
     {
-      home: disk.home,
+      ...context.files,
       read(path) {
         const isKept = path === shoalFile?.path && shoalFile.text !== null
-        contents.set(path, isKept ? Buffer.from(shoalFile.text) : disk.read(path))
+        contents.set(path, isKept ? Buffer.from(shoalFile.text) : context.files.read(path))
         return contents.get(path)!
       },
     },
@@ -140,6 +150,7 @@ function read(
   return {
     // Labels can refer to secrets and configs that no service mounts, such as a domain's certificate.
     project: { ...withoutUnused(full), secrets: full.secrets, configs: full.configs },
+    usedVariables: names,
     manifest: {
       Files: files.map(shown),
       EnvFiles: envFiles.map(shown),

@@ -151,7 +151,7 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
   projectUpdates(definition.project)
   migrationPatterns(definition.project)
   checkSettingsPlace(definition.project)
-  print(filesLine(context, definition.project), ...(definition.copy?.lines ?? []))
+  print(filesLine(context, definition.project), ...definition.envLines, ...(definition.copy?.lines ?? []))
   const Copy = copyRequest(definition.copy?.settings ?? null, flags)
 
   const code = projectRehearses(definition.project) ? new ProjectCode(run, definition.project) : null
@@ -319,6 +319,6 @@ const planJson = (plan: PlanJson, planned: PlannedStack, Warnings: readonly Plan
 
 /** Returns the line that names the project and the files that were read. */
 function filesLine(context: Context, { name, files }: Project): string {
-  const paths = [...files, ...context.projectFiles().envFiles]
+  const paths = [...files, ...context.projectFiles().fileVariables.keys()]
   return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative(context.workingDirectory, path))).join(', ')}`
 }

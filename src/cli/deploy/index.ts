@@ -5,6 +5,7 @@ import { Progress } from '../compose/progress.js'
 import { checkDeployFlags, deployFlags, type ProgressFlags } from '../stack/deploy-flags.js'
 import { checkCopyFlags, checkRehearsalFlags } from './copy.js'
 import { deployProject, type ProjectDeployFlags } from './deploy-project.js'
+import { withPresentEnv } from './stored-env.js'
 
 type Flags = ProjectDeployFlags & ProgressFlags & Omit<ProjectFlags, 'ansi'> & { readonly rollback: boolean }
 
@@ -76,15 +77,12 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       using progress = new Progress(cli, style(context, flags.quiet))
       await context.keepResolvedDirectory()
-      await deployProject(
-        context,
-        {
-          ...flags,
-          ...(flags.pull && { requiresDigests: true }),
-          services,
-          rollbackOnFailure: flags.rollback && !flags.copyOf,
-        },
-        progress,
-      )
+      const options = {
+        ...flags,
+        ...(flags.pull && { requiresDigests: true }),
+        services,
+        rollbackOnFailure: flags.rollback && !flags.copyOf,
+      }
+      await withPresentEnv(context, () => deployProject(context, options, progress))
     })
 }

@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { SHOAL_FILE } from '../../common/rules/project-labels.js'
-import { disk } from '../../compose/host-files.js'
 import { type Project, withoutUnused } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
@@ -23,7 +22,7 @@ export function shoalFilePath(context: Context): string {
   return existing[0] ?? path
 }
 
-/** Reads a project as `compose` does, and then its compose.shoal.yaml. */
+/** Reads a project as `compose` does, and then its compose.shoal.yaml. `useStoredEnv` comes before it. */
 export function loadDeployedProject(context: Context): Project {
   context.findPathsBehindLink()
   const { files } = context.projectFiles()
@@ -46,8 +45,9 @@ const withoutUnusedResources = (project: Project): Project => ({
 export function loadWithShoalText(context: Context, text: string): Project {
   const last = shoalFilePath(context)
   const files = [...context.projectFiles().files.filter((file) => file !== last), last]
-  const read = (path: string): Uint8Array | null => (path === last ? Buffer.from(text) : disk.read(path))
-  return withoutUnusedResources(withTestService(context.fullProject({ files, warn: () => {} }, { ...disk, read })))
+  const read = (path: string): Uint8Array | null => (path === last ? Buffer.from(text) : context.files.read(path))
+  const project = context.fullProject({ files, warn: () => {} }, { ...context.files, read })
+  return withoutUnusedResources(withTestService(project))
 }
 
 /** Reads a project as it is without its compose.shoal.yaml, and repeats no warnings. */

@@ -19,6 +19,7 @@ import type { Classification } from '../deploy/classify-mounts.js'
 import { dataGroupName } from '../deploy/data-group.js'
 import { fetchDeployedStack } from '../deploy/deployed-stack.js'
 import { changedRoutes, routesOf } from '../deploy/domain-flags.js'
+import { useStoredEnv } from '../compose/stored-env.js'
 import { loadDeployedProject, loadWithoutShoalFile, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
 import { checkSettingsPlace } from '../deploy/misplaced-settings.js'
 import { classifyProject } from '../deploy/mounts.js'
@@ -65,6 +66,7 @@ import { updateChanges } from './updates.js'
 export async function protectProject(context: Context, given: ProtectFlags): Promise<void> {
   const flags = withTestRehearsal(given)
   await context.keepResolvedDirectory()
+  await useStoredEnv(context, () => loadDeployedProject(context))
   const declared = loadDeployedProject(context)
   checkSettingsPlace(declared)
   const path = shoalFilePath(context)

@@ -5,6 +5,7 @@ import { nearest } from '../../common/suggest.js'
 import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
+import { fetchEnv } from '../compose/stored-env.js'
 import { pollerFor } from '../polling.js'
 import { canConfirmDeletion, confirmDeletion, homedVolumes } from '../volume/confirm-deletion.js'
 import { cancelDeployment } from './cancel.js'
@@ -52,6 +53,7 @@ export async function removeStacks(
   for (const stack of stacks) {
     const isCopy = volumes && (await removeCopy(cli, api, stack).catch((e: Error) => failures.push(e.message)))
     if (isCopy) continue
+    await noteStoredEnv(cli, api, stack)
     await cancelDeployment(api, stack).catch((e: Error & { status?: number }) => {
       // The removals report a lack of rights, and also end a deployment.
       if (e.status !== 403 && e.status !== 404) throw e
@@ -93,6 +95,14 @@ export async function removeStacks(
     if (volumes) await removeVolumes(cli, api, stack, failures)
   }
   if (failures.length > 0) throw new Exit(1, failures.join('\n'))
+}
+
+/** Says that the stored variables stay. The data and its backups may be of no use without their passwords and keys. */
+async function noteStoredEnv(cli: Cli, api: Api, stack: string): Promise<void> {
+  // The removals report a lack of rights.
+  const env = await fetchEnv(api, stack).catch(() => null)
+  if (env?.Version)
+    cli.err(`Keeping the stored variables of stack ${stack}. To remove them: shoal env unset --all -p ${stack}\n`)
 }
 
 /** Returns the volumes with a home that --volumes deletes, without those of copies. */

@@ -20,6 +20,8 @@ export interface CheckoutJson {
   /** The missing files that were read from the project's record. */
   readonly KeptFiles: readonly string[]
   readonly UnsetVariables: readonly string[]
+  /** The `Version` of the stored variables that the command has read. Absent if the stack has none. */
+  readonly EnvVersion?: number
   /** The values of `--allow-missing`, `--data` and `--take-over`. The last are names of volumes. */
   readonly AllowMissing: readonly string[]
   readonly Data: '' | 'copy' | 'empty'

@@ -696,6 +696,12 @@ const DEFINITIONS = {
     remedy:
       'Put the files on another node, and run `shoal node update --label-add shoal.replaces=NAME NODE`. For constraints, label a node or change them',
   },
+  env_pending: {
+    subjects: ['stack'],
+    severity: 'warning',
+    meaning: "A project's [stored variables](env.md) differ from those that it runs with, so a deploy is due",
+    remedy: "Run `shoal deploy` in the project's directory, or set the running values again with `shoal env set`",
+  },
   protection_pending: {
     subjects: ['stack'],
     severity: 'warning',

@@ -121,6 +121,7 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   deployment: {},
   deploymentStep: {},
   stackQuota: {},
+  stackEnv: {},
   stackAllowlist: {},
   auditEvent: {},
   node: {

@@ -19,6 +19,7 @@ import type {
   Service,
   ServiceRelease,
   StackAllowlist,
+  StackEnv,
   StackQuota,
   StackRevision,
   StoreAction,
@@ -44,6 +45,7 @@ export interface Tables {
   readonly deployment: Deployment
   readonly deploymentStep: DeploymentStep
   readonly stackQuota: StackQuota
+  readonly stackEnv: StackEnv
   readonly stackAllowlist: StackAllowlist
   readonly auditEvent: AuditEvent
   readonly node: Node

@@ -22,6 +22,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('service').some(({ hasBeenHealthy }) => hasBeenHealthy),
   },
   {
+    feature: 'stack-env',
+    what: "the projects' stored variables",
+    isInUse: (view) => view.list('stackEnv').length > 0,
+  },
+  {
     feature: 'migration-digests',
     what: "the digests of projects' migrations",
     isInUse: (view) => view.list('projectRecord').some(({ manifest }) => manifest?.code.length),

@@ -30,6 +30,7 @@ export const OBJECT_OWNERS: { readonly [K in Kind]: OwnerRule<Tables[K]> } = {
   domain: ({ id }, view) => domainOwners(id, view)[0],
   stackRevision: ({ stack }) => stack,
   projectRecord: ({ id }) => id,
+  stackEnv: ({ id }) => id,
   deployment: ({ stack }) => stack,
   deploymentStep: ({ id }, view) => view.get('deployment', id.split('/')[0]!)?.stack,
   revisionSpec: ({ spec }) => stackOf(spec),

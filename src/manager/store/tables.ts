@@ -22,6 +22,7 @@ import {
   ServiceRelease,
   type ServiceSpec,
   StackAllowlist,
+  StackEnv,
   StackQuota,
   StackRevision,
   StoreAction,
@@ -68,6 +69,7 @@ export const KINDS: readonly Kind[] = [
   'deployment',
   'deploymentStep',
   'stackQuota',
+  'stackEnv',
   'stackAllowlist',
   'auditEvent',
   'domain',
@@ -184,6 +186,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   deployment: { codec: Deployment, uniqueName: () => null, keys: () => [] },
   deploymentStep: { codec: DeploymentStep, uniqueName: () => null, keys: () => [] },
   stackQuota: { codec: StackQuota, uniqueName: () => null, keys: () => [] },
+  stackEnv: { codec: StackEnv, uniqueName: () => null, keys: () => [] },
   stackAllowlist: { codec: StackAllowlist, uniqueName: () => null, keys: () => [] },
   auditEvent: { codec: AuditEvent, uniqueName: () => null, keys: () => [] },
   // Several hosts may have the same name.

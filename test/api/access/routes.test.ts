@@ -39,6 +39,7 @@ const FOR_DEPLOYERS = [
   ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
   'GET /shoal/backups/files',
   'GET /shoal/stacks/:name/project',
+  ...['GET', 'POST', 'DELETE'].map((method) => `${method} /shoal/stacks/:name/env`),
   'DELETE /shoal/stacks/:name/copy',
   ...withMethod('GET', '/shoal/stacks/:name/image/migrations'),
   ...withMethod('GET', '/shoal/stacks/:name/image/user'),

@@ -440,6 +440,14 @@ const EXAMPLES: Partial<Record<ProblemKind, Example>> = {
     'projectRecord',
     proto.ProjectRecord.create({ id: 'staging', copy: proto.ProjectCopy.create({ source: 'shop' }) }),
   ),
+  env_pending: all(
+    service('shop_db', []),
+    s.put('projectRecord', proto.ProjectRecord.create({ id: 'shop', manifest: proto.ProjectManifest.create() })),
+    s.put(
+      'stackEnv',
+      proto.StackEnv.create({ id: 'shop', variables: [proto.StoredVariable.create({ name: 'A', value: '1' })] }),
+    ),
+  ),
   protection_pending: all(
     service('shop_db', [mount('db', { 'shoal.group': 'data' })]),
     s.put(

@@ -35,6 +35,7 @@ import { isRestricted, requireStack } from '../../stack-policy/index.js'
 import type { ReadView } from '../../store/index.js'
 import { changesFilesOf } from '../../volume-model/index.js'
 import { checkCopy, recordCopy } from '../copies/plan.js'
+import { checkEnvVersion, copyEnv, rollbackEnvWarnings, withDeployedEnv } from '../env/deploy.js'
 import { authorizeConversions } from '../projects/convert-phase.js'
 import { copiesData } from '../projects/copy-record.js'
 import { withProjectImages } from '../projects/images.js'
@@ -131,6 +132,8 @@ export async function acceptDeployment(
     storePresentData(tx, stack)
     acceptData(tx, request, steps)
     recordCopy(tx, request)
+    checkEnvVersion(tx, request)
+    copyEnv(tx, request)
     noteStoppedDeploy(tx, request)
     const dataRestore = beginDataRestore(tx, request, newObjectId())
     const updatedByOthers = request.project?.isPartial
@@ -138,7 +141,8 @@ export async function acceptDeployment(
       : []
     const paths = changedPaths(tx, deployment)
     const phases = dataRestore && tx.get('projectRecord', stack) ? phasesAfterRestore(tx, stack) : []
-    const project = deployment.project ?? (phases.length > 0 ? ProjectDeployment.create({ phases }) : null)
+    const planned = withDeployedEnv(tx, request, deployment.project)
+    const project = planned ?? (phases.length > 0 ? ProjectDeployment.create({ phases }) : null)
     tx.create('deployment', { ...deployment, baseRevision, project, dataRestore, updatedByOthers, paths })
   })
   return { warnings, plan }
@@ -213,12 +217,13 @@ export async function validateDeployment(
   requireOpen(tx, stack)
   requireNoTakeover(tx, stack)
   checkCopy(tx, request)
+  checkEnvVersion(tx, request)
   // The command needs the plan of its paths to make the specifications.
   if (request.project && request.services.length === 0 && !request.repairsJobs)
     return { warnings: [], plan: planner(tx, []) }
   if (request.restorePoint) beginDataRestore(store.dryRun(), request, newObjectId())
   const check = checker(clock)
-  const warnings: string[] = []
+  const warnings = rollbackEnvWarnings(tx, request)
   const checkService = async ({ name }: DeploymentStep, run: () => readonly string[]): Promise<unknown> =>
     warnings.push(...(await check(`service ${name}`, run)).map((warning) => `${name}: ${warning}`))
   // The obstacles to a copy explain why its objects would be refused.

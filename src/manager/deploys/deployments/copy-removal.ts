@@ -6,6 +6,7 @@ import { hostnameOf, isLostNode, millis, stackOf } from '../../objects/index.js'
 import type { ReadView, Transaction } from '../../store/index.js'
 import { type NodeCopy, stopWriters, VolumeIndex, volumeName } from '../../volume-model/index.js'
 import { cancelMove } from '../../volumes/commands.js'
+import { removeEnv } from '../env/update.js'
 import { copyOf, dataOfStack, lostNodeOf, lostNodeText, updateCopy } from '../projects/copy-record.js'
 import { askNode, type NodeModules } from '../projects/nodes.js'
 import type { DeploymentModules } from '../stacks/contract.js'
@@ -113,7 +114,9 @@ async function removeResources({ store, writer }: Modules, stack: string): Promi
 
 function finish(tx: Transaction, stack: string, isRemoval: boolean): void {
   const state = copyOf(tx, stack)?.state
-  if (isRemoval && state === ProjectCopyState.PROJECT_COPY_REMOVING) tx.remove('projectRecord', stack)
-  else if (state === ProjectCopyState.PROJECT_COPY_CLEARING)
+  if (isRemoval && state === ProjectCopyState.PROJECT_COPY_REMOVING) {
+    tx.remove('projectRecord', stack)
+    removeEnv(tx, stack)
+  } else if (state === ProjectCopyState.PROJECT_COPY_CLEARING)
     updateCopy(tx, stack, { state: ProjectCopyState.PROJECT_COPY_EMPTY, nodeId: '', dataMs: 0, error: '' })
 }

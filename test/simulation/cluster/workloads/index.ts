@@ -30,6 +30,7 @@ import { restarts } from './restarts.js'
 import { autoscaling, schedules } from './schedules.js'
 import { services } from './services.js'
 import { slowStarts } from './slow-starts.js'
+import { stackEnv } from './stack-env.js'
 import { stacks } from './stacks.js'
 import { standby } from './standby.js'
 import { tasks } from './tasks.js'
@@ -82,6 +83,7 @@ export const WORKLOADS: readonly Workload[] = [
   schedules,
   services,
   slowStarts,
+  stackEnv,
   stacks,
   standby,
   teams,
