@@ -96,7 +96,7 @@ const responsePayload = (authzRequest: AuthzRequest, reply: FastifyReply, payloa
 })
 
 /** What is sent to and from these paths contains passwords or keys. */
-const isLogin = (request: FastifyRequest): boolean =>
+const hasSecrets = (request: FastifyRequest): boolean =>
   request.url.startsWith('/auth') ||
   request.routeOptions.url === '/shoal/stacks/:name/env' ||
   (request.method === 'POST' && /^\/shoal\/backups\/(targets|rebuild)$/.test(request.routeOptions.url ?? ''))
@@ -106,13 +106,13 @@ const isLogin = (request: FastifyRequest): boolean =>
  * value, so that a duplicate field means the same to plugin and daemon.
  */
 const requestBodyField = (request: FastifyRequest): object =>
-  !request.hasJson || isLogin(request)
+  !request.hasJson || hasSecrets(request)
     ? {}
     : { RequestBody: Buffer.from(stringifyJson(request.body)).toString('base64') }
 
 function responseBodyField(reply: FastifyReply, body: unknown): object {
   const isJson = String(reply.getHeader('content-type') ?? '').split(';')[0] === 'application/json'
-  if (!isJson || isLogin(reply.request) || (typeof body !== 'string' && !Buffer.isBuffer(body))) return {}
+  if (!isJson || hasSecrets(reply.request) || (typeof body !== 'string' && !Buffer.isBuffer(body))) return {}
   const bytes = Buffer.from(body as string)
   return bytes.length === 0 || bytes.length > RESPONSE_BYTES_MAX ? {} : { ResponseBody: bytes.toString('base64') }
 }

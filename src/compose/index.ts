@@ -14,7 +14,14 @@ export type { Files } from './loader.js'
 export type { Network, Service, Volume } from './model.js'
 export { hashVersion, imageOf, inOrder, planUp, scaleOf } from './plan.js'
 export { hookImages, preStartRuns } from './pre-start.js'
-export { loadProject, loadProjectName, type Project, type ProjectOptions, projectName, withoutUnused } from './project.js'
+export {
+  loadProject,
+  loadProjectName,
+  type Project,
+  type ProjectOptions,
+  projectName,
+  withoutUnused,
+} from './project.js'
 export type { ContainerRef, Containers } from './references.js'
 export { projectJson, projectYaml } from './render.js'
 export { selectServices, withDependents, withEnabled } from './select.js'

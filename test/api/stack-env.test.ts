@@ -59,12 +59,18 @@ test.serial('set reads standard input, get prints the value, and ls does not', a
   await env('import - -p restored', (await env('get')).stdout, 'admin')
   t.deepEqual(await stored('restored'), await stored())
   t.regex((await env('set KEY')).stderr, /standard input has no value for KEY/)
-  t.regex((await env('set KEY hunter2')).stderr, /^argument 1 has no "=": give NAME=VALUE, or one NAME to read [a-z ]+\n$/)
+  t.regex(
+    (await env('set KEY hunter2')).stderr,
+    /^argument 1 has no "=": give NAME=VALUE, or one NAME to read [a-z ]+\n$/,
+  )
 })
 
 test.serial('concurrent changes are all kept', async (t) => {
   const names = Array.from({ length: 20 }, (_, i) => `V${i}`)
-  const set = (Name: string) => ({ Set: [{ Name, Value: 'new' }], Initial: names.map((Name) => ({ Name, Value: 'old' })) })
+  const set = (Name: string) => ({
+    Set: [{ Name, Value: 'new' }],
+    Initial: names.map((Name) => ({ Name, Value: 'old' })),
+  })
   await Promise.all(names.map((name) => team.must('admin', 'POST', '/shoal/stacks/busy/env', set(name))))
   t.deepEqual(await stored('busy'), Object.fromEntries(names.map((name) => [name, 'new'])))
 })

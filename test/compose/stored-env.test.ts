@@ -57,8 +57,11 @@ test('each spelling of env_file: .env gets the stored values, with or without a 
     '[{path: /shop/.env, format: raw}]',
   ]
   for (const spelling of spellings)
-    for (const local of [{}, { '.env': 'PLAIN=laptop\nDEBUG=1\nCOMPOSE_PROFILES=a' }]) {
-      const project = load({ 'compose.yaml': web(`env_file: ${spelling}`), ...local }, { environment: { PWD: '/shop' } })
+    for (const local of [{}, { '.env': 'PLAIN=laptop\nDEBUG=1\nCOMPOSE_PROFILES=a' }] as Record<string, string>[]) {
+      const project = load(
+        { 'compose.yaml': web(`env_file: ${spelling}`), ...local },
+        { environment: { PWD: '/shop' } },
+      )
       t.deepEqual({ ...project.services.web!.environment }, VALUES, spelling)
     }
 })

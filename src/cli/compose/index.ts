@@ -72,7 +72,7 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
     const context = new Context(cli, () => parent.opts() as ProjectFlags)
     for (const register of parts) register(parent, context)
     for (const command of parent.commands)
-      if (!WITHOUT_DAEMON.includes(command.name())) 
+      if (!WITHOUT_DAEMON.includes(command.name()))
         command.hook('preAction', async () => {
           await context.keepResolvedDirectory()
           await useStoredEnvForVerb(context, command.name())

@@ -109,7 +109,14 @@ async function loadFiles(
   const used = files.usedVariables
   // An older manager refuses the field, and has no stored variables.
   const checkout = { ...files.checkout, ...(env.Version > 0 && { EnvVersion: env.Version }) }
-  return { project: files.project, manifest, checkout, record, lostVariables, envLines: storedEnvLines(context, env, used) }
+  return {
+    project: files.project,
+    manifest,
+    checkout,
+    record,
+    lostVariables,
+    envLines: storedEnvLines(context, env, used),
+  }
 }
 
 /** Reads the files. Wherever the variable `assumed` has no default, it gets `ASSUMED_VALUE`. */

@@ -48,7 +48,8 @@ export function registerEnv(parent: Command, cli: Cli): void {
     .option('--force', 'with --all: do not prompt for confirmation')
     .action(async (names: string[], flags: Flags & Record<'all' | 'force', boolean | undefined>) => {
       if (names.length > 0 === Boolean(flags.all)) throw new Exit(1, 'give either the names of variables, or --all')
-      if (flags.force && !flags.all) throw new Exit(1, '--force needs --all: the removal of some variables does not ask')
+      if (flags.force && !flags.all)
+        throw new Exit(1, '--force needs --all: the removal of some variables does not ask')
       const target = requireStored(await open(flags))
       await (flags.all ? removeAll(target, flags.force) : update(target, { Unset: [...new Set(names)] }))
     })
@@ -104,7 +105,9 @@ async function importFiles(target: Target, files: readonly string[]): Promise<vo
   await update(target, { Set: entriesOf(variables).filter(isStorable), IsImport: true })
   const skipped = [...variables.keys()].filter(isComposeVariable)
   if (skipped.length > 0)
-    warn(`each checkout needs ${variableList(skipped)} in its shell or its own ${ENV_FILE}, since COMPOSE_* is not stored`)
+    warn(
+      `each checkout needs ${variableList(skipped)} in its shell or its own ${ENV_FILE}, since COMPOSE_* is not stored`,
+    )
 }
 
 /** Sends a change, and says what it has done. */

@@ -15,7 +15,8 @@ export async function readAssignments(cli: Cli, args: readonly string[]): Promis
   const variables = new Map<string, string>()
   for (const [index, arg] of args.entries()) {
     const at = arg.indexOf('=')
-    if (at < 0) throw new Exit(1, `argument ${index + 1} has no "=": give NAME=VALUE, or one NAME to read standard input`)
+    if (at < 0)
+      throw new Exit(1, `argument ${index + 1} has no "=": give NAME=VALUE, or one NAME to read standard input`)
     const name = arg.slice(0, at)
     if (!isVariableName(name)) throw new Exit(1, `argument ${index + 1} has an invalid name: ${VARIABLE_NAME_RULE}`)
     if (variables.has(name)) throw new Exit(1, `${name} is given twice: give each variable once`)

@@ -13,7 +13,10 @@ import { stackFilter } from '../stack/queries.js'
  *
  * @throws Exit if a service has `env_file: .env`, and would lose a variable
  */
-export async function localVariables(context: Context, given: ReadonlyMap<string, string>): Promise<Map<string, string>> {
+export async function localVariables(
+  context: Context,
+  given: ReadonlyMap<string, string>,
+): Promise<Map<string, string>> {
   const { files, fileVariables } = context.projectFiles()
   const local = new Map(files.length > 0 ? [...fileVariables.values()].flatMap((variables) => [...variables]) : [])
   if (local.size === 0) return local

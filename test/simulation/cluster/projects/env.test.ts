@@ -16,7 +16,8 @@ const ENV = 'PASSWORD=hunter2\nBANNER=welcome\n'
 
 const checkout = (sim: Simulation, laptop: string, files: Record<string, string> = {}, services = SERVICES): Checkout =>
   new Checkout(sim, 'shop', { 'compose.yaml': composeFile({ name: 'shop', services }), ...files }, sim.laptop(laptop))
-const envOf = (sim: Simulation, service: string): string[] => sim.service(service)!.spec!.task!.container!.env.toSorted()
+const envOf = (sim: Simulation, service: string): string[] =>
+  sim.service(service)!.spec!.task!.container!.env.toSorted()
 const refusal = async (project: Checkout, line: string, options = {}): Promise<string> => {
   const { status, stderr } = await project.run(line, options)
   return status === 1 ? stderr : `exit status ${status}`
@@ -45,7 +46,10 @@ testOn('m1', "stored variables are each deploy's .env, and take effect with the 
   t.deepEqual([envOf(sim, 'shop_db'), await due(ci)], [['DB_PASSWORD=hunter2'], undefined])
   t.regex(await refusal(ann, 'deploy --env-file old.env'), /different values of PASSWORD.*env import old.env/)
   await ann.succeed('deploy --dry-run --env-file tag.env')
-  t.regex(await ann.succeed('deploy --dry-run', { env: { PASSWORD: 'x' } }), /shell overrides PASSWORD.*shop_db +Update/s)
+  t.regex(
+    await ann.succeed('deploy --dry-run', { env: { PASSWORD: 'x' } }),
+    /shell overrides PASSWORD.*shop_db +Update/s,
+  )
 
   await ci.succeed('env unset NEW')
   t.is(await due(ci), 'NEW')
@@ -53,7 +57,9 @@ testOn('m1', "stored variables are each deploy's .env, and take effect with the 
   t.deepEqual(envOf(sim, 'shop_web'), ['BANNER=$sale', 'PASSWORD=hunter2'])
 
   const rollback = await ci.succeed('stack rollback shop 1')
-  t.deepEqual(rollback.match(/differs from the stored variables in [^.]*/g), ['differs from the stored variables in BANNER'])
+  t.deepEqual(rollback.match(/differs from the stored variables in [^.]*/g), [
+    'differs from the stored variables in BANNER',
+  ])
   t.deepEqual([envOf(sim, 'shop_web')[0], await due(ci)], ['BANNER=welcome', 'BANNER'])
   t.is(await ci.succeed('env get BANNER'), '$sale\n')
   await ci.succeed('env set BANNER=welcome')
@@ -71,7 +77,10 @@ testOn('m1', "a first set keeps the project's other values, or is refused", asyn
   const ann = checkout(sim, 'ann', { '.env': ENV })
   await ann.succeed('deploy')
   const bob = checkout(sim, 'bob')
-  t.regex(await refusal(bob, 'env set NEW=1'), /had PASSWORD from .env, which would be lost: first run `shoal env import/)
+  t.regex(
+    await refusal(bob, 'env set NEW=1'),
+    /had PASSWORD from .env, which would be lost: first run `shoal env import/,
+  )
   t.regex(await refusal(bob, 'env set PASSWORD=1'), /have the variables of .env, which would be lost/)
   bob.write({ '.env': 'PASSWORD=hunter2', 'some.env': 'BANNER=1' })
   t.regex(await refusal(bob, 'env set NEW=1'), /have BANNER, which the local .env lacks/)
@@ -92,8 +101,10 @@ testOn('m1', 'a deploy that has not read the present variables never starts', as
   await ann.succeed('deploy')
   for (const change of ['env import .env', 'env set PASSWORD=second']) {
     let changed: Promise<string> | undefined
-    const onRequest = (request: string): unknown =>
-      /^POST .*\/deployments$/.test(request) ? (changed ??= ann.succeed(change)) : null
+    const onRequest = (request: string): unknown => {
+      if (/^POST .*\/deployments$/.test(request)) changed ??= ann.succeed(change)
+      return changed
+    }
     t.regex(await ann.succeed('deploy', { onRequest }), /changed meanwhile, so the deploy is planned again/)
   }
   t.deepEqual([envOf(sim, 'shop_db'), await due(bob)], [['DB_PASSWORD=second'], undefined])
@@ -109,7 +120,11 @@ testOn('m1', 'a deployer deploys without .env, and no other user or log gets a v
   const admin = checkout(sim, 'ann', { '.env': ENV })
   const clone = checkout(sim, 'ci')
   await admin.succeed('access enable --ssh-only')
-  for (const user of ['ci --role deployer --stack shop', 'blog --role deployer --stack blog', 'eve --role viewer --stack shop'])
+  for (const user of [
+    'ci --role deployer --stack shop',
+    'blog --role deployer --stack blog',
+    'eve --role viewer --stack shop',
+  ])
     await admin.succeed(`user create ${user}`)
   await admin.succeed('env import')
   await clone.succeed('deploy', { user: 'ci' })
@@ -133,7 +148,11 @@ testOn('m1', 'a deployer deploys without .env, and no other user or log gets a v
 testOn('m1 w1', 'each stack has its own variables, and only --copy-of copies them', async (t, sim) => {
   const ann = checkout(sim, 'ann', { '.env': `${ENV}MAIL_KEY=live` })
   const ci = checkout(sim, 'ci')
-  const stacks = (): string[] => sim.view().list('stackEnv').map(({ id }) => id)
+  const stacks = (): string[] =>
+    sim
+      .view()
+      .list('stackEnv')
+      .map(({ id }) => id)
   await ann.succeed('env import .env')
   await ci.succeed('protect --size 256M --no-rehearse')
   await ci.succeed('deploy')
@@ -165,7 +184,10 @@ testOn('m1 m2 m3', 'no variable is stored while a manager would drop it', async 
   const report = async (features: readonly string[]): Promise<void> => {
     const host = sim.host('m3')!
     host.describe({ features: [...features] })
-    await sim.until('the leader knows', () => sim.view().get('node', host.nodeId)!.description!.features.length === features.length)
+    await sim.until(
+      'the leader knows',
+      () => sim.view().get('node', host.nodeId)!.description!.features.length === features.length,
+    )
   }
   await report(older)
   t.regex(await refusal(ann, 'env import .env'), /needs Shoal 0.9.0 or later on all managers: upgrade or demote m3/)
@@ -173,5 +195,7 @@ testOn('m1 m2 m3', 'no variable is stored while a manager would drop it', async 
   await report(FEATURES)
   await ann.succeed('env import .env')
   t.is(await due(ann), undefined, 'the services have these values')
-  t.throws(() => requireStoredFeatures(sim.view(), 'm4', older), { message: /would drop the projects' stored variables/ })
+  t.throws(() => requireStoredFeatures(sim.view(), 'm4', older), {
+    message: /would drop the projects' stored variables/,
+  })
 })

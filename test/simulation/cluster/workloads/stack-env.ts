@@ -6,14 +6,16 @@ import type { StepContext, Workload } from '../contract.js'
 const STACK = 'wiki'
 
 /** The variables whose `set` has been acknowledged. Each is set once. */
-class Acknowledged extends Map<string, string> {}
+class Acknowledged {
+  readonly values = new Map<string, string>()
+}
 
 async function setTwoVariables({ sim }: StepContext): Promise<void> {
   const set = async (user: string): Promise<void> => {
     const entry = { name: `V${sim.next('variable')}`, value: `set by ${user}` }
     const request = UpdateEnvRequest.create({ stack: STACK, caller: deployer(user, STACK), entries: [entry] })
     await sim.call(({ features }) => features.stackEnv.update(request))
-    sim.state(Acknowledged).set(entry.name, entry.value)
+    sim.state(Acknowledged).values.set(entry.name, entry.value)
   }
   await Promise.all(['ann', 'bob'].map(set))
 }
@@ -26,7 +28,7 @@ export const stackEnv: Workload = {
       name: 'stored-variables',
       end(sim, fail) {
         const stored = sim.view().get('stackEnv', STACK)?.variables ?? []
-        for (const [name, value] of sim.state(Acknowledged))
+        for (const [name, value] of sim.state(Acknowledged).values)
           if (!stored.some((variable) => variable.name === name && variable.value === value)) fail(`${name} is lost`)
       },
     },
