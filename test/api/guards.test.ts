@@ -106,6 +106,8 @@ test('authorization plugins see exactly what the engine obeys', async (t) => {
   t.is(obeyed.length, before)
   await ask(socket, 'POST', '/auth', '{"password":"s3cret"}')
   t.is(shown.at(-1), '')
+  await ask(socket, 'POST', '/shoal/stacks/shop/env', '{"Set":[{"Name":"A","Value":"s3cret"}]}')
+  t.is(shown.at(-1), '')
   await new Promise((resolve) => {
     const unlocking = { 'X-Shoal-Unlock-Key': 's3cret', 'X-Other': 'shown' }
     request({ socketPath: socket, path: '/_ping', headers: unlocking }, (r) => r.resume().on('end', resolve)).end()

@@ -56,8 +56,11 @@ export function withDeployedEnv(
   if (!env || !project?.checkout || !planned?.manifest) return planned
   const named = new Set(services.map(({ spec }) => nameOf(spec)))
   const leavesOthers = project.isPartial && servicesOf(view, stack).some(({ spec }) => !named.has(nameOf(spec)))
-  const mixed = leavesOthers ? pendingNames(view, env) : []
-  return { ...planned, manifest: { ...planned.manifest, env: deployedEnv(env, mixed) } }
+  const deployed =
+    leavesOthers && services.every(({ unchangedAt }) => unchangedAt)
+      ? (view.get('projectRecord', stack)?.manifest?.env ?? null)
+      : deployedEnv(env, leavesOthers ? pendingNames(view, env) : [])
+  return { ...planned, manifest: { ...planned.manifest, env: deployed } }
 }
 
 /** Returns the warning of a rollback whose revision has other values than the stored ones. */

@@ -3,6 +3,7 @@ import { DeployRequest, ProjectManifest, ProjectRequest } from '#proto'
 import { FEATURES } from '../../../../src/common/rules/features.js'
 import { checkEnvVersion } from '../../../../src/manager/deploys/env/deploy.js'
 import { requireStoredFeatures } from '../../../../src/manager/objects/stored-features.js'
+import { WEBHOOK_URL } from '../model/receiver.js'
 import { Checkout } from '../operator/checkout.js'
 import type { Simulation } from '../simulation.js'
 import { composeFile, type Project } from './project.js'
@@ -65,6 +66,11 @@ testOn('m1', "stored variables are each deploy's .env, and take effect with the 
   await ci.succeed('env set BANNER=welcome')
   t.is(await due(ci), undefined)
 
+  await ci.succeed('env set PASSWORD=second')
+  await ci.succeed('deploy db')
+  await ci.succeed('env set PASSWORD=hunter2')
+  t.is(await due(ci), 'PASSWORD', 'db has the other value')
+
   for (const line of ['compose ps', 'compose restart web', 'protect --backup daily']) await ci.succeed(line)
   t.regex(await ci.succeed('stack rm --volumes shop'), /Keeping the stored variables of stack shop/)
   t.deepEqual([await ci.succeed('env ls -q'), await due(ci)], ['BANNER\nPASSWORD\n', undefined])
@@ -126,6 +132,7 @@ testOn('m1', 'a deployer deploys without .env, and no other user or log gets a v
     'eve --role viewer --stack shop',
   ])
     await admin.succeed(`user create ${user}`)
+  await admin.succeed(`alert add ops --webhook ${WEBHOOK_URL}`)
   await admin.succeed('env import')
   await clone.succeed('deploy', { user: 'ci' })
   await clone.succeed('env set PASSWORD=hunter3', { user: 'ci' })
@@ -137,11 +144,11 @@ testOn('m1', 'a deployer deploys without .env, and no other user or log gets a v
   t.regex(await clone.succeed('compose ps', { user: 'eve' }), /shop_web/)
   for (const line of ['service inspect shop_web shop_db', 'stack history shop --format json', 'timeline --json'])
     printed.push(await clone.succeed(line, { user: 'eve' }))
-  for (const line of ['audit --format json', 'timeline --json', 'stack history shop', 'status --json', 'check']) {
+  for (const line of ['audit', 'timeline --json', 'stack history shop', 'status --json', 'check']) {
     const { stdout, stderr } = await admin.run(line)
     printed.push(stdout + stderr)
   }
-  t.regex(printed.join(), /stack env update --set PASSWORD/)
+  t.regex(printed.join(), /stack env update .*--set PASSWORD/)
   t.notRegex(printed.join() + JSON.stringify(sim.view().list('projectRecord')), /hunter/)
 })
 
