@@ -98,5 +98,8 @@ test('a secret, a config or a mount of .env has the stored values', (t) => {
   })
   for (const object of [secrets.s!, secrets['shoal-env']!, configs.c!])
     t.deepEqual([object.file, object.content], [undefined, envFileText(variables)])
-  t.like(services.web, { volumes: [{ target: '/a' }], secrets: [{ source: 's' }, { source: 'shoal-env', target: '/app/.env' }] })
+  t.like(services.web, {
+    volumes: [{ target: '/a' }],
+    secrets: [{ source: 's' }, { source: 'shoal-env', target: '/app/.env' }],
+  })
 })

@@ -52,6 +52,10 @@ export async function showStatus(cli: Cli, f: StatusFlags, stack = ''): Promise<
   if (report.Problems.length > 0) throw new Exit(1)
 }
 
+/** Leaves out the values of environment variables, since the status is often logged or passed on. */
+const withoutEnvValues = (key: string, value: unknown): unknown =>
+  key === 'Env' && Array.isArray(value) ? value.map((entry: string) => `${entry.split('=', 1)[0]}=`) : value
+
 /** Formats the status as JSON. */
 export function statusJson({
   Nodes,
@@ -62,7 +66,8 @@ export function statusJson({
   ShortRetentions,
   Rehearsals,
 }: StatusReport): string {
-  return `${stringifyJson({ Nodes, Services, Problems, Volumes, ImageUpdates, ShortRetentions, Rehearsals })}\n`
+  const report = { Nodes, Services, Problems, Volumes, ImageUpdates, ShortRetentions, Rehearsals }
+  return `${stringifyJson(report, withoutEnvValues)}\n`
 }
 
 /** Prints each new status until the command is interrupted, also across restarts of the daemon. */

@@ -4,4 +4,4 @@ seed: 1
 hosts: m1
 steps:
   - { compose: ann/shop, name: shop, services: { web: {} } }
-  - { shoal: deploy, in: ann/shop, meanwhile: { request: 24, signal: INT } }
+  - { shoal: deploy, in: ann/shop, meanwhile: { request: 25, signal: INT } }
