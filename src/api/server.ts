@@ -67,6 +67,7 @@ import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServiceRun } from './routes/service-run.js'
 import { registerServices } from './routes/services.js'
 import { registerStackConnections } from './routes/stack-connections.js'
+import { registerStackEnv } from './routes/stack-env.js'
 import { registerStackPlanning } from './routes/stack-planning.js'
 import { registerStackPolicy } from './routes/stack-policy.js'
 import { registerStackVolumes } from './routes/stack-volumes.js'
@@ -271,6 +272,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStacks(app, modules)
   registerStackPolicy(app, modules)
   registerQuotas(app, modules)
+  registerStackEnv(app, modules)
   registerServiceForward(app, modules)
   registerContainerSave(app, modules)
   registerDomainCheck(app, modules)

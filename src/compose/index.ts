@@ -6,6 +6,7 @@ export { type ContainerRequest, containerBody } from './container.js'
 export { type InjectedFile, injectedFiles } from './container-mounts.js'
 export { type FoundProject, findProject, isTrue, type ProjectRequest } from './discover.js'
 export { readDocuments, withoutComments } from './document.js'
+export { envFileText, parseEnvFile } from './dotenv.js'
 export { mountedImages } from './image-mounts.js'
 export { substitute, variables } from './interpolation.js'
 export { COMPOSE_VERSION, LABEL } from './labels.js'
@@ -13,7 +14,14 @@ export type { Files } from './loader.js'
 export type { Network, Service, Volume } from './model.js'
 export { hashVersion, imageOf, inOrder, planUp, scaleOf } from './plan.js'
 export { hookImages, preStartRuns } from './pre-start.js'
-export { loadProject, type Project, type ProjectOptions, projectName, withoutUnused } from './project.js'
+export {
+  loadProject,
+  loadProjectName,
+  type Project,
+  type ProjectOptions,
+  projectName,
+  withoutUnused,
+} from './project.js'
 export type { ContainerRef, Containers } from './references.js'
 export { projectJson, projectYaml } from './render.js'
 export { selectServices, withDependents, withEnabled } from './select.js'
@@ -29,4 +37,5 @@ export {
   type Step,
   stepText,
 } from './steps.js'
+export { type StoredEnv, withStoredFile, withStoredMounts, withStoredVariables } from './stored-env.js'
 export { DocumentPath, isMapping, type Mapping, shown, type Tree } from './tree.js'

@@ -14,6 +14,7 @@ import type { Project } from '../../compose/index.js'
 import { translateProject } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
+import { useStoredEnv } from '../compose/stored-env.js'
 import { requireBackupCoverage } from '../deploy/backup-coverage.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { dataGroupName } from '../deploy/data-group.js'
@@ -65,6 +66,7 @@ import { updateChanges } from './updates.js'
 export async function protectProject(context: Context, given: ProtectFlags): Promise<void> {
   const flags = withTestRehearsal(given)
   await context.keepResolvedDirectory()
+  await useStoredEnv(context, () => loadDeployedProject(context))
   const declared = loadDeployedProject(context)
   checkSettingsPlace(declared)
   const path = shoalFilePath(context)

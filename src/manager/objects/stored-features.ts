@@ -30,6 +30,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
         .some(({ manifest }) => manifest?.gitCommitTime || manifest?.variables.some(({ valueDigest }) => valueDigest)),
   },
   {
+    feature: 'stack-env',
+    what: "the projects' stored variables",
+    isInUse: (view) => view.list('stackEnv').length > 0,
+  },
+  {
     feature: 'migration-digests',
     what: "the digests of projects' migrations",
     isInUse: (view) => view.list('projectRecord').some(({ manifest }) => manifest?.code.length),
