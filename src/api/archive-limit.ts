@@ -13,8 +13,11 @@ export interface ManagerDisk {
   readonly freeBytes: number
 }
 
-const archiveBytesMax = ({ totalBytes, freeBytes }: ManagerDisk): number =>
-  Math.max(0, freeBytes - Math.min(RESERVED_BYTES_MAX, totalBytes * RESERVED_SHARE)) / BYTES_PER_ARCHIVE_BYTE
+/** Returns how much of a disk deployers may fill. */
+export const spareBytes = ({ totalBytes, freeBytes }: Omit<ManagerDisk, 'hostname'>): number =>
+  Math.max(0, freeBytes - Math.min(RESERVED_BYTES_MAX, totalBytes * RESERVED_SHARE))
+
+const archiveBytesMax = (disk: ManagerDisk): number => spareBytes(disk) / BYTES_PER_ARCHIVE_BYTE
 
 /** Passes on as much as all disks can take. The rest is discarded, since a client that is still sending reads no error. */
 export async function* limitArchive(

@@ -144,6 +144,9 @@ const FOR_DEPLOYERS: Rules = {
   'GET /distribution/*': { target: imageInPath },
   // load-stack-images.ts checks the names in the archive.
   'POST /images/load': { owner: 'handler', audit: { action: 'image load' } },
+  // The builder finds the stack of each build in its image's name, and applies build-policy.ts.
+  'POST /grpc': { owner: 'handler', audit: { action: 'image build', isStream: true } },
+  'POST /session': { owner: 'handler', audit: null },
   'GET /shoal/backups/files': {
     target: backupInQuery('read the backups of'),
     audit: { action: 'backup files', objects: volumesInQuery },
@@ -334,7 +337,6 @@ const FOR_ADMINS: Rules = {
   'POST /containers/:id/wait': { audit: null },
   'POST /containers/create': { audit: { action: 'container create' } },
   'POST /containers/prune': { audit: { action: 'container prune' } },
-  'POST /grpc': { audit: { action: 'image build', isStream: true } },
   'DELETE /images/*': { audit: { action: 'image remove', flags: queryFlags('force') } },
   'GET /images/*': { auditByVerb: { get: { action: 'image save' } } },
   'POST /images/*': { auditByVerb: { push: { action: 'image push' }, tag: { action: 'image tag' } } },
@@ -363,7 +365,6 @@ const FOR_ADMINS: Rules = {
   'POST /plugins/create': { audit: { action: 'plugin create' } },
   'GET /plugins/privileges': {},
   'POST /plugins/pull': { audit: { action: 'plugin pull' } },
-  'POST /session': { audit: null },
   'GET /shoal/access': {},
   'POST /shoal/access/bind': { audit: null },
   'POST /shoal/access/disable': { audit: { action: 'access disable' } },

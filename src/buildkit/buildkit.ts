@@ -6,42 +6,65 @@ import { Builds } from './build/builds.js'
 import { HttpBuilds } from './build/http-builds.js'
 import { Results } from './build/result.js'
 import { Sessions } from './client/sessions.js'
-import type { BuildKit, BuildKitModules, BuildKitOptions, HttpBuild } from './contract.js'
+import type { BuildKit, BuildKitModules, BuildKitOptions, Deployer, HttpBuild } from './contract.js'
 import { History } from './history/history.js'
 import { Bridge } from './server/bridge.js'
 import { Control } from './server/control.js'
 import { GrpcServer } from './server/server.js'
 
+/** The sessions, builds and results of the admins, or of one deployer. Their IDs mean nothing to any other. */
+interface Namespace {
+  readonly sessions: Sessions
+  readonly results: Results
+  readonly builds: Builds
+  readonly server: GrpcServer
+}
+
+/** A deployer's builds have no records. */
+const NO_HISTORY = { begin: () => () => {}, progressOf: async () => null }
+
 class Service implements BuildKit {
-  readonly #sessions: Sessions
-  readonly #results: Results
   readonly #history: History
-  readonly #builds: Builds
+  readonly #ofAdmins: Namespace
+  readonly #ofDeployers = new Map<string, Namespace>()
   readonly #httpBuilds: HttpBuilds
-  readonly #server: GrpcServer
 
   constructor(
-    options: BuildKitOptions,
+    private readonly options: BuildKitOptions,
     private readonly modules: BuildKitModules,
   ) {
-    const { clock, logger } = modules
-    this.#sessions = new Sessions(clock)
-    this.#results = new Results(clock)
-    this.#history = new History(options.history, clock, logger)
-    this.#builds = new Builds(
-      {
-        ...modules,
-        sessions: this.#sessions,
-        results: this.#results,
-        tool: new LayerTool(options.layerTool),
-        root: options.root,
-      },
-      clock,
-      this.#history,
-    )
-    this.#httpBuilds = new HttpBuilds(this.#builds)
-    const control = new Control(this.#builds, this, modules.solver, this.#history, options)
-    this.#server = new GrpcServer(control, new Bridge(this.#builds, () => control.worker()), this.#history, clock)
+    this.#history = new History(options.history, modules.clock, modules.logger)
+    this.#ofAdmins = this.#createNamespace()
+    this.#httpBuilds = new HttpBuilds(this.#ofAdmins.builds)
+  }
+
+  #createNamespace(deployer?: Deployer): Namespace {
+    const { options, modules } = this
+    const { clock, solver } = modules
+    const history = deployer ? null : this.#history
+    const sessions = new Sessions(clock)
+    const results = new Results(clock)
+    const deps = { ...modules, sessions, results, tool: new LayerTool(options.layerTool), root: options.root }
+    const builds = new Builds(deps, clock, history ?? NO_HISTORY)
+    const control = new Control(builds, this, solver, history ?? NO_HISTORY, {
+      ...options,
+      ...(deployer && { deployer }),
+    })
+    const server = new GrpcServer(control, new Bridge(builds, () => control.worker()), history, clock)
+    return { sessions, results, builds, server }
+  }
+
+  #namespaceOf(deployer: Deployer | undefined): Namespace {
+    if (!deployer) return this.#ofAdmins
+    return this.#ofDeployers.getOrInsertComputed(deployer.id, () => this.#createNamespace(deployer))
+  }
+
+  get #namespaces(): Namespace[] {
+    return [this.#ofAdmins, ...this.#ofDeployers.values()]
+  }
+
+  #dropExpiring(): void {
+    for (const { results } of this.#namespaces) results.dropExpiring()
   }
 
   start(): Promise<void> {
@@ -50,24 +73,26 @@ class Service implements BuildKit {
   }
 
   async stop(): Promise<void> {
-    await this.#builds.stop()
+    await Promise.all(this.#namespaces.map(({ builds }) => builds.stop()))
     await this.#history.flush()
-    this.#results.dropExpiring()
-    this.#sessions.close()
-    this.#server.close()
+    this.#dropExpiring()
+    for (const { sessions, server } of this.#namespaces) {
+      sessions.close()
+      server.close()
+    }
     await this.modules.solver.stop()
   }
 
-  serve(socket: Duplex): void {
-    this.#server.accept(socket)
+  serve(socket: Duplex, deployer?: Deployer): void {
+    this.#namespaceOf(deployer).server.accept(socket)
   }
 
   checkSession(headers: IncomingHttpHeaders): void {
     Sessions.check(headers)
   }
 
-  attach(headers: IncomingHttpHeaders, socket: Duplex): void {
-    this.#sessions.add(headers, socket)
+  attach(headers: IncomingHttpHeaders, socket: Duplex, deployer?: Deployer): void {
+    this.#namespaceOf(deployer).sessions.add(headers, socket)
   }
 
   build(request: HttpBuild, options: Parameters<BuildKit['build']>[1]): Promise<Digest | null> {
@@ -83,12 +108,12 @@ class Service implements BuildKit {
   }
 
   usage(): Promise<readonly CacheRecord[]> {
-    this.#results.dropExpiring()
+    this.#dropExpiring()
     return this.modules.solver.usage()
   }
 
   prune(options: PruneOptions): Promise<readonly CacheRecord[]> {
-    this.#results.dropExpiring()
+    this.#dropExpiring()
     return this.modules.solver.prune(options)
   }
 }

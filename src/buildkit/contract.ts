@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Duplex, Readable } from 'node:stream'
-import type { CacheRecord, Frontend, PruneOptions, Solver } from '../build/index.js'
+import type { BuildScope, CacheRecord, Frontend, PruneOptions, Solver } from '../build/index.js'
 import type { Clock } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { Digest, ImageService } from '../runtime/index.js'
@@ -14,12 +14,12 @@ export interface BuildKit {
    * Serves a client that calls the engine (`/grpc`). Everything written to the socket before must have been sent, as
    * with `attach`.
    */
-  serve(socket: Duplex): void
+  serve(socket: Duplex, deployer?: Deployer): void
   /**
    * Takes a connection over which the engine calls the client (`/session`), for the build that names this session.
    * @throws invalid `badSession`, already from `checkSession`
    */
-  attach(headers: IncomingHttpHeaders, socket: Duplex): void
+  attach(headers: IncomingHttpHeaders, socket: Duplex, deployer?: Deployer): void
   checkSession(headers: IncomingHttpHeaders): void
   /**
    * Runs a build for a client that speaks no gRPC to the engine (`POST /build?version=2`). Resolves with the image's
@@ -35,6 +35,22 @@ export interface BuildKit {
   cancel(id: string): void
   usage(): Promise<readonly CacheRecord[]>
   prune(options: PruneOptions): Promise<readonly CacheRecord[]>
+}
+
+/** A user who may build only the images of their stacks. Their sessions, builds and results are their own. */
+export interface Deployer {
+  /** The same for all connections of one user with the same rights. */
+  readonly id: string
+  /** The stack of a build that names no image; null if the user can have several. */
+  readonly defaultStack: string | null
+  /** @throws forbidden if the user may not build for this stack on this host */
+  policyOf(stack: string): Promise<BuildPolicy>
+}
+
+/** What a build for a deployer's stack may use. */
+export interface BuildPolicy extends Omit<BuildScope, 'mayUseLocalImage'> {
+  /** The full names of the images that the stack may use although they were built for another. */
+  readonly grantedImages: readonly string[]
 }
 
 /** A build for a client that speaks no gRPC to the engine. */
@@ -82,7 +98,7 @@ export interface BuildKitOptions {
 export interface BuildKitModules {
   readonly frontend: Frontend
   readonly solver: Solver
-  readonly images: Pick<ImageService, 'get' | 'describe'>
+  readonly images: Pick<ImageService, 'get' | 'describe' | 'identify'>
   readonly clock: Clock
   readonly logger: Logger
 }

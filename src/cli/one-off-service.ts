@@ -28,6 +28,7 @@ import type { DeployContext } from './deploy/contract.js'
 import { checkLocalWriters, confirmCopies, sendSources } from './deploy/data.js'
 import { isProjectData } from './deploy/data-group.js'
 import { type Definition, loadDefinition } from './deploy/definition.js'
+import { nameProjectImages } from './deploy/images.js'
 import { abortOnInterrupt } from './deploy/interrupt.js'
 import { isLocalSource } from './deploy/local-paths.js'
 import { fetchProjectRecord, manifestOf } from './deploy/manifest.js'
@@ -86,7 +87,7 @@ export async function prepareOneOffService(
   )
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api, progress, flags: {}, signal: interrupt.signal }
-  const translated = await translate(stack, run, definition, request)
+  const translated = await translate(stack, run, await nameProjectImages(run, definition), request)
   const deployed = mountsOfStack(stack)
   const scanned = await scanMounts(deploy, translated, run.images, (source) => deployed.has(source))
   checkNewVolumes(stack, definition.project, scanned)

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net'
 import type { Readable, Writable } from 'node:stream'
 import type { Int64, UserMaps } from '../common/index.js'
 import type { SecretVariable } from '../common/rules/secret-env.js'
@@ -456,6 +457,24 @@ export interface BuildCommand {
   readonly cgroupParent: string
   /** The host name. The default is BuildKit's, which users see in their prompts and logs. */
   readonly hostname?: string
+  /** Set in a deployer's build. */
+  readonly limits?: BuildLimits
+}
+
+/** The limits of the commands in a deployer's build. */
+export interface BuildLimits {
+  /** The stack whose network policy applies. */
+  readonly stack: string
+  /** Memory and swap together. */
+  readonly memoryBytes: number
+  /** 0 for no limit. */
+  readonly nanoCpus: number
+}
+
+/** A network namespace for the downloads of a deployer's build. It reaches what the build's commands reach. */
+export interface BuildNetwork extends AsyncDisposable {
+  /** Opens a TCP connection to an IP address. */
+  connect(address: string, port: number): Promise<Socket>
 }
 
 /** The Linux security modules that confine containers on this host. */
@@ -507,6 +526,8 @@ export interface Engine {
       readonly signal: AbortSignal
     },
   ): Promise<number>
+  /** Creates a network namespace with the network policy of a stack. */
+  openBuildNetwork(stack: string): Promise<BuildNetwork>
   /**
    * Loads the records, adopts running containers, completes or rolls back operations interrupted by a crash, starts the
    * networks, and applies restart policies.

@@ -12,7 +12,7 @@ import { EventHub } from './events.js'
 import { openContainersDir } from './files/dockerd-layout.js'
 import { ImageFiles } from './files/image-files.js'
 import { readHostInfo } from './host-info.js'
-import { killBuildCommands, runBuildCommand } from './lifecycle/build-command.js'
+import { killBuildCommands, openBuildNetwork, runBuildCommand } from './lifecycle/build-command.js'
 import { GarbageCollector } from './lifecycle/garbage-collector.js'
 import { prepareRootDir } from './lifecycle/launch.js'
 import { recover } from './lifecycle/recovery.js'
@@ -99,6 +99,7 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
     devices: () => deviceInventory(ctx.cdi),
 
     runBuildCommand: (command, o) => runBuildCommand(ctx, command, o),
+    openBuildNetwork: (stack) => openBuildNetwork(ctx, stack),
 
     async start() {
       if (state !== 'new') return

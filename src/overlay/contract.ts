@@ -158,6 +158,8 @@ export interface SandboxOwner {
   readonly stack: string
   /** The container accepts no new connections from the host or the routing mesh. Other containers still reach it. */
   readonly arePortsClosed?: boolean
+  /** The sandbox belongs to a deployer's build, and to no service. It reaches link-local addresses only with a grant. */
+  readonly isBuild?: boolean
 }
 
 /** The connections that a container of a service has, or has had lately. */
@@ -280,7 +282,10 @@ export interface NetworkService {
    */
   createSandbox(spec: SandboxSpec, users?: string): Promise<Sandbox>
   sandbox(id: string): Sandbox | null
-  /** Applies the cluster's network policy to a container: to its present sandbox, and to those of later starts. */
+  /**
+   * Applies the cluster's network policy to a container: to its present sandbox, and to those of later starts.
+   * @throws unavailable `noNetworkPolicy` for a build whose stack the policy does not isolate yet
+   */
   setSandboxOwner(id: string, owner: SandboxOwner): Promise<void>
   /** Frees what `setSandboxOwner` keeps for later starts. Call it when the container is removed. */
   forgetSandboxOwner(id: string): void

@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
-import { conflict, forbidden, invalid, notFound, unavailable } from '../common/index.js'
+import { conflict, forbidden, invalid, matchesAnyStack, notFound, unavailable } from '../common/index.js'
 import { bridgeName, isDefaultBridge } from './bridge-options.js'
 import { changeScope } from './change-scope.js'
 import type { ClusterNetworkProvider, NetworkChange } from './cluster-network-provider.js'
@@ -184,7 +184,9 @@ export class Sandboxes {
     return s ? this.#view(s) : null
   }
 
-  setOwner(id: string, owner: SandboxOwner): Promise<void> {
+  async setOwner(id: string, owner: SandboxOwner): Promise<void> {
+    if (owner.isBuild && !matchesAnyStack(this.cluster.policy?.isolatedStacks ?? [], owner.stack))
+      throw unavailable('noNetworkPolicy', `this node has no network policy for stack ${owner.stack} yet: build again`)
     this.#owners.set(id, owner)
     return this.#locked(id, async () => {
       const s = this.#live.get(id)
@@ -209,7 +211,7 @@ export class Sandboxes {
   }
 
   async connectionsOf(stack: string): Promise<ServiceConnections[]> {
-    const own = [...this.#live.values()].filter((s) => s.owner?.stack === stack && ownsNetns(s))
+    const own = [...this.#live.values()].filter((s) => s.owner?.stack === stack && !s.owner.isBuild && ownsNetns(s))
     return Promise.all(own.map((s) => readConnections(this.ctx.native, this.cluster, s)))
   }
 

@@ -72,6 +72,10 @@ export interface ImageIdentity {
   readonly id: Digest
   readonly digest: Digest
   readonly platforms?: readonly ImagePlatform[]
+  /** Whether a registry is known to have the image under the requested name. */
+  readonly isPublished?: boolean
+  /** The stack or Compose project that it was built for. */
+  readonly project?: string
 }
 
 /** One image as this host has it. `id` is the digest of its config. */

@@ -4,9 +4,15 @@ import { setMaxListeners } from 'node:events'
 import { cp, mkdir, mkdtemp, writeFile } from 'node:fs/promises'
 import { join, posix } from 'node:path'
 import type { ExecutionContext } from 'ava'
-import { type BridgeSolveResponse, Control, type ControlSolveResponse, LLBBridge } from '#proto/buildkit'
+import {
+  type BridgeSolveResponse,
+  Control,
+  type ControlSolveRequest,
+  type ControlSolveResponse,
+  LLBBridge,
+} from '#proto/buildkit'
 import { createFrontend, type Plan, type Solved, type SolveOptions, type Solver } from '../../src/build/index.js'
-import { createBuildKit } from '../../src/buildkit/index.js'
+import { createBuildKit, type Deployer } from '../../src/buildkit/index.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
 import { internal, notFound, nullLogger, systemClock, unlessAborted } from '../../src/common/index.js'
 import type { ImageService } from '../../src/runtime/index.js'
@@ -113,8 +119,9 @@ export async function engine(t: ExecutionContext, root = folder(t)) {
     async get(name: string) {
       if (name !== BASE && name !== `docker.io/library/${BASE}`) throw notFound('noSuchImage', `No such image: ${name}`)
       const config = { os: 'linux', architecture: 'amd64', rootfs: { type: 'layers', diff_ids: [] } }
-      return { id: idOf(name), config }
+      return { id: idOf(name), config, repoTags: [BASE], repoDigests: [] }
     },
+    identify: async () => ({ isPublished: true }),
     async describe(name: string) {
       throw notFound('manifestUnknown', `manifest for ${name} not found`)
     },
@@ -138,9 +145,13 @@ export async function engine(t: ExecutionContext, root = folder(t)) {
 export type Engine = Awaited<ReturnType<typeof engine>>
 
 /** A connection by which a client calls the engine. */
-export async function caller(t: ExecutionContext, { buildkit }: Engine): Promise<ClientConnection> {
+export async function caller(
+  t: ExecutionContext,
+  { buildkit }: Engine,
+  deployer?: Deployer,
+): Promise<ClientConnection> {
   const { ours, theirs } = await connection(t)
-  buildkit.serve(ours)
+  buildkit.serve(ours, deployer)
   return new ClientConnection(theirs)
 }
 
@@ -152,6 +163,9 @@ export interface Call {
   readonly exporters?: readonly { readonly type: string; readonly attributes: Record<string, string> }[]
   readonly options?: Record<string, string>
   readonly signal?: AbortSignal
+  readonly deployer?: Deployer
+  /** Further fields of the request that opens the build. */
+  readonly request?: Partial<ControlSolveRequest>
 }
 
 export const never: AbortSignal = new AbortController().signal
@@ -176,12 +190,13 @@ export async function startBuild(t: ExecutionContext, on: Engine, call: Call) {
         .join(', '),
     },
     ours,
+    call.deployer,
   )
-  const client = await caller(t, on)
+  const client = await caller(t, on, call.deployer)
   const metadata = { 'buildkit-controlapi-buildid': ref }
   const done: Promise<ControlSolveResponse> = client.ask(
     Control.Solve,
-    { ref, session: ref, exporters: [...exporters] },
+    { ref, session: ref, exporters: [...exporters], ...call.request },
     signal,
   )
   done.catch(() => {})

@@ -29,7 +29,7 @@ test.before(async () => {
   // Nothing listens at the first name, so every command of the job has to find a manager.
   await app.shell('m1', `shoal access enable --name ${SUBNET}.254; shoal backup target add main ${home}/backups`)
   writeFileSync(join(home, '.dockerignore'), '*\n!migrate\n')
-  app.replacements.push([/^ {2}(web|db):\n(?= {4}image)/gm, `$&    ${SHORT_MONITOR}\n`])
+  app.replacements.push([/^ {2}(web|db):\n(?= {4}(image|build))/gm, `$&    ${SHORT_MONITOR}\n`])
   await app.shell('m3', 'git init --quiet')
 })
 test.after.always(() => app?.manual.down())
@@ -40,7 +40,10 @@ function commit(version: string, instruction = ''): Promise<string> {
   writeFileSync(join(home, 'migrate'), `#!/bin/sh\necho migrated to ${version}\n`, { mode: 0o755 })
   writeFileSync(join(home, 'Dockerfile'), `FROM nginx:1.28\nCOPY migrate /app/\n${instruction}\n`)
   const author = '-c user.name=ci -c user.email=ci@example.com'
-  return app.shell('m3', `git add migrate Dockerfile; git ${author} commit --quiet -m ${version}; git rev-parse HEAD`)
+  return app.shell(
+    'm3',
+    `git add migrate Dockerfile compose.yaml .dockerignore; git ${author} commit --quiet -m ${version}; git rev-parse HEAD`,
+  )
 }
 
 interface Job {
@@ -48,12 +51,10 @@ interface Job {
   readonly steps: readonly { readonly run?: string; readonly env?: Record<string, string> }[]
 }
 
-/** Runs the steps of the page's workflow as a runner does, until one fails. */
-function runWorkflow(runId: number, stack = 'shop'): Promise<{ status: number; output: string }> {
+/** Runs the steps of the page's workflow as a runner does, in a shallow clone, until one fails. `edit` runs before them. */
+function runWorkflow(stack = 'shop', edit = ''): Promise<{ status: number; output: string }> {
   const { home } = app.manual
   const values: Record<string, string> = {
-    'github.run_id': String(runId),
-    'github.run_attempt': '1',
     'secrets.SHOAL_CONTEXT': readFileSync(join(home, 'ci.base64'), 'utf8'),
     'secrets.DB_PASSWORD': 'hush',
   }
@@ -68,39 +69,55 @@ function runWorkflow(runId: number, stack = 'shop'): Promise<{ status: number; o
     const words = [...variables, 'bash', '-eo', 'pipefail', '-c', run]
     return `env $(cat ${shellWord(runner.GITHUB_ENV)}) ${words.map(shellWord).join(' ')}`
   })
-  return attempt(commands.join('\n'))
+  const clone = join(RUNNER_TEMP, 'checkout')
+  return attempt([`git clone --quiet --depth 1 file://${home} ${clone}`, `cd ${clone}`, edit, ...commands].join('\n'))
 }
 
 const ci = (command: string): Promise<string> => app.shell('m3', `${CI} --log-level error ${command}`)
 const attempt = (command: string) => app.manual.runCommand('m3', app.manual.home, command)
 const onManagers = (command: string): Promise<string[]> => Promise.all(['m1', 'm2'].map((m) => app.shell(m, command)))
 
-test('a deployer builds, sends, backs up, migrates and deploys, and a broken release is rolled back', async (t) => {
+test('a deployer builds, backs up, migrates and deploys, and a broken release is rolled back', async (t) => {
   t.timeout(900_000)
-  const firstCommit = await commit('v1')
   await app.run("Create the job's user", 'Write the job')
-  const first = await runWorkflow(1)
+  const firstCommit = await commit('v1')
+  const first = await runWorkflow()
   t.is(first.status, 0, first.output)
   await app.shell('m3', 'shoal context import prod ci.dockercontext')
   t.regex(await ci('stack history shop'), new RegExp(`COMMIT.* ${firstCommit.slice(0, 12)} `, 's'))
   t.regex(await ci('service logs shop_migrate'), /migrated to v1/)
   await ci(`exec shop_db.1 sh -c 'echo 42 >${ORDERS}'`)
 
-  await commit('v2', 'CMD ["/app/missing"]')
-  const broken = await runWorkflow(2)
+  const webImage = (): Promise<string> =>
+    ci("service ps -f desired-state=running --no-trunc --format '{{.Image}}' shop_web")
+  const firstImage = await webImage()
+  t.regex(firstImage, /^stack\.shoal\/shop\/web:latest@sha256:\w+$/)
+  t.regex(await app.shell('m3', `DB_PASSWORD=hush ${CI} deploy --dry-run`), /stack.shoal\/shop\/web: not built again/)
+
+  await commit('v2', 'RUN --network=host true')
+  for (const flag of ['--dry-run', ''])
+    t.regex(
+      (await attempt(`DB_PASSWORD=hush ${CI} deploy ${flag} || echo failed`)).output,
+      /may not use the network host.*failed/s,
+    )
+
+  await commit('v2', 'RUN touch /built\nCMD ["/app/missing"]')
+  const broken = await runWorkflow()
   t.is(broken.status, 1, broken.output)
   t.regex(broken.output, /shop_data.group: Saved backup/)
   t.regex(await ci('service logs shop_migrate'), /migrated to v2/)
-  t.regex(
-    await ci("service ps -f desired-state=running --format '{{.Image}} {{.CurrentState}}' shop_web"),
-    /^stack\.shoal\/shop\/web:1-1\S* Running[^\n]*$/,
-  )
-  for (const tags of await onManagers("shoal images --format '{{.Tag}}' stack.shoal/shop/web")) t.regex(tags, /2-1/)
+  t.is(await webImage(), firstImage)
+  t.regex(await ci("service ps -f desired-state=running --format '{{.CurrentState}}' shop_web"), /^Running[^\n]*$/)
 
   await ci(`exec shop_db.1 rm ${ORDERS}`)
   await app.run('Cancel a deploy', 'Undo a migration')
   t.is(await until('the database runs', 60, () => ci(`exec shop_db.1 cat ${ORDERS}`)), '42')
 
+  await app.shell(
+    'm3',
+    `shoal tag nginx:1.28 stack.shoal/shop/loaded:1; shoal save stack.shoal/shop/loaded:1 | ${CI} load`,
+  )
+  t.deepEqual(await onManagers("shoal images --format '{{.Tag}}' stack.shoal/shop/loaded"), ['1', '1'])
   const foreign = await attempt(
     `shoal tag nginx:1.28 stack.shoal/bank/web; shoal save stack.shoal/bank/web | ${CI} load`,
   )
@@ -110,8 +127,7 @@ test('a deployer builds, sends, backs up, migrates and deploys, and a broken rel
 
   await commit('v1')
   await app.runNext('A stack for each pull request')
-  await app.shell('m3', 'echo "# edited" >>migrate')
-  const preview = await runWorkflow(3, 'pr-17')
+  const preview = await runWorkflow('pr-17', 'echo "# edited" >>migrate')
   t.is(preview.status, 0, preview.output)
   t.regex(await ci('stack history --format {{.Commit}} pr-17'), /^\w{40}-dirty$/)
   await app.run('A stack for each pull request')

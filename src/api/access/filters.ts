@@ -164,6 +164,8 @@ export function problems<P extends ProblemFields>(list: readonly P[], scope: Sco
         return PUBLIC_PROBLEMS.has(Kind)
       case 'node':
         return PUBLIC_PROBLEMS.has(Kind) || scope.sees(undefined)
+      case 'stack':
+        return scope.sees(Name)
       case 'service':
         return scope.seesServiceNamed(Name)
       case 'user':

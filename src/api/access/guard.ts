@@ -30,11 +30,11 @@ const routeOf = (request: FastifyRequest): string => `${request.method} ${reques
 const ruleOf = (request: FastifyRequest): RouteRule => ROUTE_TABLE.get(routeOf(request)) ?? ADMIN_RULE
 const pathOf = (request: FastifyRequest): string => request.url.split('?')[0]!.slice(0, 200)
 
-const BUILD_ROUTES = /^(POST \/(build|grpc|session|images\/\*)|GET \/images\/(\*|get))$/
+const BUILD_ROUTES = /^(POST \/(build|images\/\*)|GET \/images\/(\*|get))$/
 
 const remedyOf = (request: FastifyRequest): string =>
   request.caller?.role === UserRole.DEPLOYER && BUILD_ROUTES.test(routeOf(request))
-    ? `: build images on your own engine. Then push them to a registry, or name them ${STACK_IMAGE_DOMAIN}/STACK/NAME and send them with "docker save IMAGE | shoal --context NAME load"`
+    ? `: name the image ${STACK_IMAGE_DOMAIN}/STACK/NAME, and build it with BuildKit, as "shoal build" does, or send it with "docker save IMAGE | shoal --context NAME load"`
     : ''
 
 /** Guards all routes that are registered after this. */

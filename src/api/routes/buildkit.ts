@@ -3,6 +3,7 @@ import type { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { BuildKit, ExporterRequest, HttpBuild } from '../../buildkit/index.js'
 import { invalid, ShoalError } from '../../common/index.js'
+import { deployerOf } from '../build-policy.js'
 import type { ApiModules } from '../contract.js'
 import { progress } from '../progress.js'
 import { bool, type Query, text } from '../query.js'
@@ -12,11 +13,11 @@ import { bodyOf, drained, switchTo } from '../streams.js'
 /** The two calls of BuildKit's clients. Both connections continue as HTTP/2, one in each direction. */
 export function registerBuildKit(app: FastifyInstance, m: ApiModules): void {
   app.post('/grpc', async (request, reply) => {
-    m.buildkit.serve(await switchTo('h2c', request, reply))
+    m.buildkit.serve(await switchTo('h2c', request, reply), deployerOf(m, request.scope))
   })
   app.post('/session', async (request, reply) => {
     m.buildkit.checkSession(request.headers)
-    m.buildkit.attach(request.headers, await switchTo('h2c', request, reply))
+    m.buildkit.attach(request.headers, await switchTo('h2c', request, reply), deployerOf(m, request.scope))
   })
 }
 

@@ -1,10 +1,11 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { RegistryLogin } from '#proto'
 import { hasLogin, withClusterLogin } from '../../common/api/registry-login.js'
-import { forbidden, invalid, ShoalError } from '../../common/index.js'
+import { conflict, forbidden, invalid, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { haveSameImages, type PlatformImage } from '../../common/rules/platform-images.js'
 import { taggedName } from '../../common/rules/project-images.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import { requireStack } from '../../manager/index.js'
 import type { RegistryAuth, RemoteImage } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
@@ -22,7 +23,7 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
     const { name } = split(request.params['*'], ['json'])
     const id = text(request.query as Query, 'id')
     if (id !== '') {
-      if (request.scope) throw forbidden('adminOnly', 'only an admin may look up an image by its ID')
+      if (request.scope) await requireOwnBuild(m, name, id)
       const built = await resolveBuiltImage(m, name, id)
       return { Descriptor: built.descriptor, Platforms: built.platforms, ID: built.id }
     }
@@ -84,6 +85,15 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
       (e: unknown) => ({ Error: ShoalError.from(e).message }),
     )
   })
+}
+
+/** Checks that a deployer's lookup by ID is for the image that has this name now. The route has checked the name's stack. */
+async function requireOwnBuild(m: ApiModules, name: string, id: string): Promise<void> {
+  if (stackOfImage(name) === null || name.includes('@'))
+    throw forbidden('adminOnly', 'only an admin may look up an image by its ID')
+  const image = await m.engine.images.identify(name)
+  if (image?.id !== id && image?.digest !== id)
+    throw conflict('tagMoved', `${name} is now the name of another image on this manager: build it again`)
 }
 
 /** Whether two references of one repository give each of the cluster's architectures the same image. */

@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { internal, invalid } from '../../common/index.js'
 import { resolveInRoot } from '../../engine/index.js'
+import { fetchThrough, type OptionalProxy } from './remote.js'
 
 const run = promisify(execFile)
 const OUTPUT_BYTES_MAX = 1024 * 1024
@@ -35,10 +36,10 @@ export function readGitUrl(text: string): GitSource {
 }
 
 /** Whether the server supports shallow clones. Servers of git's dumb HTTP protocol do not. */
-async function supportsShallowClone(remote: string, signal: AbortSignal): Promise<boolean> {
+async function supportsShallowClone(remote: string, { signal, proxy }: GitOptions): Promise<boolean> {
   if (!isUrl(remote)) return true
   try {
-    const answer = await fetch(`${remote}/info/refs?service=git-upload-pack`, { signal })
+    const answer = await fetchThrough(proxy, `${remote}/info/refs?service=git-upload-pack`, { signal })
     await answer.body?.cancel()
     return answer.ok && answer.headers.get('content-type') === 'application/x-git-upload-pack-advertisement'
   } catch {
@@ -46,11 +47,13 @@ async function supportsShallowClone(remote: string, signal: AbortSignal): Promis
   }
 }
 
-interface GitOptions {
+/** How git is run. */
+export interface GitOptions {
   readonly signal: AbortSignal
   readonly cwd?: string
   /** Variables that replace the daemon's own. */
   readonly env?: NodeJS.ProcessEnv
+  readonly proxy?: OptionalProxy
 }
 
 /**
@@ -61,7 +64,7 @@ export async function runGit(args: readonly string[], o: GitOptions): Promise<st
   const env = { ...process.env, GIT_PROTOCOL_FROM_USER: '0', GIT_CONFIG_NOSYSTEM: '1', HOME: '/dev/null', ...o.env }
   try {
     const { stdout } = await run('git', ['-c', 'protocol.file.allow=never', ...args], {
-      env: { ...env, GIT_TERMINAL_PROMPT: '0' },
+      env: { ...env, ...o.proxy?.gitEnv, GIT_TERMINAL_PROMPT: '0' },
       signal: o.signal,
       maxBuffer: OUTPUT_BYTES_MAX,
       ...(o.cwd === undefined ? {} : { cwd: o.cwd }),
@@ -80,19 +83,19 @@ export async function checkOut(
   source: GitSource,
   into: string,
   signal: AbortSignal,
-  env: NodeJS.ProcessEnv = {},
+  access: Pick<GitOptions, 'env' | 'proxy'> = {},
 ): Promise<string> {
   for (const word of [source.remote, source.ref])
     if (word.startsWith('-')) throw invalid('badGitUrl', `invalid refspec: ${word}`, { remote: source.remote })
   const git = async (what: string, ...args: string[]): Promise<void> => {
     try {
-      await runGit(args, { cwd: into, signal, env })
+      await runGit(args, { ...access, cwd: into, signal })
     } catch (cause) {
       if (signal.aborted) throw signal.reason
       throw internal('gitFailed', `${what}: ${(cause as Error).message}`, { remote: source.remote }, { cause })
     }
   }
-  const depth = (await supportsShallowClone(source.remote, signal)) ? ['--depth', '1'] : []
+  const depth = (await supportsShallowClone(source.remote, { ...access, signal })) ? ['--depth', '1'] : []
   await git(`failed to init repo at ${into}`, 'init')
   await git(`failed add origin repo at ${source.remote}`, 'remote', 'add', 'origin', source.remote)
   await git('error fetching', 'fetch', ...depth, 'origin', '--', source.ref)

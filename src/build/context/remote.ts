@@ -1,6 +1,14 @@
 import { basename } from 'node:path'
 import { pipeline, Readable, Transform } from 'node:stream'
 import { connectionFailure, type ErrorKind, ShoalError } from '../../common/index.js'
+import type { DownloadProxy } from './download-proxy.js'
+
+/** The proxy of a deployer's build. Other builds download as the daemon's settings say. */
+export type OptionalProxy = Pick<DownloadProxy, 'dispatcher' | 'gitEnv'> | undefined
+
+/** Calls `fetch`, through the proxy if there is one. */
+export const fetchThrough = (proxy: OptionalProxy, url: string, init: RequestInit): Promise<Response> =>
+  fetch(url, { ...init, ...(proxy && { dispatcher: proxy.dispatcher as never }) })
 
 /** A file that a server sends. */
 export interface RemoteFile {
@@ -38,12 +46,12 @@ export async function getRemote(
   url: string,
   signal: AbortSignal,
   bytesMax = REMOTE_BYTES_MAX,
-  /** Headers of a conditional request. */
-  headers: Readonly<Record<string, string>> = {},
+  /** `headers` are those of a conditional request. */
+  { headers = {}, proxy }: { readonly headers?: Readonly<Record<string, string>>; readonly proxy?: OptionalProxy } = {},
 ): Promise<RemoteFile> {
   let response: Response
   try {
-    response = await fetch(url, { signal, headers })
+    response = await fetchThrough(proxy, url, { signal, headers })
   } catch (cause) {
     if (signal.aborted) throw signal.reason
     const why = connectionFailure((cause as Error).cause ?? cause)

@@ -73,7 +73,7 @@ export class ImportedLayers {
     const id = `sha256:${digestOfJson(['import', source])}`
     progress.start({ id, name: `importing cache manifest from ${source.from}`, inputs: [] })
     try {
-      const isLocal = source.type === 'registry' && this.parts.store.find(source.from) !== null
+      const isLocal = source.type === 'registry' && (await this.#findLocal(source.from)) !== null
       const cache = isLocal ? null : await openCache(source, { ...this.o, parts: this.parts })
       if (cache) return [cache]
       const images = await Promise.all(this.o.platforms.map((p) => this.#openImage(source.from, p)))
@@ -94,17 +94,25 @@ export class ImportedLayers {
     }
   }
 
+  /** Returns the ID of this host's image with that name, if the build may use it. */
+  async #findLocal(reference: string): Promise<Digest | null> {
+    const { store, scope } = this.parts
+    return scope && !(await scope.mayUseLocalImage(reference)) ? null : (store.find(reference)?.record.id ?? null)
+  }
+
   async #openImage(reference: string, platform: ImagePlatform): Promise<ImageSource | null> {
-    const { store } = this.parts
-    const here = store.find(reference)?.record
+    const { store, scope } = this.parts
+    const here = await this.#findLocal(reference)
     const auth = here ? null : await this.o.client.credentials(parseReference(reference).domain)
-    const config = here
-      ? (await store.config(here.id)).config
-      : (await describeImage(store, reference, { platform, signal: this.o.signal, ...(auth ? { auth } : {}) })).config
+    const { config, reference: pinned } = here
+      ? { config: (await store.config(here)).config, reference: here }
+      : await describeImage(store, reference, { platform, signal: this.o.signal, ...(auth ? { auth } : {}) })
     const cache = (config as { readonly [INLINE_CACHE]?: InlineCache })[INLINE_CACHE]
     if (cache?.version !== 1 || !Array.isArray(cache.definitions)) return null
     const first = config.rootfs.diff_ids.length - cache.definitions.length
-    return { reference, platform, config, layers: new Map(cache.definitions.map((d, i) => [d, first + i])) }
+    const layers = new Map(cache.definitions.map((d, i) => [d, first + i]))
+    // A pull by name would set a tag, which a deployer may not.
+    return { reference: scope ? pinned : reference, platform, config, layers }
   }
 
   async has(definition: string): Promise<boolean> {

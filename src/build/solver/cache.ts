@@ -1,6 +1,7 @@
 import type { Clock } from '../../common/index.js'
 import type { CachedLayers, LayerDraft } from '../../runtime/index.js'
 import type { CacheRecordType } from './contract.js'
+import { digestOfJson } from './tree.js'
 
 /** The metadata stored with each directory of the cache (docs/formats.md). */
 export interface CacheMetadata {
@@ -30,16 +31,35 @@ const VERSION = 1
  * use are written to the disk after each build.
  */
 export class BuildCache {
-  readonly #metadata = new Map<string, CacheMetadata>()
-  readonly #byKey = new Map<string, string>()
-  readonly #byDefinition = new Map<string, string>()
-  readonly #refCounts = new Map<string, number>()
-  readonly #dirty = new Set<string>()
+  /** The cache of admins' builds. It also has the records of pulled images, whoever has pulled them. */
+  readonly root: BuildCache
+  /** Precedes all keys and definitions. */
+  readonly #prefix: string
+  readonly #metadata: Map<string, CacheMetadata>
+  readonly #byKey: Map<string, string>
+  readonly #byDefinition: Map<string, string>
+  readonly #refCounts: Map<string, number>
+  readonly #dirty: Set<string>
 
   constructor(
     readonly layers: CachedLayers,
     private readonly clock: Clock,
-  ) {}
+    namespace?: { readonly root: BuildCache; readonly prefix: string },
+  ) {
+    const root = namespace?.root
+    this.root = root ?? this
+    this.#prefix = namespace?.prefix ?? ''
+    this.#metadata = root ? root.#metadata : new Map()
+    this.#byKey = root ? root.#byKey : new Map()
+    this.#byDefinition = root ? root.#byDefinition : new Map()
+    this.#refCounts = root ? root.#refCounts : new Map()
+    this.#dirty = root ? root.#dirty : new Set()
+  }
+
+  /** Returns the cache of a stack. It neither finds nor replaces the records of others. */
+  ofStack(stack: string): BuildCache {
+    return new BuildCache(this.layers, this.clock, { root: this.root, prefix: `stack:${digestOfJson(stack)}:` })
+  }
 
   /** Loads the metadata. Directories with metadata of another version are removed, as no lookup could find them. */
   async open(): Promise<void> {
@@ -62,19 +82,20 @@ export class BuildCache {
 
   /** Finds a layer by its key. This counts as a use. */
   find(key: string): string | null {
-    const id = this.#byKey.get(key)
+    const id = this.#byKey.get(this.#prefix + key)
     if (id === undefined) return null
     this.touch(id)
     return id
   }
 
   findByDefinition(definition: string): string | null {
-    const id = this.#byDefinition.get(definition)
+    const id = this.#byDefinition.get(this.#prefix + definition)
     return id !== undefined && this.#metadata.get(id)?.key ? id : null
   }
 
   /** Sets a layer's definition key, after different steps have produced the same result. */
-  define(id: string, definition: string): void {
+  define(id: string, given: string): void {
+    const definition = this.#prefix + given
     const note = this.#metadata.get(id)
     if (!note || note.definition === definition) return
     if (note.definition && this.#byDefinition.get(note.definition) === id) this.#byDefinition.delete(note.definition)
@@ -100,8 +121,10 @@ export class BuildCache {
       Partial<Pick<CacheMetadata, 'createdMs'>>,
   ): Promise<string> {
     const now = this.clock.now()
-    const note: CacheMetadata = { version: VERSION, createdMs: now, ...what, lastUsedMs: now, usageCount: 1 }
-    const before = what.key === null ? undefined : this.#byKey.get(what.key)
+    const key = what.key === null ? null : this.#prefix + what.key
+    const keys = { key, ...(what.definition && { definition: this.#prefix + what.definition }) }
+    const note: CacheMetadata = { version: VERSION, createdMs: now, ...what, ...keys, lastUsedMs: now, usageCount: 1 }
+    const before = key === null ? undefined : this.#byKey.get(key)
     await this.layers.keep(draft, note)
     this.#put(draft.id, note)
     if (before !== undefined) this.#update(before, { ...this.#metadata.get(before)!, key: null })

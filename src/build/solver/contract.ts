@@ -1,3 +1,4 @@
+import type { BuildLimits } from '../../engine/index.js'
 import type { Digest, Image, ImagePlatform } from '../../runtime/index.js'
 import type { BuildClient } from '../client.js'
 import type { Plan } from '../graph.js'
@@ -14,6 +15,16 @@ export interface SolveOptions {
   readonly cacheFrom: readonly CacheSource[]
   /** Whether the result becomes an image of this engine, whose layers have to be on the disk. */
   readonly isForImage?: boolean
+  /** Set in a deployer's build. */
+  readonly scope?: BuildScope | undefined
+}
+
+/** What confines a deployer's build to its stack. Each stack has a build cache of its own. */
+export interface BuildScope extends BuildLimits {
+  /** How much the build may write. */
+  readonly diskBytes: number
+  /** Whether the build may use what this host has under a reference. @throws forbidden if it may not name it at all */
+  mayUseLocalImage(reference: string): Promise<boolean>
 }
 
 /** A cache that the client names. */

@@ -4,9 +4,10 @@ import type { Engine } from '../../engine/index.js'
 import type { Digest, ImageStore } from '../../runtime/index.js'
 import type { BuildClient } from '../client.js'
 import type { BuildCache } from './cache.js'
+import type { BuildScope } from './contract.js'
 import type { Tree } from './tree.js'
 
-/** What all builds share. */
+/** What builds share. The builds of a deployer's stack have their own `cache` and `locks`. */
 export interface SolverDeps {
   readonly engine: Engine
   readonly store: ImageStore
@@ -21,6 +22,7 @@ export interface SolverDeps {
   readonly secretsDir: string
   /** Results that have not been released, by the digests of their layers. Other builds can use them as a base. */
   readonly results: Set<{ readonly diffIds: readonly Digest[]; readonly tree: Tree }>
+  readonly scope?: BuildScope
 }
 
 /** What a running step needs. */

@@ -8,6 +8,7 @@ import { contentDigest } from './content-hash.js'
 import type { SolveOptions } from './contract.js'
 import { DefinitionKeys, type LayerStep, makesLayer } from './definition-keys.js'
 import type { SolverDeps, StepRun } from './deps.js'
+import { withLock } from './locks.js'
 import type { CacheableLayer } from './solved-plan.js'
 import { lockCaches } from './steps/cache-mounts.js'
 import { copy, copyAsBase, copyError, copyKey, createWorkdir, type Inputs } from './steps/copy.js'
@@ -223,8 +224,12 @@ export class Job {
       // Lock first, so that a step that waits for a cache mount does not occupy a concurrency slot.
       const unlock = step.kind === 'run' ? await lockCaches(o, step.mounts) : () => {}
       const what = { key, definition, description: step.name, parents }
+      const { places, locks, scope } = this.parts
+      const create = (): Promise<string> =>
+        places.run(() => this.#createLayer(what, (draft) => fill(o, draft)), participant.signal)
       try {
-        return await this.parts.places.run(() => this.#createLayer(what, (draft) => fill(o, draft)), participant.signal)
+        // A stack's commands run one at a time, so that together they stay within its memory limit.
+        return await (scope && step.kind === 'run' ? withLock(locks, 'commands', o.signal, create) : create())
       } finally {
         unlock()
       }

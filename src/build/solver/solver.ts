@@ -24,7 +24,7 @@ import type { Outputs } from './export/contract.js'
 import { createOutputs } from './export/outputs.js'
 import { GarbageCollector } from './gc.js'
 import { buildImageConfig } from './image-config.js'
-import { Job } from './job.js'
+import { Job, type LayerRuns } from './job.js'
 import { mergePlans } from './merge-plans.js'
 import { runnablePlatforms } from './platforms.js'
 import type { SolvedPlan } from './solved-plan.js'
@@ -51,12 +51,20 @@ export interface SolverModules {
  */
 const PLATFORMS_TTL_MS = 1000
 
+/** What the running builds of one stack share. */
+interface StackBuilds {
+  readonly locks: KeyedMutex
+  readonly runs: LayerRuns
+  count: number
+}
+
 class LocalSolver implements Solver {
   readonly outputs: Outputs
   readonly #deps: SolverDeps
   readonly #gc: GarbageCollector
   readonly #writeback: Writeback
   readonly #runs = new SingleFlight<string>()
+  readonly #stacks = new Map<string, StackBuilds>()
   readonly #stopping = new AbortController()
   readonly #running = new Set<Promise<unknown>>()
   #platforms: { readonly untilMs: number; readonly all: Promise<readonly ImagePlatform[]> } = {
@@ -104,20 +112,38 @@ class LocalSolver implements Solver {
 
   solveAll(plans: readonly Plan[], options: SolveOptions): Promise<readonly Solved[]> {
     const signal = AbortSignal.any([options.signal, this.#stopping.signal])
-    const running = this.#writeback.during(() => this.#solve(plans, { ...options, signal }))
+    const running = this.#writeback.during(() => this.#solveInScope(plans, { ...options, signal }))
     this.#running.add(running)
     const done = (): void => void this.#running.delete(running)
     running.then(done, done)
     return running
   }
 
-  async #solve(plans: readonly Plan[], o: SolveOptions): Promise<readonly SolvedPlan[]> {
-    const { store, cache, logger } = this.#deps
+  /** A deployer's build shares no cache record, lock or running step with those of another stack or of admins. */
+  async #solveInScope(plans: readonly Plan[], o: SolveOptions): Promise<readonly SolvedPlan[]> {
+    const { scope } = o
+    if (!scope) return this.#solve(plans, o, this.#deps, this.#runs)
+    const shared = this.#stacks.getOrInsertComputed(scope.stack, () => ({
+      locks: new KeyedMutex(),
+      runs: new SingleFlight<string>(),
+      count: 0,
+    }))
+    const deps = { ...this.#deps, scope, cache: this.#deps.cache.ofStack(scope.stack), locks: shared.locks }
+    shared.count++
+    try {
+      return await this.#solve(plans, o, deps, shared.runs)
+    } finally {
+      if (--shared.count === 0) this.#stacks.delete(scope.stack)
+    }
+  }
+
+  async #solve(plans: readonly Plan[], o: SolveOptions, deps: SolverDeps, runs: LayerRuns): Promise<SolvedPlan[]> {
+    const { store, cache, logger } = deps
     const lease = store.lease()
     const platforms = plans.map((p) => p.platform)
-    const imported = new ImportedLayers(this.#deps, { ...o, from: o.cacheFrom, platforms, lease })
+    const imported = new ImportedLayers(deps, { ...o, from: o.cacheFrom, platforms, lease })
     const { plan: merged, targets } = mergePlans(plans)
-    const run = new Job(this.#deps, this.#runs, merged, o, lease, imported, targets)
+    const run = new Job(deps, runs, merged, o, lease, imported, targets)
     const open = new Set<unknown>(plans)
     const release = (plan: unknown): void => {
       if (!open.delete(plan) || open.size > 0) return

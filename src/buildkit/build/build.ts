@@ -5,6 +5,7 @@ import type { Readable } from 'node:stream'
 import type { CacheOption, Definition } from '#proto/buildkit'
 import {
   type BuildFile,
+  type BuildScope,
   type BuildWarning,
   frontendOptionsOfAll,
   type ImageMember,
@@ -13,15 +14,19 @@ import {
   type Solved,
   type Statement,
 } from '../../build/index.js'
-import { ShoalError, unavailable } from '../../common/index.js'
+import { diskUsageAt } from '../../common/disk-usage.js'
+import { ShoalError, type Timer, unavailable } from '../../common/index.js'
 import { removeTree } from '../../common/remove-tree.js'
 import { type Descriptor, hostPlatform, type LayerTool } from '../../runtime/index.js'
 import { SessionClient } from '../client/session-client.js'
 import { NO_SESSION, type Sessions } from '../client/sessions.js'
-import type { BuildKitModules, ExporterRequest } from '../contract.js'
+import type { BuildKitModules, BuildPolicy, ExporterRequest } from '../contract.js'
 import { provenanceRequest } from './attestations.js'
 import { cacheFormat, cacheSources, exportCache } from './cache-exports.js'
 import { resultIdOf } from './definition.js'
+import { mayUseLocalImage } from './deployer-images.js'
+import { adminOnly, checkOptions, checkPlan } from './deployer-rules.js'
+import { watchDisk } from './disk-limit.js'
 import { type ExporterResponse, exportResult } from './exports.js'
 import { FRONTEND } from './frontends.js'
 import { imageOptions, isTrue } from './image-options.js'
@@ -51,6 +56,8 @@ export interface BuildRequest {
   readonly inputs: Readonly<Record<string, Definition>>
   /** The context, if it comes by a request of its own and not over the session. */
   readonly body: Promise<Readable> | null
+  /** Set in a deployer's build. */
+  readonly policy?: BuildPolicy | undefined
 }
 
 /** What builds need of the rest of the engine. */
@@ -96,6 +103,8 @@ export class Build {
   #hasInlineCache: boolean
   #frontendRequest: FrontendRequest
   #exported: ExportedOutcome | null = null
+  readonly #scope: BuildScope | undefined
+  #diskWatch: Timer | null = null
 
   constructor(
     readonly request: BuildRequest,
@@ -108,6 +117,8 @@ export class Build {
     this.#cacheImports = request.cacheImports
     this.#hasInlineCache = request.hasInlineCache
     this.#frontendRequest = { frontend: '', attributes: request.attributes }
+    const { policy } = request
+    this.#scope = policy && { ...policy, mayUseLocalImage: (name) => mayUseLocalImage(place.images, policy, name) }
   }
 
   get frontendRequest(): FrontendRequest {
@@ -135,11 +146,13 @@ export class Build {
   ): Promise<PlanResult> {
     const { frontend, images } = this.place
     this.#frontendRequest = { frontend: FRONTEND, attributes: { ...attributes, ...this.#frontendRequest.attributes } }
+    const scope = this.#scope
+    if (scope) await this.#checkOptions(scope, attributes, [...this.#cacheImports, ...cacheImports])
     const { client, dir } = await this.#open()
     this.#cacheImports = [...this.#cacheImports, ...cacheImports]
     if (isTrue(attributes['build-arg:BUILDKIT_INLINE_CACHE'])) this.#hasInlineCache = true
     const sources = new BuildSources({
-      ...{ client, images, dir, attributes },
+      ...{ client, images, dir, attributes, scope },
       steps: this.#steps,
       signal: this.signal,
       inputs: { ...this.request.inputs, ...inputs },
@@ -150,7 +163,8 @@ export class Build {
     this.#sources.push(sources)
     const all = frontendOptionsOfAll(attributes, hostPlatform()).map((options) => ({
       ...options,
-      entitlements: this.request.entitlements,
+      // `checkPlan` refuses the host's network to a deployer. The frontend would advise an entitlement.
+      entitlements: scope ? ['network.host'] : this.request.entitlements,
       ...(sources.hasContextInput ? { context: 'input:context' } : {}),
     }))
     const provenance = provenanceRequest(attributes)
@@ -182,6 +196,16 @@ export class Build {
     return { outcome: { results, isIndex }, metadata: metadataOf(results, isIndex) }
   }
 
+  /** Checks a deployer's options before anything is planned, so that a dry run is refused too. */
+  async #checkOptions(
+    scope: BuildScope,
+    attributes: Readonly<Record<string, string>>,
+    cacheImports: readonly CacheOption[],
+  ): Promise<void> {
+    checkOptions(attributes, cacheImports)
+    for (const { from } of cacheSources(cacheImports, () => {})) await scope.mayUseLocalImage(from)
+  }
+
   /** Shows each warning once, even if there is a plan for each of several platforms. */
   #warn(warnings: readonly BuildWarning[], file: BuildFile): void {
     const all = new Map(warnings.map((w) => [JSON.stringify(w), w]))
@@ -191,11 +215,18 @@ export class Build {
   /** The result that a client's graph stands for. @throws unimplemented `foreignGraph` */
   resultOf(definition: Definition): BuildResult {
     const id = resultIdOf(definition)
-    return id === null ? this.#add([planOfGraph(definition, hostPlatform())])[0]! : this.place.results.get(id)
+    return id === null ? this.#add([planOfGraph(definition, hostPlatform())])[0]! : this.#resultById(id)
+  }
+
+  #resultById(id: string): BuildResult {
+    const result = this.place.results.get(id)
+    if (result.stack !== this.#scope?.stack) throw adminOnly(`the result of a build for stack ${result.stack}`)
+    return result
   }
 
   /** Registers results for these plans. They are built together when the first of them is needed. */
   #add(plans: readonly Plan[]): BuildResult[] {
+    if (this.#scope) for (const plan of plans) checkPlan(plan)
     let solving: Promise<readonly Solved[]> | null = null
     const solve = (): Promise<readonly Solved[]> => {
       if (solving) return solving
@@ -207,7 +238,7 @@ export class Build {
       )
       return solving
     }
-    const results = plans.map((plan, i) => new BuildResult(plan, async () => (await solve())[i]!))
+    const results = plans.map((plan, i) => new BuildResult(plan, async () => (await solve())[i]!, this.#scope?.stack))
     this.#results.push(...results)
     for (const result of results) this.place.results.add(result)
     return results
@@ -215,7 +246,7 @@ export class Build {
 
   /** A result by its id. "" stands for this build's only result. */
   result(id: string): BuildResult {
-    return id === '' && this.#results.length === 1 ? this.#results[0]! : this.place.results.get(id)
+    return id === '' && this.#results.length === 1 ? this.#results[0]! : this.#resultById(id)
   }
 
   /**
@@ -267,10 +298,14 @@ export class Build {
     for (const result of this.#results) this.place.results.expire(result)
     for (const sources of this.#sources) sources.release()
     const opened = await this.#opened?.catch(() => null)
+    this.#diskWatch?.cancel()
     if (opened) await removeTree(opened.dir)
   }
 
   async #solve(plans: readonly Plan[]): Promise<readonly Solved[]> {
+    const scope = this.#scope
+    // The plan of a remote context has no result.
+    if (scope) for (const plan of plans) checkPlan(plan)
     const { client } = await this.#open()
     const cacheFrom = cacheSources(this.#cacheImports, (type) =>
       this.#steps.run('importing cache manifest', async (step) =>
@@ -279,7 +314,7 @@ export class Build {
     )
     const { progress, signal } = this
     const isForImage = this.request.exporters.some((e) => e.type === 'moby' || e.type === 'image')
-    return this.place.solver.solveAll(plans, { client, progress, signal, cacheFrom, isForImage })
+    return this.place.solver.solveAll(plans, { client, progress, signal, cacheFrom, isForImage, scope })
   }
 
   #open(): Promise<{ readonly client: SessionClient; readonly dir: string }> {
@@ -291,7 +326,10 @@ export class Build {
         void session.connection.closed.then(() =>
           this.abort(unavailable('clientGone', 'the build client disconnected')),
         )
-      const dir = await mkdtemp(join(this.place.root, 'buildkit-'))
+      const { root, clock } = this.place
+      const disk = { clock, usage: () => diskUsageAt(root) }
+      if (this.#scope) this.#diskWatch = await watchDisk(disk, this.#scope.diskBytes, (error) => this.abort(error))
+      const dir = await mkdtemp(join(root, 'buildkit-'))
       return {
         client: new SessionClient(session, {
           tool: this.place.tool,

@@ -11,6 +11,8 @@ export class BuildResult {
   constructor(
     readonly plan: Plan,
     private readonly solveIt: (plan: Plan) => Promise<Solved>,
+    /** The stack of a deployer's build. */
+    readonly stack?: string,
   ) {}
 
   get isBegun(): boolean {

@@ -3,6 +3,7 @@ import type { Definition } from '#proto/buildkit'
 import {
   type BuildClient,
   type BuildFile,
+  type BuildScope,
   contextTree,
   type FrontendSources,
   type Outputs,
@@ -12,6 +13,7 @@ import {
   type Step,
 } from '../../build/index.js'
 import { fileText, invalid, isKind, ShoalError } from '../../common/index.js'
+import { STACK_IMAGE_DOMAIN } from '../../common/rules/stack-image.js'
 import { type ImagePlatform, type ImageService, parseReference, withDefaultTag } from '../../runtime/index.js'
 import { ClientFiles, readWithin } from './client-files.js'
 import { isTrue } from './image-options.js'
@@ -35,6 +37,7 @@ export interface SourceOptions {
   readonly resultOf: (definition: Definition) => BuildResult
   readonly solve: (plan: Plan) => Promise<Solved>
   readonly outputs: Pick<Outputs, 'load' | 'member'>
+  readonly scope?: BuildScope | undefined
 }
 
 /** What one plan needs from the client, from registries and from other builds. */
@@ -142,9 +145,10 @@ export class BuildSources implements FrontendSources {
     const named = withDefaultTag(parseReference(reference))
     const full = `${named.domain}/${named.path}${named.tag ? `:${named.tag}` : ''}${named.digest ? `@${named.digest}` : ''}`
     return this.o.steps.run(`[internal] load metadata for ${full}`, async () => {
-      // No registry knows an image by its ID.
-      const pulls = this.o.attributes['image-resolve-mode'] === 'pull' && !/^sha256:[0-9a-f]{64}$/.test(reference)
-      const local = pulls ? null : await this.#localImage(reference, platform)
+      const isOnlyLocal = /^sha256:[0-9a-f]{64}$/.test(reference) || named.domain === STACK_IMAGE_DOMAIN
+      const pulls = this.o.attributes['image-resolve-mode'] === 'pull' && !isOnlyLocal
+      const isAllowed = (await this.o.scope?.mayUseLocalImage(reference)) ?? true
+      const local = pulls || !isAllowed ? null : await this.#localImage(reference, platform)
       if (local) return local
       try {
         const auth = await this.o.client.credentials(named.domain)

@@ -15,8 +15,9 @@ import {
 import type { CacheRecord, Solver } from '../../build/index.js'
 import { ShoalError, unimplemented } from '../../common/index.js'
 import type { Builds } from '../build/builds.js'
+import { checkRequest } from '../build/deployer-rules.js'
 import { checkFrontend } from '../build/frontends.js'
-import type { BuildKit, BuildKitOptions } from '../contract.js'
+import type { BuildKit, BuildKitOptions, Deployer } from '../contract.js'
 import type { History } from '../history/history.js'
 import { timestamp } from '../wire/timestamp.js'
 import { cacheFilter, pruneFilters } from './cache-filter.js'
@@ -31,8 +32,8 @@ export class Control {
     private readonly builds: Builds,
     private readonly cache: Pick<BuildKit, 'usage' | 'prune'>,
     private readonly solver: Pick<Solver, 'platforms'>,
-    private readonly history: History,
-    private readonly o: BuildKitOptions,
+    private readonly history: Pick<History, 'progressOf'>,
+    private readonly o: BuildKitOptions & { readonly deployer?: Deployer },
   ) {}
 
   readonly handlers = {
@@ -95,7 +96,9 @@ export class Control {
       hasPolicySession: r.sourcePolicySession !== '',
       body: null,
     }
-    return this.builds.run(request, async (build, verdict) => {
+    const { deployer } = this.o
+    const policy = await deployer?.policyOf(checkRequest(request, deployer.defaultStack))
+    return this.builds.run({ ...request, policy }, async (build, verdict) => {
       const stop = (): void => build.abort(new ShoalError('cancelled', 'cancelled', 'context canceled'))
       call.once('cancelled', stop)
       if (call.cancelled) stop()

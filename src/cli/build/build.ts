@@ -9,7 +9,7 @@ import type { BuildFlags } from './flags.js'
 import { tagInLayout } from './oci-layout.js'
 import { showBuild } from './progress.js'
 import { type BuildRequest, readRequest } from './request.js'
-import { solve, solveSubrequest } from './solve.js'
+import { planOnly, solve, solveSubrequest } from './solve.js'
 import { printSubrequest } from './subrequests.js'
 import { showWarnings } from './warnings.js'
 
@@ -36,6 +36,7 @@ export async function buildWithBuildKit(
       f.quiet || (call !== 'build' && !f.progress) ? 'quiet' : (f.progress ?? ''),
       process.stderr,
     )
+    if (f.dryRun) return await planOnly(engine, request, progress)
     if (call !== 'build')
       return await printSubrequest(cli, call, (id) => solveSubrequest(engine, request!, progress, id))
     const exporterResponse = await solve(engine, request, progress)

@@ -27,6 +27,8 @@ export interface BuildFlags {
   readonly cpuShares?: Int64
   readonly cpusetCpus?: string
   readonly cpusetMems?: string
+  /** Whether the daemon only checks and plans the build. The flag is hidden: `shoal deploy --dry-run` gives it. */
+  readonly dryRun?: boolean
   readonly file?: string
   readonly forceRm?: boolean
   readonly iidfile?: string
@@ -81,6 +83,7 @@ export const buildFlags = (c: Command): Command =>
     .option('--cgroup-parent <cgroup>', 'set the parent cgroup for the RUN instructions during build')
     .option('--check', 'shorthand for --call=check')
     .option('--compress', 'compress the build context using gzip')
+    .addOption(new Option('--dry-run').hideHelp())
     .addOption(new Option('--exclude <pattern>').argParser(collect).hideHelp())
     .option('--cpu-period <microseconds>', 'limit the CPU CFS period', int64)
     .option('--cpu-quota <microseconds>', 'limit the CPU CFS quota', int64)
@@ -134,9 +137,9 @@ export function onlyClassic(f: BuildFlags): string[] {
 /** The given flags that only BuildKit knows, as they are written. */
 export function onlyBuildKit(f: BuildFlags): string[] {
   const { allow, annotation, attest, buildContext, cacheTo, call, check, metadataFile, noCacheFilter, output } = f
-  const { provenance, push, sbom, secret, ssh } = f
+  const { dryRun, provenance, push, sbom, secret, ssh } = f
   const own = { allow, annotation, attest, buildContext, cacheTo, call, check, metadataFile, noCacheFilter, output }
-  return Object.entries({ ...own, provenance, push, sbom, secret, ssh }).flatMap(([name, value]) =>
+  return Object.entries({ ...own, dryRun, provenance, push, sbom, secret, ssh }).flatMap(([name, value]) =>
     value ? [flagOf(name)] : [],
   )
 }

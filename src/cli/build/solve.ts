@@ -72,6 +72,29 @@ export async function solveShared(
   return answer.exporterResponse
 }
 
+/** Has the daemon check and plan a build, and runs none of its steps. */
+export async function planOnly(
+  engine: BuildKitClient,
+  request: BuildRequest,
+  progress: ProgressDisplay,
+): Promise<void> {
+  await withSession(engine, request, progress, async (ref, session) => {
+    const metadata = { 'buildkit-controlapi-buildid': ref }
+    const asked = { frontend: FRONTEND, frontendOptions: { ...request.attributes } }
+    const plan = async (): Promise<void> => {
+      await orAbort(engine, metadata, () => engine.connection.ask(LLBBridge.Solve, asked, never, metadata))
+      await engine.connection.ask(LLBBridge.Return, {}, never, metadata)
+    }
+    const ended = engine.connection.ask(Control.Solve, { ref, session, ...exportOptions(request) }, never)
+    const planned = plan()
+    // The first call fails at once if the build is refused. After a failed plan, it says only that the build was cancelled.
+    await Promise.all([
+      planned,
+      ended.catch((error: ShoalError) => (error.kind === 'cancelled' ? planned : Promise.reject(error))),
+    ])
+  })
+}
+
 /** Sends a subrequest to the frontend, without building. */
 export async function solveSubrequest(
   engine: BuildKitClient,

@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import { findImage, type Image } from '../../compose/executor/engine.js'
 import {
   baseServices,
@@ -44,7 +45,7 @@ const flags = (name: string, values: readonly string[] = []): string[] => values
 
 /**
  * The values of --build-context. "service:NAME" stands for the image of that service, which is built before. A build that
- * pulls gets it by its ID, because it would look for the name in a registry.
+ * pulls gets it by its ID, because it would look for the name in a registry, unless that is the name of a stack's image.
  */
 export function buildContexts(
   api: Api,
@@ -60,7 +61,7 @@ export function buildContexts(
       const name = image || imageOf(p, service)
       // An ID stands for one platform only.
       const platforms = build?.platforms ?? []
-      const local = pulls && platforms.length <= 1 ? await findImage(api, name) : null
+      const local = pulls && platforms.length <= 1 && stackOfImage(name) === null ? await findImage(api, name) : null
       return `${key}=docker-image://${local?.Id ?? name}`
     }),
   )

@@ -9,7 +9,7 @@ import { readFileText } from '../../common/file-text.js'
 import { isIgnored, readIgnoreFile } from '../../common/path-patterns.js'
 import { contextService, imageOf, type Project } from '../../compose/index.js'
 import { walkDirectory } from '../build/send-directory.js'
-import { imagesOfDockerfile } from './dockerfile-images.js'
+import { imagesOfDockerfile } from '../compose/dockerfile-images.js'
 import { SHOAL_FILE_PATTERNS } from './load.js'
 import type { SourceRoot } from './source-migrations.js'
 

@@ -35,6 +35,7 @@ import { copyData, followPhases, phasePrinter, submitAndFollow } from './follow.
 import { printForecast } from './forecast.js'
 import { pinnedNodes } from './host-paths.js'
 import { changedImageLines, projectUpdates } from './image-updates.js'
+import { nameProjectImages } from './images.js'
 import { abortOnInterrupt } from './interrupt.js'
 import { checkLostVariables } from './lost-variables.js'
 import { fetchProjectRecord, manifestOf } from './manifest.js'
@@ -143,7 +144,8 @@ async function prepare(context: Context, flags: ProjectDeployFlags, output: Outp
     return recordAfterTakeover(run, name, print)
   }
   const isAllowedMissing = (path: string): boolean => namesPath(context, flags.allowMissing, path)
-  const definition = await loadDefinition(context, fetchRecord, isAllowedMissing, flags)
+  const loaded = await loadDefinition(context, fetchRecord, isAllowedMissing, flags)
+  const definition = await nameProjectImages(run, loaded)
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   const { name } = definition.project

@@ -5,6 +5,8 @@ import { imageOf, type Project, withBaseServices } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
 import { inBuildOrder } from '../compose/build.js'
 import type { StackDeploy } from '../stack/deploy.js'
+import { withStackImageNames } from '../stack/stack-image-names.js'
+import type { Definition } from './definition.js'
 import { isBuildOfCopy, keepImages } from './kept-images.js'
 import { ProjectBuilds } from './project-builds.js'
 
@@ -49,6 +51,17 @@ export async function prepareImages(
   return { lines, builtImages: built }
 }
 
+/** Gives the images that a deployer builds their names in the stack. Call it before anything reads a name. */
+export async function nameProjectImages(run: StackDeploy, definition: Definition): Promise<Definition> {
+  const { project, record } = definition
+  if (run.flags.requiresDigests) run.images.loginStack = project.name
+  const named = await withStackImageNames(run, project, {
+    builtNames: async () => record?.Manifest.Images.map(({ Name }) => Name) ?? [],
+    needsBuild: async (all, name) => run.flags.build !== false && (await needsBuild(run, all, name)),
+  })
+  return { ...definition, project: named }
+}
+
 const buildableServices = ({ flags }: StackDeploy, p: Project): string[] =>
   Object.keys(p.services).filter((name) => p.services[name]!.build && flags.build !== false)
 
@@ -68,6 +81,6 @@ async function needsBuild({ images, flags }: StackDeploy, p: Project, name: stri
   if (!image || flags.build || policy === 'build' || policy === 'never') return true
   if (images.lookupOf(image) === undefined) await images.resolveDigest(image)
   const found = images.lookupOf(image)
-  // A deployer loads the images of its stack, since it may not build.
+  // An image with a name of the stack may have been loaded.
   return found ? Boolean(found.isBuilt) && stackOfImage(image) === null : !image.includes('@')
 }

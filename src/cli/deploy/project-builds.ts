@@ -9,17 +9,18 @@ import { imageDigest } from '../../common/api/service-updates.js'
 import { splitTag } from '../../common/image-reference.js'
 import { serviceImageName } from '../../common/rules/spec-normal-form.js'
 import { findImage, type Image } from '../../compose/executor/engine.js'
-import { imageOf, LABEL, type Project } from '../../compose/index.js'
+import { baseServices, imageOf, LABEL, type Project } from '../../compose/index.js'
 import { type Service, STACK } from '../../compose/stack/index.js'
-import { type Api, ApiError } from '../api.js'
+import { ApiError } from '../api.js'
 import { reportBackupKeyFile } from '../backup-key-files.js'
 import { Exit } from '../command.js'
 import { buildService } from '../compose/build.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
-import { findPreviousBuild } from '../stack/build.js'
+import { checkBuild, findLocalImage } from '../stack/build.js'
 import { reportBuiltPlatforms } from '../stack/built-platforms.js'
 import type { StackDeploy } from '../stack/deploy.js'
+import type { ImageResolver } from '../stack/images.js'
 import { SHOAL_FILE_PATTERNS } from './load.js'
 
 /** The builds of one deploy. */
@@ -40,10 +41,8 @@ export class ProjectBuilds {
     const { api, images, flags } = this.run
     const name = imageOf(this.project, service)
     const recorded = this.last.images.find((image) => image.Service === service && image.Name === name)
-    if (flags.dryRun && !recorded) return this.#planBuild(name)
-    const local = flags.dryRun
-      ? await findImage(api, name).catch(ifRefused(null))
-      : await findPreviousBuild(images, this.project, service)
+    if (flags.dryRun && !recorded) return this.#planBuild(service)
+    const local = flags.dryRun ? await findImage(api, name).catch(ifRefused(null)) : await findLocalImage(images, name)
     const inputs = await this.#inputsDigest(service)
     const isUnchanged = inputs !== '' && recorded?.InputsDigest === inputs && !this.#wasBuiltByHand(name, local)
     const builder = isUnchanged && flags.build ? await this.#otherBuilder(recorded, local) : ''
@@ -52,14 +51,17 @@ export class ProjectBuilds {
     if (flags.dryRun) {
       // The same inputs give the same image again, whatever else the manager has under its name.
       const isSame = inputs !== '' && recorded!.InputsDigest === inputs
-      return this.#planBuild(name, isSame && (await this.#reuse(recorded!, local).catch(ifRefused(false))))
+      return this.#planBuild(service, isSame && (await this.#reuse(recorded!, local).catch(ifRefused(false))))
     }
     await this.#build(service, local, inputs)
     return null
   }
 
-  #planBuild(name: string, isKnown = false): string {
-    if (!isKnown) this.run.images.unbuilt.add(name)
+  async #planBuild(service: string, isKnown = false): Promise<string> {
+    const { context, images } = this.run
+    const name = imageOf(this.project, service)
+    if (images.isDeployer) await checkBuild(context, this.project, service, images.unbuilt)
+    if (!isKnown) images.unbuilt.add(name)
     return `Image ${name}: would be built`
   }
 
@@ -102,11 +104,11 @@ export class ProjectBuilds {
    * one that the manager has.
    */
   async #resolveBase(given: string, pulls: boolean): Promise<string> {
-    const { api } = this.run
+    const { api, images } = this.run
     const name = serviceImageName(given)
     const own = this.images.findLast((image) => serviceImageName(image.Name) === name)
     if (own) return own.ID
-    const local = pulls ? null : await findImage(api, name)
+    const local = pulls ? null : await findLocalImage(images, name)
     const pulled = local?.RepoDigests?.filter((reference) => reference.startsWith(`${splitTag(name).repository}@`))
     if (pulled?.length) return pulled.sort()[0]!.split('@')[1]!
     return this.#bases.getOrInsertComputed(name, () =>
@@ -135,13 +137,20 @@ export class ProjectBuilds {
     const { api, images, flags } = this.run
     const name = serviceImageName(image.Name)
     const reference = `${name}@${image.Digest}`
-    if (!flags.dryRun && local?.Id !== image.ID && !(await this.#fetchAndTag(image))) return false
-    const found = flags.dryRun
+    const { isDeployer } = images
+    if (!flags.dryRun && !isDeployer && local?.Id !== image.ID && !(await this.#fetchAndTag(image))) return false
+    // A deployer cannot tag the image. So the base of another build is reused only if this manager has it under its name.
+    const isOnAnyNode = isDeployer ? !this.#isBase(image.Service) : flags.dryRun
+    const found = isOnAnyNode
       ? await imageDigest(api, reference, {})
       : await imageDigest(api, name, {}, { id: image.ID })
     images.setBuilt(image.Name, image.ID, { ...found, digest: image.Digest })
     this.images.push(image)
     return true
+  }
+
+  #isBase(service: string): boolean {
+    return Object.keys(this.project.services).some((other) => baseServices(this.project, other).includes(service))
   }
 
   /** Gives the manager a recorded image with its name. Returns false if no node can send it. */
@@ -165,7 +174,7 @@ export class ProjectBuilds {
     const id = found.id ?? built
     // An ID stands for one platform only.
     const digest =
-      (found.platforms.length <= 1 && (await deployedDigest(api, this.#deployed(name), id))) || found.digest
+      (found.platforms.length <= 1 && (await deployedDigest(images, this.#deployed(name), id))) || found.digest
     images.setBuilt(name, id, { ...found, digest })
     await reportBuiltPlatforms(images, this.project, service, progress)
     // A file that was saved during the build may be in the image or not.
@@ -199,9 +208,13 @@ export class ProjectBuilds {
  * Returns the digest by which a service has this image already. A push gives an image a second one, which must restart
  * nothing.
  */
-async function deployedDigest(api: Api, services: readonly Service[], id: string): Promise<string | undefined> {
+async function deployedDigest(
+  images: ImageResolver,
+  services: readonly Service[],
+  id: string,
+): Promise<string | undefined> {
   for (const reference of new Set(services.map(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Image)))
-    if (reference.includes('@') && (await findImage(api, reference))?.Id === id) return reference.split('@')[1]
+    if (reference.includes('@') && (await findLocalImage(images, reference))?.Id === id) return reference.split('@')[1]
   return undefined
 }
 

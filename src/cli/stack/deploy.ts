@@ -18,7 +18,7 @@ import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { checkLabelSupport } from '../service/label-support.js'
-import { buildMissingImages } from './build.js'
+import { buildMissingImages, nameStackImages } from './build.js'
 import { cancelDeployment, cancelOnInterrupt } from './cancel.js'
 import { canSubmitDeployment, type DeploymentBody, sizeOf } from './capabilities.js'
 import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
@@ -93,7 +93,8 @@ export interface PlannedStack extends CheckedStack {
 export async function deploy(context: Context, declared: Project, f: DeployFlags, progress: Progress): Promise<void> {
   const run = await createDeploy(context, f, progress)
   for (const warning of oneHostWarnings(declared)) run.warn(warning)
-  const checking = begin(checkStack(run, declared))
+  const named = await nameStackImages(run, declared, async () => (await fetchExisting(run.api, declared.name)).services)
+  const checking = begin(checkStack(run, named))
   // This warning is printed before the checks end, since it explains their refusal of the project's network, for
   // example.
   const overProject = await projectWarning(run.api, declared.name)

@@ -46,6 +46,8 @@ export class ImageResolver {
   readonly keepsImage = new Map<string, Service>()
   /** Whether the request marks those services for the leader. */
   isResolvedByLeader = false
+  /** Whether a deployer builds the images. A deployer can neither inspect nor tag an image. */
+  isDeployer = false
   /** The stack whose stored registry login the lookups may use. */
   loginStack: string | undefined
 

@@ -1,9 +1,13 @@
 import { chown, mkdir, readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { hostIdOf, invalid, newHexId, unimplemented } from '../../common/index.js'
+import { cgroupSupport } from '../../host-check/index.js'
+import { connectInNamespace, type Sandbox } from '../../overlay/index.js'
 import { cgroupBelow, defaultSeccompProfile, type LiveContainer } from '../../runtime/index.js'
+import type { HostConfig } from '../api-types.js'
+import { dropUnsupportedLimits } from '../container/unsupported-limits.js'
 import type { EngineContext } from '../context.js'
-import type { BuildCommand, EngineOptions } from '../contract.js'
+import type { BuildCommand, BuildLimits, BuildNetwork, EngineOptions } from '../contract.js'
 import { deviceNumber } from '../host-info.js'
 import { staticAddresses } from '../network/endpoints.js'
 import { runtimeProgram } from '../process/oci-runtime.js'
@@ -31,11 +35,7 @@ export async function runBuildCommand(
   o: { readonly onOutput: (stream: 'stdout' | 'stderr', data: Uint8Array) => void; readonly signal: AbortSignal },
 ): Promise<number> {
   o.signal.throwIfAborted()
-  const id = newHexId()
-  const undo = new UndoList(ctx.logger, { command: id })
-  const dir = join(filesRoot(ctx.options), id)
-  await mkdir(dir, { recursive: true, mode: 0o700 })
-  undo.add('files', () => rm(dir, { recursive: true, force: true }))
+  const { id, dir, undo } = await createDirectory(ctx)
   try {
     const live = await start(ctx, command, { id, dir, undo })
     const kill = (): void => void live.signal(9, { all: true }).catch(() => {}) // it may have just ended
@@ -61,6 +61,70 @@ export async function runBuildCommand(
 }
 
 type CommandContext = { readonly id: string; readonly dir: string; readonly undo: UndoList }
+
+async function createDirectory(ctx: EngineContext): Promise<CommandContext> {
+  const id = newHexId()
+  const undo = new UndoList(ctx.logger, { command: id })
+  const dir = join(filesRoot(ctx.options), id)
+  await mkdir(dir, { recursive: true, mode: 0o700 })
+  undo.add('files', () => rm(dir, { recursive: true, force: true }))
+  return { id, dir, undo }
+}
+
+/** Implements `Engine.openBuildNetwork`. */
+export async function openBuildNetwork(ctx: EngineContext, stack: string): Promise<BuildNetwork> {
+  const place = await createDirectory(ctx)
+  try {
+    const { netnsPath } = await createSandbox(ctx, { network: 'default', extraHosts: [], stack }, place)
+    return {
+      connect: (address, port) => connectInNamespace(netnsPath!, address, port),
+      [Symbol.asyncDispose]: async () => void (await place.undo.run()),
+    }
+  } catch (caught) {
+    await place.undo.run()
+    throw caught
+  }
+}
+
+/** Creates the network namespace, and attaches it to the default network. With `stack`, the stack's network policy applies. */
+async function createSandbox(
+  ctx: EngineContext,
+  wanted: Pick<BuildCommand, 'network' | 'extraHosts' | 'hostname'> & { readonly stack: string | undefined },
+  { id, dir, undo }: CommandContext,
+  users?: string,
+): Promise<Sandbox> {
+  const { options, networks } = ctx
+  const { stack, extraHosts, hostname = HOSTNAME } = wanted
+  if (stack !== undefined) {
+    undo.add('owner', async () => networks.forgetSandboxOwner(id))
+    await networks.setSandboxOwner(id, { serviceId: '', stack, isBuild: true })
+  }
+  undo.add('network', () => networks.deleteSandbox(id))
+  // A daemon without a default network has none for builds either.
+  const network = options.defaults?.network || 'bridge'
+  const mode = wanted.network === 'default' ? (network === 'none' ? 'none' : 'private') : wanted.network
+  const name = `build-${id.slice(0, 12)}`
+  const sandbox = await networks.createSandbox(
+    { id, name, hostname, domainname: '', mode, dns: options.dns, extraHosts, sysctls: {}, filesDir: dir },
+    users,
+  )
+  if (mode === 'private') {
+    const record = networks.findNetwork(network)
+    await networks.join(id, record.id, { aliases: [], reservedAddresses: staticAddresses(ctx, record) })
+  }
+  return sandbox
+}
+
+/** Returns the limits as those of a container. @throws unimplemented `noMemoryLimit` */
+function resourcesOf({ memoryBytes, nanoCpus }: BuildLimits): HostConfig {
+  const host: HostConfig = { Memory: memoryBytes, MemorySwap: memoryBytes, NanoCpus: nanoCpus }
+  dropUnsupportedLimits(host, cgroupSupport)
+  if (host.Memory) return host
+  throw unimplemented(
+    'noMemoryLimit',
+    "this host cannot limit the memory of a deployer's build: ask an admin to enable the cgroup controller memory",
+  )
+}
 
 /** Starts the command; with `userns-remap` in a user namespace, as containers. */
 async function start(ctx: EngineContext, command: BuildCommand, place: CommandContext): Promise<LiveContainer> {
@@ -109,11 +173,11 @@ async function mountFor(mount: OciMount, users: UserNamespace, execRoot: string)
 async function startAs(
   ctx: EngineContext,
   command: BuildCommand,
-  { id, dir, undo }: CommandContext,
+  place: CommandContext,
   users: UserNamespace | null,
 ): Promise<LiveContainer> {
   const { options, facts } = ctx
-  undo.add('network', () => ctx.networks.deleteSandbox(id))
+  const { id, dir, undo } = place
   const capabilities = effectiveCapabilities({
     add: [],
     drop: [],
@@ -121,33 +185,13 @@ async function startAs(
     bounding: facts.boundingCapabilities,
   })
   const security = parseSecurity({}, options.defaults)
-  // A daemon without a default network has none for builds either.
-  const network = options.defaults?.network || 'bridge'
-  const mode = command.network === 'default' ? (network === 'none' ? 'none' : 'private') : command.network
   const [sandbox, accounts, seccomp, apparmor, runtime] = await allSettled([
-    ctx.networks.createSandbox(
-      {
-        id,
-        name: `build-${id.slice(0, 12)}`,
-        hostname: command.hostname ?? HOSTNAME,
-        domainname: '',
-        mode,
-        dns: options.dns,
-        extraHosts: command.extraHosts,
-        sysctls: {},
-        filesDir: dir,
-      },
-      users?.path,
-    ),
+    createSandbox(ctx, { ...command, stack: command.limits?.stack }, place, users?.path),
     ctx.accounts.get(command.rootfs),
     ctx.seccomp.filter(security.seccomp, capabilities),
     ctx.apparmor.profileFor('', false),
     runtimeProgram(options.defaultRuntime, options),
   ])
-  if (mode === 'private') {
-    const record = ctx.networks.findNetwork(network)
-    await ctx.networks.join(id, record.id, { aliases: [], reservedAddresses: staticAddresses(ctx, record) })
-  }
   // Bind sources have the host's labels and are shared with other builds, so they cannot get a private label.
   const labels = labelsFor(ctx, { SecurityOpt: command.mounts.length > 0 ? ['label=disable'] : [] })
   const files = { hosts: join(dir, 'hosts'), hostname: join(dir, 'hostname'), resolvConf: join(dir, 'resolv.conf') }
@@ -161,6 +205,7 @@ async function startAs(
     // As in BuildKit, HOSTNAME is not set for build commands.
     config: { Env: ['HOSTNAME', ...command.env], WorkingDir: command.workingDir },
     host: {
+      ...(command.limits && resourcesOf(command.limits)),
       ...(command.shmBytes ? { ShmSize: command.shmBytes } : {}),
       PidsLimit: options.reservation?.pidsLimit ?? null,
       Ulimits: command.ulimits.map((u) => ({ Name: u.name, Soft: u.soft, Hard: u.hard })),

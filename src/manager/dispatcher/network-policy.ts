@@ -13,7 +13,7 @@ export function networkPolicyOf(view: ReadView): NetworkPolicy {
   const confined = view.list('service').filter((s) => s.needsLinkLocalGrant && isInStacks(isolatedStacks, s))
   return {
     deniedEgress,
-    egressGrants: deniedEgress.length + confined.length > 0 ? egressGrants(view) : [],
+    egressGrants: deniedEgress.length + isolatedStacks.length > 0 ? egressGrants(view) : [],
     isolatedStacks,
     linkLocalDeniedServiceIds: confined.map(({ id }) => id).sort(),
     restrictedServiceIds: restricted.map(({ id }) => id).sort(),

@@ -4,7 +4,7 @@ import { QUOTA_RESOURCES, type QuotaJson } from '../../common/rules/quota.js'
 import { isStackPattern, matchesStack, stacksOverlap } from '../../common/rules/stack-pattern.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import { specName, stackOf } from '../objects/index.js'
+import { matchesConstraints, specName, stackOf } from '../objects/index.js'
 import { isRestricted, requireAdmin } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { checkQuotas } from './check.js'
@@ -84,6 +84,17 @@ export class QuotaControl {
     ]
     // The deployment itself is checked again, with the conversions of its plan.
     checkQuotas(view, changes, { isDeployment: true, convertsData: true })
+  }
+
+  /** Returns the lowest limits of the stack's quotas, or Infinity. Null if their constraints exclude the node. */
+  async limitsOnNode(stack: string, nodeId: string): Promise<Record<'memoryBytes' | 'nanoCpus', number> | null> {
+    const view = await this.#currentView()
+    const quotas = view.list('stackQuota').filter(({ id }) => matchesStack(id, stack))
+    const node = view.get('node', nodeId)
+    if (!node || !quotas.every(({ constraints }) => matchesConstraints(constraints, node))) return null
+    const lowest = (key: 'memoryBytes' | 'nanoCpus'): number =>
+      Math.min(...quotas.flatMap(({ limits }) => limits?.[key] ?? []))
+    return { memoryBytes: lowest('memoryBytes'), nanoCpus: lowest('nanoCpus') }
   }
 
   handlers(): grpc.UntypedServiceImplementation {

@@ -110,10 +110,10 @@ export function sourceCheckTable(
   return { ...sourceCheckTableId(instance), sets, chains: { pre } }
 }
 
-/** Returns the endpoints of the tasks to which link-local addresses are denied. A policy that 0.7.0 has saved has no such list. */
+/** Returns the endpoints of the tasks and builds to which link-local addresses are denied. A policy that 0.7.0 has saved has no such list. */
 function confinedTasks(policy: NetworkPolicy, endpoints: readonly BridgeEndpoint[]): BridgeEndpoint[] {
   const serviceIds = new Set(policy.linkLocalDeniedServiceIds ?? [])
-  return endpoints.filter(({ owner }) => owner !== null && serviceIds.has(owner.serviceId))
+  return endpoints.filter(({ owner }) => owner !== null && (owner.isBuild || serviceIds.has(owner.serviceId)))
 }
 
 const forFamilies = (rule: (ip: 'ip' | 'ip6') => string): string[] => IP_FAMILIES.map(({ protocol }) => rule(protocol))

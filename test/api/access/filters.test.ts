@@ -245,15 +245,25 @@ test('domains, volumes, backups, statistics and problems are filtered', (t) => {
   t.deepEqual(filters.stats({ Tasks }, scope), { Tasks: [Tasks[0]] })
   const problem = (Type: string, Name: string, Kind = 'k') => ({ Kind, Subject: { Type, Name } })
   const visible = [
+    problem('stack', 'shop', 'data_release_mismatch'),
     problem('service', 'shop_web'),
     problem('node', 'm1', 'node_down'),
     problem('swarm', '', 'quorum_lost'),
   ]
-  const hidden = ['service', 'volume', 'domain', 'network', 'user', 'swarm'].map((type) => problem(type, 'bank_web'))
+  const hidden = ['stack', 'service', 'volume', 'domain', 'network', 'user', 'swarm'].map((type) =>
+    problem(type, 'bank_web'),
+  )
   t.deepEqual(filters.status({ Problems: [...visible, ...hidden], Services: [] }, scope), {
     Problems: visible,
     Services: [],
   })
+})
+
+test('a viewer and a deployer see the problems of their stacks', (t) => {
+  const Problems = ['shop', 'bank'].map((Name) => ({ Kind: 'undo_failed', Subject: { Type: 'stack', Name } }))
+  const { caller, view } = scopeOfShop()
+  for (const role of [UserRole.VIEWER, UserRole.DEPLOYER])
+    t.deepEqual(filters.problems(Problems, new Scope({ ...caller, role }, view)), [Problems[0]!])
 })
 
 test("problems of nodes that can name another stack's objects need all stacks", (t) => {

@@ -37,6 +37,7 @@ const FOR_VIEWERS = [
 const FOR_DEPLOYERS = [
   ...FOR_VIEWERS,
   ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
+  ...withMethod('POST', '/grpc /session'),
   'GET /shoal/backups/files',
   'GET /shoal/stacks/:name/project',
   'DELETE /shoal/stacks/:name/copy',

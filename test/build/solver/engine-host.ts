@@ -1,4 +1,5 @@
 // An engine with a solver, in a process and a network namespace of its own, driven over IPC: the tests' side is solver-lab.ts.
+import { execFileSync } from 'node:child_process'
 import { createReadStream } from 'node:fs'
 import {
   copyFile,
@@ -18,10 +19,12 @@ import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
+import { NetworkPolicy } from '#proto'
 import type { BuildClient, CachedCopy, ContentStore } from '../../../src/build/client.js'
 import type { Plan } from '../../../src/build/graph.js'
 import type { BuildProgress } from '../../../src/build/progress.js'
 import {
+  type BuildScope,
   type CacheSource,
   createSolver,
   type ImageExport,
@@ -44,6 +47,11 @@ export interface ClientData {
   readonly agents?: Readonly<Record<string, string>>
   readonly uploads?: Readonly<Record<string, string>>
 }
+
+/** The limits of a deployer's build. */
+export type ScopeData = Pick<BuildScope, 'stack'> & Partial<Pick<BuildScope, 'memoryBytes' | 'diskBytes'>>
+
+const DEFAULT_SCOPE = { memoryBytes: 2 ** 28, nanoCpus: 1e9, diskBytes: 2 ** 28, mayUseLocalImage: async () => true }
 
 export interface Vertex {
   readonly name: string
@@ -197,6 +205,7 @@ async function build(
     readonly cacheFrom?: readonly (string | CacheSource)[]
     /** This process dies when so many events were told. */
     readonly killAt?: number
+    readonly scope?: ScopeData
   },
 ): Promise<BuildOutcome & { readonly files: Record<string, string> }> {
   const vertices = new Map<string, Vertex>()
@@ -210,6 +219,7 @@ async function build(
       client: clientOf(o.client ?? {}),
       progress,
       signal: stop.signal,
+      scope: o.scope && { ...DEFAULT_SCOPE, ...o.scope },
       cacheFrom: (o.cacheFrom ?? []).map((from) => (typeof from === 'string' ? { type: 'registry', from } : from)),
     })
     await solved.withFiles(async (root) => {
@@ -279,9 +289,14 @@ const calls: Record<string, (...args: never[]) => unknown> = {
       }
       onSaid()
     }),
-  /** Files of a directory over HTTP, as far as loopback here reaches; resolves with the port. */
-  serve: async (root: string) => {
+  applyPolicy: (policy: Partial<NetworkPolicy>) => engine.networks.applyNetworkPolicy(NetworkPolicy.create(policy)),
+  /** Gives this namespace's loopback device another address. */
+  addAddress: (address: string) => void execFileSync('ip', ['address', 'add', `${address}/32`, 'dev', 'lo']),
+  /** Files of a directory over HTTP, in this namespace; resolves with the port. `/redirect/HOST/PATH` redirects there. */
+  serve: async (root: string, address = '127.0.0.1') => {
     const server = createServer(async (request, response) => {
+      const location = /^\/redirect\/(.*)/.exec(request.url!)?.[1]
+      if (location) return void response.writeHead(302, { location: `http://${location}` }).end()
       const path = join(root, new URL(request.url!, 'http://x').pathname)
       const found = await stat(path).catch(() => null)
       const etag = found ? `"${found.size}-${found.mtimeMs}"` : ''
@@ -294,7 +309,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
       response.end(request.method === 'HEAD' ? undefined : body)
     })
     await new Promise<void>((resolve) => {
-      server.listen(0, '127.0.0.1', resolve)
+      server.listen(0, address, resolve)
     })
     return (server.address() as AddressInfo).port
   },

@@ -5,7 +5,7 @@ import type { Plan } from '../../../src/build/graph.js'
 import type { CacheSource, ImageExport } from '../../../src/build/solver/index.js'
 import { busyboxTar, EngineLab, whyNoEngine } from '../../engine/support/lab.js'
 import { testProgram } from '../../support/test-program.js'
-import type { BuildOutcome, ClientData } from './engine-host.js'
+import type { BuildOutcome, ClientData, ScopeData } from './engine-host.js'
 
 type Outcome = BuildOutcome & { readonly files: Readonly<Record<string, string>> }
 
@@ -17,6 +17,7 @@ export interface BuildOptions {
   readonly cacheFrom?: readonly (string | CacheSource)[]
   /** The daemon dies when so many events were told. */
   readonly killAt?: number
+  readonly scope?: ScopeData
   /** Paths of the result whose contents are reported. */
   readonly files?: readonly string[]
 }

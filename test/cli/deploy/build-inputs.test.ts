@@ -2,8 +2,8 @@ import { chmodSync, linkSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, utime
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import test from 'ava'
+import { imagesOfDockerfile } from '../../../src/cli/compose/dockerfile-images.js'
 import { buildInputsDigest } from '../../../src/cli/deploy/build-inputs.js'
-import { imagesOfDockerfile } from '../../../src/cli/deploy/dockerfile-images.js'
 import { projectOf } from '../../compose/support.js'
 
 const FILES = {

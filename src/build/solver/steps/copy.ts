@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events'
 import { createReadStream } from 'node:fs'
 import { chmod, lstat, open, readdir, writeFile } from 'node:fs/promises'
 import { basename, join, posix, relative } from 'node:path'
@@ -56,13 +57,14 @@ export async function copy(o: StepRun, step: CopyStep, inputs: Inputs, draft: La
     ...(step.chmod ? ['--mode', step.chmod] : []),
   ]
   for (const spec of step.items) {
+    o.signal.throwIfAborted()
     if (spec.type === 'content') {
       await writeContent(parts, spec, into)
       continue
     }
     const tree = inputs(spec.from)
     for (const item of await splitArchives(parts, tree, spec))
-      if (!item.unpacks || !(await unpack(parts, { item, tree, base, step, owner, draft })))
+      if (!item.unpacks || !(await unpack(o, { item, tree, base, step, owner, draft })))
         await copyItem(parts, tree, item, into)
   }
 }
@@ -169,7 +171,7 @@ async function looksLikeArchive(path: string): Promise<boolean> {
 
 /** Unpacks an archive for ADD. Returns false if the file is none and must be copied. */
 async function unpack(
-  parts: SolverDeps,
+  { parts, signal }: StepRun,
   o: {
     readonly item: PathItem
     readonly tree: Tree
@@ -194,7 +196,11 @@ async function unpack(
     const { process, root } = await openDetachedMount(tool, [...lower, '--upper', o.draft.path, '--work', o.draft.work])
     try {
       const inside = relative(root, await resolveInRoot(root, to))
-      await tool.apply({ root, path: inside, plain: true }).consume(createReadStream(path))
+      signal.throwIfAborted()
+      const applier = tool.apply({ root, path: inside, plain: true })
+      // A small archive can expand to any size.
+      using _listener = addAbortListener(signal, () => void applier.kill())
+      await applier.consume(createReadStream(path))
     } finally {
       await process.finish()
     }

@@ -2,7 +2,8 @@ import { readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { internal, invalid } from '../../../common/index.js'
 import { removeTree } from '../../../common/remove-tree.js'
-import { checkOut, runGit } from '../../context/git.js'
+import { checkOut, type GitOptions, runGit } from '../../context/git.js'
+import type { OptionalProxy } from '../../context/remote.js'
 import type { GitStep } from '../../graph.js'
 import type { StepRun } from '../deps.js'
 import { digestOfJson, type Tree } from '../tree.js'
@@ -11,15 +12,16 @@ import { openAgent } from './ssh-agent.js'
 const COMMIT = /^[0-9a-f]{40}$/
 
 /** Gets the files of a repository at one commit. They are only fetched if the cache does not have that commit. */
-export async function fetchRepository(o: StepRun, step: GitStep): Promise<Tree> {
+export async function fetchRepository(o: StepRun, step: GitStep, proxy: OptionalProxy): Promise<Tree> {
   const { cache } = o.parts
   const access = await openAccess(o, step.url)
+  const options = { env: access.env, proxy, signal: o.signal }
   try {
-    const commit = await commitOf(o, step, access.env)
+    const commit = await commitOf(step, options)
     if (step.checksum && !commit.startsWith(step.checksum))
       throw invalid('commitMismatch', `expected checksum to match ${step.checksum}, got ${commit}`, { url: step.url })
     const key = `git:${digestOfJson([step.url, commit, step.folder, step.keepsGitDir])}`
-    const id = (step.ignoreCache ? null : cache.find(key)) ?? (await fetchCommit(o, step, key, access.env))
+    const id = (step.ignoreCache ? null : cache.find(key)) ?? (await fetchCommit(o, step, key, options))
     return { id: digestOfJson([id]), layers: [{ cached: id }], isSource: true }
   } finally {
     await access.close()
@@ -27,10 +29,10 @@ export async function fetchRepository(o: StepRun, step: GitStep): Promise<Tree> 
 }
 
 /** Asks the remote for the commit that the reference stands for. */
-async function commitOf(o: StepRun, { url, ref }: GitStep, env: NodeJS.ProcessEnv): Promise<string> {
+async function commitOf({ url, ref }: GitStep, options: GitOptions): Promise<string> {
   if (COMMIT.test(ref)) return ref
   const name = ref || 'HEAD'
-  const lines = (await runGit(['ls-remote', '--', url, name, `${name}^{}`], { env, signal: o.signal }))
+  const lines = (await runGit(['ls-remote', '--', url, name, `${name}^{}`], options))
     .split('\n')
     .map((line) => line.split('\t') as [string, string?])
   const find = (wanted: string): string | undefined => lines.find(([, found]) => found === wanted)?.[0]
@@ -45,13 +47,13 @@ async function commitOf(o: StepRun, { url, ref }: GitStep, env: NodeJS.ProcessEn
   return commit
 }
 
-async function fetchCommit(o: StepRun, step: GitStep, key: string, env: NodeJS.ProcessEnv): Promise<string> {
+async function fetchCommit(o: StepRun, step: GitStep, key: string, options: GitOptions): Promise<string> {
   const { cache, store } = o.parts
   const clone = await cache.layers.begin()
   const draft = await cache.layers.begin()
   try {
     const source = { remote: step.url, ref: step.ref || 'HEAD', directory: step.folder }
-    const directory = await checkOut(source, clone.path, o.signal, env)
+    const directory = await checkOut(source, clone.path, o.signal, options)
     if (!step.keepsGitDir) await dropGitFiles(clone.path)
     await store.tool.run('copy', ['--root', draft.path, '--to', '/', '--links', '--from', directory, '--', '.'])
     return await cache.commit(draft, { type: 'source.git.checkout', description: step.url, key, parents: [] })

@@ -5,7 +5,7 @@ import { basename, join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { invalid, ShoalError } from '../../../common/index.js'
-import { getRemote, type RemoteFile } from '../../context/remote.js'
+import { getRemote, type OptionalProxy, type RemoteFile } from '../../context/remote.js'
 import type { HttpStep } from '../../graph.js'
 import type { StepRun } from '../deps.js'
 import { digestOfJson, type Tree } from '../tree.js'
@@ -22,7 +22,12 @@ const treeOf = (id: string): Tree => ({ id: digestOfJson([id]), layers: [{ cache
  * Gets a file from a server as a tree with only that file. A cached one is used if its checksum is the wanted one, or
  * if the server says that it has not changed.
  */
-export async function fetchFile(o: StepRun, step: HttpStep, onBytes: (bytes: number) => void): Promise<Tree> {
+export async function fetchFile(
+  o: StepRun,
+  step: HttpStep,
+  onBytes: (bytes: number) => void,
+  proxy: OptionalProxy,
+): Promise<Tree> {
   const { cache } = o.parts
   const { url, filename, mode, uid, gid, checksum } = step
   // The name may come from a graph that a client has made, so it cannot be trusted.
@@ -38,7 +43,7 @@ export async function fetchFile(o: StepRun, step: HttpStep, onBytes: (bytes: num
   else if (noted(MODIFIED)) headers['if-modified-since'] = noted(MODIFIED)
   const file = upload
     ? uploaded(o.client.upload(upload[1]!))
-    : await getRemote(url, o.signal, undefined, headers).catch(explain)
+    : await getRemote(url, o.signal, o.parts.scope?.diskBytes, { headers, proxy }).catch(explain)
   if (known !== null && file.isUnchanged) {
     check(step, noted(DIGEST))
     return treeOf(known)

@@ -24,7 +24,7 @@ export async function openImage(o: StepRun, step: ImageStep, lease: Lease, onPul
     if (!isKind(caught, 'notFound') || !step.manifest) throw caught
     return leaseLayers(store, lease, await pull(o, step))
   })
-  if (here !== null) cache.find(`${IMAGE_KEY}${here}`)
+  if (here !== null) cache.root.find(`${IMAGE_KEY}${here}`)
   if (layers.length === 0) return EMPTY
   const chain = layers.map((l) => ('chainId' in l ? l.chainId : ''))
   return { id: digestOfJson(['image', chain.at(-1)]), layers, isSource: false }
@@ -56,6 +56,6 @@ export async function pull(
   if (before.has(id) || !(await unlistImage(store, id))) return id
   const draft = await cache.layers.begin()
   const description = `pulled from ${step.reference}`
-  await cache.commit(draft, { type: 'regular', description, key: `${IMAGE_KEY}${id}`, parents: [] })
+  await cache.root.commit(draft, { type: 'regular', description, key: `${IMAGE_KEY}${id}`, parents: [] })
   return id
 }

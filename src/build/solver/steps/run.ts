@@ -50,6 +50,7 @@ export async function run(
   newCaches: Set<string> | null,
 ): Promise<void> {
   const { parts, signal, onOutput } = o
+  const { scope } = parts
   const base = treePaths(parts.store, inputs(step.base).layers)
   const mounts = await openMounts(o, { mounts: step.mounts, inputs, base, newCaches })
   const failed = (why: string, exitCode: number, cause?: unknown): Error =>
@@ -78,7 +79,9 @@ export async function run(
       network: step.network,
       extraHosts: step.extraHosts.map(({ host, ip }) => `${host}:${ip}`),
       shmBytes: step.shmSizeBytes,
-      ulimits: step.ulimits,
+      // fallocate would fill the disk between two checks of its free space.
+      ulimits: [...step.ulimits, ...(scope ? [{ name: 'fsize', soft: scope.diskBytes, hard: scope.diskBytes }] : [])],
+      ...(scope && { limits: scope }),
       cgroupParent: step.cgroupParent,
       ...(step.hostname ? { hostname: step.hostname } : {}),
     }

@@ -98,4 +98,5 @@ export class SimulatedEngine implements Engine {
     return new Map(files.map(({ name, data }) => [name.slice(1), hash('sha256', data)]))
   }
   runBuildCommand = () => unmodelled(this.daemon.host.sim, 'runBuildCommand')
+  openBuildNetwork = () => unmodelled(this.daemon.host.sim, 'openBuildNetwork')
 }

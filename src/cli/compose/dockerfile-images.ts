@@ -9,7 +9,16 @@ const REMOTE_SOURCE = /(^|[\s"])([a-z+]+:\/\/|git@)/
  * that only a build can find: an ADD of a URL, or a name with a variable that is not a plain global ARG.
  */
 export function imagesOfDockerfile(text: string, args: Readonly<Record<string, string | undefined>>): string[] | null {
-  if (/^#\s*escape\s*=/im.test(text)) return null
+  const { images, isComplete } = scanDockerfile(text, args)
+  return isComplete ? images : null
+}
+
+/** Returns those names as far as they are known, and whether they are all of the file's inputs from outside. */
+export function scanDockerfile(
+  text: string,
+  args: Readonly<Record<string, string | undefined>>,
+): { readonly images: string[]; readonly isComplete: boolean } {
+  let isComplete = !/^#\s*escape\s*=/im.test(text)
   const globals = new Map<string, string | undefined>()
   const expand = (word: string): string =>
     word
@@ -33,7 +42,7 @@ export function imagesOfDockerfile(text: string, args: Readonly<Record<string, s
       if (stage) stages.add(stage.toLowerCase())
       isGlobal = false
     } else if (instruction === 'ADD' && !line.includes('--checksum=') && (REMOTE_SOURCE.test(line) || /\$/.test(line)))
-      return null
+      isComplete = false
     const flags = words.slice(
       0,
       Math.max(
@@ -44,7 +53,8 @@ export function imagesOfDockerfile(text: string, args: Readonly<Record<string, s
     sources.push(...flags.flatMap((flag) => /^--(?:mount=(?:.*,)?)?from=["']?([^,"']+)/.exec(flag)?.[1] ?? []))
   }
   for (const source of sources) if (!/^\d+$/.test(source) && !stages.has(source.toLowerCase())) images.add(source)
-  return [...images].some((image) => image === '' || image.includes('$')) ? null : [...images]
+  const known = [...images].filter((image) => image !== '' && !image.includes('$'))
+  return { images: known, isComplete: isComplete && known.length === images.size }
 }
 
 /** The instructions, each as one line, without comments and here-documents. */
