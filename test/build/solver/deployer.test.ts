@@ -1,7 +1,9 @@
 // A deployer's builds on a real engine. All addresses belong to the test's own namespace, which has no route out.
 import { execFileSync } from 'node:child_process'
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Plan, Step } from '../../../src/build/graph.js'
-import { cacheMount, copy, image, local, path, plan, run } from './plans.js'
+import { bind, cacheMount, copy, image, local, path, plan, run } from './plans.js'
 import { named, ran, solverLab } from './solver-lab.js'
 
 const { it, lab } = solverLab()
@@ -49,6 +51,23 @@ it('cache mounts and copies of contexts with the same ID are separate', async (t
   await lab.build(copied, { ...of('shop'), client })
   const records: { type: string }[] = await lab.host.call('usage')
   t.is(records.filter(({ type }) => type === 'source.local').length, 2)
+})
+
+it('a link in the context does not lead to a path of the host', async (t) => {
+  const outside = lab.folder('outside', { file: 'of the host' })
+  const context = lab.folder('links', {})
+  symlinkSync(outside, join(context, 'directory'))
+  symlinkSync(join(outside, 'file'), join(context, 'file'))
+  const mounts = ['directory', 'directory/file', 'file'].flatMap((source) => [
+    bind(1, source, '/m'),
+    bind(1, source, '/m', true),
+    cacheMount(source, { from: 1, source, target: '/m' }),
+  ])
+  for (const mount of mounts) {
+    const reads = plan([image('base:1'), local(), run(0, 'cat /m /m/file; true', { mounts: [mount] })])
+    const { vertices } = await lab.build(reads, { ...of('shop'), client: { folders: { context } } })
+    t.notRegex(vertices.map(({ log }) => log).join(), /of the host/, JSON.stringify(mount))
+  }
 })
 
 it("a stack's image serves as its cache", async (t) => {

@@ -289,7 +289,10 @@ const calls: Record<string, (...args: never[]) => unknown> = {
       }
       onSaid()
     }),
-  applyPolicy: (policy: Partial<NetworkPolicy>) => engine.networks.applyNetworkPolicy(NetworkPolicy.create(policy)),
+  applyPolicy: async (policy: Partial<NetworkPolicy>) => {
+    await engine.networks.clusterJoined({ nodeId: 'n1', dataPathAddress: '127.0.0.1' })
+    await engine.networks.applyNetworkPolicy(NetworkPolicy.create(policy))
+  },
   /** Gives this namespace's loopback device another address. */
   addAddress: (address: string) => void execFileSync('ip', ['address', 'add', `${address}/32`, 'dev', 'lo']),
   /** Files of a directory over HTTP, in this namespace; resolves with the port. `/redirect/HOST/PATH` redirects there. */

@@ -13,7 +13,7 @@ async function builds(host: string, deployedImage: string, build = false): Promi
       throw started
     },
   }
-  const project = { services: { web: { image: 'app:1', build: { context: '.' } } } }
+  const project = { services: { web: { image: 'app:1', build: { context: '.' } } }, disabled: {} }
   const images = new ImageResolver(api as never, 'always', () => {})
   await images.resolveDigest('app:1')
   const deployed = [{ Spec: { Labels: { [STACK.image]: deployedImage } } }]
