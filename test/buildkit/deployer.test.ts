@@ -1,6 +1,7 @@
 // What the builder accepts from a deployer, whatever the client sends.
 import test, { type ExecutionContext } from 'ava'
 import { Control, type ControlSolveRequest, LLBBridge } from '#proto/buildkit'
+import { definitionOf } from '../../src/buildkit/build/definition.js'
 import { mayUseLocalImage } from '../../src/buildkit/build/deployer-images.js'
 import { watchDisk } from '../../src/buildkit/build/disk-limit.js'
 import type { BuildPolicy, Deployer } from '../../src/buildkit/index.js'
@@ -135,6 +136,16 @@ test("sessions, builds, results, the history and the cache's records of others a
   await t.throwsAsync(client.ask(Control.Prune, { all: true }, never), { message })
   await t.throwsAsync(client.ask(Control.ListenBuildHistory, { earlyExit: true }, never), { message })
   await t.throwsAsync(client.ask(Control.UpdateBuildHistory, { ref: 'same' }, never), { message })
+})
+
+test('a build without a stack can be opened, as by buildx, and plans nothing', async (t) => {
+  const on = await engine(t)
+  const started = await startBuild(t, on, { ...ofShop('probe'), deployer: deployerOf('shop', 'blog'), exporters: [] })
+  const message = /an image without a name/
+  await t.throwsAsync(started.solve(), { message })
+  await t.throwsAsync(started.solve({}, { definition: definitionOf('result') }), { message })
+  await started.client.ask(LLBBridge.Return, {}, never, started.metadata)
+  t.deepEqual((await started.done).exporterResponse, {})
 })
 
 test('a build is stopped at its disk limit', async (t) => {

@@ -115,7 +115,7 @@ test('a deployer builds, backs up, migrates and deploys, and a broken release is
 
   await app.shell(
     'm3',
-    `shoal tag nginx:1.28 stack.shoal/shop/loaded:1; shoal save stack.shoal/shop/loaded:1 | ${CI} load`,
+    `shoal pull nginx:1.28; shoal tag nginx:1.28 stack.shoal/shop/loaded:1; shoal save stack.shoal/shop/loaded:1 | ${CI} load`,
   )
   t.deepEqual(await onManagers("shoal images --format '{{.Tag}}' stack.shoal/shop/loaded"), ['1', '1'])
   const foreign = await attempt(

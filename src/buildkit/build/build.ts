@@ -25,7 +25,7 @@ import { provenanceRequest } from './attestations.js'
 import { cacheFormat, cacheSources, exportCache } from './cache-exports.js'
 import { resultIdOf } from './definition.js'
 import { mayUseLocalImage } from './deployer-images.js'
-import { adminOnly, checkOptions, checkPlan } from './deployer-rules.js'
+import { adminOnly, checkOptions, checkPlan, checkStack } from './deployer-rules.js'
 import { watchDisk } from './disk-limit.js'
 import { type ExporterResponse, exportResult } from './exports.js'
 import { FRONTEND } from './frontends.js'
@@ -202,6 +202,7 @@ export class Build {
     attributes: Readonly<Record<string, string>>,
     cacheImports: readonly CacheOption[],
   ): Promise<void> {
+    checkStack(scope)
     checkOptions(attributes, cacheImports)
     for (const { from } of cacheSources(cacheImports, () => {})) await scope.mayUseLocalImage(from)
   }
@@ -214,6 +215,7 @@ export class Build {
 
   /** The result that a client's graph stands for. @throws unimplemented `foreignGraph` */
   resultOf(definition: Definition): BuildResult {
+    if (this.#scope) checkStack(this.#scope)
     const id = resultIdOf(definition)
     return id === null ? this.#add([planOfGraph(definition, hostPlatform())])[0]! : this.#resultById(id)
   }

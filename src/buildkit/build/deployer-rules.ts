@@ -5,7 +5,7 @@ import { forbidden, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { STACK_IMAGE_DOMAIN, stackImagePrefix, stackOfImage } from '../../common/rules/stack-image.js'
 import { parseReference } from '../../runtime/index.js'
-import type { ExporterRequest } from '../contract.js'
+import type { BuildPolicy, ExporterRequest } from '../contract.js'
 import { imageOptions } from './image-options.js'
 
 const words = (text: string): string[] => text.split(/\s+/)
@@ -34,8 +34,17 @@ export interface RequestOptions {
   readonly entitlements: readonly string[]
 }
 
-/** Checks a request, and returns the stack in the names of its image. @throws forbidden `deployerBuild` */
-export function checkRequest(request: RequestOptions, defaultStack: string | null): string {
+/** The policy of a build without a stack, which `checkStack` keeps from planning. buildx opens one to ask for capabilities. */
+export const NO_STACK: BuildPolicy = { stack: '', memoryBytes: 1, nanoCpus: 0, diskBytes: 0, grantedImages: [] }
+
+/** Checks that a build has a stack. @throws forbidden `deployerBuild` */
+export function checkStack({ stack }: Pick<BuildPolicy, 'stack'>): void {
+  if (stack === NO_STACK.stack)
+    throw adminOnly('an image without a name', `name the image ${STACK_IMAGE_DOMAIN}/STACK/NAME`)
+}
+
+/** Checks a request, and returns the stack in the names of its image, or else the default. @throws forbidden `deployerBuild` */
+export function checkRequest(request: RequestOptions, defaultStack: string | null): string | null {
   const prefix = defaultStack === null ? `${STACK_IMAGE_DOMAIN}/STACK` : stackImagePrefix(defaultStack)
   const rename = `name the image ${prefix}/NAME`
   const [entitlement] = request.entitlements
@@ -57,7 +66,6 @@ export function checkRequest(request: RequestOptions, defaultStack: string | nul
   )
   if (stacks.size > 1) throw adminOnly(`names of several stacks (${shown([...stacks].join(', '))})`, 'build for each')
   const [stack = defaultStack] = stacks
-  if (stack === null) throw adminOnly('an image without a name', rename)
   return stack
 }
 

@@ -15,7 +15,7 @@ import {
 import type { CacheRecord, Solver } from '../../build/index.js'
 import { ShoalError, unimplemented } from '../../common/index.js'
 import type { Builds } from '../build/builds.js'
-import { checkRequest } from '../build/deployer-rules.js'
+import { checkRequest, NO_STACK } from '../build/deployer-rules.js'
 import { checkFrontend } from '../build/frontends.js'
 import type { BuildKit, BuildKitOptions, Deployer } from '../contract.js'
 import type { History } from '../history/history.js'
@@ -97,7 +97,8 @@ export class Control {
       body: null,
     }
     const { deployer } = this.o
-    const policy = await deployer?.policyOf(checkRequest(request, deployer.defaultStack))
+    const stack = deployer ? checkRequest(request, deployer.defaultStack) : null
+    const policy = deployer && (stack === null ? NO_STACK : await deployer.policyOf(stack))
     return this.builds.run({ ...request, policy }, async (build, verdict) => {
       const stop = (): void => build.abort(new ShoalError('cancelled', 'cancelled', 'context canceled'))
       call.once('cancelled', stop)

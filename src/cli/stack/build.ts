@@ -22,7 +22,6 @@ export async function buildMissingImages(
   progress: Progress,
 ): Promise<void> {
   const buildable = Object.keys(p.services).filter((name) => p.services[name]!.build)
-  const checked = new Set<string>()
   /** Builds a service, and before it those of its base services that are in no active profile. */
   const build = async (service: string): Promise<void> => {
     const all = withBaseServices(p, [service])
@@ -31,9 +30,9 @@ export async function buildMissingImages(
       ...Object.keys(all.services).filter((key) => !(key in p.services)),
     ])) {
       const image = imageOf(all, name)
-      if (f.dryRun) await checkBuild(context, all, name, checked)
+      if (f.dryRun) await checkBuild(context, all, name, images.unbuilt)
       else await buildService(context.cli, all, name, await findLocalImage(images, image), { progress })
-      checked.add(image)
+      if (f.dryRun) images.unbuilt.add(image)
     }
   }
   for (const name of inBuildOrder(p, buildable)) {
