@@ -12,6 +12,7 @@ const SINCE_0_9_0 = [
   'partial-cutover', // the services that keep running in a cutover, and those that start after it
   'project-health-checks', // the health checks that are advisory, and the ports of a service's first start
   'raft-format-5', // format 5 of the Raft log
+  'stream-barriers', // a gateway whose barriers cover the ends of streams, and late responses
 ] as const
 
 /** The features that a leader of the previous release checks. This release only reports them. */

@@ -1,5 +1,5 @@
 // Decides which volumes have write barriers, and says whether their failover would be lossless (docs/internals/barriers.md). Pure.
-import { BarrierTarget, type Node, type Service, type Volume } from '#proto'
+import { BarrierTarget, FailoverRequest, type Node, type Service, type Volume } from '#proto'
 import { LOSSLESS_LABEL, losslessLabel } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
 import { remedy, step } from '../../common/rules/remedy.js'
@@ -68,6 +68,7 @@ export function barrierTargets(view: ReadView, gatewayId: string): BarrierTarget
       failedGeneration: volume.lastFailover?.generation ?? 0,
       ...(isArmed && {
         leaseId: lease!.id,
+        isFailingOver: lease!.request === FailoverRequest.FAILOVER_MANUAL,
         isHome: home === gatewayId,
         homeId: home,
         homeAddress: directAddressOf(view.get('node', home)),

@@ -1,13 +1,14 @@
 import type { BarrierReport, Volume } from '#proto'
 import { type Clock, newObjectId, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { LEASE_MS } from '../../common/rules/volume-failover.js'
 import type { VolumeCopies } from '../../runtime/index.js'
 import type { SnapshotRequests } from '../volumes/index.js'
 import { nameOf, type VolumeState } from '../volumes/volume-state.js'
 import type { BarrierCall, BarrierReply, BarrierTransport, Renewal } from './contract.js'
 import { BarrierLedger } from './ledger.js'
 import { LEASE_STATUS_AGE_MAX_MS, TICK_MS, WAIT_MAX_MS, WAIVE_AFTER_MS } from './options.js'
-import { type Barrier, isStored, mayWaive, SnapshotSpacing } from './rules.js'
+import { type Barrier, forbidsWaivers, isStored, mayWaive, SnapshotSpacing } from './rules.js'
 
 export interface BarrierServerModules {
   readonly clock: Clock
@@ -86,9 +87,10 @@ export class BarrierServer {
       })
     const renewal = renewalOf(volume!.lease!.id, call.epoch)
     if (!renewal || nowMs - renewal.readMs > LEASE_STATUS_AGE_MAX_MS) return UNKNOWN
-    const stamp = entry.ledger.heartbeat(callerId, { term: String(call.term), echo: String(call.echo) }, nowMs)
+    const heartbeat = { term: String(call.term), echo: String(call.echo), coversStreams: call.coversStreams === true }
+    const stamp = entry.ledger.heartbeat(callerId, heartbeat, nowMs)
     this.#settle(call.volumeId)
-    return { type: 'heartbeat', stamp }
+    return { type: 'heartbeat', stamp, hasLease: nowMs - renewal.renewedMs < LEASE_MS }
   }
 
   /** Answers the barriers that need not wait any longer, and requests a snapshot for the others. */
@@ -107,7 +109,7 @@ export class BarrierServer {
     }
     for (const barrier of waiting) {
       if (isStored(barrier, snapshotMs)) barrier.reply({ type: 'stored' })
-      else if (ledger.isWaived) barrier.reply({ type: 'waived' })
+      else if (ledger.isWaived && !forbidsWaivers(volume)) barrier.reply({ type: 'waived' })
       else if (nowMs - barrier.receivedMs > WAIT_MAX_MS) barrier.reply(UNKNOWN)
       else continue
       waiting.delete(barrier)

@@ -1,8 +1,8 @@
 import type { BarrierTarget } from '#proto'
 import { type Clock, Emitter, newObjectId, type Timer } from '../../common/index.js'
-import type { BarrierCall, BarrierReply, BarrierResult, BarrierTicket, BarrierTransport } from './contract.js'
+import type { AnnouncedTarget, BarrierCall, BarrierReply, BarrierResult, BarrierTicket, BarrierTransport } from './contract.js'
 import { CLOCK_MARGIN_MS, HEARTBEAT_MS, SILENCE_MS, TICK_MS } from './options.js'
-import { decideResponse, isOutdated } from './rules.js'
+import { decideResponse, fencedMs, isOutdated } from './rules.js'
 
 export interface GatewayBarriersModules {
   readonly clock: Clock
@@ -11,7 +11,7 @@ export interface GatewayBarriersModules {
    * Tells the proxy that this daemon decides about the responses of these volumes now. Returns false if that has failed.
    * Without a call for `SILENCE_MS`, the proxy may release responses on its own.
    */
-  readonly announce: (targets: readonly BarrierTarget[]) => boolean
+  readonly announce: (targets: readonly AnnouncedTarget[]) => boolean
 }
 
 /** A volume in one epoch. The fields for decisions are those of `TargetState`. */
@@ -21,6 +21,8 @@ interface State {
   renewedMs: number
   isDisarmed: boolean
   isReliedOn: boolean
+  /** As the standby's last reply has said. */
+  hasLease: boolean
   term: string
   echo: string
   heartbeatMs: number
@@ -28,9 +30,12 @@ interface State {
   readonly calls: Set<BarrierCall['type']>
 }
 
+/** A batch of responses that wait for one volume. */
 interface Response extends BarrierTicket {
   readonly beganMs: number
-  readonly end: (result: BarrierResult) => void
+  readonly count: number
+  /** Gets the time after which a request must have arrived to pass. */
+  readonly end: (limitMs: number) => void
   /** The state for which the standby has been asked, until it answers. */
   askedFor: State | null
 }
@@ -69,16 +74,19 @@ export class GatewayBarriers {
     this.#timer?.cancel()
   }
 
-  /** Resolves with whether the response to a write may be sent. `waitedMs`: how long it has waited already. */
-  async wait(tickets: readonly BarrierTicket[], waitedMs = 0): Promise<boolean> {
-    const beganMs = this.modules.clock.monotonic() - waitedMs
-    const waitFor = (ticket: BarrierTicket): Promise<BarrierResult> =>
+  /**
+   * Decides about `count` responses to writes, which have waited for `waitedMs` already. Resolves with how old their requests
+   * may have been at this call, in ms: Infinity if all pass, and -Infinity if none does.
+   */
+  async wait(tickets: readonly BarrierTicket[], waitedMs = 0, count = 1): Promise<number> {
+    const askedMs = this.modules.clock.monotonic()
+    const waitFor = (ticket: BarrierTicket): Promise<number> =>
       new Promise((end) => {
-        const response = { ...ticket, beganMs, end, askedFor: null }
+        const response = { ...ticket, beganMs: askedMs - waitedMs, count, end, askedFor: null }
         this.#responses.add(response)
         this.#advance(response)
       })
-    return !(await Promise.all(tickets.map(waitFor))).includes('failed')
+    return askedMs - Math.max(...(await Promise.all(tickets.map(waitFor))))
   }
 
   #tick(): void {
@@ -108,8 +116,8 @@ export class GatewayBarriers {
         const times = { heardMs: nowMs, renewedMs: NEVER, heartbeatMs: NEVER }
         // An earlier daemon may have sent heartbeats for a volume that is armed from the start.
         const flags = { isDisarmed: false, isReliedOn: known === undefined || known.target.epoch >= target.epoch }
-        const state = { target, ...times, ...flags, term: newObjectId(), echo: '', calls: new Set<never>() }
-        this.#states.set(target.volumeId, state)
+        const heartbeat = { term: newObjectId(), echo: '', hasLease: false }
+        this.#states.set(target.volumeId, { target, ...times, ...flags, ...heartbeat, calls: new Set() })
       }
     }
   }
@@ -117,7 +125,7 @@ export class GatewayBarriers {
   #announce(armed: readonly State[]): boolean {
     const { clock, announce } = this.modules
     const beganMs = clock.monotonic()
-    if (!announce(armed.map(({ target }) => target))) return false
+    if (!announce([...this.#states.values()].map(announcementOf))) return false
     if (clock.monotonic() - this.#announcedMs > SILENCE_MS - CLOCK_MARGIN_MS)
       for (const state of armed) state.term = newObjectId()
     this.#announcedMs = beganMs
@@ -133,11 +141,12 @@ export class GatewayBarriers {
     if (state.calls.has('heartbeat') || clock.monotonic() - state.heartbeatMs < HEARTBEAT_MS - TICK_MS / 2) return
     state.heartbeatMs = clock.monotonic()
     const promise = isApplied ? { term, echo } : { term: '', echo: '' }
-    void this.#call(state, { ...epochOf(target), type: 'heartbeat', ...promise }).then((reply) => {
+    void this.#call(state, { ...epochOf(target), type: 'heartbeat', ...promise, coversStreams: true }).then((reply) => {
       if (reply.type !== 'heartbeat') return
       state.heardMs = clock.monotonic()
       state.echo = reply.stamp
       state.isReliedOn = true
+      state.hasLease = reply.hasLease === true
     })
   }
 
@@ -186,20 +195,27 @@ export class GatewayBarriers {
       if (response.askedFor !== state) return
       // The next tick asks again.
       response.askedFor = null
-      if (type === 'stored' || type === 'waived') this.#end(response, type)
+      if (type === 'stored' || (type === 'waived' && !state.target.isFailingOver)) this.#end(response, type)
     })
   }
 
   #end(response: Response, result: BarrierResult): void {
     if (!this.#responses.delete(response)) return
     const state = this.#states.get(response.volumeId)
-    if (state && result === 'unreachable') state.term = newObjectId()
+    if (state && (result === 'unreachable' || result === 'isolated')) state.term = newObjectId()
     if (state && (state.target.isArmed || response.askedFor)) {
       const waitedMs = this.modules.clock.monotonic() - response.beganMs
-      this.ended.emit({ name: state.target.name, result, waitedMs })
+      for (let i = 0; i < response.count; i++) this.ended.emit({ name: state.target.name, result, waitedMs })
     }
-    response.end(result)
+    if (result === 'isolated') response.end(fencedMs(state!))
+    else response.end(result === 'failed' ? Number.POSITIVE_INFINITY : NEVER)
   }
 }
+
+const announcementOf = ({ target, isDisarmed, isReliedOn, hasLease }: State): AnnouncedTarget => ({
+  ...target,
+  isArmed: target.isArmed && !isDisarmed,
+  isWaivable: (hasLease || !isReliedOn) && !target.isFailingOver,
+})
 
 const epochOf = ({ volumeId, epoch, generation }: BarrierTarget) => ({ volumeId, epoch, generation })

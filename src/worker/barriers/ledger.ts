@@ -19,7 +19,11 @@ interface Gateway {
   readonly sinceMs: number
   /** When the standby sent the last reply that the gateway has confirmed. */
   readonly heardMs: number
+  /** Whether it keeps the ends of streams, and late responses. */
+  readonly coversStreams: boolean
 }
+
+type Heartbeat = Pick<Gateway, 'term' | 'coversStreams'> & { readonly echo: string }
 
 const NEVER = Number.NEGATIVE_INFINITY
 
@@ -48,11 +52,12 @@ export class BarrierLedger {
   }
 
   /** Records a heartbeat, and returns the stamp for its reply. */
-  heartbeat(gatewayId: string, { term, echo }: { term: string; echo: string }, nowMs: number): string {
+  heartbeat(gatewayId: string, { term, echo, coversStreams }: Heartbeat, nowMs: number): string {
     const [id, time] = echo.split(' ')
     const heardMs = id === this.id && Number(time) <= nowMs ? Number(time) : NEVER
     const last = this.#gateways.get(gatewayId)
-    this.#gateways.set(gatewayId, { term, sinceMs: last?.term === term ? last.sinceMs : nowMs, heardMs })
+    const sinceMs = last?.term === term ? last.sinceMs : nowMs
+    this.#gateways.set(gatewayId, { term, sinceMs, heardMs, coversStreams })
     return `${this.id} ${nowMs}`
   }
 
@@ -87,7 +92,7 @@ export class BarrierLedger {
     const ofHomeMs = grantedMs - SILENCE_MS + CLOCK_MARGIN_MS
     const ofOthersMs = grantedMs + LEASE_MS + UNATTENDED_WAIT_MAX_MS - SILENCE_MS
     const isHeard = (id: string): boolean => this.#heardMs(id) > (id === homeId ? ofHomeMs : ofOthersMs)
-    return !this.isWaived && this.#isComplete(snapshotMs) && this.gatewayIds.every(isHeard)
+    return this.#hasAllWrites(snapshotMs) && this.gatewayIds.every(isHeard)
   }
 
   /** Says whether a failure of the home would lose no acknowledged write now. */
@@ -97,12 +102,17 @@ export class BarrierLedger {
     const isHeard = this.gatewayIds.every((id) => nowMs - this.#heardMs(id) <= SILENT_GATEWAY_MS)
     const isRecent = this.isWaived || nowMs - this.#waivedMs <= WAIVER_RESET_MS
     return BarrierReport.create({
-      isReady: !this.isWaived && isHeard && this.#isComplete(snapshotMs),
+      isReady: isHeard && this.#hasAllWrites(snapshotMs),
       isWaived: this.isWaived,
       isWaiverLasting: isRecent && this.#waivedForMs + nowMs - (this.#waiver?.beganMs ?? nowMs) >= LASTING_MS,
       silentGatewayIds: silentFor(SILENT_GATEWAY_MS),
       isSilenceLasting: silentFor(LASTING_MS).length > 0,
     })
+  }
+
+  #hasAllWrites(snapshotMs: number): boolean {
+    const isCovered = [...this.#gateways.values()].every(({ coversStreams }) => coversStreams)
+    return isCovered && !this.isWaived && this.#isComplete(snapshotMs)
   }
 
   /** Whether the snapshot was requested after all releases without a barrier that are known. */

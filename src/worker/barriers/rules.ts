@@ -1,5 +1,5 @@
 // What gateways and standbys decide. The numbers are those of docs/internals/barriers.md, "Rules". Pure.
-import type { BarrierTarget } from '#proto'
+import { type BarrierTarget, FailoverRequest, type Volume } from '#proto'
 import type { BarrierResult, BarrierTicket } from './contract.js'
 import {
   GIVE_UP_MS,
@@ -34,11 +34,15 @@ export function decideResponse(
   const { target, heardMs, renewedMs, isDisarmed, isReliedOn } = state
   if (target.failedGeneration >= generation) return 'failed'
   if (!target.isArmed || isDisarmed) return 'disarmed'
-  if (renewedMs > heardMs + SILENCE_MS || beganMs > heardMs + GIVE_UP_MS) return 'unreachable'
   // A gateway that cannot connect to either node must not fail writes.
-  if (!isReliedOn && nowMs > heardMs + SILENCE_MS + WAIVE_AFTER_MS) return 'unreachable'
-  return nowMs > heardMs + GIVE_UP_MS || nowMs > beganMs + WAIT_MAX_MS ? 'failed' : null
+  const isUnknown = !isReliedOn && nowMs > heardMs + SILENCE_MS + WAIVE_AFTER_MS
+  if (!target.isFailingOver && (renewedMs > heardMs + SILENCE_MS || isUnknown)) return 'unreachable'
+  if (nowMs > fencedMs(state)) return 'isolated'
+  return nowMs > beganMs + WAIT_MAX_MS ? 'failed' : null
 }
+
+/** Rule 5: by when a home that was cut off with the gateway is fenced. */
+export const fencedMs = ({ heardMs }: TargetState): number => heardMs + GIVE_UP_MS
 
 /** Whether a gateway ignores a manager that is behind. The standby may still rely on its last heartbeat. */
 export const isOutdated = (next: BarrierTarget, { target, heardMs }: TargetState, nowMs: number): boolean =>
@@ -57,6 +61,9 @@ export const isStored = ({ receivedMs }: Barrier, snapshotMs: number): boolean =
 /** Rule 3. A home that has failed renews nothing, so its last responses are never released. */
 export const mayWaive = ({ beganMs }: Barrier, renewedMs: number, nowMs: number): boolean =>
   renewedMs >= beganMs + WAIVE_AFTER_MS && nowMs >= beganMs + WAIT_MIN_MS
+
+/** Rule 4: the failover would discard the write. */
+export const forbidsWaivers = ({ lease }: Volume): boolean => lease?.request === FailoverRequest.FAILOVER_MANUAL
 
 /** Limits the rate of snapshots, as a token bucket. */
 export class SnapshotSpacing {

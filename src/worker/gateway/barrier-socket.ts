@@ -3,9 +3,8 @@ import { chmodSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:f
 import { type FileHandle, open } from 'node:fs/promises'
 import { createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
-import type { BarrierTarget } from '#proto'
 import type { Clock } from '../../common/index.js'
-import { type BarrierTransport, GatewayBarriers } from '../barriers/index.js'
+import { type AnnouncedTarget, type BarrierTransport, GatewayBarriers } from '../barriers/index.js'
 import { ANNOUNCEMENT_FILE, announcementText, BARRIER_SOCKET, parseTickets } from './haproxy-barrier.js'
 import { BARRIER_PROGRESS_MS } from './options.js'
 
@@ -18,7 +17,10 @@ export interface BarrierSocketModules {
 const REQUEST_CHARS_MAX = 64 * 1024
 const BACKLOG = 4096
 
-/** Connects HAProxy's action `lua.barrier` with this gateway's barriers. Each waiting response has a connection. */
+const answerText = (ageMs: number): string =>
+  Number.isFinite(ageMs) ? `pass ${Math.floor(ageMs)}` : ageMs > 0 ? 'pass' : 'fail'
+
+/** Connects HAProxy's Lua scripts with this gateway's barriers. Each batch of waiting responses has a connection. */
 export class BarrierSocket {
   readonly barriers: GatewayBarriers
   readonly #clients = new Set<Socket>()
@@ -66,18 +68,18 @@ export class BarrierSocket {
     const onData = (chunk: Buffer): void => {
       request += chunk.toString('latin1')
       if (request.length > REQUEST_CHARS_MAX) return void client.destroy()
-      const [, waitedMs, tickets] = /^(\d+) (\S+)\n/.exec(request) ?? []
+      const [, waitedMs, tickets, count = 1] = /^(\d+) (\S+)\n(\d+)?/.exec(request) ?? []
       if (!tickets) return
       client.off('data', onData).resume()
       void this.barriers
-        .wait(parseTickets(tickets), Number(waitedMs))
-        .then((mayPass) => client.end(mayPass ? 'pass\n' : 'fail\n'))
+        .wait(parseTickets(tickets), Number(waitedMs), Number(count))
+        .then((ageMs) => client.end(`${answerText(ageMs)}\n`))
     }
     client.on('data', onData)
   }
 
   /** The calls are synchronous, so that they never wait behind others for a slow disk. The file is on a tmpfs. */
-  #announce(targets: readonly BarrierTarget[]): boolean {
+  #announce(targets: readonly AnnouncedTarget[]): boolean {
     const { configDir, socketsDir } = this.modules.files
     const path = join(configDir, ANNOUNCEMENT_FILE)
     // HAProxy would wait for a decision that it cannot get.

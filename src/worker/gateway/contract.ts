@@ -60,6 +60,8 @@ export interface GatewayProxy {
   readonly isRunning: boolean
   /** The volumes of the state that it serves. */
   readonly barrierTargets?: readonly BarrierTarget[]
+  /** It may run the configuration of another version of Shoal, whose barriers a standby cannot rely on. */
+  readonly isOutdated?: boolean
   waitForExit(signal: AbortSignal): Promise<void>
   stats(): Promise<RouteStats[]>
   /** Reads how many requests each task has answered since the last call. Never rejects. */

@@ -3,7 +3,9 @@ import { hash } from 'node:crypto'
 import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
 import { ACCESS_RULES, accessSections, clientAddressRules, DOT_DOT, NORMALIZED_PATH_RULES } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
-import { BARRIER_FILE, BARRIER_RULES, barrierScript } from './haproxy-barrier.js'
+import { BARRIER_RULES, WRITE_RULES } from './haproxy-barrier.js'
+import { BARRIER_FILE, BARRIER_SCRIPT } from './haproxy-barrier-script.js'
+import { BATCH_FILE, batchScript } from './haproxy-batch-script.js'
 import { FRONTEND_DEFAULTS, HOLD_RULES, holdSections } from './haproxy-hold.js'
 import { HOLD_FILE, holdScript } from './haproxy-hold-script.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
@@ -67,7 +69,8 @@ export function renderFiles(
     [HEALTH_MAP, 'health ok\n'],
     [APR1_FILE, APR1_SCRIPT],
     [HOLD_FILE, holdScript(memoryBytes)],
-    [BARRIER_FILE, barrierScript(SOCKETS_DIR)],
+    [BATCH_FILE, batchScript(SOCKETS_DIR)],
+    [BARRIER_FILE, BARRIER_SCRIPT],
     [
       CONFIG_FILE,
       text([
@@ -109,13 +112,19 @@ global
 .elif version_before(3.1)
   tune.h2.fe.initial-window-size ${H2_WINDOW_BYTES}
 .endif
+# Otherwise the worker would change its root and its working directory, and find neither its sockets nor its files.
+.if version_atleast(3.5)
+  set-dumpable
+.endif
 .if feature(LUA)
 .if version_atleast(3.2)
   tune.lua.bool-sample-conversion normal
 .endif
-  lua-load ${APR1_FILE}
-  lua-load ${HOLD_FILE}
-  lua-load ${BARRIER_FILE}
+# HAProxy 2.6.12 does not lock a shared Lua state in filters, and gives a stream only one state.
+  lua-load-per-thread ${APR1_FILE}
+  lua-load-per-thread ${HOLD_FILE}
+  lua-load-per-thread ${BATCH_FILE}
+  lua-load-per-thread ${BARRIER_FILE}
 .endif
 
 defaults base
@@ -202,6 +211,7 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     ].map(([name, value]) => `http-request add-header ${name} ${value} unless { req.hdr(${name}) -m found }`),
     ...RESPONSE_RULES,
     ...PATH_RULES,
+    ...WRITE_RULES,
     ...HOLD_RULES,
     `use_backend %[${routeField('backend')}]`,
   ]

@@ -25,7 +25,7 @@ local poll_times = {}
 local reserved_bytes = 0
 local purge_time = 0
 
--- The script of barriers uses this and count_memory.
+-- The scripts of barriers use this too.
 function now_ms()
   local time = core.now()
   return time.sec * 1000 + time.usec // 1000
@@ -51,23 +51,15 @@ local function needed_bytes(txn, request)
   return ${HELD_REQUEST_BYTES} + math.min(length, txn:get_var("txn.body_max"))
 end
 
--- Counts the memory of a request or response that waits, or renews that. With 0 bytes, it no longer waits.
-function count_memory(request, bytes)
-  remove(request)
-  if bytes == 0 then return end
-  purge(now_ms())
-  poll_times[request] = now_ms()
-  reserved_bytes = reserved_bytes + bytes
-  request.bytes = bytes
-end
-
 -- Reserves the request's memory, or renews that. Returns false if the limit does not allow it.
 local function reserve(txn, request)
   local bytes = needed_bytes(txn, request)
   purge(now_ms())
   remove(request)
   if reserved_bytes + bytes > ${heldBytesMax(nodeMemoryBytes)} then return false end
-  count_memory(request, bytes)
+  poll_times[request] = now_ms()
+  reserved_bytes = reserved_bytes + bytes
+  request.bytes = bytes
   return true
 end
 

@@ -5,6 +5,7 @@
 // HAProxy 3 does not notice that a client of HTTP/1.1 has left while an action waits. It does once the request is
 // forwarded, and by HTTP/2 it then resets the stream, which ends the action. The sockets belong to the newest process, so a
 // request also finds the tasks that have started after a reload.
+import { WRITE_RULES } from './haproxy-barrier.js'
 import { ROUTES_MAP, routeField } from './haproxy-maps.js'
 import { RESPONSE_RULES } from './haproxy-responses.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, H2_WINDOW_BYTES, HELD_BODY_BYTES, HELD_REQUESTS_MAX } from './options.js'
@@ -90,8 +91,9 @@ export function holdSections(dir: string): string[] {
     `server http1 unix@${http1Socket} send-proxy-v2 weight 0`,
   ]
   const frontend = [
-    `bind ${http2Socket} mode 600 accept-proxy proto h2`,
-    `bind ${http1Socket} mode 600 accept-proxy`,
+    // Each thread has its own Lua state, and the limit of memory is for all held requests.
+    `bind ${http2Socket} mode 600 thread 1 accept-proxy proto h2`,
+    `bind ${http1Socket} mode 600 thread 1 accept-proxy`,
     'stick-table type string len 32 size 10k expire 10m store conn_cur,conn_cnt',
     ...['deadline', 'service', 'domain'].map(
       (name, i) => `http-request set-var(txn.${name}) req.fhdr(${HEADER}),field(${i + 1},:)`,
@@ -113,6 +115,7 @@ export function holdSections(dir: string): string[] {
     // HAProxy goes on with the next rule after it has aborted an action.
     `${REFUSE} if waits !{ var(txn.is_released) -m found }`,
     ...FIND_ROUTE,
+    ...WRITE_RULES,
     ...RESPONSE_RULES,
     'use_backend hold if held has_time || { stopping }',
     `use_backend %[${routeField('backend')}]`,

@@ -66,6 +66,8 @@ export class Haproxy implements GatewayProxy {
   #record: ProxyRecord | null = null
   /** Whether the process may differ from the record. */
   #needsReload = false
+  /** Whether it may run the configuration of another version of Shoal. */
+  #isOutdated = false
   /** What the process was last told; null if that is unknown. A new process starts with `ok`. */
   #health: GatewayHealth | null = null
   #loaded: Promise<void> | null = null
@@ -112,7 +114,7 @@ export class Haproxy implements GatewayProxy {
       state,
     }
     await files.commit(this.#record)
-    this.#needsReload = false
+    this.#needsReload = this.#isOutdated = false
     return this.#status(this.#record)
   }
 
@@ -130,6 +132,10 @@ export class Haproxy implements GatewayProxy {
 
   get barrierTargets(): readonly BarrierTarget[] {
     return this.#record ? assignmentOf(this.#record).barriers : []
+  }
+
+  get isOutdated(): boolean {
+    return this.#isOutdated
   }
 
   waitForExit(signal: AbortSignal): Promise<void> {
@@ -210,7 +216,8 @@ export class Haproxy implements GatewayProxy {
       const found = await files.load()
       if (!found || ![RECORD_VERSION, RESTRICTED_RECORD_VERSION].includes(found.saved.version)) return
       // Another version of Shoal may have written another configuration.
-      this.#needsReload = found.isPending || !(await files.matches(render(found.saved.state, this.modules)))
+      this.#isOutdated = !(await files.matches(render(found.saved.state, this.modules)))
+      this.#needsReload = found.isPending || this.#isOutdated
       this.#record = found.saved
     } catch (caught) {
       logger.warn("failed to read the gateway's state", { error: String(caught) })

@@ -55,9 +55,24 @@ export const HELD_REQUEST_BYTES = 4 * BUFFER_BYTES
 export const HELD_BODY_BYTES = 8 * BUFFER_BYTES
 /** How often a waiting request checks its hold, and the daemon counts the running requests of a held route, in ms. */
 export const HOLD_POLL_MS = 100
-/** How long a response waits for the end of its body before its barrier begins, in ms. */
-export const BODY_END_WAIT_MS = 500
-/** How often the daemon tells HAProxy that a response still has to wait, in ms. HAProxy gives up after twice as long. */
+/** How long a response waits for the end of its body before it counts as a stream, in ms. */
+export const BODY_END_WAIT_MS = 20
+/** How often the daemon tells HAProxy that a batch still has to wait, in ms. After twice as long, it counts as silent. */
 export const BARRIER_PROGRESS_MS = 500
+/** How often HAProxy tries a daemon that does not answer, and checks whether it may do without it, in ms. */
+export const DAEMON_RETRY_MS = 100
+/** While more than `burst` batches wait, the next one stays open `stepMs` longer for each. */
+export const BATCH_SPACING = { burst: 8, stepMs: 10, maxMs: 250 } as const
+/**
+ * A response polls its batch every `intervalMs`, but those of one thread and the same volumes at most `perMs` times in a ms.
+ * A stream checks every `blockedMs` whether its client reads again.
+ */
+export const BARRIER_POLL = { intervalMs: 10, perMs: 10, blockedMs: 50 } as const
+/** While this many responses wait for the same volumes, new writes are queued. Each thread of HAProxy has an equal share. */
+export const WAITING_RESPONSES_MAX = 4_000
+/** How many such writes are queued, and for how long. */
+export const QUEUED_WRITES = { max: 4_000, waitMs: 30_000, pollMs: 250 } as const
+/** How long a stream stays open after its barrier has failed, if closing it would look like its end, in ms. */
+export const UNFINISHED_STREAM_MS = 60 * 60_000
 /** The interval between two requests that a route's hold releases, in ms. */
 export const RELEASE_INTERVAL_MS = 5

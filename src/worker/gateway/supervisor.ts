@@ -257,7 +257,7 @@ export class GatewaySupervisor {
   async #serveBarriers(): Promise<void> {
     const socket = this.modules.barrierSocket
     const applied = this.proxy.barrierTargets ?? []
-    socket?.barriers.setApplied(applied)
+    socket?.barriers.setApplied(this.proxy.isOutdated ? [] : applied)
     if (!this.#assignment) socket?.barriers.update(applied)
     await (this.proxy.isRunning ? socket?.listen() : socket?.close())?.catch((error: unknown) =>
       this.modules.logger.error('failed to listen for HAProxy, so writes wait for no standby', {

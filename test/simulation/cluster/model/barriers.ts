@@ -1,7 +1,7 @@
-// The connections for write barriers, and HAProxy's action. test/worker/gateway/barrier.test.ts tests the real one.
+// The connections for write barriers, and HAProxy's filter. test/worker/gateway/barrier.test.ts tests the real one.
 import type { BarrierTarget } from '#proto'
 import { unavailable } from '../../../../src/common/index.js'
-import { type BarrierTransport, GatewayBarriers } from '../../../../src/worker/barriers/index.js'
+import { type AnnouncedTarget, type BarrierTransport, GatewayBarriers } from '../../../../src/worker/barriers/index.js'
 import { GIVE_UP_MS, SILENCE_MS, UNATTENDED_WAIT_MAX_MS, WAIT_MAX_MS } from '../../../../src/worker/barriers/options.js'
 import type { Host } from './host.js'
 import { Pipe } from './network.js'
@@ -49,7 +49,7 @@ export class BarrierProxy {
   /** The nodes that its daemon's calls do not reach, although other connections do. */
   readonly unreachableIds = new Set<string>()
   #daemon: { readonly process: Process; readonly barriers: GatewayBarriers } | null = null
-  #announcement: { readonly targets: readonly BarrierTarget[]; readonly atMs: number } = { targets: [], atMs: 0 }
+  #announcement: { readonly targets: readonly AnnouncedTarget[]; readonly atMs: number } = { targets: [], atMs: 0 }
 
   constructor(private readonly host: Host) {}
 
@@ -63,7 +63,7 @@ export class BarrierProxy {
   /** Returns the function by which a new daemon applies its assignments. Null removes the gateway. */
   attach(process: Process, transport: BarrierTransport): (targets: readonly BarrierTarget[] | null) => void {
     const { time } = this.host.sim
-    const announce = (targets: readonly BarrierTarget[]): boolean => {
+    const announce = (targets: readonly AnnouncedTarget[]): boolean => {
       this.#announcement = { targets, atMs: time.now }
       return true
     }
@@ -81,10 +81,22 @@ export class BarrierProxy {
     return apply
   }
 
-  /** Resolves with whether the response is sent. It never resolves if the proxy ends. */
-  async mayPass(tickets: readonly BarrierTarget[]): Promise<boolean> {
+  /**
+   * Resolves with whether the client gets the whole of a response whose headers have arrived now. It never resolves if the
+   * proxy ends. `end`: resolves when the task has ended its stream.
+   */
+  async respond(tickets: readonly BarrierTarget[], arrivedMs: number, end?: Promise<unknown>): Promise<boolean> {
+    const process = this.process!
+    if (!(await this.#mayPass(process, tickets, arrivedMs))) return false
+    if (end === undefined) return true
+    await end
+    return this.#mayPass(process, tickets, arrivedMs)
+  }
+
+  async #mayPass(process: Process, tickets: readonly BarrierTarget[], arrivedMs: number): Promise<boolean> {
+    if (!process.isAlive) await new Promise(() => {})
     const { time } = this.host.sim
-    const [process, beganMs] = [this.process!, time.now]
+    const beganMs = time.now
     let asked: unknown = null
     let answer = null as boolean | null
     let wake = (): void => {}
@@ -92,11 +104,12 @@ export class BarrierProxy {
       const daemon = this.#daemon
       if (!daemon?.process.isAlive || daemon.process.isFrozen) {
         asked = null
-        if (time.now - beganMs < UNATTENDED_WAIT_MAX_MS && this.#isUnattended(tickets, beganMs)) return true
+        if (time.now - beganMs < UNATTENDED_WAIT_MAX_MS && this.#isUnattended(tickets, arrivedMs, beganMs)) return true
       } else if (asked !== daemon) {
         asked = daemon
-        void daemon.barriers.wait(tickets, time.now - beganMs).then((mayPass) => {
-          answer = mayPass
+        const ageMs = time.now - arrivedMs
+        void daemon.barriers.wait(tickets, time.now - beganMs).then((ageMaxMs) => {
+          answer = ageMs <= ageMaxMs
           process.after(0, wake)
         })
       }
@@ -109,15 +122,15 @@ export class BarrierProxy {
     return false
   }
 
-  #isUnattended(tickets: readonly BarrierTarget[], beganMs: number): boolean {
+  #isUnattended(tickets: readonly BarrierTarget[], arrivedMs: number, beganMs: number): boolean {
     const { targets, atMs } = this.#announcement
     const { sim, leases } = this.host
-    return targets
-      .filter(({ volumeId }) => tickets.some((ticket) => ticket.volumeId === volumeId))
-      .every(({ isHome, leaseId }) =>
-        isHome
-          ? beganMs - atMs > GIVE_UP_MS || leases.renewedMs(leaseId) > atMs + SILENCE_MS
-          : sim.time.now - atMs > SILENCE_MS,
-      )
+    return tickets.every(({ volumeId, generation }) => {
+      const target = targets.find((other) => other.volumeId === volumeId)
+      if (target && generation <= target.failedGeneration) return false
+      if (!target?.isArmed) return true
+      if (!target.isHome) return sim.time.now - atMs > SILENCE_MS && (target.isWaivable || arrivedMs >= atMs)
+      return arrivedMs >= atMs + GIVE_UP_MS || leases.renewedMs(target.leaseId) > Math.max(beganMs, atMs + SILENCE_MS)
+    })
   }
 }

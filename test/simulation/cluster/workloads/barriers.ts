@@ -57,7 +57,7 @@ async function send(sim: Simulation, host: Host): Promise<void> {
   const writtenMs = sim.time.now
   const request: Request = { id, gateway: host.name, copyId, writtenMs, waitedMs: null, isAcknowledged: null }
   sim.state(Requests).all.push(request)
-  request.isAcknowledged = noted.length === 0 || (await proxy.mayPass(noted))
+  request.isAcknowledged = noted.length === 0 || (await proxy.respond(noted, writtenMs))
   request.waitedMs = sim.time.now - writtenMs
 }
 
