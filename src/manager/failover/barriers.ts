@@ -2,11 +2,12 @@
 import { BarrierTarget, FailoverRequest, type Node, type Service, type Volume } from '#proto'
 import { LOSSLESS_LABEL, losslessLabel } from '../../common/index.js'
 import { listOf } from '../../common/list-of.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { remedy, step } from '../../common/rules/remedy.js'
 import { commitsAsynchronously } from '../../common/rules/unprotected-writes.js'
 import { LEASE_PORT } from '../../common/rules/volume-failover.js'
 import { possibleGateways } from '../gateway/gateway-nodes.js'
-import { directAddressOf, hostnameOf, isLostNode, stackOf, usesGateway } from '../objects/index.js'
+import { directAddressOf, hasFeature, hostnameOf, isLostNode, stackOf, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
@@ -48,6 +49,12 @@ function barrierObstacle(view: ReadView, volume: Volume): string {
   return withoutLua.length > 0 ? `HAProxy lacks Lua on ${hostnames(withoutLua)}` : ''
 }
 
+/** Says which gateways let the ends of streams pass; "" if none does. A standby of their release does not know of that. */
+export function olderGatewayObstacle(view: ReadView): string {
+  const older = possibleGateways(view).filter((node) => !hasFeature(node, 'stream-barriers'))
+  return older.length > 0 ? `the gateway on ${hostnames(older)} needs ${versionNeededFor('stream-barriers')}` : ''
+}
+
 /** Returns the gateways whose responses wait for the volume's standby. There are none if it has no barriers. */
 export function barrierGatewayIds(view: ReadView, volume: Volume): string[] {
   if (!wantsBarriers(view, volume) || barrierObstacle(view, volume)) return []
@@ -82,7 +89,7 @@ export function barrierTargets(view: ReadView, gatewayId: string): BarrierTarget
 /** Says why a failure of the home could lose acknowledged writes now; "" if it would not. Null if the volume asks for no barriers. */
 export function losslessObstacle(view: ReadView, volume: Volume): string | null {
   if (!wantsBarriers(view, volume)) return null
-  const obstacle = barrierObstacle(view, volume)
+  const obstacle = barrierObstacle(view, volume) || olderGatewayObstacle(view)
   if (obstacle) return obstacle
   const database = asynchronousDatabase(view, volume)
   if (database) return `${database.spec?.annotations?.name} has synchronous_commit=off`

@@ -5,7 +5,7 @@ import { LACKS_DEPLOY_DATA } from '../../common/rules/failover-loss.js'
 import { dataPathAddressOf, equal, hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../objects/store-contract.js'
 import { lacksDeployData, standbyObstacle, standbyStatus, VolumeIndex } from '../volume-model/index.js'
-import { asynchronousDatabase, barrierGatewayIds } from './barriers.js'
+import { asynchronousDatabase, barrierGatewayIds, olderGatewayObstacle } from './barriers.js'
 import { armingObstacle, wantsFailover } from './obstacles.js'
 import { fenceReport, grantReport, reportedText } from './reports.js'
 
@@ -42,6 +42,7 @@ export function planFailover(
       expired.isLossless &&
       gatewayIds.length > 0 &&
       equal(gatewayIds, lease?.gatewayIds) &&
+      !olderGatewayObstacle(view) &&
       !asynchronousDatabase(view, volume)
     return { action: 'promote', loss: { maxLossMs: expired.maxLossMs, isAutomatic: !isManual, isLossless } }
   }

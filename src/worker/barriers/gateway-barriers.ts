@@ -1,6 +1,13 @@
 import type { BarrierTarget } from '#proto'
 import { type Clock, Emitter, newObjectId, type Timer } from '../../common/index.js'
-import type { AnnouncedTarget, BarrierCall, BarrierReply, BarrierResult, BarrierTicket, BarrierTransport } from './contract.js'
+import type {
+  AnnouncedTarget,
+  BarrierCall,
+  BarrierReply,
+  BarrierResult,
+  BarrierTicket,
+  BarrierTransport,
+} from './contract.js'
 import { CLOCK_MARGIN_MS, HEARTBEAT_MS, SILENCE_MS, TICK_MS } from './options.js'
 import { decideResponse, fencedMs, isOutdated } from './rules.js'
 

@@ -2,12 +2,14 @@
 import test, { type ExecutionContext } from 'ava'
 import { MoveVolumeRequest } from '#proto'
 import { losslessObstacle } from '../../../src/manager/failover/barriers.js'
+import { isLostNode } from '../../../src/manager/objects/index.js'
 import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { BARRIER_FAULTS, barriers, Requests, untilLossless } from './workloads/barriers.js'
 import { CARTS, carts, failover, pairOf, setLabel, untilArmed } from './workloads/failover.js'
 import { gateway } from './workloads/gateway.js'
+import { failOver } from './workloads/standby.js'
 
 const MANAGERS = ['m1', 'm2', 'm3']
 /** The faults of these scripts are not steps, which the other checks of failovers need. */
@@ -118,6 +120,39 @@ scenario('a waiver that lasts is a problem with its cause, and one that comes an
   await sim.clock.sleep(60_000)
   t.is(problems(sim).length, 1)
 })
+
+scenario(
+  'from the request of a manual failover on, no gateway acknowledges a write that it discards',
+  async (t, sim) => {
+    const { home } = pairOf(sim)
+    const down = home.killDaemon(80_000)
+    await sim.until('the home is down', () => isLostNode(sim.view().get('node', home.nodeId)))
+    await sim.clock.sleep(10_000)
+    await failOver(sim, carts(sim))
+    const requestedMs = sim.time.now
+    await down
+    const requests = sim.state(Requests)
+    const [failover] = requests.failovers
+    const isLater = ({ writtenMs }: { writtenMs: number }): boolean => writtenMs > requestedMs + 100
+    t.true(requests.lostBy(failover!).length > 0)
+    t.deepEqual(requests.lostBy(failover!).filter(isLater), [])
+    const refused = requests.all.filter((request) => isLater(request) && request.isAcknowledged === false)
+    t.is(new Set(refused.map(({ gateway }) => gateway)).size, sim.hosts.length)
+  },
+)
+
+scenario(
+  'a gateway that is cut off fails only the requests that arrived before the home was fenced',
+  async (t, sim) => {
+    const { home, standby } = pairOf(sim)
+    const third = sim.hosts.find((host) => host !== home && host !== standby)!
+    for (const { nodeId } of [home, standby]) third.proxy.unreachableIds.add(nodeId)
+    const [cutMs, { targets }] = [sim.time.now, third.proxy]
+    await sim.clock.sleep(40_000)
+    t.false(await third.proxy.respond(targets, cutMs + 15_000))
+    t.true(await third.proxy.respond(targets, cutMs + 21_000))
+  },
+)
 
 for (const [name, fault] of Object.entries(BARRIER_FAULTS))
   scenario(

@@ -181,6 +181,30 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     file: 'worker/barriers/ledger.js',
     replace: ['this.gatewayIds.every(isHeard)', '(BUG || $&)'],
   },
+  earlyStreamEnd: {
+    bug: 'a gateway sends the end of a stream without a barrier',
+    check: 'lossless',
+    steps: ['streamed and late responses', 'home loss at the end of streams'],
+    file: '../test/simulation/cluster/model/barriers.js',
+    replace: ['await end;', '$& if (BUG) return true;'],
+  },
+  lateResponse: {
+    bug: 'a gateway that is cut off releases the late response to a request that arrived before the home was fenced',
+    check: 'lossless',
+    steps: ['streamed and late responses', 'late responses on isolated home'],
+    file: 'worker/barriers/gateway-barriers.js',
+    replace: [
+      'response.end(fencedMs(state))',
+      'response.end(BUG && response.beganMs > fencedMs(state) ? NEVER : fencedMs(state))',
+    ],
+  },
+  lateUnattendedResponse: {
+    bug: 'a gateway without its daemon releases a late response after the lease has expired',
+    check: 'lossless',
+    steps: ['streamed and late responses', 'late responses after home loss and gateway daemon crash'],
+    file: 'worker/barriers/gateway-barriers.js',
+    replace: ['hasLease || !isReliedOn', 'BUG || $&'],
+  },
   earlyStaging: {
     bug: "a group's copy is staged before the joining volumes have arrived",
     check: 'data',

@@ -23,3 +23,13 @@ test('each further waiver lasts twice as long, but slow snapshots delay only the
   ledger.waive(170_000)
   t.is(pauseMs(ledger, 170_000), 10_000)
 })
+
+test('a gateway that lets the ends of streams pass keeps a failover from being lossless', (t) => {
+  for (const coversStreams of [true, false]) {
+    const ledger = new BarrierLedger('id', ['home'], 0)
+    const echo = ledger.heartbeat('home', { term: 'a', echo: '', coversStreams }, 1000)
+    ledger.heartbeat('home', { term: 'a', echo, coversStreams }, 1500)
+    t.is(ledger.isLossless({ homeId: 'home', grantedMs: 2000, snapshotMs: 1200 }), coversStreams)
+    t.like(ledger.report(1200, 2000), { isReady: coversStreams, silentGatewayIds: [] })
+  }
+})

@@ -79,6 +79,8 @@ export class ProxyKit {
   extraConfig = ''
   /** Changes the configuration before it is written. */
   editConfig = (text: string): string => text
+  /** Changes each other file. */
+  editScript = (text: string): string => text
   readonly dir = mkdtempSync(join(tmpdir(), 'shoal-proxy-'))
   proxy: Haproxy
   #errors = ''
@@ -102,7 +104,9 @@ export class ProxyKit {
       write(
         [...all].map(([name, text]) => [
           name,
-          name === CONFIG_FILE ? this.#local(text) : text.replaceAll(SOCKETS_DIR, join(this.dir, 'sockets')),
+          name === CONFIG_FILE
+            ? this.#local(text)
+            : this.editScript(text).replaceAll(SOCKETS_DIR, join(this.dir, 'sockets')),
         ]),
       )
     const isRunning = (): boolean => this.#child?.exitCode === null && this.#child.signalCode === null

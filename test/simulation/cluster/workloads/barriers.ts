@@ -43,26 +43,47 @@ export class Requests {
 export const untilLossless = (sim: Simulation): Promise<void> =>
   sim.until('a failover would be lossless', () => losslessObstacle(sim.view(), carts(sim)) === '', 300_000)
 
-async function send(sim: Simulation, host: Host): Promise<void> {
+/** How long a task takes. By default, it writes and answers at once. */
+interface Timing {
+  /** From its write to its response. A service without the volume answers, which is never fenced. */
+  readonly lateMs?: number
+  /** From the headers of its response to its write, after which the response ends. */
+  readonly streamMs?: number
+}
+
+async function send(sim: Simulation, host: Host, { lateMs, streamMs }: Timing = {}): Promise<void> {
   const { proxy } = host
-  const [process, serviceId] = [proxy.process, sim.service(CARTS)?.id ?? '']
-  const tickets = () => proxy.targets.filter(({ serviceIds }) => serviceIds.includes(serviceId))
-  const noted = tickets()
-  const container = sim
-    .containers(CARTS)
-    .find((c) => c.isHealthy && !c.isFenced && sim.network.connects(host.name, c.host.name))
-  const id = sim.next('request')
-  if (!process || !container || !appendWrite(container.mounts.get(CARTS), id, FILE)) return
-  const { copyId } = container.task.volumes[0]!
-  const writtenMs = sim.time.now
-  const request: Request = { id, gateway: host.name, copyId, writtenMs, waitedMs: null, isAcknowledged: null }
-  sim.state(Requests).all.push(request)
-  request.isAcknowledged = noted.length === 0 || (await proxy.respond(noted, writtenMs))
-  request.waitedMs = sim.time.now - writtenMs
+  const [process, serviceId, arrivedMs] = [proxy.process, sim.service(CARTS)?.id ?? '', sim.time.now]
+  const tickets = proxy.targets.filter(({ serviceIds }) => serviceIds.includes(serviceId))
+  const write = (): Request | null => {
+    const container = sim
+      .containers(CARTS)
+      .find((c) => c.isHealthy && !c.isFenced && sim.network.connects(host.name, c.host.name))
+    const id = sim.next('request')
+    if (!process?.isAlive || !container || !appendWrite(container.mounts.get(CARTS), id, FILE)) return null
+    const { copyId } = container.task.volumes[0]!
+    const request = { id, gateway: host.name, copyId, writtenMs: sim.time.now, waitedMs: null, isAcknowledged: null }
+    sim.state(Requests).all.push(request)
+    return request
+  }
+  if (!process) return
+  const end = streamMs === undefined ? undefined : sim.clock.sleep(streamMs).then(write)
+  const early = end ? null : write()
+  if (!(end || early)) return
+  if (lateMs) await sim.clock.sleep(lateMs)
+  if (!process.isAlive) return
+  const isAcknowledged = tickets.length === 0 || (await proxy.respond(tickets, arrivedMs, end))
+  const request = early ?? (await end)
+  if (request) Object.assign(request, { isAcknowledged, waitedMs: sim.time.now - request.writtenMs - (lateMs ?? 0) })
 }
 
 /** Sends a write through the next gateway, without waiting for its response. */
 const sendNext = (sim: Simulation): void => void send(sim, sim.hosts[sim.next('gateway') % sim.hosts.length]!)
+
+/** Sends such a write through each gateway. */
+function sendThroughAll(sim: Simulation, timing: Timing): void {
+  for (const host of sim.hosts) void send(sim, host, timing)
+}
 
 const lossless: Check = {
   name: 'lossless',
@@ -118,6 +139,23 @@ export const BARRIER_FAULTS: Record<string, (pair: Pair, ms: number) => Promise<
     Promise.all([home.isolate(OUTAGE_MS), sim.clock.sleep(ms).then(() => home.killDaemon(OUTAGE_MS))]),
   'daemon restart on isolated home': ({ sim, home }, ms) =>
     Promise.all([home.isolate(OUTAGE_MS), sim.clock.sleep(ms).then(() => home.killDaemon(500))]),
+  'home loss at the end of streams': async ({ sim, home }, ms) => {
+    sendThroughAll(sim, { streamMs: 2000 + ms })
+    await sim.clock.sleep(2001 + ms)
+    await home.powerOff(OUTAGE_MS)
+  },
+  'late responses on isolated home': ({ sim, home }, ms) => {
+    const isolation = home.isolate(OUTAGE_MS)
+    sendThroughAll(sim, { lateMs: 22_000 + ms })
+    return isolation
+  },
+  // The standby has heard the gateway for long enough by then.
+  'late responses after home loss and gateway daemon crash': async (pair, ms) => {
+    const { sim, home } = pair
+    const gateway = otherGateway(pair)
+    sendThroughAll(sim, { lateMs: 35_000 })
+    await Promise.all([home.powerOff(OUTAGE_MS), sim.clock.sleep(19_000 + ms).then(() => gateway.killDaemon(30_000))])
+  },
 }
 
 export const barriers: Workload = {
@@ -149,6 +187,16 @@ export const barriers: Workload = {
         for (let i = 0; i < 2 * SNAPSHOT_BURST; i++) {
           sendNext(sim)
           await sim.clock.sleep(intBetween(rng, 0, 300))
+        }
+      },
+    },
+    {
+      name: 'streamed and late responses',
+      async run({ sim, rng }) {
+        for (let i = 0; i < 20; i++) {
+          sendThroughAll(sim, { streamMs: intBetween(rng, 0, 10_000) })
+          sendThroughAll(sim, { lateMs: intBetween(rng, 0, 60_000) })
+          await sim.clock.sleep(intBetween(rng, 0, 2000))
         }
       },
     },
