@@ -51,9 +51,11 @@ local function unattended_limit(batch)
       if flag ~= "waivable" then limit = math.max(limit, since) end
     elseif lease then
       -- This node is the home, and may be cut off. shoal-lease writes the time of each renewal.
-      local renewed = tonumber(read_file("lease-" .. lease)) or 0
-      batch.renewals[lease] = batch.renewals[lease] or math.max(renewed, tonumber(text:match("^%d+")) + ${SILENCE_MS})
-      if renewed <= batch.renewals[lease] then limit = math.max(limit, since + ${GIVE_UP_MS}) end
+      local announced, renewed = tonumber(text:match("^%d+")), tonumber(read_file("lease-" .. lease)) or 0
+      batch.renewals[lease] = batch.renewals[lease] or renewed
+      if renewed <= math.max(batch.renewals[lease], announced + ${SILENCE_MS}) then
+        limit = math.max(limit, since + math.max(0, renewed - announced) + ${GIVE_UP_MS})
+      end
     end
   end
   return limit

@@ -130,7 +130,8 @@ export class BarrierProxy {
       if (target && generation <= target.failedGeneration) return false
       if (!target?.isArmed) return true
       if (!target.isHome) return sim.time.now - atMs > SILENCE_MS && (target.isWaivable || arrivedMs >= atMs)
-      return arrivedMs >= atMs + GIVE_UP_MS || leases.renewedMs(target.leaseId) > Math.max(beganMs, atMs + SILENCE_MS)
+      const renewedMs = leases.renewedMs(target.leaseId)
+      return renewedMs > Math.max(beganMs, atMs + SILENCE_MS) || arrivedMs >= Math.max(atMs, renewedMs) + GIVE_UP_MS
     })
   }
 }

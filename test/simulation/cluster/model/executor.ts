@@ -43,7 +43,7 @@ export function createExecutor(daemon: Daemon): Executor {
         hostname: host.name,
         platform: { os: 'linux', architecture: 'x86_64' },
         resources: { nanoCpus: 8e9, memoryBytes: 2 ** 34, generic: [], pids: 0 },
-        features: [...FEATURES],
+        features: FEATURES.filter((name) => !host.missingFeatures.has(name)),
         dataPathAddress: host.address,
         gateway: gateway && {
           ...gateway,

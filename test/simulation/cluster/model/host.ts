@@ -43,6 +43,8 @@ export class Host implements MaintenanceHost {
   raftGroup: RaftGroup | null = null
   readonly disk: Disk
   readonly proxy = new BarrierProxy(this)
+  /** The features that its daemon does not report. */
+  readonly missingFeatures = new Set<string>()
   readonly leases: Leases = new Leases(this)
   /** By id. That of a task's container is the task's, which is also the key of `records`. */
   readonly containers = new Map<string, Container>()

@@ -153,8 +153,9 @@ export const BARRIER_FAULTS: Record<string, (pair: Pair, ms: number) => Promise<
   'late responses after home loss and gateway daemon crash': async (pair, ms) => {
     const { sim, home } = pair
     const gateway = otherGateway(pair)
+    const crashMs = home.leases.renewedMs(carts(sim).lease!.id) + 19_200 + ms - sim.time.now
     sendThroughAll(sim, { lateMs: 35_000 })
-    await Promise.all([home.powerOff(OUTAGE_MS), sim.clock.sleep(19_000 + ms).then(() => gateway.killDaemon(30_000))])
+    await Promise.all([home.powerOff(OUTAGE_MS), sim.clock.sleep(Math.max(0, crashMs)).then(() => gateway.killDaemon(30_000))])
   },
 }
 
