@@ -155,16 +155,19 @@ scenario(
   },
 )
 
-scenario("the leader calls no failover lossless with a gateway of the previous release, whatever the standby's evidence", async (t, sim) => {
-  const { home } = pairOf(sim)
-  const third = sim.hosts.find((host) => ![home, pairOf(sim).standby].includes(host))!
-  third.missingFeatures.add('stream-barriers')
-  await third.restartDaemon()
-  await sim.clock.sleep(60_000)
-  t.regex(losslessObstacle(sim.view(), carts(sim))!, /^the gateway on m. needs Shoal/)
-  t.true(grantReport(sim.view(), carts(sim))!.barriers!.isReady)
-  t.deepEqual(await failsOver(sim, () => home.powerOff(50_000)), { isLossless: false, lost: 0 })
-})
+scenario(
+  "the leader calls no failover lossless with a gateway of the previous release, whatever the standby's evidence",
+  async (t, sim) => {
+    const { home } = pairOf(sim)
+    const third = sim.hosts.find((host) => ![home, pairOf(sim).standby].includes(host))!
+    third.missingFeatures.add('stream-barriers')
+    await third.restartDaemon()
+    await sim.clock.sleep(60_000)
+    t.regex(losslessObstacle(sim.view(), carts(sim))!, /^the gateway on m. needs Shoal/)
+    t.true(grantReport(sim.view(), carts(sim))!.barriers!.isReady)
+    t.deepEqual(await failsOver(sim, () => home.powerOff(50_000)), { isLossless: false, lost: 0 })
+  },
+)
 
 for (const [name, fault] of Object.entries(BARRIER_FAULTS))
   scenario(

@@ -155,7 +155,10 @@ export const BARRIER_FAULTS: Record<string, (pair: Pair, ms: number) => Promise<
     const gateway = otherGateway(pair)
     const crashMs = home.leases.renewedMs(carts(sim).lease!.id) + 19_200 + ms - sim.time.now
     sendThroughAll(sim, { lateMs: 35_000 })
-    await Promise.all([home.powerOff(OUTAGE_MS), sim.clock.sleep(Math.max(0, crashMs)).then(() => gateway.killDaemon(30_000))])
+    await Promise.all([
+      home.powerOff(OUTAGE_MS),
+      sim.clock.sleep(Math.max(0, crashMs)).then(() => gateway.killDaemon(30_000)),
+    ])
   },
 }
 
